@@ -25,6 +25,7 @@ set(with_messages
     flotilla/v1/records
     flotilla/internal/v1/group_state
     flotilla/internal/v1/node_state
+    flotilla/internal/v1/path_state
     flotilla/internal/v1/raft
     flotilla/internal/v1/raw
     google/rpc/error_details
@@ -33,6 +34,7 @@ set(with_services
     flotilla/v1/admin
     flotilla/v1/cluster
     flotilla/v1/consume
+    flotilla/v1/coordination
     flotilla/v1/group
     flotilla/v1/produce
     flotilla/internal/v1/forward

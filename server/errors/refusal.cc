@@ -77,6 +77,10 @@ constexpr std::array kRefusals = {
     RefusalRow{Refusal::kConsumerGroupNotFound, "CONSUMER_GROUP_NOT_FOUND", kNotFound},
     RefusalRow{Refusal::kConsumerGroupActive, "CONSUMER_GROUP_ACTIVE", kFailedPrecondition},
     RefusalRow{Refusal::kMemberReplaced, "MEMBER_REPLACED", kFailedPrecondition},
+    RefusalRow{Refusal::kSessionNotFound, "SESSION_NOT_FOUND", kNotFound},
+    RefusalRow{Refusal::kLockHeld, "LOCK_HELD", kAborted},
+    RefusalRow{Refusal::kLockFenced, "LOCK_FENCED", kFailedPrecondition},
+    RefusalRow{Refusal::kRevisionMismatch, "REVISION_MISMATCH", kAborted},
     RefusalRow{Refusal::kKeyChanged, "KEY_CHANGED", kAborted},
     RefusalRow{Refusal::kReadTooLong, "READ_TOO_LONG", kOutOfRange},
 };

@@ -73,6 +73,11 @@ enum class Refusal : uint8_t {
   kConsumerGroupNotFound,  // consumer_group
   kConsumerGroupActive,    // consumer_group, members
   kMemberReplaced,         // consumer_group, member, address
+  // Locks and small keys.
+  kSessionNotFound,   // path
+  kLockHeld,          // name, owner
+  kLockFenced,        // name, token
+  kRevisionMismatch,  // key, actual
   // Topics that keep the newest record of each key.
   kKeyChanged,   // expected, actual
   kReadTooLong,  // read_since_ms, tombstone_retention_ms
