@@ -23,6 +23,7 @@ set(with_messages
     flotilla/v1/errors
     flotilla/v1/metadata
     flotilla/v1/records
+    flotilla/internal/v1/access
     flotilla/internal/v1/group_state
     flotilla/internal/v1/node_state
     flotilla/internal/v1/path_state
@@ -37,6 +38,7 @@ set(with_services
     flotilla/v1/coordination
     flotilla/v1/group
     flotilla/v1/produce
+    flotilla/v1/security
     flotilla/internal/v1/forward
     flotilla/internal/v1/peer)
 
