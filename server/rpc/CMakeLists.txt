@@ -25,7 +25,7 @@ flotilla_library(
   SOURCES byte_buffer.cc credentials.cc library_log.cc
   HEADERS services
   PUBLIC flotilla_base flotilla_tls protobuf::libprotobuf
-  PRIVATE gRPC::grpc++)
+  PRIVATE flotilla_errors gRPC::grpc++)
 
 # Ports whose connections are counted and limited. The listener knows no gRPC.
 flotilla_library(
@@ -40,5 +40,6 @@ flotilla_library(
   PUBLIC flotilla_listener gRPC::grpc++
   PRIVATE flotilla_errors)
 
+add_subdirectory(guard)
 add_subdirectory(peer)
 add_subdirectory(client)

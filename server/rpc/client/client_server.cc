@@ -23,7 +23,7 @@
 #include "server/errors/refusal.h"
 #include "server/rpc/client/described_service.h"
 #include "server/rpc/client/edge.h"
-#include "server/rpc/client/intake.h"
+#include "server/rpc/guard/intake.h"
 #include "server/rpc/server_port.h"
 
 namespace flotilla::rpc::client {
@@ -122,7 +122,7 @@ Status ClientServerImpl::Listen() {
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, Millis(limits::kAskPatience));
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);  // or idle connections would be asked twice only
   builder.SetResourceQuota(grpc::ResourceQuota("clients").Resize(options.received_bytes_max));
-  builder.SetContextAllocator(std::make_unique<Intake>(edge_));
+  Intake::Guard(edge_.connections, limits::kConnectionCallsMax, &builder);
   for (const auto& service : services_) builder.RegisterService(service.get());
   edge_.ready.Give();
   server_ = builder.BuildAndStart();

@@ -16,9 +16,9 @@
 #include "raft/node/executor.h"
 #include "server/broker/client_api.h"
 #include "server/rpc/client/access.h"
-#include "server/rpc/client/connections.h"
 #include "server/rpc/client/counters.h"
 #include "server/rpc/client/limits.h"
+#include "server/rpc/guard/connections.h"
 #include "storage/base/clock.h"
 #include "storage/base/status.h"
 

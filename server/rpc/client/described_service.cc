@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "server/rpc/client/intake.h"
 #include "server/rpc/client/standard_calls.h"
+#include "server/rpc/guard/intake.h"
 
 namespace flotilla::rpc::client {
 namespace {

@@ -20,9 +20,9 @@
 #include "server/rpc/client/access.h"
 #include "server/rpc/client/client_server.h"
 #include "server/rpc/client/client_waits.h"
-#include "server/rpc/client/connections.h"
 #include "server/rpc/client/counters.h"
-#include "server/rpc/client/incomplete_requests.h"
+#include "server/rpc/guard/connections.h"
+#include "server/rpc/guard/incomplete_requests.h"
 #include "storage/base/clock.h"
 #include "storage/base/hand_over.h"
 #include "storage/base/mutex.h"
@@ -117,8 +117,6 @@ class Edge {
   std::atomic<size_t> stream_requests{0};
   Connections connections;
   const std::shared_ptr<IncompleteRequests> incomplete;
-  // Calls that gRPC has taken off a connection and not handed over yet.
-  std::atomic<size_t> calls_waiting{0};
   // Batches that are read in parts.
   partition::OpenBatches open_batches{limits::kOpenBatchesBytesMax};
   // Requests that are on their way, and answers.

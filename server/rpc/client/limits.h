@@ -51,9 +51,6 @@ inline constexpr size_t kFloodEmptyCalls = 2'000;
 inline constexpr size_t kEmptyCallsMaxInFlood = 10;
 // What a client gave up because its time was over looks the same, and is our fault when the node is overloaded: ten count as one.
 inline constexpr size_t kLateCallsPerEmptyCall = 10;
-// Calls that gRPC has taken off connections and not handed to us. Above that whoever takes more off is slowed down.
-inline constexpr size_t kCallsWaitingMax = 1'000;
-inline constexpr auto kCallsWaitingPause = std::chrono::milliseconds(1);
 // Calls at a node at a time, long polls and streams among them: some 20 KiB each.
 inline constexpr size_t kCallsMax = 32'768;
 // How long a request may take to arrive: 8 MiB at 2.2 Mbit/s.

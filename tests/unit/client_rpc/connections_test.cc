@@ -1,5 +1,5 @@
 // Which connections are broken off, and which lie on half a request, by what was counted alone.
-#include "server/rpc/client/connections.h"
+#include "server/rpc/guard/connections.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Who is broken off when halves of requests fill the memory, by what was counted alone.
-#include "server/rpc/client/incomplete_requests.h"
+#include "server/rpc/guard/incomplete_requests.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -13,7 +13,7 @@
 #include "storage/base/clock.h"
 #include "storage/base/limits.h"
 
-namespace flotilla::rpc::client {
+namespace flotilla::rpc {
 
 class Unfinished {
  public:
@@ -76,4 +76,4 @@ class Unfinished {
   uint64_t unexplained_ = 0;
 };
 
-}  // namespace flotilla::rpc::client
+}  // namespace flotilla::rpc

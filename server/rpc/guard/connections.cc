@@ -1,9 +1,9 @@
-#include "server/rpc/client/connections.h"
+#include "server/rpc/guard/connections.h"
 
 #include <algorithm>
 #include <vector>
 
-namespace flotilla::rpc::client {
+namespace flotilla::rpc {
 namespace {
 
 // Those that are gone cost little: 10,000 rows take some milliseconds to look at.
@@ -106,4 +106,4 @@ std::optional<MonotonicTime> Connections::UnfinishedSince(Row& row, MonotonicTim
   return row.unfinished_.since();
 }
 
-}  // namespace flotilla::rpc::client
+}  // namespace flotilla::rpc

@@ -1,4 +1,4 @@
-#include "server/rpc/client/incomplete_requests.h"
+#include "server/rpc/guard/incomplete_requests.h"
 
 #include <algorithm>
 #include <optional>
@@ -7,7 +7,7 @@
 
 #include "storage/base/limits.h"
 
-namespace flotilla::rpc::client {
+namespace flotilla::rpc {
 namespace {
 
 using flotilla::limits::kMiB;
@@ -105,4 +105,4 @@ void IncompleteRequests::BreakOffLargest(uint64_t total) {
   }
 }
 
-}  // namespace flotilla::rpc::client
+}  // namespace flotilla::rpc

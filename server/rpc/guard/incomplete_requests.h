@@ -14,14 +14,14 @@
 #include <string>
 #include <unordered_map>
 
-#include "server/rpc/client/connections.h"
-#include "server/rpc/client/unfinished.h"
 #include "server/rpc/connection_port.h"
+#include "server/rpc/guard/connections.h"
+#include "server/rpc/guard/unfinished.h"
 #include "server/rpc/socket_reads.h"
 #include "storage/base/clock.h"
 #include "storage/base/mutex.h"
 
-namespace flotilla::rpc::client {
+namespace flotilla::rpc {
 
 // Any thread.
 class IncompleteRequests final : public ReadListener {
@@ -73,4 +73,4 @@ class IncompleteRequests final : public ReadListener {
   std::unordered_map<std::string, Connection> by_peer_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
-}  // namespace flotilla::rpc::client
+}  // namespace flotilla::rpc

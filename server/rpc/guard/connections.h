@@ -1,4 +1,4 @@
-// What each connection at the clients' port has done, so that one that does harm is found among ten thousand.
+// What each connection at a port has done, so that one that does harm is found among ten thousand.
 //
 // Two kinds of harm that gRPC 1.51 does not see. A call that its client resets is none to HTTP/2, which lets the next one in, and costs
 // the node some KiB until it is taken apart: who begins and resets and does nothing else fills the memory. And a request that does
@@ -16,12 +16,12 @@
 #include <string>
 #include <unordered_map>
 
-#include "server/rpc/client/unfinished.h"
 #include "server/rpc/connection_port.h"
+#include "server/rpc/guard/unfinished.h"
 #include "storage/base/clock.h"
 #include "storage/base/mutex.h"
 
-namespace flotilla::rpc::client {
+namespace flotilla::rpc {
 
 struct ConnectionLimits {
   size_t calls_left_max = 0;
@@ -116,4 +116,4 @@ class Connections {
   std::unordered_map<std::string, std::unique_ptr<Row>> rows_ FLOTILLA_GUARDED_BY(mutex_);  // by peer
 };
 
-}  // namespace flotilla::rpc::client
+}  // namespace flotilla::rpc

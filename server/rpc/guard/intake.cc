@@ -1,0 +1,86 @@
+#include "server/rpc/guard/intake.h"
+
+#include <chrono>
+#include <thread>
+#include <utility>
+
+#include "server/rpc/socket_reads.h"
+
+namespace flotilla::rpc {
+namespace {
+
+// Calls that gRPC has taken off connections and not handed to us. Above that whoever takes more off is slowed down.
+constexpr size_t kCallsWaitingMax = 1'000;
+constexpr auto kCallsWaitingPause = std::chrono::milliseconds(1);
+// gRPC makes all calls of one read before it tells of the first. A call is some 100 bytes, and gRPC would read up to 4 MiB at once.
+constexpr int kReadBytesMax = 64 * 1024;
+
+// The thread hands calls to us; gRPC never changes which ones do.
+thread_local bool hands_calls_over = false;
+
+void NoteHandOver() {
+  hands_calls_over = true;
+  ThisThreadsRead().calls = 0;
+}
+
+}  // namespace
+
+class Intake::Context final : public grpc::CallbackServerContext {
+ public:
+  explicit Context(Intake& intake) : intake_(intake) {}
+  ~Context() override { Took(); }
+
+  void Took() {
+    if (!std::exchange(taken_, true)) intake_.waiting_.fetch_sub(1, std::memory_order_relaxed);
+  }
+
+ private:
+  Intake& intake_;
+  bool taken_ = false;
+};
+
+void Intake::Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder, grpc::CallbackGenericService* by_name) {
+  std::unique_ptr<Intake> intake(new Intake(connections, burst_calls_max, by_name));
+  builder->AddChannelArgument(GRPC_ARG_TCP_MAX_READ_CHUNK_SIZE, kReadBytesMax);
+  builder->RegisterCallbackGenericService(intake.get());
+  builder->SetContextAllocator(std::move(intake));
+}
+
+void Intake::Took(grpc::CallbackServerContext* context) {
+  NoteHandOver();
+  static_cast<Context*>(context)->Took();
+}
+
+void Intake::Arrive() {
+  const size_t waiting = waiting_.fetch_add(1, std::memory_order_relaxed);
+  if (hands_calls_over) {
+    CurrentRead& read = ThisThreadsRead();
+    if (++read.calls > burst_calls_max_ && read.fd >= 0) {
+      read.calls = 0;
+      connections_.BreakOff(read.fd);
+    }
+  } else if (waiting >= kCallsWaitingMax) {
+    std::this_thread::sleep_for(kCallsWaitingPause);
+  }
+}
+
+grpc::CallbackServerContext* Intake::NewCallbackServerContext() {
+  Arrive();
+  return new Context(*this);
+}
+
+grpc::GenericCallbackServerContext* Intake::NewGenericCallbackServerContext() {
+  Arrive();
+  return nullptr;  // gRPC makes its own
+}
+
+// gRPC's own come here all the same.
+void Intake::Release(grpc::CallbackServerContext* context) { delete dynamic_cast<Context*>(context); }
+
+grpc::ServerGenericBidiReactor* Intake::CreateReactor(grpc::GenericCallbackServerContext* context) {
+  NoteHandOver();
+  waiting_.fetch_sub(1, std::memory_order_relaxed);
+  return by_name_ != nullptr ? by_name_->CreateReactor(context) : CallbackGenericService::CreateReactor(context);
+}
+
+}  // namespace flotilla::rpc

@@ -1,0 +1,53 @@
+// How fast calls come in: not faster than they are taken. Included by files that know gRPC.
+//
+// gRPC 1.51 takes calls off a connection on whichever thread finds it readable, and reads on while there is something to read. What it
+// has not handed over waits in memory, some 20 KiB for each call, without a limit: a client that resets what it begins may always
+// begin the next one, and as long as it does a thread that reads it hands nothing over. gRPC asks here for the context of each call
+// that it takes off a connection, on that thread:
+//
+// - one that hands calls over, too, and has taken off more than a connection may have open without handing one over reads such a
+//   client: the connection is broken off;
+// - any other one is slowed down while too many wait.
+#pragma once
+
+#include <grpcpp/generic/async_generic_service.h>
+#include <grpcpp/server_builder.h>
+#include <grpcpp/server_context.h>
+
+#include <atomic>
+
+#include "server/rpc/guard/connections.h"
+
+namespace flotilla::rpc {
+
+class Intake final : public grpc::ContextAllocator, private grpc::CallbackGenericService {
+ public:
+  // Gives the server an intake. A connection may begin `burst_calls_max` calls at once. `by_name` gets the calls that no registered
+  // service has; null: they end with UNIMPLEMENTED. `connections` and `by_name` outlive the server.
+  static void Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder,
+                    grpc::CallbackGenericService* by_name = nullptr);
+
+  // For registered services: the call of this context has been handed to us, on this thread.
+  static void Took(grpc::CallbackServerContext* context);
+
+ private:
+  class Context;
+
+  Intake(Connections& connections, size_t burst_calls_max, grpc::CallbackGenericService* by_name)
+      : connections_(connections), burst_calls_max_(burst_calls_max), by_name_(by_name) {}
+
+  // gRPC has taken a call off a connection, on this thread.
+  void Arrive();
+
+  grpc::CallbackServerContext* NewCallbackServerContext() override;
+  grpc::GenericCallbackServerContext* NewGenericCallbackServerContext() override;
+  void Release(grpc::CallbackServerContext* context) override;
+  grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override;
+
+  Connections& connections_;
+  const size_t burst_calls_max_;
+  grpc::CallbackGenericService* const by_name_;
+  std::atomic<size_t> waiting_{0};  // calls that have arrived and were not handed over yet
+};
+
+}  // namespace flotilla::rpc
