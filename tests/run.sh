@@ -12,6 +12,7 @@ usage: tests/run.sh [--label SET] [--jobs N]
                   unit     what every change must pass, in the release build: small tests by the thousand, simulators, real nodes
                   asan     the same under AddressSanitizer and UndefinedBehaviorSanitizer
                   tsan     the same under ThreadSanitizer
+                  scenes   the longer scenes on real nodes
                   sim      whole clusters in one thread, thousands of seeds
                   crash    processes that are killed while they write
                   clients  the client packages as users install them, where their tools are (needs their registries)
@@ -29,7 +30,7 @@ With CI in the environment warnings are errors.
 TXT
 }
 
-readonly SETS=(unit asan tsan sim crash clients torture abuse deploy fuzz mutants bench)
+readonly SETS=(unit asan tsan scenes sim crash clients torture abuse deploy fuzz mutants bench)
 readonly FUZZ_PACKAGES=(clang-14 libclang-rt-14-dev llvm-14) # llvm-14: names instead of addresses in reports
 
 say() { printf '==> %s\n' "$*"; }
@@ -139,7 +140,7 @@ run_set() {
       if setarch -R true 2>/dev/null; then personality=(setarch -R); fi
       ctest_set tsan tsan
       ;;
-    sim | crash | clients | torture | abuse | deploy) ctest_set release "$1" ;;
+    scenes | sim | crash | clients | torture | abuse | deploy) ctest_set release "$1" ;;
     fuzz)
       export ASAN_SYMBOLIZER_PATH=${ASAN_SYMBOLIZER_PATH:-/usr/bin/llvm-symbolizer-14}
       ctest_set fuzz fuzz
