@@ -153,6 +153,8 @@ v1::CheckSafeToStopResponse JudgeStop(NodeId node, const NodeView& view) {
     if (static_cast<size_t>(response.partitions_at_risk_size()) == kPartitionsShownMax) continue;
     *response.add_partitions_at_risk() = RefOf(place);
   }
+  *response.mutable_at_risk_partitions() = response.partitions_at_risk();
+  response.set_at_risk_total(response.partitions_at_risk_count());
   response.set_metadata_at_risk(!view.metadata_group || !KeepsMajority(*view.metadata_group, node));
   response.set_safe(response.partitions_at_risk_count() == 0 && !response.metadata_at_risk());
   std::string reason;

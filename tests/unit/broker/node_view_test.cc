@@ -118,6 +118,8 @@ TEST_F(NodeViewTest, ManyAtRiskAreCountedAndSomeAreShown) {
   scene.Create("many", {.partitions = 150, .replication_factor = 3});
   const v1::CheckSafeToStopResponse response = Stop();
   EXPECT_EQ(response.partitions_at_risk_count(), 150);
+  EXPECT_EQ(response.at_risk_total(), 150);
+  EXPECT_EQ(response.at_risk_partitions_size(), 100);
   EXPECT_EQ(response.partitions_at_risk_size(), 100);
   EXPECT_EQ(response.partitions_at_risk(99).partition(), 99) << "by number, not by text";
 }
