@@ -14,7 +14,7 @@ namespace flotilla::config {
 
 enum class Bootstrap : uint8_t { kManual, kSingle };
 enum class TlsMode : uint8_t { kOff, kOptional, kRequired };
-enum class ClientAuth : uint8_t { kNone, kRequired };
+enum class ClientAuth : uint8_t { kNone, kOptional, kRequired };
 enum class LogLevel : uint8_t { kInfo, kWarning, kError };
 enum class LogTarget : uint8_t { kStderr, kFile };
 
@@ -45,7 +45,7 @@ struct ListenConfig {
 struct TlsConfig {
   TlsMode mode = TlsMode::kOff;
   bool insecure = false;
-  ClientAuth client_auth = ClientAuth::kRequired;
+  ClientAuth client_auth = ClientAuth::kOptional;
   // Files. Those of peers: "" is the one without peer_.
   std::string ca;
   std::string cert;
@@ -53,6 +53,7 @@ struct TlsConfig {
   std::string peer_ca;
   std::string peer_cert;
   std::string peer_key;
+  std::string crl;  // "": nothing is revoked
   bool operator==(const TlsConfig&) const = default;
 };
 

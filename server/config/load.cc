@@ -101,6 +101,7 @@ class Loader {
     }
     // How keys go together can be said when each of them was understood.
     if (bad_.empty() && !broken_) {
+      ChooseTlsMode();
       AddFindings(CheckRelations(loaded_.config));
       if (more != nullptr) AddFindings(more(loaded_.config));
     }
@@ -270,6 +271,16 @@ class Loader {
     bad_.push_back(setting.key);
     ReportAt(setting, "node.name is empty and the name of this host is \"" + environment_.hostname + "\", which is no name; write " +
                           "node.name: " + setting.key->Range());
+  }
+
+  // Without any file the mode stays off, which is refused with one message that names every way out.
+  void ChooseTlsMode() {
+    Setting& setting = SettingOf(*FindKey("tls", "mode"));
+    TlsConfig& tls = loaded_.config.tls;
+    if (setting.source != Setting::Source::kDefault || tls.insecure || !ListensBeyondLoopback(loaded_.config)) return;
+    if (tls.ca.empty() && tls.cert.empty() && tls.key.empty()) return;
+    tls.mode = TlsMode::kRequired;
+    setting.value = {.texts = {"required"}};
   }
 
   void AddFindings(std::vector<Finding> findings) {

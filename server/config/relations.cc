@@ -54,7 +54,8 @@ class RelationCheck {
       Refuse("listen", listener.name,
              Named(listener) +
                  " is open to other machines without TLS: whoever reaches it can read and change everything; "
-                 "listen on 127.0.0.1, or accept that by writing insecure: true under tls:");
+                 "use tls.mode: required with the files of flotilla cert, listen on 127.0.0.1, or accept that by writing insecure: true "
+                 "under tls:");
     }
   }
 
@@ -178,6 +179,11 @@ class RelationCheck {
 };
 
 }  // namespace
+
+bool ListensBeyondLoopback(const Config& config) {
+  const std::vector<Listener> listeners = ListenersOf(config);
+  return std::any_of(listeners.begin(), listeners.end(), [](const Listener& listener) { return !IsLoopback(listener.address->host); });
+}
 
 std::vector<Finding> CheckRelations(const Config& config) { return RelationCheck(config).Run(); }
 

@@ -16,6 +16,9 @@ struct Finding {
   std::string text;  // a whole sentence
 };
 
+// Whether other machines can reach one of its listeners.
+bool ListensBeyondLoopback(const Config& config);
+
 // Of a config whose keys are right by themselves.
 std::vector<Finding> CheckRelations(const Config& config);
 // In addition, of a file: others are told the ports before they are open.

@@ -32,7 +32,7 @@ constexpr std::array kSections = {
 
 constexpr std::array<std::string_view, 2> kBootstraps = {"manual", "single"};
 constexpr std::array<std::string_view, 3> kTlsModes = {"off", "optional", "required"};
-constexpr std::array<std::string_view, 2> kClientAuths = {"none", "required"};
+constexpr std::array<std::string_view, 3> kClientAuths = {"none", "optional", "required"};
 constexpr std::array<std::string_view, 3> kLogLevels = {"info", "warning", "error"};
 constexpr std::array<std::string_view, 2> kLogTargets = {"stderr", "file"};
 
@@ -105,7 +105,8 @@ constexpr std::array kKeys = {
         .kind = ChoiceKey{kTlsModes, [](Config& c, size_t i) { c.tls.mode = static_cast<TlsMode>(i); }},
         .default_text = "off",
         .help = "off: connections are neither encrypted nor authenticated. required: TLS 1.2 or later, and only who has a node's "
-                "certificate is a node. optional: both, for the time in which a running cluster changes over."},
+                "certificate is a node. optional: both, for the time in which a running cluster changes over. Left out, it is "
+                "required where a listener is not on loopback, unless insecure is true."},
     Key{.section = "tls",
         .name = "insecure",
         .kind = BoolKey{[](Config& c) -> bool& { return c.tls.insecure; }},
@@ -115,9 +116,10 @@ constexpr std::array kKeys = {
     Key{.section = "tls",
         .name = "client_auth",
         .kind = ChoiceKey{kClientAuths, [](Config& c, size_t i) { c.tls.client_auth = static_cast<ClientAuth>(i); }},
-        .default_text = "required",
-        .help = "required: clients have to show a certificate that tls.ca has signed, because nothing else keeps strangers out. none: "
-                "they are encrypted, and whoever reaches the port can read and change everything."},
+        .default_text = "optional",
+        .help = "optional: clients show a certificate that tls.ca has signed, or an API key, or log in. required: nobody without such a "
+                "certificate gets past the handshake. none: no certificate is asked for, and until flotilla auth enable whoever reaches "
+                "the port can read and change everything."},
     Key{.section = "tls",
         .name = "ca",
         .kind = PathKey{[](Config& c) -> std::string& { return c.tls.ca; }, false},
@@ -149,6 +151,12 @@ constexpr std::array kKeys = {
         .kind = PathKey{[](Config& c) -> std::string& { return c.tls.peer_key; }, false},
         .default_text = "",
         .help = "Its private key. \"\": tls.key."},
+    Key{.section = "tls",
+        .name = "crl",
+        .kind = PathKey{[](Config& c) -> std::string& { return c.tls.crl; }, false},
+        .default_text = "",
+        .help = "The lists of revoked certificates, for both ports: ca.crl of flotilla cert. A new file counts within 5 seconds, on open "
+                "connections too. \"\": nothing is revoked."},
 
     Key{.section = "limits",
         .name = "inflight_bytes",

@@ -14,6 +14,7 @@
 #include "server/config/schema.h"
 #include "server/daemon/node_security.h"
 #include "server/rpc/listener.h"
+#include "storage/tls/revocation.h"
 
 namespace flotilla {
 namespace {
@@ -101,6 +102,16 @@ class MachineCheck {
             {.warning = problem.kind == tls::KeyProblem::Kind::kDenied, .section = found.section, .name = found.name, .text = text});
       }
     }
+    if (!config_.tls.crl.empty()) CheckRevocations(config_.tls.crl);
+  }
+
+  void CheckRevocations(const std::string& path) {
+    const Result<std::string> text = tls::ReadRevocationsFile(path);
+    const Status usable = text.ok() ? tls::ParseRevocations(*text).status() : text.status();
+    if (usable.ok()) return;
+    const bool denied = ::access(path.c_str(), R_OK) != 0 && errno == EACCES;  // to who checks, perhaps not to the service
+    findings_.push_back(
+        {.warning = denied, .section = "tls", .name = "crl", .text = "tls.crl is " + path + ", which " + std::string(usable.message())});
   }
 
   const config::Config& config_;

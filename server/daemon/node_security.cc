@@ -1,6 +1,7 @@
 #include "server/daemon/node_security.h"
 
 #include <chrono>
+#include <tuple>
 #include <utility>
 
 #include "storage/tls/certificate.h"
@@ -11,20 +12,31 @@ namespace {
 using config::ClientAuth;
 using config::TlsMode;
 
-// Six small files.
+// A few small files.
 constexpr auto kLookEvery = std::chrono::seconds(2);
 constexpr int64_t kDay = 24 * 60 * 60;
 // Who is told so long before has time to do it.
 constexpr int64_t kWarnDays = 30;
+// A new authority means new files for every node and every client.
+constexpr int64_t kAuthorityWarnDays = 90;
 
 std::string Either(const std::string& own, const std::string& common) { return own.empty() ? common : own; }
 
 std::string EndWarning(const tls::KeyMaterial& keys, const std::string& port, int64_t now_s) {
   const int64_t left = keys.end_s - now_s;
-  if (left > kWarnDays * kDay) return "";
+  if (left > kWarnDays * kDay) {
+    if (keys.authorities_end_s - now_s > kAuthorityWarnDays * kDay) return "";
+    return "CERTIFICATE_ENDS: the authority of its " + port + " port ends on " + tls::DateText(keys.authorities_end_s) +
+           "; make a new one (flotilla cert init) and change over to it as the RUNBOOK says";
+  }
   const std::string when = (left <= 0 ? " ended on " : " ends on ") + tls::DateText(keys.end_s);
   return "CERTIFICATE_ENDS: the certificate of its " + port + " port (" + keys.name + "), or the authority's," + when +
          "; make new ones (flotilla cert) and put them in the place of the old files: no restart is needed";
+}
+
+rpc::CallerCertificate WantedBy(ClientAuth client_auth) {
+  if (client_auth == ClientAuth::kNone) return rpc::CallerCertificate::kNotAsked;
+  return client_auth == ClientAuth::kOptional ? rpc::CallerCertificate::kAsked : rpc::CallerCertificate::kDemanded;
 }
 
 }  // namespace
@@ -52,6 +64,13 @@ Result<std::unique_ptr<NodeSecurity>> NodeSecurity::Start(const config::Config& 
     if (!opened.ok()) return opened.status();
     *watch = *std::move(opened);
   }
+  for (const auto& [keys, trust] :
+       {std::pair{security->clients_.get(), &security->trusted_clients_}, std::pair{security->peers_.get(), &security->trusted_peers_}}) {
+    Result<std::unique_ptr<tls::Trust>> opened = tls::Trust::Open(*keys, config.tls.crl, clock);
+    if (!opened.ok())
+      return Status(Reason::kInvalidArgument, "tls.crl is " + config.tls.crl + ", which " + std::string(opened.status().message()));
+    *trust = *std::move(opened);
+  }
   security->thread_ = std::thread([self = security.get()] { self->Run(); });
   return security;
 }
@@ -73,28 +92,32 @@ void NodeSecurity::Run() {
       if (stopping_) return;
     }
     clients_->Look();
+    trusted_clients_->Look();
     peers_->Look();
+    trusted_peers_->Look();
   }
 }
 
-NodeSecurity::Port NodeSecurity::PortWith(const tls::KeyWatch& keys, bool certificates_demanded) const {
+NodeSecurity::Port NodeSecurity::PortWith(const tls::KeyWatch& keys, const tls::Trust& trust, rpc::CallerCertificate wanted) const {
   return {.plain = config_.tls.mode == TlsMode::kRequired ? nullptr : rpc::InsecurePeerCredentials().server,
-          .tls = rpc::TlsServerCredentials(keys, certificates_demanded)};
+          .tls = rpc::TlsServerCredentials(keys, wanted),
+          .check = rpc::CheckAgainst(trust),
+          .identity_demanded = config_.tls.mode == TlsMode::kRequired && wanted != rpc::CallerCertificate::kNotAsked};
 }
 
 NodeSecurity::Port NodeSecurity::client_port() const {
   if (clients_ == nullptr) return {.plain = rpc::InsecurePeerCredentials().server, .tls = nullptr};
-  return PortWith(*clients_, config_.tls.client_auth == ClientAuth::kRequired);
+  return PortWith(*clients_, *trusted_clients_, WantedBy(config_.tls.client_auth));
 }
 
 NodeSecurity::Port NodeSecurity::peer_port() const {
   if (peers_ == nullptr) return {.plain = rpc::InsecurePeerCredentials().server, .tls = nullptr};
-  return PortWith(*peers_, /*certificates_demanded=*/true);
+  return PortWith(*peers_, *trusted_peers_, rpc::CallerCertificate::kDemanded);
 }
 
 std::shared_ptr<rpc::ChannelSecurity> NodeSecurity::to_peers() const {
   if (peers_ == nullptr) return rpc::FixedSecurity(rpc::InsecurePeerCredentials().client);
-  return rpc::TlsSecurity(*peers_, /*plain_too=*/config_.tls.mode == TlsMode::kOptional);
+  return rpc::TlsSecurity(*peers_, *trusted_peers_, /*plain_too=*/config_.tls.mode == TlsMode::kOptional);
 }
 
 std::vector<std::string> NodeSecurity::Warnings() const {
@@ -106,9 +129,9 @@ std::vector<std::string> NodeSecurity::Warnings() const {
     warnings.emplace_back("INSECURE: its ports are open to others without TLS; whoever reaches them is believed");
   } else if (reached && config_.tls.mode == TlsMode::kOptional) {
     warnings.emplace_back("INSECURE: its ports take plain text, too (tls.mode: optional); whoever reaches them is believed");
-  } else if (clients_reach_it && config_.tls.client_auth == ClientAuth::kNone) {
+  } else if (clients_reach_it && config_.tls.client_auth != ClientAuth::kRequired) {
     warnings.emplace_back(
-        "INSECURE: it asks clients for no certificate (tls.client_auth: none); whoever reaches its client port is believed");
+        "INSECURE: it demands no certificate of clients (tls.client_auth); whoever reaches its client port is believed");
   }
   if (clients_ == nullptr) return warnings;
   const int64_t now_s = clock_.WallMillis() / 1000;
@@ -118,18 +141,23 @@ std::vector<std::string> NodeSecurity::Warnings() const {
        {EndWarning(*clients, "client", now_s), clients->certificate == peers->certificate ? "" : EndWarning(*peers, "peer", now_s)}) {
     if (!warning.empty()) warnings.push_back(std::move(warning));
   }
+  if (trusted_peers_->IsRevoked({.certificate = peers->certificate})) {
+    warnings.push_back("CERTIFICATE_REVOKED: other nodes refuse its certificate (" + peers->name +
+                       "); flotilla cert node --replace makes a new one");
+  }
   return warnings;
 }
 
 void NodeSecurity::Collect(http::MetricWriter& writer) {
-  for (const auto& [port, watch] : {std::pair{"client", clients_.get()}, std::pair{"peer", peers_.get()}}) {
+  for (const auto& [port, watch, trust] :
+       {std::tuple{"client", clients_.get(), trusted_clients_.get()}, std::tuple{"peer", peers_.get(), trusted_peers_.get()}}) {
     const http::Labels labels = {{"port", port}};
     writer.Gauge("flotilla_certificate_end_timestamp_seconds",
                  "When the certificate that a port uses ends, or its authority if that is earlier, in seconds since 1970; 0: no TLS.",
                  labels, watch == nullptr ? 0 : static_cast<double>(watch->keys()->end_s));
     writer.Gauge("flotilla_certificate_reload_success",
                  "0 while the files of a port hold something that it cannot use: it goes on with the old.", labels,
-                 watch == nullptr || watch->up_to_date() ? 1 : 0);
+                 watch == nullptr || (watch->up_to_date() && trust->up_to_date()) ? 1 : 0);
   }
 }
 

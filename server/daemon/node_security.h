@@ -38,6 +38,10 @@ class NodeSecurity final : public http::MetricSource {
   struct Port {
     std::shared_ptr<grpc::ServerCredentials> plain;
     std::shared_ptr<grpc::ServerCredentials> tls;
+    // For every call, and again while it is open.
+    rpc::CertificateCheck check = nullptr;
+    // The handshake may let strangers in, and the configuration does not want them served.
+    bool identity_demanded = false;
   };
   // For one server each.
   Port client_port() const;
@@ -50,7 +54,7 @@ class NodeSecurity final : public http::MetricSource {
 
  private:
   NodeSecurity(const config::Config& config, const Clock& clock) : config_(config), clock_(clock) {}
-  Port PortWith(const tls::KeyWatch& keys, bool certificates_demanded) const;
+  Port PortWith(const tls::KeyWatch& keys, const tls::Trust& trust, rpc::CallerCertificate wanted) const;
   void Run();
 
   const config::Config config_;
@@ -58,6 +62,8 @@ class NodeSecurity final : public http::MetricSource {
   // Null: plain text alone.
   std::unique_ptr<tls::KeyWatch> clients_;
   std::unique_ptr<tls::KeyWatch> peers_;
+  std::unique_ptr<tls::Trust> trusted_clients_;
+  std::unique_ptr<tls::Trust> trusted_peers_;
 
   Mutex mutex_;
   ConditionVariable stop_;

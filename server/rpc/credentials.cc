@@ -3,26 +3,50 @@
 #include <glog/logging.h>
 #include <grpc/grpc.h>
 #include <grpc/grpc_security.h>
+#include <grpcpp/security/auth_context.h>
 #include <grpcpp/security/credentials.h>
 #include <grpcpp/security/server_credentials.h>
 
 #include <set>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "storage/base/mutex.h"
 
 namespace flotilla::rpc {
 namespace {
 
+grpc_ssl_client_certificate_request_type RequestOf(CallerCertificate wanted) {
+  switch (wanted) {
+    case CallerCertificate::kNotAsked: return GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE;
+    case CallerCertificate::kAsked: return GRPC_SSL_REQUEST_CLIENT_CERTIFICATE_AND_VERIFY;
+    case CallerCertificate::kDemanded: break;
+  }
+  return GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY;
+}
+
+std::string_view PropertyOf(const grpc::AuthContext& context, const char* name) {
+  const std::vector<grpc::string_ref> values = context.FindPropertyValues(name);
+  return values.empty() ? std::string_view() : std::string_view(values.front().data(), values.front().size());
+}
+
+Status CheckOtherSide(const tls::Trust& trust, const grpc::AuthContext& context) {
+  const std::string_view certificate = PropertyOf(context, GRPC_X509_PEM_CERT_PROPERTY_NAME);
+  if (certificate.empty()) return {};
+  std::string_view chain = PropertyOf(context, GRPC_X509_PEM_CERT_CHAIN_PROPERTY_NAME);
+  if (chain.starts_with(certificate)) chain.remove_prefix(certificate.size());  // a server's does, a caller's does not
+  const Status counts = trust.Check({.certificate = certificate, .chain = chain});
+  return counts.ok() ? counts : Refuse(Refusal::kUnauthenticated, std::string(counts.message()));
+}
+
 // gRPC's C++ classes take keys once, or poll files without comparing key and certificate. Its core asks for them with each connection, and
 // that is what this gives to C++.
 class WatchedCredentials final : public grpc::ServerCredentials {
  public:
-  WatchedCredentials(const tls::KeyWatch& keys, bool certificates_demanded)
+  WatchedCredentials(const tls::KeyWatch& keys, CallerCertificate wanted)
       : keys_(keys),
-        core_(grpc_ssl_server_credentials_create_with_options(grpc_ssl_server_credentials_create_options_using_config_fetcher(
-            certificates_demanded ? GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY : GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE,
-            &Fetch, this))) {}
+        core_(grpc_ssl_server_credentials_create_with_options(
+            grpc_ssl_server_credentials_create_options_using_config_fetcher(RequestOf(wanted), &Fetch, this))) {}
   ~WatchedCredentials() override { grpc_server_credentials_release(core_); }
 
   void SetAuthMetadataProcessor(const std::shared_ptr<grpc::AuthMetadataProcessor>& /*processor*/) override {
@@ -60,6 +84,7 @@ class Fixed final : public ChannelSecurity {
   explicit Fixed(std::shared_ptr<grpc::ChannelCredentials> credentials) : credentials_(std::move(credentials)) {}
   std::shared_ptr<grpc::ChannelCredentials> For(const std::string& /*address*/) override { return credentials_; }
   void NotTaken(const std::string& /*address*/, const std::shared_ptr<grpc::ChannelCredentials>& /*used*/) override {}
+  Status CheckCallee(const grpc::AuthContext& /*callee*/) const override { return {}; }
 
  private:
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;
@@ -67,7 +92,8 @@ class Fixed final : public ChannelSecurity {
 
 class Tls final : public ChannelSecurity {
  public:
-  Tls(const tls::KeyWatch& keys, bool plain_too) : keys_(keys), plain_(plain_too ? grpc::InsecureChannelCredentials() : nullptr) {}
+  Tls(const tls::KeyWatch& keys, const tls::Trust& trust, bool plain_too)
+      : keys_(keys), trust_(trust), plain_(plain_too ? grpc::InsecureChannelCredentials() : nullptr) {}
 
   std::shared_ptr<grpc::ChannelCredentials> For(const std::string& address) override {
     std::shared_ptr<const tls::KeyMaterial> keys = keys_.keys();
@@ -88,8 +114,11 @@ class Tls final : public ChannelSecurity {
     else plain_addresses_.insert(address);
   }
 
+  Status CheckCallee(const grpc::AuthContext& callee) const override { return CheckOtherSide(trust_, callee); }
+
  private:
   const tls::KeyWatch& keys_;
+  const tls::Trust& trust_;
   const std::shared_ptr<grpc::ChannelCredentials> plain_;  // null: never
   Mutex mutex_;
   std::shared_ptr<const tls::KeyMaterial> used_ FLOTILLA_GUARDED_BY(mutex_);
@@ -103,14 +132,20 @@ PeerCredentials InsecurePeerCredentials() {
   return {.server = grpc::InsecureServerCredentials(), .client = grpc::InsecureChannelCredentials()};
 }
 
-std::shared_ptr<grpc::ServerCredentials> TlsServerCredentials(const tls::KeyWatch& keys, bool certificates_demanded) {
-  return std::make_shared<WatchedCredentials>(keys, certificates_demanded);
+std::shared_ptr<grpc::ServerCredentials> TlsServerCredentials(const tls::KeyWatch& keys, CallerCertificate wanted) {
+  return std::make_shared<WatchedCredentials>(keys, wanted);
+}
+
+CertificateCheck CheckAgainst(const tls::Trust& trust) {
+  return [&trust](const grpc::AuthContext& context) { return CheckOtherSide(trust, context); };
 }
 
 std::shared_ptr<ChannelSecurity> FixedSecurity(std::shared_ptr<grpc::ChannelCredentials> credentials) {
   return std::make_shared<Fixed>(std::move(credentials));
 }
 
-std::shared_ptr<ChannelSecurity> TlsSecurity(const tls::KeyWatch& keys, bool plain_too) { return std::make_shared<Tls>(keys, plain_too); }
+std::shared_ptr<ChannelSecurity> TlsSecurity(const tls::KeyWatch& keys, const tls::Trust& trust, bool plain_too) {
+  return std::make_shared<Tls>(keys, trust, plain_too);
+}
 
 }  // namespace flotilla::rpc

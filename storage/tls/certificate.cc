@@ -11,7 +11,6 @@
 namespace flotilla::tls {
 namespace {
 
-using AuthorityStore = std::unique_ptr<X509_STORE, FreedBy<&X509_STORE_free>>;
 using Verification = std::unique_ptr<X509_STORE_CTX, FreedBy<&X509_STORE_CTX_free>>;
 using Names = std::unique_ptr<GENERAL_NAMES, FreedBy<&GENERAL_NAMES_free>>;
 
@@ -19,17 +18,9 @@ using Names = std::unique_ptr<GENERAL_NAMES, FreedBy<&GENERAL_NAMES_free>>;
 struct FreeStack {
   void operator()(STACK_OF(X509) * stack) const { sk_X509_free(stack); }
 };
+using Stack = std::unique_ptr<STACK_OF(X509), FreeStack>;
 
 Status Wrong(std::string text) { return Status(Reason::kInvalidArgument, std::move(text)); }
-
-// Instead of a question on the terminal.
-int NoPassword(char* /*buffer*/, int /*size*/, int /*writing*/, void* /*data*/) { return -1; }
-
-std::string Written(BIO* bio) {
-  char* data = nullptr;
-  const long size = BIO_get_mem_data(bio, &data);
-  return size <= 0 ? std::string() : std::string(data, static_cast<size_t>(size));
-}
 
 std::string NameText(const X509_NAME* name) {
   constexpr unsigned long kEscaped = ASN1_STRFLGS_RFC2253 & ~static_cast<unsigned long>(ASN1_STRFLGS_ESC_MSB);
@@ -41,17 +32,6 @@ std::string NameText(const X509_NAME* name) {
     X509_NAME_print_ex(out.get(), name, 0, (XN_FLAG_RFC2253 & ~ASN1_STRFLGS_RFC2253) | kEscaped);
   }
   return Written(out.get());
-}
-
-std::string SerialText(const X509* certificate) {
-  const BioPtr out(BIO_new(BIO_s_mem()));
-  i2a_ASN1_INTEGER(out.get(), X509_get0_serialNumber(certificate));
-  return Written(out.get());
-}
-
-int64_t SecondsOf(const ASN1_TIME* time) {
-  tm parts{};
-  return ASN1_TIME_to_tm(time, &parts) == 1 ? static_cast<int64_t>(::timegm(&parts)) : 0;
 }
 
 std::string HostOf(const GENERAL_NAME* name) {
@@ -81,10 +61,35 @@ std::vector<std::string> HostsOf(const X509* certificate) {
   return hosts;
 }
 
+}  // namespace
+
+std::string Written(BIO* bio) {
+  char* data = nullptr;
+  const long size = BIO_get_mem_data(bio, &data);
+  return size <= 0 ? std::string() : std::string(data, static_cast<size_t>(size));
+}
+
+bool PemHasEnded() {
+  const unsigned long why = ERR_peek_last_error();
+  ERR_clear_error();
+  return ERR_GET_LIB(why) == ERR_LIB_PEM && ERR_GET_REASON(why) == PEM_R_NO_START_LINE;
+}
+
+std::string SerialText(const ASN1_INTEGER* serial) {
+  const BioPtr out(BIO_new(BIO_s_mem()));
+  i2a_ASN1_INTEGER(out.get(), serial);
+  return Written(out.get());
+}
+
+int64_t SecondsOf(const ASN1_TIME* time) {
+  tm parts{};
+  return ASN1_TIME_to_tm(time, &parts) == 1 ? static_cast<int64_t>(::timegm(&parts)) : 0;
+}
+
 Certificate Describe(X509* certificate) {
   return {.name = NameText(X509_get_subject_name(certificate)),
           .issuer = NameText(X509_get_issuer_name(certificate)),
-          .serial = SerialText(certificate),
+          .serial = SerialText(X509_get0_serialNumber(certificate)),
           .hosts = HostsOf(certificate),
           .begin_s = SecondsOf(X509_get0_notBefore(certificate)),
           .end_s = SecondsOf(X509_get0_notAfter(certificate)),
@@ -93,17 +98,12 @@ Certificate Describe(X509* certificate) {
           .for_clients = X509_check_purpose(certificate, X509_PURPOSE_SSL_CLIENT, 0) == 1};
 }
 
-}  // namespace
-
 Result<std::vector<CertificatePtr>> ReadCertificates(const std::string& pem) {
   const BioPtr bio = ReadFrom(pem);
   std::vector<CertificatePtr> all;
   ERR_clear_error();
   while (X509* one = PEM_read_bio_X509(bio.get(), nullptr, &NoPassword, nullptr)) all.emplace_back(one);
-  const unsigned long why = ERR_peek_last_error();
-  ERR_clear_error();
-  const bool at_the_end = ERR_GET_LIB(why) == ERR_LIB_PEM && ERR_GET_REASON(why) == PEM_R_NO_START_LINE;
-  if (!at_the_end) return Wrong("holds a certificate that cannot be read: is the file whole?");
+  if (!PemHasEnded()) return Wrong("holds a certificate that cannot be read: is the file whole?");
   if (all.empty()) return Wrong("holds no certificate; it begins with -----BEGIN CERTIFICATE-----");
   return all;
 }
@@ -139,18 +139,39 @@ Status CheckIssuer(const std::string& certificates, const std::string& authoriti
   if (!chain.ok()) return chain.status();
   const Result<std::vector<CertificatePtr>> roots = ReadCertificates(authorities);
   if (!roots.ok()) return roots.status();
-  const AuthorityStore store(X509_STORE_new());
-  for (const CertificatePtr& root : *roots) X509_STORE_add_cert(store.get(), root.get());
-  X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_NO_CHECK_TIME);
-  const std::unique_ptr<STACK_OF(X509), FreeStack> between(sk_X509_new_null());
-  for (size_t i = 1; i < chain->size(); ++i) sk_X509_push(between.get(), (*chain)[i].get());
-  const Verification verification(X509_STORE_CTX_new());
-  CHECK_EQ(X509_STORE_CTX_init(verification.get(), store.get(), chain->front().get(), between.get()), 1);
-  const bool issued = X509_verify_cert(verification.get()) == 1;
-  ERR_clear_error();
-  if (issued) return {};
-  return Wrong(std::string("was not issued by that authority (") +
-               X509_verify_cert_error_string(X509_STORE_CTX_get_error(verification.get())) + ")");
+  return PathToAuthority(*chain, *roots).status();
+}
+
+Result<std::vector<CertificatePtr>> PathToAuthority(const std::vector<CertificatePtr>& chain,
+                                                    const std::vector<CertificatePtr>& authorities) {
+  // An authority that was renewed with its key may be there twice: the first that fits is taken, so the later end goes first.
+  std::vector<X509*> by_end;
+  by_end.reserve(authorities.size());
+  for (const CertificatePtr& authority : authorities) by_end.push_back(authority.get());
+  std::sort(by_end.begin(), by_end.end(),
+            [](X509* a, X509* b) { return SecondsOf(X509_get0_notAfter(a)) > SecondsOf(X509_get0_notAfter(b)); });
+  const Stack trusted(sk_X509_new_null());
+  for (X509* authority : by_end) sk_X509_push(trusted.get(), authority);
+  const Stack between(sk_X509_new_null());
+  for (size_t i = 1; i < chain.size(); ++i) sk_X509_push(between.get(), chain[i].get());
+
+  int why = 0;
+  // Up to a root where there is one, so that what the root says of an authority in between counts.
+  for (const unsigned long reach : {0UL, static_cast<unsigned long>(X509_V_FLAG_PARTIAL_CHAIN)}) {
+    const Verification verification(X509_STORE_CTX_new());
+    CHECK_EQ(X509_STORE_CTX_init(verification.get(), nullptr, chain.front().get(), between.get()), 1);
+    X509_STORE_CTX_set0_trusted_stack(verification.get(), trusted.get());
+    X509_STORE_CTX_set_flags(verification.get(), reach | X509_V_FLAG_NO_CHECK_TIME);
+    const bool issued = X509_verify_cert(verification.get()) == 1;
+    ERR_clear_error();
+    why = X509_STORE_CTX_get_error(verification.get());
+    if (!issued) continue;
+    const Stack found(X509_STORE_CTX_get1_chain(verification.get()));
+    std::vector<CertificatePtr> path;
+    while (X509* next = sk_X509_shift(found.get())) path.emplace_back(next);
+    return path;
+  }
+  return Wrong(std::string("was not issued by that authority (") + X509_verify_cert_error_string(why) + ")");
 }
 
 std::string DateText(int64_t unix_s) {

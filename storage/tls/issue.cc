@@ -25,19 +25,12 @@ Status Unusable(std::string text) { return Status(Reason::kInvalidArgument, std:
 
 bool IsLetterOrDigit(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'); }
 
-std::string TextOf(BIO* bio) {
-  char* data = nullptr;
-  const long size = BIO_get_mem_data(bio, &data);
-  CHECK_GT(size, 0);
-  return {data, static_cast<size_t>(size)};
-}
-
 Issued Write(X509* certificate, EVP_PKEY* key) {
   const BioPtr certificate_text(BIO_new(BIO_s_mem()));
   const BioPtr key_text(BIO_new(BIO_s_mem()));
   CHECK_EQ(PEM_write_bio_X509(certificate_text.get(), certificate), 1);
   CHECK_EQ(PEM_write_bio_PKCS8PrivateKey(key_text.get(), key, nullptr, nullptr, 0, nullptr, nullptr), 1);
-  return {.certificate = TextOf(certificate_text.get()), .key = TextOf(key_text.get())};
+  return {.certificate = Written(certificate_text.get()), .key = Written(key_text.get())};
 }
 
 // Nobody can guess it, and no two are the same.
@@ -150,6 +143,9 @@ Issued MakeAuthority(const std::string& name, const Validity& validity) {
 Result<Issued> MakeCertificate(const Issued& authority, const Subject& subject, const Validity& validity) {
   FLOTILLA_RETURN_IF_ERROR(CheckName(subject.name));
   for (const std::string& host : subject.hosts) FLOTILLA_RETURN_IF_ERROR(CheckHost(host));
+  if (!subject.is_node && (subject.name == kNodeName || std::count(subject.hosts.begin(), subject.hosts.end(), kNodeName) != 0)) {
+    return Unusable("the name " + std::string(kNodeName) + " would make a node of this client; choose another name or address");
+  }
   FLOTILLA_RETURN_IF_ERROR(CheckKey(authority.certificate, authority.key));
   const Certificate issuer = ParseCertificates(authority.certificate)->front();
   if (!issuer.is_authority) return Unusable("'" + issuer.name + "' is no authority: it may not sign others");

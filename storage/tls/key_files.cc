@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdio>
 #include <cstring>
 #include <optional>
 
@@ -58,7 +59,9 @@ class Reader {
       return Add(file, Kind::kWrong, is_file ? "is longer than 1 MiB, which is no certificate" : "is no file"), std::nullopt;
     }
     if (file == File::kKey && (status.st_mode & S_IROTH) != 0) {
-      Add(file, Kind::kWrong, "may be read by everybody on this machine; chmod o= takes that away");
+      std::array<char, 8> mode{};
+      std::snprintf(mode.data(), mode.size(), "%04o", status.st_mode & 07777);
+      Add(file, Kind::kWrong, std::string("may be read by everybody on this machine (mode ") + mode.data() + "); chmod o= takes that away");
     }
     return text;
   }
@@ -80,6 +83,7 @@ class Reader {
       Add(File::kAuthorities, Kind::kUntimely, "ended on " + DateText(last->end_s) + "; flotilla cert init makes a new one");
     checked_.keys.authorities = *text;
     checked_.keys.end_s = last->end_s;
+    checked_.keys.authorities_end_s = last->end_s;
   }
 
   void ReadCertificateAndKey() {

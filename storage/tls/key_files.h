@@ -34,6 +34,8 @@ struct KeyMaterial {
   std::string name;
   // When the certificate ends, or the last of the authorities if that is earlier. Seconds since 1970.
   int64_t end_s = 0;
+  // When the last of the authorities ends.
+  int64_t authorities_end_s = 0;
 };
 
 struct KeyProblem {

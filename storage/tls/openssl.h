@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "storage/base/status.h"
+#include "storage/tls/certificate.h"
 
 namespace flotilla::tls {
 
@@ -27,6 +28,7 @@ struct FreedBy {
 using BioPtr = std::unique_ptr<BIO, FreedBy<&BIO_free_all>>;
 using KeyPtr = std::unique_ptr<EVP_PKEY, FreedBy<&EVP_PKEY_free>>;
 using CertificatePtr = std::unique_ptr<X509, FreedBy<&X509_free>>;
+using RevocationListPtr = std::unique_ptr<X509_CRL, FreedBy<&X509_CRL_free>>;
 
 inline BioPtr ReadFrom(const std::string& text) {
   BioPtr bio(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
@@ -34,9 +36,26 @@ inline BioPtr ReadFrom(const std::string& text) {
   return bio;
 }
 
+std::string Written(BIO* bio);
+// Instead of a question on the terminal.
+inline int NoPassword(char* /*buffer*/, int /*size*/, int /*writing*/, void* /*data*/) { return -1; }
+// After a read that gave nothing: whether the text had no more. Otherwise it is damaged.
+bool PemHasEnded();
+
+std::string SerialText(const ASN1_INTEGER* serial);
+int64_t SecondsOf(const ASN1_TIME* time);
+Certificate Describe(X509* certificate);
+
 // All of a PEM text, in its order; at least one. INVALID_ARGUMENT, to follow "FILE " as a sentence does.
 Result<std::vector<CertificatePtr>> ReadCertificates(const std::string& pem);
+Result<std::vector<RevocationListPtr>> ReadRevocationLists(const std::string& text);
 // Null: there is none, or it has a password.
 KeyPtr ReadKey(const std::string& pem);
+
+// The first of `chain`, who issued it, and so on up to one of `authorities`. Time does not matter. INVALID_ARGUMENT: there is no such path.
+Result<std::vector<CertificatePtr>> PathToAuthority(const std::vector<CertificatePtr>& chain,
+                                                    const std::vector<CertificatePtr>& authorities);
+// Whether the authority has signed the list.
+bool IsListOf(X509* authority, X509_CRL* list);
 
 }  // namespace flotilla::tls

@@ -40,7 +40,7 @@ listen:
   http: ""
   advertise_client: a.example.org:10
   advertise_peer: "10.0.0.1:9651"
-tls: {mode: optional, insecure: true, client_auth: none, ca: /ca, cert: /c, key: /k, peer_ca: /pca, peer_cert: /pc, peer_key: /pk}
+tls: {mode: optional, insecure: true, client_auth: none, ca: /ca, cert: /c, key: /k, peer_ca: /pca, peer_cert: /pc, peer_key: /pk, crl: /r}
 limits: {inflight_bytes: 32MiB, max_connections: 17, max_streams: 3, consumer_stall: 4m}
 grpc: {stream_heartbeat: 6s}
 raft: {tick: 10ms, heartbeat: 80ms, election_timeout: 900ms}
@@ -66,7 +66,8 @@ log: {level: error, to: file, dir: /logs, verbosity: 2}
                                 .key = "/k",
                                 .peer_ca = "/pca",
                                 .peer_cert = "/pc",
-                                .peer_key = "/pk"},
+                                .peer_key = "/pk",
+                                .crl = "/r"},
                         .limits = {.inflight_bytes = 32 * kMiB, .max_connections = 17, .max_streams = 3, .consumer_stall = 4min},
                         .grpc = {.stream_heartbeat = 6s},
                         .raft = {.tick = 10ms, .heartbeat = 80ms, .election_timeout = 900ms},
@@ -97,7 +98,7 @@ TEST(LoadTest, TheDefaultsAreThoseOfTheManual) {
   EXPECT_EQ(config.cluster.bootstrap, Bootstrap::kManual);
   EXPECT_EQ(config.tls.mode, TlsMode::kOff);
   EXPECT_FALSE(config.tls.insecure);
-  EXPECT_EQ(config.tls.client_auth, ClientAuth::kRequired);
+  EXPECT_EQ(config.tls.client_auth, ClientAuth::kOptional);
   EXPECT_EQ(config.limits.inflight_bytes, 256u << 20);
   EXPECT_EQ(config.raft.tick, 50ms);
   EXPECT_EQ(config.raft.heartbeat_ticks(), 3u);

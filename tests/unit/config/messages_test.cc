@@ -119,7 +119,8 @@ const Case kRelationCases[] = {
     {"PlainTextBeyondLoopback",
      "listen:\n  client: 0.0.0.0:9650\n",
      {"f.yaml:2:11: listen.client 0.0.0.0:9650 is open to other machines without TLS: whoever reaches it can read and change "
-      "everything; listen on 127.0.0.1, or accept that by writing insecure: true under tls:"}},
+      "everything; use tls.mode: required with the files of flotilla cert, listen on 127.0.0.1, or accept that by writing insecure: true "
+      "under tls:"}},
     {"PlainTextAccepted", "listen: {client: 0.0.0.0:9650}\ntls: {insecure: true}\n", {}},
     {"TlsBeyondLoopback",
      "listen: {client: 0.0.0.0:9650, http: \"0.0.0.0:9652\"}\ntls: {mode: required, ca: /ca.crt, cert: /n.crt, key: /n.key}\n",
@@ -135,7 +136,8 @@ const Case kRelationCases[] = {
     {"PlainTextBesideTls",
      "listen: {client: 0.0.0.0:9650}\ntls: {mode: optional, ca: /ca.crt, cert: /n.crt, key: /n.key}\n",
      {"f.yaml:1:18: listen.client 0.0.0.0:9650 is open to other machines without TLS: whoever reaches it can read and change "
-      "everything; listen on 127.0.0.1, or accept that by writing insecure: true under tls:"}},
+      "everything; use tls.mode: required with the files of flotilla cert, listen on 127.0.0.1, or accept that by writing insecure: true "
+      "under tls:"}},
     {"PortsCollide",
      "listen: {peer: 127.0.0.1:9650}\n",
      {"f.yaml:1:16: listen.peer 127.0.0.1:9650 takes the port of listen.client 127.0.0.1:9650; use another port"}},

@@ -1,0 +1,78 @@
+// Whether a certificate that got through a handshake still counts. Connections last for months: meanwhile certificates end, are revoked,
+// or lose their authority.
+//
+//   Result<std::unique_ptr<Trust>> trust = Trust::Open(keys, "/etc/flotilla/ca.crl", clock);
+//   (*trust)->Check({.certificate = pem});   // with every call
+//   (*trust)->Look();                        // now and then, after keys.Look()
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "storage/base/clock.h"
+#include "storage/base/mutex.h"
+#include "storage/base/status.h"
+#include "storage/tls/key_watch.h"
+
+namespace flotilla::tls {
+
+// What the other side of a connection has shown, PEM.
+struct Shown {
+  std::string_view certificate;
+  // Authorities between the certificate and a trusted one. A resumed session shows none, so they are remembered.
+  std::string_view chain = {};
+};
+
+class Trust {
+ public:
+  // Trusts the authorities of `keys`, which outlives this. `revocations_file` may be "". INVALID_ARGUMENT says what is wrong with it.
+  static Result<std::unique_ptr<Trust>> Open(const KeyWatch& keys, std::string revocations_file, const Clock& clock);
+
+  // INVALID_ARGUMENT says why it does not count. Any thread. Signatures are verified once for each certificate and change of the files.
+  Status Check(const Shown& shown) const;
+  bool IsRevoked(const Shown& shown) const { return VerdictOn(shown)->revoked; }
+
+  // False: the file of revoked certificates cannot be used, and the last good one is in force.
+  bool up_to_date() const { return up_to_date_; }
+  // One thread at a time.
+  void Look();
+
+ private:
+  // The authorities and lists in force, parsed.
+  struct Rules;
+  // All about a certificate that does not depend on the time.
+  struct Verdict {
+    uint64_t rules_version = 0;
+    std::string chain;
+    std::string whose;  // "the certificate of 'app' (serial 4F...)"
+    bool issued = false;
+    bool revoked = false;
+    int64_t end_s = 0;  // the earliest in its chain
+  };
+
+  Trust(const KeyWatch& keys, std::string revocations_file, const Clock& clock)
+      : keys_(keys), revocations_file_(std::move(revocations_file)), clock_(clock) {}
+
+  Status ReadRevocations();
+  void UpdateRules();
+  std::shared_ptr<const Verdict> VerdictOn(const Shown& shown) const;
+  static Verdict Judge(const Shown& shown, const Rules& rules);
+
+  const KeyWatch& keys_;
+  const std::string revocations_file_;
+  const Clock& clock_;
+  std::atomic<bool> up_to_date_{true};
+  std::string revocations_;  // of the thread that looks: the last good content of the file
+
+  mutable Mutex mutex_;
+  std::shared_ptr<const Rules> rules_ FLOTILLA_GUARDED_BY(mutex_);
+  mutable std::map<std::string, std::shared_ptr<const Verdict>, std::less<>> verdicts_ FLOTILLA_GUARDED_BY(mutex_);  // by certificate
+};
+
+// The content of a file of revoked certificates. INVALID_ARGUMENT, to follow the file's name: "is missing; ...".
+Result<std::string> ReadRevocationsFile(const std::string& path);
+
+}  // namespace flotilla::tls
