@@ -33,10 +33,12 @@ flotilla_library(
     data/partition_reads.cc
     data/produce_session.cc
     data/subscription.cc
+    groups/backlogs.cc
     groups/coordinators.cc
     groups/group_calls.cc
     groups/group_keeper.cc
     groups/group_lag.cc
+    groups/group_offsets.cc
     groups/group_places.cc
     groups/group_rules.cc
     groups/group_stream.cc

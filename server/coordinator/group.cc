@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/coordinator/assignment.h"
 #include "server/coordinator/limits.h"
 
 namespace flotilla::coordinator {
@@ -15,12 +14,30 @@ Status TooMany(const std::string& what, size_t value, size_t limit) {
       .With("value", value);
 }
 
+template <typename Names>
+size_t BytesOf(const Names& names) {
+  size_t bytes = 0;
+  for (const std::string& name : names) bytes += name.size();
+  return bytes;
+}
+
 }  // namespace
 
 bool Wants(std::string_view wanted, std::string_view topic) {
   if (wanted.empty() || wanted.back() != '*') return wanted == topic;
   wanted.remove_suffix(1);
   return topic.substr(0, wanted.size()) == wanted;
+}
+
+bool AsksFor(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic) {
+  return std::any_of(wanted.begin(), wanted.end(), [topic](const std::string& one) { return Wants(one, topic); });
+}
+
+const Group::Member* Group::AskerOf(std::string_view topic) const {
+  for (const auto& [id, member] : members_) {
+    if (AsksFor(member.row.topics(), topic)) return &member;
+  }
+  return nullptr;
 }
 
 std::set<std::string> Group::Wanted() const {
@@ -41,17 +58,24 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
     return TooMany("partitions in group " + Quoted(name_), partitions_.size() + fresh, limits::kPartitionsMax);
   }
   for (const auto& [name, shape] : shapes) {
-    if (partitions_at_first_.emplace(shape.id, shape.partitions).second) changed_topics_.insert(shape.id);
+    const bool is_new = partitions_at_first_.emplace(shape.id, shape.partitions).second;
+    if (is_new) changed_topics_.insert(shape.id);
+    // Producers may have found it before the group did: a group that begins at the end would skip what they wrote.
+    const bool awaited = is_new && (AskerOf(name) != nullptr || AsksFor(row_.last_asked(), name));
     for (uint32_t i = 0; i < shape.partitions; ++i) {
       const PartitionId id{shape.id, i};
       const auto [at, added] = partitions_.try_emplace(id);
       if (!added) continue;
       at->second.mark = random_.Next();
       changed_partitions_.insert(id);
+      if (awaited) Begin(id, Offset{0}, now);
     }
   }
+  // A coordinator that has just read the group knows no topics yet, and that is no change.
+  std::string why = shapes_.empty() ? "" : "the topics that members ask for changed";
+  if (fresh != 0) why = std::to_string(fresh) + " partitions came";
   shapes_ = shapes;
-  Plan(fresh == 0 ? "the topics that members ask for changed" : std::to_string(fresh) + " partitions came", now);
+  Plan(why, now);
   return {};
 }
 
@@ -64,40 +88,17 @@ void Group::ForgetTopic(const Uuid& topic) {
   std::erase_if(shapes_, [&topic](const auto& entry) { return entry.second.id == topic; });
 }
 
-void Group::Plan(const std::string& why, Now now) {
-  std::vector<std::string> members;
-  std::map<std::string, uint32_t> numbers;
-  for (const auto& [id, member] : members_) {
-    numbers[id] = static_cast<uint32_t>(members.size());
-    members.push_back(id);
+void Group::ForgetPlaces(std::string_view topic, const std::vector<PartitionId>& places, Now now) {
+  for (const PartitionId& id : places) {
+    if (partitions_.erase(id) != 0) changed_partitions_.insert(id);
+    const auto left = partitions_.lower_bound({id.topic, 0});
+    if (left == partitions_.end() || left->first.topic != id.topic) ForgetTopic(id.topic);
   }
-  std::map<Uuid, std::vector<uint32_t>> eligible;
-  for (const auto& [name, shape] : shapes_) {
-    std::vector<uint32_t>& list = eligible[shape.id];
-    for (uint32_t i = 0; i < members.size(); ++i) {
-      const auto& topics = members_.at(members[i]).row.topics();
-      if (std::any_of(topics.begin(), topics.end(), [&](const std::string& wanted) { return Wants(wanted, name); })) list.push_back(i);
-    }
-  }
-  static const std::vector<uint32_t> kNobodyAsks;
-  AssignmentQuestion question{.members = static_cast<uint32_t>(members.size()), .partitions = {}};
-  for (const auto& [id, partition] : partitions_) {
-    const auto asked = eligible.find(id.topic);
-    const auto holder = numbers.find(partition.holder.empty() ? partition.target : partition.holder);
-    question.partitions.push_back({.holder = holder == numbers.end() ? kNobody : holder->second,
-                                   .eligible = asked == eligible.end() ? &kNobodyAsks : &asked->second});
-  }
-  const std::vector<uint32_t> owners = Assign(question);
-  size_t i = 0;
-  bool changes = false;
-  for (auto& [id, partition] : partitions_) {
-    const uint32_t owner = owners[i++];
-    partition.target = owner == kNobody ? std::string() : members[owner];
-    changes |= partition.target != partition.holder;
-  }
-  if (!changes) return;
-  row_.set_changed_at_ms(now.wall_ms);
-  row_.set_change(why);
+  // Whoever asks for the topic again says where to begin.
+  shapes_.erase(std::string(topic));
+  if (AsksFor(row_.last_asked(), topic)) row_.clear_last_asked();
+  // The 30 days of the other places may have counted from a commit to one of these.
+  if (members_.empty()) row_.set_empty_since_ms(now.wall_ms);
   row_changed_ = true;
 }
 
@@ -135,6 +136,7 @@ Result<PollTurn> Group::Poll(const PollCall& call, Now now) {
   const std::string& id = call.from.member;
   Expire(now);
   FLOTILLA_RETURN_IF_ERROR(CheckNotGone(id));
+  FLOTILLA_RETURN_IF_ERROR(CheckRoom(call.from));
   bool holds_nothing = false;
   if (const auto known = answered_.find(id); known != answered_.end()) {
     const Answered& last = known->second;
@@ -156,7 +158,7 @@ Result<PollTurn> Group::Poll(const PollCall& call, Now now) {
       token.claims = other;
       return PollTurn{.token = std::move(token), .partitions = {}, .taken_by = other};
     }
-    FLOTILLA_RETURN_IF_ERROR(Admit(call.from, now));
+    Admit(call.from, now);
   }
   Member& member = members_.at(id);
   Update(&member, call.from, /*reads_itself=*/false, now);
@@ -183,7 +185,8 @@ Status Group::Join(const JoinCall& call, Now now) {
   const std::string& id = call.from.member;
   Expire(now);
   FLOTILLA_RETURN_IF_ERROR(CheckNotGone(id));
-  if (!members_.contains(id)) FLOTILLA_RETURN_IF_ERROR(Admit(call.from, now));
+  FLOTILLA_RETURN_IF_ERROR(CheckRoom(call.from));
+  if (!members_.contains(id)) Admit(call.from, now);
   Update(&members_.at(id), call.from, /*reads_itself=*/true, now);
   for (auto& [place, partition] : partitions_) {
     if (partition.holder != id || partition.target == id || call.reads.contains(place)) continue;
@@ -199,6 +202,7 @@ void Group::Grant(const std::string& member, Now now) {
   for (auto& [id, partition] : partitions_) {
     if (partition.holder.empty() && partition.target == member) Give(id, &partition, member, now);
   }
+  NoteSettled(now);
 }
 
 void Group::Give(const PartitionId& id, Partition* partition, const std::string& holder, Now now) {
@@ -236,10 +240,20 @@ void Group::ToldRevoked(const std::string& member, std::set<PartitionId> partiti
   if (found != members_.end()) found->second.told_revoked = std::move(partitions);
 }
 
-Status Group::Admit(const MemberCall& call, Now now) {
-  if (members_.size() >= limits::kMembersMax) {
+Status Group::CheckRoom(const MemberCall& call) const {
+  const auto known = members_.find(call.member);
+  const Member* before = known != members_.end() ? &known->second : HolderOf(call.instance, call.member);
+  if (before == nullptr && members_.size() >= limits::kMembersMax) {
     return TooMany("members in group " + Quoted(name_), members_.size() + 1, limits::kMembersMax);
   }
+  size_t bytes = BytesOf(call.topics);
+  if (before != nullptr && bytes <= BytesOf(before->row.topics())) return {};
+  for (const auto& [id, member] : members_) bytes += &member == before ? 0 : BytesOf(member.row.topics());
+  if (bytes <= limits::kAskedBytesMax) return {};
+  return TooMany("bytes of topic names that the members of group " + Quoted(name_) + " ask for", bytes, limits::kAskedBytesMax);
+}
+
+void Group::Admit(const MemberCall& call, Now now) {
   Member& member = members_[call.member];
   member.row.set_member(call.member);
   member.row.set_instance(call.instance);
@@ -247,10 +261,12 @@ Status Group::Admit(const MemberCall& call, Now now) {
   row_changed_ = true;
   changed_members_.insert(call.member);
   if (const Member* before = HolderOf(call.instance, call.member)) {
+    // As long as the successor asks for the same, nothing is planned anew.
+    *member.row.mutable_topics() = before->row.topics();
+    member.row.set_rack(before->row.rack());
     const std::string replaced = before->row.member();
     Remove(replaced, call.member, "", now);
   }
-  return {};
 }
 
 void Group::Update(Member* member, const MemberCall& call, bool reads_itself, Now now) {
@@ -269,12 +285,21 @@ void Group::Update(Member* member, const MemberCall& call, bool reads_itself, No
   const bool joined = row.topics().empty();
   const bool other_topics = !std::equal(row.topics().begin(), row.topics().end(), call.topics.begin(), call.topics.end());
   const int64_t session_ms = call.session / std::chrono::milliseconds(1);
-  if (!other_topics && row.address() == call.address && row.session_ms() == session_ms) return;
+  const bool other_rack = cluster_.feature_level >= kRacksLevel && row.rack() != call.rack;
+  if (!other_topics && !other_rack && row.address() == call.address && row.session_ms() == session_ms) return;
   row.set_address(call.address);
   row.set_session_ms(session_ms);
   row.mutable_topics()->Assign(call.topics.begin(), call.topics.end());
   changed_members_.insert(call.member);
-  if (other_topics) Plan("member " + Quoted(call.member) + (joined ? " joined" : " asks for other topics"), now);
+  if (!other_topics && !other_rack) return;
+  if (cluster_.feature_level >= kRacksLevel) {
+    row.set_rack(call.rack);
+    *row_.mutable_last_asked() = row.topics();
+    row_changed_ = true;
+  }
+  const char* change = other_topics ? " asks for other topics" : " is in another rack";
+  regrouping_ = true;
+  Plan("member " + Quoted(call.member) + (joined ? " joined" : change), now);
 }
 
 void Group::Remove(const std::string& id, const std::string& by, const std::string& why, Now now) {
@@ -304,8 +329,10 @@ void Group::Remove(const std::string& id, const std::string& by, const std::stri
     row_.set_empty_since_ms(now.wall_ms);
     row_changed_ = true;
   }
-  if (by.empty()) Plan(why, now);
-  if (!by.empty()) {
+  if (by.empty()) {
+    regrouping_ = true;
+    Plan(why, now);
+  } else {
     gone_[id] = {.replaced_by = by, .until_ms = now.wall_ms + limits::kGoneMin.count()};
     changed_gone_.insert(id);
   }
@@ -361,6 +388,7 @@ void Group::Move(const PartitionId& id, Partition* partition, Offset next, Now n
   partition->next = next;
   partition->committed_at_ms = now.wall_ms;
   partition->lost_deliveries = 0;
+  partition->not_receivable_bytes = 0;
   if (next >= partition->careful_until) partition->careful_until = {};
   changed_partitions_.insert(id);
 }
@@ -401,6 +429,13 @@ void Group::ResetTo(const PartitionId& id, Offset offset, Now now) {
   RaiseEpoch(&partition, now);
   partition.careful_until = {};
   Move(id, &partition, offset, now);
+}
+
+void Group::NoteNotReceivable(const PartitionId& id, size_t bytes, Now now) {
+  const auto at = partitions_.find(id);
+  if (at == partitions_.end()) return;
+  at->second.not_receivable_bytes = bytes;
+  at->second.not_receivable_at = now.monotonic;
 }
 
 void Group::AcceptRecovery(const PartitionId& id, uint64_t recovery) {

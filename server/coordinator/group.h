@@ -13,11 +13,13 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "flotilla/internal/v1/group_state.pb.h"
@@ -43,8 +45,20 @@ struct TopicShape {
 };
 using TopicShapes = std::map<std::string, TopicShape, std::less<>>;
 
+// The feature level from which on groups keep their members' racks, how long a change took, and what was last asked for.
+inline constexpr uint32_t kRacksLevel = 4;
+
+// What a group may ask about the cluster. Unlike a change of topics, a change of these moves no partition.
+struct ClusterView {
+  uint32_t feature_level = 0;
+  // The rack of the partition's preferred leader; empty: none.
+  std::function<std::string(const PartitionId&)> rack_of = {};
+};
+
 // Whether a member that asked for `wanted`, a name or a beginning of names followed by '*', means the topic.
 bool Wants(std::string_view wanted, std::string_view topic);
+// Whether any of them does.
+bool AsksFor(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic);
 
 // Names an assignment of a partition: larger with each new holder and with each reset. 0: there was none yet.
 using Epoch = uint64_t;
@@ -56,6 +70,7 @@ struct MemberCall {
   std::string address = {};
   std::vector<std::string> topics = {};
   Duration session = {};
+  std::string rack = {};
 };
 
 struct PollCall {
@@ -127,11 +142,15 @@ class Group {
     Offset careful_until;
     uint32_t lost_deliveries = 0;
     Epoch epoch = 0;
+    // The size of the next record, if a member could not receive it, and when that was.
+    size_t not_receivable_bytes = 0;
+    MonotonicTime not_receivable_at;
   };
 
   Group(std::string name, Random random) : name_(std::move(name)), random_(random) {}
 
   // --- calls of members
+  void See(ClusterView cluster) { cluster_ = std::move(cluster); }
   // Takes up topics that came, and partitions that were added. LIMIT_EXCEEDED: more partitions than a group may have; nothing changed.
   Status Follow(const TopicShapes& shapes, Now now);
   // MEMBER_REPLACED, LIMIT_EXCEEDED.
@@ -168,6 +187,10 @@ class Group {
   void AcceptRecovery(const PartitionId& id, uint64_t recovery);
   // The topic is gone.
   void ForgetTopic(const Uuid& topic);
+  // Forgets the places in these partitions of a topic that no member asks for.
+  void ForgetPlaces(std::string_view topic, const std::vector<PartitionId>& places, Now now);
+  // The next record of the partition has so many bytes, which is too much for its member.
+  void NoteNotReceivable(const PartitionId& id, size_t bytes, Now now);
 
   // --- time
   // Ends sessions that have run out.
@@ -183,6 +206,10 @@ class Group {
   const internal::v1::GroupRow& row() const { return row_; }
   // All that members asked for.
   std::set<std::string> Wanted() const;
+  // A member that asks for the topic; null: none.
+  const Member* AskerOf(std::string_view topic) const;
+  // How many partitions are on their way to another member.
+  size_t ChangingHands() const;
 
   // --- rows
   bool changed() const;
@@ -208,7 +235,9 @@ class Group {
 
   Status Replaced(const std::string& member, const std::string& by) const;
   const Member* HolderOf(const std::string& instance, const std::string& but) const;
-  Status Admit(const MemberCall& call, Now now);
+  // LIMIT_EXCEEDED: the group could not be written with this member, or with what it asks for.
+  Status CheckRoom(const MemberCall& call) const;
+  void Admit(const MemberCall& call, Now now);
   void Update(Member* member, const MemberCall& call, bool reads_itself, Now now);
   // `by`: takes its place, and its partitions.
   void Remove(const std::string& member, const std::string& by, const std::string& why, Now now);
@@ -216,8 +245,10 @@ class Group {
   void Give(const PartitionId& id, Partition* partition, const std::string& holder, Now now);
   static void RaiseEpoch(Partition* partition, Now now);
   void Move(const PartitionId& id, Partition* partition, Offset next, Now now);
-  // Who should have what; nothing changes hands here.
+  // Who should have what; nothing changes hands here. An empty `why` carries on with the change of before.
   void Plan(const std::string& why, Now now);
+  // Notes when the last partition of a change has arrived.
+  void NoteSettled(Now now);
 
   const std::string name_;
   Random random_;
@@ -227,6 +258,9 @@ class Group {
   std::map<std::string, Gone> gone_;
   std::map<Uuid, uint32_t> partitions_at_first_;
   TopicShapes shapes_;
+  ClusterView cluster_;
+  // Members came or went, and their partitions have not all arrived. Only then do partitions move for the sake of racks.
+  bool regrouping_ = false;
   std::map<std::string, Answered> answered_;
 
   // Rows that are to be written.

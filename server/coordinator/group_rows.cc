@@ -2,6 +2,7 @@
 #include <optional>
 
 #include "server/coordinator/group.h"
+#include "server/coordinator/limits.h"
 
 namespace flotilla::coordinator {
 namespace {
@@ -66,6 +67,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
   for (const std::string& id : changed_gone_) {
     const auto found = gone_.find(id);
     if (found == gone_.end()) continue;  // whoever replays it forgets it by itself
+    if (static_cast<size_t>(change.gone_size()) == limits::kGoneWrittenMax) break;
     internal::v1::GoneMember& row = *change.add_gone();
     row.set_member(id);
     row.set_replaced_by(found->second.replaced_by);

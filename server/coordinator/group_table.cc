@@ -66,6 +66,8 @@ Status GroupTable::Apply(const internal::v1::GroupChange& change, Offset at) {
 
 void GroupTable::BeginSessions(Now now) {
   for (auto& [name, group] : groups_) group->BeginSessions(now);
+  // Replaying touched every group: changed() would look at all the idle ones until the next write.
+  std::erase_if(touched_, [this](const std::string& name) { return !groups_.contains(name) || !groups_.at(name)->changed(); });
 }
 
 std::vector<std::string> GroupTable::Expire(Now now) {
@@ -119,7 +121,7 @@ std::vector<internal::v1::GroupChange> GroupTable::TakeChanges(const Room& room)
   }
   for (size_t i = 0; i < kRewrittenAtOnce && !whole_at_.empty() && bytes < room.bytes_max; ++i) {
     const auto [at, name] = *whole_at_.begin();
-    if (at >= room.first || room.first - at < 2 * groups_.size() + kLogSlack) break;
+    if (at >= room.first || (at >= room.rewrite_before && room.first - at < 2 * groups_.size() + kLogSlack)) break;
     write(name, *groups_.at(name), true);
   }
   return changes;

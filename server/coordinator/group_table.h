@@ -48,6 +48,8 @@ class GroupTable {
   struct Room {
     Offset first;          // of the first record
     size_t bytes_max = 0;  // of all records, unless the first one alone is larger
+    // Groups that were last written whole before this are written whole again, however few records the log has.
+    Offset rewrite_before = {};
   };
   // What has changed, as one record each; and, where the log is long, groups that are written whole for its sake.
   std::vector<internal::v1::GroupChange> TakeChanges(const Room& room);

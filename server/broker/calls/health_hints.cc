@@ -34,9 +34,11 @@ std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image) {
   std::vector<v1::HealthProblem> hints;
   if (!image.cluster) return hints;
   if (const uint32_t possible = PossibleLevel(image); possible > image.feature_level()) {
+    const char* lacking = image.feature_level() == 1 ? "; it has no coordinators for consumer groups yet" : "";
     hints.push_back(Hint(v1::HEALTH_STATUS_OK, "FEATURE_LEVEL",
                          "the cluster is at feature level " + std::to_string(image.feature_level()) + ", and all its nodes know " +
-                             std::to_string(possible) + "; when no node has to go back to an older version: flotilla cluster upgrade"));
+                             std::to_string(possible) + lacking +
+                             "; when no node has to go back to an older version: flotilla cluster upgrade"));
   }
   if (std::string obstacle = metadata::SystemGrowthObstacle(image); !obstacle.empty()) {
     hints.push_back(Hint(v1::HEALTH_STATUS_OK, "FEW_COORDINATORS", std::move(obstacle)));

@@ -43,6 +43,10 @@ Duration LongestWaitOf(const Request&) {
 // Of members that read by themselves; else nothing that groups do not need anyway.
 uint32_t LevelOf(const v1::JoinGroupRequest&) { return kSelfReadersLevel; }
 uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : kSelfReadersLevel; }
+// Older nodes do not know these calls.
+constexpr uint32_t kOffsetCallsLevel = 4;
+uint32_t LevelOf(const v1::GetOffsetsRequest&) { return kOffsetCallsLevel; }
+uint32_t LevelOf(const v1::DeleteOffsetsRequest&) { return kOffsetCallsLevel; }
 template <typename Request>
 uint32_t LevelOf(const Request&) {
   return 0;
@@ -109,6 +113,10 @@ GroupCalls::GroupCalls(const MemberContext& member, Decisions& decisions, raft::
                                   &GroupCalls::Leave, true);
   Register<v1::CommitOffsetsRequest>({"/flotilla.v1.GroupService/CommitOffsets", "/flotilla.internal.v1.GroupService/CommitOffsets"},
                                      &GroupCalls::Commit, true);
+  Register<v1::GetOffsetsRequest>({"/flotilla.v1.GroupService/GetOffsets", "/flotilla.internal.v1.GroupService/GetOffsets"},
+                                  &GroupCalls::GetOffsets, true);
+  Register<v1::DeleteOffsetsRequest>({"/flotilla.v1.GroupService/DeleteOffsets", "/flotilla.internal.v1.GroupService/DeleteOffsets"},
+                                     &GroupCalls::DeleteOffsets, true);
   Register<v1::GetGroupRequest>({"/flotilla.v1.GroupService/GetGroup", "/flotilla.internal.v1.GroupService/GetGroup"}, &GroupCalls::Get,
                                 true);
   Register<v1::ResetOffsetsRequest>({"/flotilla.v1.GroupService/ResetOffsets", "/flotilla.internal.v1.GroupService/ResetOffsets"},
@@ -172,7 +180,7 @@ void GroupCalls::MakeCoordinators(uint64_t id) {
   decisions_.Submit(metadata::CreateTopic{.topic = {.topic_namespace = "", .name = std::string(metadata::kCoordinatorsTopic), .id = {}},
                                           .partition_count = metadata::kCoordinatorPartitions,
                                           .replication_factor = {},
-                                          .configs = {{"record_bytes_max", "8388608"}},
+                                          .configs = {{"record_bytes_max", std::to_string(coordinator::limits::kRecordBytesMax)}},
                                           .tag = {},
                                           .system = true},
                     [this, id](const metadata::Answer& answer) {
@@ -203,14 +211,6 @@ Group* GroupCalls::Current(GroupKeeper& keeper, const std::string& name) {
     OnGroupChanged(*coordinators_.GroupFor(name), name);
   }
   return group;
-}
-
-template <typename Response>
-void GroupCalls::AnswerWhenWritten(GroupKeeper& keeper, uint64_t id, const Response& response) {
-  keeper.WhenWritten([this, id, response](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(id, status);
-    member_.board.Answer(id, response);
-  });
 }
 
 void GroupCalls::WhenSure(uint64_t id, GroupId group, std::function<void()> then) {
@@ -454,6 +454,8 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
   response.set_group(request.group());
   response.set_last_change(group->row().change());
   response.set_last_change_time_ms(group->row().changed_at_ms());
+  if (const int64_t settled = group->row().settled_at_ms()) response.set_last_change_took_ms(settled - group->row().changed_at_ms());
+  response.set_partitions_changing_hands(static_cast<int32_t>(group->ChangingHands()));
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
   std::map<std::string, int32_t> held;
   std::vector<Spot> places;
@@ -466,6 +468,8 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
     if (place.next) row.set_offset(static_cast<int64_t>(place.next->value()));
     row.set_member(place.holder);
     row.set_commit_time_ms(place.committed_at_ms);
+    row.set_lost_deliveries(static_cast<int32_t>(place.lost_deliveries));
+    row.set_not_receivable_bytes(static_cast<int64_t>(place.not_receivable_bytes));
     ++held[place.holder];
     if (request.with_lag()) {
       places.push_back({.partition = partition,
@@ -484,8 +488,8 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
     *row.mutable_topics() = member.row.topics();
     row.set_partitions(held[name]);
     row.set_busy_since_ms(member.busy_since_ms);
-    const Duration left = member.heard + std::chrono::milliseconds(member.row.session_ms()) - now.monotonic;
-    row.set_session_left_ms(std::max<int64_t>(0, left / std::chrono::milliseconds(1)));
+    row.set_session_left_ms(SessionLeftMillis(member, now));
+    row.set_rack(member.row.rack());
   }
   // The groups may have decided more since this node was sure: a place that is told may not be lost with its leader.
   keeper.WhenWritten([this, id, places, response, now](const Status& written) {
@@ -504,6 +508,7 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
         } else if (!read.batches.empty()) {
           row.set_lag_ms(std::max<int64_t>(0, now.wall_ms - read.batches.front().header.append_timestamp_ms));
         }
+        if (row.has_lag_ms()) row.set_standstill_ms(std::clamp<int64_t>(now.wall_ms - row.commit_time_ms(), 0, row.lag_ms()));
       }
       member_.board.Answer(id, response);
     });

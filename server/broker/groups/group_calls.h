@@ -24,6 +24,7 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
   void Tick() override;
   size_t polls() const { return polls_.size() + joins_.size(); }
   const std::shared_ptr<const GroupLags>& lags() const { return lag_watch_.lags(); }
+  Coordinators& coordinators() { return coordinators_; }
 
  private:
   struct Method;
@@ -55,6 +56,15 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
   void Describe(uint64_t id, const v1::GetGroupRequest& request, GroupKeeper& keeper);
   void Reset(uint64_t id, const v1::ResetOffsetsRequest& request);
   void Delete(uint64_t id, const v1::DeleteGroupRequest& request);
+
+  // In group_offsets.cc.
+  void GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request);
+  void TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, GroupKeeper& keeper);
+  void DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request);
+  void ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, GroupKeeper& keeper);
+  // As WithGroups, once this node knows all topics and places that there were when the call came.
+  void WithAllKnown(uint64_t id, const std::string& group, const std::function<void(GroupKeeper&)>& then);
+
   void List(uint64_t id, const v1::ListGroupsRequest& request);
   void ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request);
   void ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, GroupKeeper& keeper);
@@ -113,5 +123,13 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
   };
   std::map<uint64_t, Listing> listings_;
 };
+
+template <typename Response>
+void GroupCalls::AnswerWhenWritten(GroupKeeper& keeper, uint64_t id, const Response& response) {
+  keeper.WhenWritten([this, id, response](const Status& status) {
+    if (!status.ok()) return member_.board.Fail(id, status);
+    member_.board.Answer(id, response);
+  });
+}
 
 }  // namespace flotilla::broker

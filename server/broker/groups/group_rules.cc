@@ -42,6 +42,17 @@ Status CheckTopics(const Request& request) {
   return {};
 }
 
+bool IsWord(std::string_view text) {
+  return std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
+}
+
+Status CheckRack(std::string_view rack) {
+  if (rack.size() > flotilla::limits::kRackBytesMax)
+    return TooMuch("rack", static_cast<int64_t>(rack.size()), flotilla::limits::kRackBytesMax);
+  if (IsWord(rack)) return {};
+  return Wrong("rack", "rack " + Quoted(rack) + " has a space or is not printable ASCII; write it as `flotilla node list` shows it");
+}
+
 // What Poll and JoinGroup say alike.
 template <typename Request>
 Status CheckMemberCall(const Request& request) {
@@ -49,6 +60,7 @@ Status CheckMemberCall(const Request& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
   if (!request.instance().empty()) FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.instance(), "instance"));
   FLOTILLA_RETURN_IF_ERROR(CheckTopics(request));
+  FLOTILLA_RETURN_IF_ERROR(CheckRack(request.rack()));
   FLOTILLA_RETURN_IF_ERROR(CheckGroupStart(request.start(), "start"));
   for (const auto& [field, value] : {std::pair{"max_wait_ms", request.max_wait_ms()}, std::pair{"session_ms", request.session_ms()}}) {
     if (value < 0) return Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
@@ -67,8 +79,7 @@ Status CheckGroupName(std::string_view name) { return CheckName(name, "group", "
 
 Status CheckMemberId(std::string_view id, const char* field) {
   if (id.size() > limits::kMemberIdBytesMax) return TooMuch(field, static_cast<int64_t>(id.size()), limits::kMemberIdBytesMax);
-  const bool printable = std::all_of(id.begin(), id.end(), [](char c) { return c > ' ' && c <= '~'; });
-  if (!id.empty() && printable) return {};
+  if (!id.empty() && IsWord(id)) return {};
   return Wrong(field,
                std::string(field) + " " + Quoted(id) +
                    " is none; use 1 to 64 printable ASCII characters without space, such as a UUID that the process draws when it starts");
@@ -119,6 +130,33 @@ std::string HoldersOf(const coordinator::Group& group) {
     if (holds) holders.push_back(Quoted(id) + (member.row.address().empty() ? "" : " at " + member.row.address()));
   }
   return metadata::NamesOf(holders);
+}
+
+int64_t SessionLeftMillis(const coordinator::Group::Member& member, coordinator::Now now) {
+  return std::max<int64_t>(0, member.row.session_ms() - (now.monotonic - member.heard) / std::chrono::milliseconds(1));
+}
+
+int64_t HeldUntilMillis(const coordinator::Group& group, coordinator::Now now) {
+  int64_t first = 0;
+  for (const auto& [id, partition] : group.partitions()) {
+    const auto holder = group.members().find(partition.holder);
+    if (holder == group.members().end()) continue;
+    const int64_t until = now.wall_ms + SessionLeftMillis(holder->second, now);
+    if (first == 0 || until < first) first = until;
+  }
+  return first;
+}
+
+coordinator::ClusterView ViewOf(const metadata::MetadataMachine& metadata) {
+  // By the preferred leader, which stays the same while nodes restart.
+  const auto rack_of = [&metadata](const coordinator::PartitionId& id) {
+    const auto& image = *metadata.image();
+    const auto* topic = image.FindTopic(id.topic);
+    if (topic == nullptr || id.partition >= topic->partitions.size()) return std::string();
+    const auto* node = image.FindNode(topic->partitions[id.partition]->preferred_leader);
+    return node == nullptr ? std::string() : node->description.rack;
+  };
+  return {.feature_level = metadata.image()->feature_level(), .rack_of = rack_of};
 }
 
 Status NoSuchGroup(const std::string& name) {

@@ -11,6 +11,7 @@
 #include "server/coordinator/group.h"
 #include "server/coordinator/limits.h"
 #include "server/metadata/image.h"
+#include "server/metadata/metadata_machine.h"
 #include "storage/base/clock.h"
 #include "storage/base/status.h"
 
@@ -46,11 +47,17 @@ coordinator::MemberCall MemberCallOf(const Request& request, const Caller* calle
           .instance = request.instance(),
           .address = AddressText(caller),
           .topics = {request.topics().begin(), request.topics().end()},
-          .session = SessionOf(request)};
+          .session = SessionOf(request),
+          .rack = request.rack()};
 }
+// `metadata` outlives the view.
+coordinator::ClusterView ViewOf(const metadata::MetadataMachine& metadata);
 
 // "a" at 10.0.0.1, "b" at 10.0.0.2 and 8 more: who has partitions.
 std::string HoldersOf(const coordinator::Group& group);
+// When the first session of a member with partitions ends, by the wall clock; 0: nobody has any.
+int64_t HeldUntilMillis(const coordinator::Group& group, coordinator::Now now);
+int64_t SessionLeftMillis(const coordinator::Group::Member& member, coordinator::Now now);
 Status NoSuchGroup(const std::string& name);
 Status NoSuchTopic(const std::string& name);
 

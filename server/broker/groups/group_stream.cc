@@ -84,6 +84,7 @@ void GroupStream::Join() {
   *request.mutable_topics() = start_.topics();
   request.set_member(start_.member());
   request.set_instance(start_.instance());
+  request.set_rack(start_.rack());
   request.set_session_ms(start_.session_ms());
   *request.mutable_start() = start_.begin();
   const Duration wait = std::min<Duration>(kJoinWait, session_ / 6);

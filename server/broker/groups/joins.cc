@@ -70,6 +70,7 @@ void Joins::Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced) 
   if (asked.missing) AddMissing(*asked.missing, join.response.mutable_notices());
   Group& group = keeper.groups().Make(request.group());
   const coordinator::Now now = keeper.now();
+  group.See(ViewOf(member_.metadata));
   Status status = coordinators_.TakeUp(request.topics(), &group, now);
   if (status.ok()) status = group.Join(join.call, now);
   const std::vector<HeldPartition> held = group.HeldBy(request.member());

@@ -27,6 +27,14 @@ constexpr size_t kBytesBesideRecords = 32 * flotilla::limits::kKiB;
 constexpr size_t kAnswerBytesMax = 3 * flotilla::limits::kMiB;
 // An answer without records after an error is held back so long, so that a member does not ask a thousand times a second.
 constexpr Duration kAfterError = std::chrono::milliseconds(500);
+// A record that is too large for its member is not read again for so long; after that it may have been trimmed away.
+constexpr Duration kNotReceivableFor = std::chrono::seconds(5);
+// What is known of partitions is dropped so often, with that of deleted ones. It costs each member one fetch of everything.
+constexpr Duration kBacklogsKept = std::chrono::minutes(10);
+
+size_t RecordsWanted(const v1::PollRequest& request) {
+  return static_cast<size_t>(request.max_records() == 0 ? kRecordsDefault : std::min(request.max_records(), kRecordsMax));
+}
 
 size_t AnswerBytes(const v1::PollRequest& request) {
   const auto asked = static_cast<size_t>(std::max(request.receive_bytes_max(), 0));
@@ -92,6 +100,7 @@ void Polls::Turn(uint64_t id, const v1::PollRequest& request, bool synced) {
   const Caller client = *caller;
   coordinator::Group& group = keeper.groups().Make(request.group());
   const coordinator::Now now = keeper.now();
+  group.See(ViewOf(member_.metadata));
   if (Status status = coordinators_.TakeUp(request.topics(), &group, now); !status.ok()) return member_.board.Fail(id, status);
   Result<coordinator::PollTurn> turn = group.Poll(CallOf(id, request, *done), now);
   keeper.WhenWritten([](const Status&) {});  // it may take its time while the partitions are read
@@ -139,6 +148,15 @@ v1::PollNotice& Polls::Notice(Poll* poll, v1::PollNoticeKind kind, const Partiti
   return AddNotice(member_.image(), kind, partition, poll->response.mutable_notices());
 }
 
+void Polls::TellNotReceivable(Poll* poll, const PartitionId& partition, const PolledRecords::TooLarge& record) {
+  v1::PollNotice& notice = Notice(poll, v1::POLL_NOTICE_KIND_NOT_RECEIVABLE, partition);
+  notice.set_offset(static_cast<int64_t>(record.offset.value()));
+  notice.set_next_offset(static_cast<int64_t>(record.offset.value()));
+  notice.set_message("the record has " + std::to_string(record.bytes) +
+                     " bytes, more than fit into an answer to this client; raise receive_bytes_max and the limit of the stub, or pass it "
+                     "with skip");
+}
+
 coordinator::Group* Polls::GroupOf(const Poll& poll) {
   GroupKeeper& keeper = coordinators_.KeeperOf(poll.keeper);
   return keeper.ready() ? keeper.groups().Find(poll.request.group()) : nullptr;
@@ -150,38 +168,70 @@ void Polls::Read(uint64_t id) {
   Poll& poll = polls_.at(id);
   coordinator::Group* group = GroupOf(poll);
   if (group == nullptr) return End(id);
-  // What the turn said may have changed meanwhile: a place was looked up, or somebody reset the group.
-  std::vector<std::pair<PartitionId, Offset>> places;
-  for (const HeldPartition& held : poll.turn.partitions) {
-    const auto at = group->partitions().find(held.id);
-    if (at == group->partitions().end() || !at->second.next || at->second.mark != held.mark) continue;
-    if (TopicInUse(member_.image(), held.id.topic) != nullptr) places.emplace_back(held.id, *at->second.next);
-  }
   // That a topic is missing can wait.
   const bool news = std::any_of(poll.response.notices().begin(), poll.response.notices().end(),
                                 [](const v1::PollNotice& notice) { return notice.kind() != v1::POLL_NOTICE_KIND_TOPIC_MISSING; });
   if (news || group->IsUnsettled(poll.request.member())) poll.until = 0;
-  if (places.empty()) {
+  std::vector<PollRead>& reads = poll.reads;
+  reads = ReadsOf(&poll, *group);
+  if (reads.empty()) {
     poll.stage = Stage::kWaiting;
     if (poll.until <= member_.time.now()) End(id);
     return;
   }
   poll.stage = Stage::kReading;
   // Each answer begins with another partition, so that none waits behind a busy one.
-  std::rotate(places.begin(), places.begin() + static_cast<ptrdiff_t>(poll.turn.token.number % places.size()), places.end());
-  if (places.size() > limits::kRequestItemsMax) {
-    places.resize(limits::kRequestItemsMax);
+  std::rotate(reads.begin(), reads.begin() + static_cast<ptrdiff_t>(poll.turn.token.number % reads.size()), reads.end());
+  if (reads.size() > limits::kRequestItemsMax) {
+    reads.resize(limits::kRequestItemsMax);
     poll.until = std::min(poll.until, member_.time.In(kAfterError));  // then the others get their turn
   }
-  v1::FetchRequest request;
-  request.set_max_wait_ms(static_cast<int32_t>(member_.time.Until(poll.until) / std::chrono::milliseconds(1)));
-  for (const auto& [partition, next] : places) {
-    v1::FetchPartition& wanted = *request.add_partitions();
-    wanted.mutable_topic()->set_topic_id(partition.topic.ToString());
-    wanted.set_partition(static_cast<int32_t>(partition.partition));
-    wanted.mutable_start()->set_offset(static_cast<int64_t>(next.value()));
+  // Records that come alone take turns with the others, so that the answer is filled in another order.
+  const bool careful =
+      std::any_of(poll.turn.partitions.begin(), poll.turn.partitions.end(), [](const HeldPartition& held) { return held.careful; });
+  if (!careful) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(poll.request));
+  if (poll.narrow.empty()) return FetchAll(id);
+  poll.narrow_until = member_.time.In(limits::kFetchGatherMax);
+  Fetch(id, poll.narrow, Duration::zero());
+}
+
+// What the turn said may have changed meanwhile: a place was looked up, or somebody reset the group.
+std::vector<PollRead> Polls::ReadsOf(Poll* poll, const coordinator::Group& group) {
+  std::vector<PollRead> reads;
+  const MonotonicTime now = member_.time.clock().Now();
+  for (const HeldPartition& held : poll->turn.partitions) {
+    const auto at = group.partitions().find(held.id);
+    if (at == group.partitions().end() || TopicInUse(member_.image(), held.id.topic) == nullptr) continue;
+    const coordinator::Group::Partition& place = at->second;
+    if (!place.next || place.mark != held.mark) continue;
+    if (place.not_receivable_bytes > AnswerBytes(poll->request) && now - place.not_receivable_at < kNotReceivableFor) {
+      TellNotReceivable(poll, held.id, {.offset = *place.next, .bytes = place.not_receivable_bytes});
+      continue;
+    }
+    reads.push_back({.partition = held.id, .next = *place.next});
   }
-  fetches_.Begin(id, request, poll.caller, [this, id](Result<FetchAnswer> answer) { OnFetched(id, std::move(answer)); });
+  return reads;
+}
+
+void Polls::FetchAll(uint64_t id) {
+  Poll& poll = polls_.at(id);
+  poll.narrow.clear();
+  Fetch(id, poll.reads, member_.time.Until(poll.until));
+}
+
+void Polls::Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait) {
+  v1::FetchRequest request;
+  request.set_max_wait_ms(static_cast<int32_t>(wait / std::chrono::milliseconds(1)));
+  for (const PollRead& read : reads) {
+    v1::FetchPartition& wanted = *request.add_partitions();
+    wanted.mutable_topic()->set_topic_id(read.partition.topic.ToString());
+    wanted.set_partition(static_cast<int32_t>(read.partition.partition));
+    wanted.mutable_start()->set_offset(static_cast<int64_t>(read.next.value()));
+    wanted.set_max_bytes(static_cast<int32_t>(read.bytes_max));
+  }
+  Poll& poll = polls_.at(id);
+  poll.fetch = next_fetch_++;
+  fetches_.Begin(poll.fetch, request, poll.caller, [this, id](Result<FetchAnswer> answer) { OnFetched(id, std::move(answer)); });
 }
 
 void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
@@ -191,6 +241,8 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
   if (!answer.ok()) return Fail(id, answer.status());
   coordinator::Group* group = GroupOf(poll);
   if (group == nullptr) return End(id);
+  backlogs_.Learn(*answer, RecordsWanted(poll.request));
+  if (!poll.narrow.empty() && !Suffices(poll.narrow, *answer, RecordsWanted(poll.request))) return FetchAll(id);
   bool records = false;
   bool failed = false;
   for (const FetchedPartition& fetched : answer->partitions) {
@@ -269,8 +321,7 @@ void Polls::Compose(uint64_t id, FetchAnswer answer) {
   std::stable_sort(sources.begin(), sources.end(), [careful_turn](const Source& a, const Source& b) {
     return careful_turn ? a.careful > b.careful : a.careful < b.careful;
   });
-  const int32_t asked = poll.request.max_records();
-  const auto records_max = static_cast<size_t>(asked == 0 ? kRecordsDefault : std::min(asked, kRecordsMax));
+  const size_t records_max = RecordsWanted(poll.request);
   workers_.Post([this, id, sources = std::move(sources), records_max, bytes_max = AnswerBytes(poll.request)]() mutable {
     thread_local partition::Decompressor decompressor;
     Composed composed;
@@ -305,12 +356,11 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
   if (group == nullptr) return End(id);
   if (composed.too_large) {
     const auto& [partition, record] = *composed.too_large;
-    v1::PollNotice& notice = Notice(&poll, v1::POLL_NOTICE_KIND_NOT_RECEIVABLE, partition);
-    notice.set_offset(static_cast<int64_t>(record.offset.value()));
-    notice.set_next_offset(static_cast<int64_t>(record.offset.value()));
-    notice.set_message("the record has " + std::to_string(record.bytes) +
-                       " bytes, more than fit into an answer to this client; raise receive_bytes_max and the limit of the stub, or pass it "
-                       "with skip");
+    TellNotReceivable(&poll, partition, record);
+    const auto at = group->partitions().find(partition);
+    if (at != group->partitions().end() && at->second.next == record.offset) {
+      group->NoteNotReceivable(partition, record.bytes, coordinators_.KeeperOf(poll.keeper).now());
+    }
   }
   // With the marks of when it was read: where the group was reset meanwhile, the token commits nothing.
   for (const HeldPartition& held : poll.turn.partitions) {
@@ -325,7 +375,7 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
 
 void Polls::End(uint64_t id) {
   Poll& poll = polls_.at(id);
-  if (poll.stage == Stage::kReading) fetches_.Cancel(id);
+  if (poll.stage == Stage::kReading) fetches_.Cancel(poll.fetch);
   poll.stage = Stage::kEnding;
   GroupKeeper& keeper = coordinators_.KeeperOf(poll.keeper);
   keeper.WhenWritten([this, id](const Status& status) {
@@ -339,10 +389,13 @@ void Polls::Answer(uint64_t id) {
   Poll& poll = polls_.at(id);
   coordinator::Group* group = GroupOf(poll);
   if (group != nullptr) {
-    group->HandOut(poll.request.member(), poll.turn.token, coordinators_.KeeperOf(poll.keeper).now());
-    const std::string taken = poll.turn.taken_by.empty() ? HoldersOf(*group) : Quoted(poll.turn.taken_by) + ", which has the same instance";
+    const coordinator::Now now = coordinators_.KeeperOf(poll.keeper).now();
+    group->HandOut(poll.request.member(), poll.turn.token, now);
     if (poll.turn.partitions.empty() && poll.response.notices().empty() && !group->IsUnsettled(poll.request.member())) {
-      AddNothingAssigned(taken, poll.response.mutable_notices());
+      const std::string& taken_by = poll.turn.taken_by;
+      AddNothingAssigned(taken_by.empty() ? HoldersOf(*group) : Quoted(taken_by) + ", which has the same instance",
+                         poll.response.mutable_notices());
+      poll.response.mutable_notices(0)->set_held_until_ms(HeldUntilMillis(*group, now));
     }
   }
   poll.response.set_token(coordinator::Encode(poll.turn.token));
@@ -354,7 +407,7 @@ void Polls::Answer(uint64_t id) {
 void Polls::Fail(uint64_t id, const Status& status) {
   const auto found = polls_.find(id);
   if (found == polls_.end()) return;
-  if (found->second.stage == Stage::kReading) fetches_.Cancel(id);
+  if (found->second.stage == Stage::kReading) fetches_.Cancel(found->second.fetch);
   polls_.erase(found);
   member_.board.Fail(id, status);
 }
@@ -388,8 +441,18 @@ void Polls::OnGroupChanged(GroupId keeper, const std::string& name) {
 
 void Polls::Tick() {
   fetches_.Tick();
+  if (clear_backlogs_at_ <= member_.time.now()) {
+    backlogs_.Clear();
+    clear_backlogs_at_ = member_.time.In(kBacklogsKept);
+  }
   std::vector<uint64_t> over;
   for (const auto& [id, poll] : polls_) {
+    if (poll.stage == Stage::kReading && !poll.narrow.empty() && poll.narrow_until <= member_.time.now()) {
+      // A leader that does not answer shall not hold up the member's other partitions.
+      fetches_.Cancel(poll.fetch);
+      backlogs_.Forget(poll.narrow);
+      FetchAll(id);
+    }
     // A read that outlasts its wait has found no leader anywhere.
     const raft::Tick until = poll.stage == Stage::kReading ? poll.until + member_.time.Ticks(kAfterError) : poll.until;
     if ((poll.stage == Stage::kWaiting || poll.stage == Stage::kReading) && until <= member_.time.now()) over.push_back(id);

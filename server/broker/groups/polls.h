@@ -14,6 +14,7 @@
 
 #include "flotilla/v1/group.pb.h"
 #include "server/broker/data/fetch_session.h"
+#include "server/broker/groups/backlogs.h"
 #include "server/broker/groups/group_places.h"
 #include "server/broker/groups/polled_records.h"
 
@@ -49,6 +50,11 @@ class Polls final {
     v1::PollResponse response;  // without token and records
     std::string records;        // as fields of the response
     raft::Tick until = 0;
+    std::vector<PollRead> reads;  // in the order in which the answer is filled
+    // Not empty: only these are being fetched, and all others too unless they have answered by `narrow_until`.
+    std::vector<PollRead> narrow;
+    raft::Tick narrow_until = 0;
+    uint64_t fetch = 0;  // its ticket
   };
   struct Composed;
 
@@ -56,6 +62,9 @@ class Polls final {
   coordinator::PollCall CallOf(uint64_t id, const v1::PollRequest& request, const coordinator::PollToken& done) const;
   void Place(uint64_t id, const Poll& poll);
   void Read(uint64_t id);
+  std::vector<PollRead> ReadsOf(Poll* poll, const coordinator::Group& group);
+  void Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait);
+  void FetchAll(uint64_t id);
   void OnFetched(uint64_t id, Result<FetchAnswer> answer);
   // The group's place is not in the log (any more).
   void GoOnInLog(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched);
@@ -69,6 +78,7 @@ class Polls final {
   void EndOthersOf(uint64_t id, const Poll& poll);
   coordinator::Group* GroupOf(const Poll& poll);
   v1::PollNotice& Notice(Poll* poll, v1::PollNoticeKind kind, const coordinator::PartitionId& partition);
+  void TellNotReceivable(Poll* poll, const coordinator::PartitionId& partition, const PolledRecords::TooLarge& record);
 
   const MemberContext member_;
   raft::Executor& workers_;
@@ -76,6 +86,9 @@ class Polls final {
   GroupPlaces& places_;
   FetchTotals totals_;
   Fetches fetches_;
+  uint64_t next_fetch_ = 1;
+  Backlogs backlogs_;
+  raft::Tick clear_backlogs_at_ = 0;
   std::map<uint64_t, Poll> polls_;
 };
 

@@ -1,0 +1,54 @@
+// What polls have learned of partitions: where they end, and how large their records are. A member with 60 full partitions that asks for
+// 100 records is served from a batch or two of one partition, instead of a mebibyte of each.
+//
+//   std::vector<PollRead> few = backlogs.Narrow(all, 100);    // empty: fetch all
+//   ... fetch them ...
+//   backlogs.Learn(answer, 100);
+//   if (!Suffices(few, answer, 100)) ... fetch all ...
+//
+// These are guesses, and no records are kept: a wrong guess costs a second fetch, and changes no answer. Pure.
+#pragma once
+
+#include <cstddef>
+#include <map>
+#include <vector>
+
+#include "server/broker/client_api.h"
+#include "server/coordinator/poll_token.h"
+
+namespace flotilla::broker {
+
+struct PollRead {
+  coordinator::PartitionId partition;
+  Offset next;
+  size_t bytes_max = 0;  // 0: as much as a fetch brings; one batch comes in any case
+};
+
+class Backlogs {
+ public:
+  // The first of `reads`, as many as have so many records together, each with the bytes that this takes. Empty: fewer are known to wait.
+  std::vector<PollRead> Narrow(const std::vector<PollRead>& reads, size_t records) const;
+  // From a fetch for a poll of so many records.
+  void Learn(const FetchAnswer& answer, size_t records);
+  void Forget(const std::vector<PollRead>& reads);
+  void Clear() { known_.clear(); }
+
+ private:
+  struct Known {
+    Offset end;
+    size_t record_bytes = 0;  // on average; 0: no record was seen
+    size_t batch_bytes = 0;   // of the largest
+    // The batch in which the next poll begins: its first offset, and one past its last.
+    Offset batch_first;
+    Offset batch_end;
+
+    size_t BytesFor(Offset next, size_t records) const;
+  };
+
+  std::map<coordinator::PartitionId, Known> known_;
+};
+
+// Whether the answer to narrowed `reads` has all that a poll of so many records would take from a fetch of everything.
+bool Suffices(const std::vector<PollRead>& reads, const FetchAnswer& answer, size_t records);
+
+}  // namespace flotilla::broker

@@ -1,0 +1,96 @@
+// GroupService.GetOffsets and DeleteOffsets, on the node that keeps the group.
+#include <algorithm>
+#include <optional>
+#include <set>
+
+#include "server/broker/calls/describe.h"
+#include "server/broker/groups/group_calls.h"
+#include "server/broker/groups/group_rules.h"
+
+namespace flotilla::broker {
+namespace {
+
+using coordinator::Group;
+
+v1::GroupOffset OffsetOf(const metadata::Topic& topic, uint32_t partition, Offset next) {
+  v1::GroupOffset offset;
+  *offset.mutable_topic() = RefOf(topic);
+  offset.set_partition(static_cast<int32_t>(partition));
+  offset.set_offset(static_cast<int64_t>(next.value()));
+  return offset;
+}
+
+Status StillAsked(const Group& group, const Group::Member& member, const std::string& topic) {
+  return Refuse(Refusal::kConsumerGroupActive, "member " + Quoted(member.row.member()) + " of group " + Quoted(group.name()) +
+                                                   " asks for topic " + Quoted(topic) +
+                                                   "; stop the members that read it, or reset the group instead")
+      .With("consumer_group", group.name())
+      .With("members", group.members().size());
+}
+
+}  // namespace
+
+// A place in a topic that this node has not heard of would be left out, and its reader would begin anew.
+void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::function<void(GroupKeeper&)>& then) {
+  const auto when_sure = [this, id, group, then](GroupKeeper& keeper) {
+    WhenSure(id, *coordinators_.GroupFor(group), [then, &keeper] { then(keeper); });
+  };
+  member_.board.SyncMetadata([this, id, group, when_sure](const Status& synced) {
+    if (!synced.ok()) return member_.board.Fail(id, synced);
+    WithGroups(id, group, when_sure);
+  });
+}
+
+void GroupCalls::GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request) {
+  WithAllKnown(id, request.group(), [this, id, request](GroupKeeper& keeper) { TellOffsets(id, request, keeper); });
+}
+
+void GroupCalls::TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, GroupKeeper& keeper) {
+  std::optional<Uuid> only;
+  if (request.has_topic()) {
+    const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
+    if (!found.ok()) return member_.board.Fail(id, found.status());
+    only = (*found)->id;
+  }
+  v1::GetOffsetsResponse response;
+  const Group* group = keeper.groups().Find(request.group());
+  if (group == nullptr) return AnswerWhenWritten(keeper, id, response);
+  for (const auto& [partition, place] : group->partitions()) {
+    const metadata::Topic* topic = TopicInUse(member_.image(), partition.topic);
+    if (topic == nullptr || !place.next || (only && *only != topic->id)) continue;
+    *response.add_offsets() = OffsetOf(*topic, partition.partition, *place.next);
+  }
+  std::stable_sort(response.mutable_offsets()->begin(), response.mutable_offsets()->end(),
+                   [](const v1::GroupOffset& a, const v1::GroupOffset& b) { return a.topic().name() < b.topic().name(); });
+  AnswerWhenWritten(keeper, id, response);
+}
+
+void GroupCalls::DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request) {
+  WithAllKnown(id, request.group(), [this, id, request](GroupKeeper& keeper) { ForgetOffsets(id, request, keeper); });
+}
+
+void GroupCalls::ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, GroupKeeper& keeper) {
+  const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
+  if (!found.ok()) return member_.board.Fail(id, found.status());
+  const metadata::Topic& topic = **found;
+  std::set<uint32_t> only;
+  for (const int32_t number : request.partitions()) {
+    const Result<metadata::PartitionKey> key = FindPartition(request.topic(), number, member_.image());
+    if (!key.ok()) return member_.board.Fail(id, key.status());
+    only.insert(key->partition);
+  }
+  Group* group = Current(keeper, request.group());
+  if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
+  if (const Group::Member* asker = group->AskerOf(topic.name)) return member_.board.Fail(id, StillAsked(*group, *asker, topic.name));
+  v1::DeleteOffsetsResponse response;
+  std::vector<coordinator::PartitionId> places;
+  for (const auto& [partition, place] : group->partitions()) {
+    if (partition.topic != topic.id || (!only.empty() && !only.contains(partition.partition))) continue;
+    places.push_back(partition);
+    if (place.next) *response.add_offsets() = OffsetOf(topic, partition.partition, *place.next);
+  }
+  if (!request.validate_only() && !places.empty()) group->ForgetPlaces(topic.name, places, keeper.now());
+  AnswerWhenWritten(keeper, id, response);
+}
+
+}  // namespace flotilla::broker
