@@ -229,8 +229,8 @@ Status RunningNode::StartServers() {
   const Step step("ports_opened");
   const NodeSecurity::Port peer_port = security_->peer_port();
   const NodeSecurity::Port client_port = security_->client_port();
-  Result<std::unique_ptr<rpc::PeerServer>> peers =
-      rpc::PeerServer::Start({.address = ToString(config_.listen.peer), .credentials = peer_port.plain, .tls = peer_port.tls}, *broker_);
+  Result<std::unique_ptr<rpc::PeerServer>> peers = rpc::PeerServer::Start(
+      {.address = ToString(config_.listen.peer), .credentials = peer_port.plain, .tls = peer_port.tls, .check = peer_port.check}, *broker_);
   if (!peers.ok()) return peers.status();
   peer_server_ = *std::move(peers);
   Result<std::unique_ptr<rpc::client::ClientServer>> clients =

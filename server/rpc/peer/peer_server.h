@@ -12,6 +12,7 @@
 #include <string>
 
 #include "server/broker/peer_api.h"
+#include "server/rpc/credentials.h"
 #include "server/rpc/listener.h"
 #include "server/rpc/peer/peer_limits.h"
 #include "storage/base/status.h"
@@ -28,6 +29,8 @@ struct PeerServerOptions {
   std::shared_ptr<grpc::ServerCredentials> credentials;
   // Of those that speak TLS; callers then have to show a node's certificate. Null: there are none.
   std::shared_ptr<grpc::ServerCredentials> tls = nullptr;
+  // Asked for every call, and each second while it is open. Null: the handshake alone decides.
+  CertificateCheck check = nullptr;
   PeerLimits limits = {};
 };
 
