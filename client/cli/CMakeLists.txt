@@ -32,11 +32,14 @@ flotilla_library(
           perf_report.cc
           produce_command.cc
           produce_outcome.cc
+          profile_commands.cc
+          profiles.cc
           program.cc
           quorum_command.cc
           record_text.cc
           reflection.cc
           retention_text.cc
+          secrets.cc
           session.cc
           table.cc
           text.cc

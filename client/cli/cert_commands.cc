@@ -1,8 +1,4 @@
 // flotilla cert: an authority of one's own, and certificates for nodes and clients. Talks to no broker.
-#include <fcntl.h>
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cerrno>
@@ -17,6 +13,7 @@
 #include "client/cli/table.h"
 #include "storage/tls/certificate.h"
 #include "storage/tls/issue.h"
+#include "storage/tls/revocation.h"
 
 namespace flotilla::cli {
 namespace {
@@ -30,6 +27,8 @@ struct CertOptions {
   int days = tls::kDays;
   bool replace = false;
   std::string file;
+  std::vector<std::string> revoked;  // names or files
+  std::vector<std::string> serials;
 };
 
 // Where a certificate and its key are, in one's folder.
@@ -57,22 +56,37 @@ client::Result<std::string> ReadCertFile(const std::string& path) {
   return text;
 }
 
-// Whole or not at all. Who may read it is settled before anything is in it.
 client::Error WriteCertFile(const std::string& path, const std::string& text, mode_t mode) {
-  const std::string fresh = path + ".new";
-  ::unlink(fresh.c_str());
-  const int file = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-  if (file < 0) return CertFileTrouble(path, "cannot be written", errno);
-  ::fchmod(file, mode);
-  const bool written = ::write(file, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(file) == 0;
-  const int error = errno;
-  ::close(file);
-  if (!written || ::rename(fresh.c_str(), path.c_str()) != 0) {
-    const int why = written ? errno : error;
-    ::unlink(fresh.c_str());
-    return CertFileTrouble(path, "cannot be written", why);
-  }
-  return {};
+  const int error = ReplaceFile(path, text, mode);
+  return error == 0 ? client::Error() : CertFileTrouble(path, "cannot be written", error);
+}
+
+client::Result<tls::Issued> ReadAuthority(const std::string& directory) {
+  const CertPaths paths(directory, kAuthorityName);
+  const client::Result<std::string> certificate = ReadCertFile(paths.certificate);
+  const client::Result<std::string> key = ReadCertFile(paths.key);
+  if (certificate.ok() && key.ok()) return tls::Issued{.certificate = *certificate, .key = *key};
+  return (certificate.ok() ? key : certificate)
+      .error()
+      .Prefixed("the authority's files are in the folder that flotilla cert init made (--dir)");
+}
+
+std::string RevocationsPath(const std::string& directory) {
+  return (std::filesystem::path(directory) / "ca.crl").lexically_normal().string();
+}
+
+// Without serials it only sees to it that there is a list.
+client::Error AddRevocations(const std::string& directory, const tls::Issued& authority, const std::vector<std::string>& serials) {
+  const FolderLock lock(directory);
+  const std::string path = RevocationsPath(directory);
+  std::error_code ignored;
+  const bool exists = std::filesystem::exists(path, ignored);
+  if (exists && serials.empty()) return {};
+  const client::Result<std::string> old = exists ? ReadCertFile(path) : client::Result<std::string>("");
+  if (!old.ok()) return old.error();
+  if (exists && old->empty()) return CertMistake(path + " is empty, and what it named would count again; copy it back from a node");
+  const Result<std::string> list = tls::Revoke(authority, *old, serials, SystemClock().WallMillis() / 1000);
+  return list.ok() ? WriteCertFile(path, *list, 0644) : CertMistake(std::string(list.status().message()));
 }
 
 client::Error WriteIssued(const CertPaths& paths, const tls::Issued& issued) {
@@ -113,33 +127,34 @@ int InitAuthority(Session& session, const CertOptions& options) {
   if (const flotilla::Status name = tls::CheckName(options.name); !name.ok()) return session.Fail(CertMistake(std::string(name.message())));
   const tls::Issued issued = tls::MakeAuthority(options.name, {.now_s = SystemClock().WallMillis() / 1000, .days = options.days});
   if (const client::Error error = WriteIssued(paths, issued); !error.ok()) return session.Fail(error);
+  if (const client::Error error = AddRevocations(options.directory, issued, {}); !error.ok()) return session.Fail(error);
   return ShowIssued(session, paths, issued,
                     "Keep " + paths.key +
                         " to yourself: who has it can let anybody in. No node and no client needs it.\nNext, for each node:\n" +
                         "  flotilla cert node NAME --address ADDRESS --dir " + options.directory);
 }
 
-std::string NextForNode(const CertPaths& authority, const CertPaths& paths, const std::string& host) {
-  return "Copy them to the node, with the authority's certificate:\n  scp " + authority.certificate + " root@" + host +
-         ":/etc/flotilla/ca.crt\n  scp " + paths.certificate + " root@" + host + ":/etc/flotilla/node.crt\n  scp " + paths.key + " root@" +
-         host + ":/etc/flotilla/node.key\n  ssh root@" + host +
+std::string NextForNode(const std::string& directory, const CertPaths& paths, const std::string& host) {
+  const std::string there = " root@" + (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":/etc/flotilla/";
+  return "Copy them to the node, with the authority's certificate and its list of revoked ones:\n  scp " +
+         CertPaths(directory, kAuthorityName).certificate + " " + RevocationsPath(directory) + there + "\n  scp " + paths.certificate +
+         there + "node.crt\n  scp " + paths.key + there + "node.key\n  ssh root@" + host +
          " chown flotilla: /etc/flotilla/node.key\nand write into its /etc/flotilla/flotilla.yaml, the same on every node:\n"
-         "  tls: {mode: required, ca: /etc/flotilla/ca.crt, cert: /etc/flotilla/node.crt, key: /etc/flotilla/node.key}";
+         "  tls: {mode: required, ca: /etc/flotilla/ca.crt, crl: /etc/flotilla/ca.crl, cert: /etc/flotilla/node.crt, "
+         "key: /etc/flotilla/node.key}";
 }
 
 std::string NextForClient(const CertPaths& authority, const CertPaths& paths) {
   return "Give the program these two and " + authority.certificate + ", and nobody else the key. To try them:\n  flotilla --ca " +
          authority.certificate + " --cert " + paths.certificate + " --key " + paths.key +
-         " -b HOST cluster health\nFLOTILLA_CA, FLOTILLA_CERT and FLOTILLA_KEY do the same.";
+         " -b HOST cluster health\nFLOTILLA_CA, FLOTILLA_CERT and FLOTILLA_KEY do the same, and flotilla profile add keeps them.";
 }
 
-// Those of the certificate that is replaced, when none are given.
-std::vector<std::string> HostsFor(const CertOptions& options, const CertPaths& paths) {
-  if (!options.hosts.empty() || !options.replace) return options.hosts;
-  const client::Result<std::string> old = ReadCertFile(paths.certificate);
-  if (!old.ok()) return {};
-  const Result<std::vector<tls::Certificate>> found = tls::ParseCertificates(*old);
-  return found.ok() ? found->front().hosts : std::vector<std::string>();
+std::optional<tls::Certificate> CertificateAt(const std::string& path) {
+  const client::Result<std::string> text = ReadCertFile(path);
+  if (!text.ok()) return std::nullopt;
+  const Result<std::vector<tls::Certificate>> found = tls::ParseCertificates(*text);
+  return found.ok() ? std::optional(found->front()) : std::nullopt;
 }
 
 int IssueCertificate(Session& session, const CertOptions& options, bool is_node) {
@@ -147,21 +162,72 @@ int IssueCertificate(Session& session, const CertOptions& options, bool is_node)
   const CertPaths paths(options.directory, options.name);
   if (const flotilla::Status name = tls::CheckName(options.name); !name.ok()) return session.Fail(CertMistake(std::string(name.message())));
   if (options.name == kAuthorityName) return session.Fail(CertMistake("'ca' is the authority itself; choose another name"));
-  const client::Result<std::string> certificate = ReadCertFile(authority_paths.certificate);
-  const client::Result<std::string> key = ReadCertFile(authority_paths.key);
-  if (!certificate.ok() || !key.ok()) {
-    return session.Fail((certificate.ok() ? key : certificate)
-                            .error()
-                            .Prefixed("the authority's files are in the folder that flotilla cert init made (--dir)"));
-  }
+  const client::Result<tls::Issued> authority = ReadAuthority(options.directory);
+  if (!authority.ok()) return session.Fail(authority.error());
   if (CertExists(paths) && !options.replace) return session.Fail(CertIsThere(paths.certificate, "--replace puts a new one in its place"));
-  const Result<tls::Issued> issued = tls::MakeCertificate({.certificate = *certificate, .key = *key},
-                                                          {.name = options.name, .is_node = is_node, .hosts = HostsFor(options, paths)},
+  const std::optional<tls::Certificate> replaced = CertificateAt(paths.certificate);
+  const std::vector<std::string>& hosts = replaced && options.hosts.empty() ? replaced->hosts : options.hosts;
+  const Result<tls::Issued> issued = tls::MakeCertificate(*authority, {.name = options.name, .is_node = is_node, .hosts = hosts},
                                                           {.now_s = SystemClock().WallMillis() / 1000, .days = options.days});
   if (!issued.ok()) return session.Fail(CertMistake(std::string(issued.status().message())));
+  if (const client::Error error = AddRevocations(options.directory, *authority, {}); !error.ok()) return session.Fail(error);
   if (const client::Error error = WriteIssued(paths, *issued); !error.ok()) return session.Fail(error);
   const std::string host = options.hosts.empty() ? options.name : options.hosts.front();
-  return ShowIssued(session, paths, *issued, is_node ? NextForNode(authority_paths, paths, host) : NextForClient(authority_paths, paths));
+  std::string next = is_node ? NextForNode(options.directory, paths, host) : NextForClient(authority_paths, paths);
+  if (replaced) next += "\nThe old certificate counts until it ends, or until: flotilla cert revoke --serial " + replaced->serial;
+  return ShowIssued(session, paths, *issued, next);
+}
+
+// `named`: a certificate of the folder, or a file.
+client::Result<std::string> SerialToRevoke(const std::string& directory, const tls::Issued& authority, const std::string& named) {
+  std::error_code ignored;
+  const std::string in_folder = CertPaths(directory, named).certificate;
+  const bool is_name = std::filesystem::exists(in_folder, ignored) || !(std::filesystem::exists(named, ignored) || named.ends_with(".crt"));
+  const std::string& path = is_name ? in_folder : named;
+  const client::Result<std::string> text = ReadCertFile(path);
+  if (!text.ok()) return text.error();
+  if (const flotilla::Status issued = tls::CheckIssuer(*text, authority.certificate); !issued.ok()) {
+    return CertMistake(path + " " + std::string(issued.message()));
+  }
+  if (*text == authority.certificate) return CertMistake("an authority cannot revoke itself; take it out of the nodes' tls.ca");
+  return tls::ParseCertificates(*text)->front().serial;
+}
+
+int RevokeCertificates(Session& session, const CertOptions& options) {
+  if (options.revoked.empty() && options.serials.empty()) return session.FailUsage("name a certificate, or give its number with --serial");
+  const client::Result<tls::Issued> authority = ReadAuthority(options.directory);
+  if (!authority.ok()) return session.Fail(authority.error());
+  std::vector<std::string> serials = options.serials;
+  for (const std::string& named : options.revoked) {
+    const client::Result<std::string> serial = SerialToRevoke(options.directory, *authority, named);
+    if (!serial.ok()) return session.Fail(serial.error());
+    serials.push_back(*serial);
+  }
+  if (const client::Error error = AddRevocations(options.directory, *authority, serials); !error.ok()) return session.Fail(error);
+  const std::string path = RevocationsPath(options.directory);
+  if (session.json()) {
+    session.out() << nlohmann::ordered_json{{"crl", path}, {"revoked", serials}}.dump(-1, ' ', false,
+                                                                                      nlohmann::json::error_handler_t::replace)
+                  << std::endl;
+    return kExitOk;
+  }
+  for (const std::string& serial : serials) session.out() << "revoked " << serial << " in " << path << std::endl;
+  session.Say(
+      "No node knows it yet. Copy the list to every node, to the file that tls.crl names; it counts there within 5 seconds:\n  scp " +
+      path + " root@HOST:/etc/flotilla/ca.crl");
+  return kExitOk;
+}
+
+int ShowRevocations(Session& session, const std::vector<tls::Revoked>& list) {
+  nlohmann::ordered_json all = nlohmann::ordered_json::array();
+  Table table({"SERIAL", "REVOKED"});
+  for (const tls::Revoked& one : list) {
+    all.push_back({{"serial", one.serial}, {"revoked", tls::DateText(one.since_s)}});
+    table.Add({one.serial, tls::DateText(one.since_s)});
+  }
+  if (session.json()) session.out() << all.dump(2) << std::endl;
+  else table.Print(session.out());
+  return kExitOk;
 }
 
 std::string CertPurpose(const tls::Certificate& certificate) {
@@ -183,6 +249,7 @@ int InspectCertificate(Session& session, const CertOptions& options) {
   if (!text.ok()) return session.Fail(text.error());
   const Result<std::vector<tls::Certificate>> found = tls::ParseCertificates(*text);
   if (!found.ok()) {
+    if (const auto revoked = tls::ParseRevocations(*text); revoked.ok()) return ShowRevocations(session, *revoked);
     const bool is_key = text->find("PRIVATE KEY-----") != std::string::npos;
     return session.Fail(
         CertMistake(options.file + " " +
@@ -261,9 +328,19 @@ void AddCertCommands(CLI::App& app, Session& session) {
     });
   }
 
+  CLI::App& revoke = *cert.add_subcommand("revoke", "Take certificates back: put them on the list that nodes read (ca.crl)");
+  auto revoked = std::make_shared<CertOptions>();
+  revoke.add_option("NAME", revoked->revoked, "Certificates of the folder, or files");
+  revoke.add_option("--serial", revoked->serials, "The number of a certificate whose file is gone")
+      ->type_name("HEX")
+      ->allow_extra_args(false)
+      ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
+  revoke.add_option("--dir", revoked->directory, "The folder that flotilla cert init made; default: this one")->type_name("DIR");
+  revoke.callback([&session, revoked] { session.action = [&session, revoked] { return RevokeCertificates(session, *revoked); }; });
+
   CLI::App& inspect = *cert.add_subcommand("inspect", "Show whose a certificate is, what it is for, and when it ends");
   auto inspected = std::make_shared<CertOptions>();
-  inspect.add_option("FILE", inspected->file, "A file of certificates (PEM)")->required();
+  inspect.add_option("FILE", inspected->file, "A file of certificates (PEM), or a list of revoked ones")->required();
   inspect.callback([&session, inspected] { session.action = [&session, inspected] { return InspectCertificate(session, *inspected); }; });
 }
 

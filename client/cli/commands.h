@@ -29,6 +29,7 @@ void AddKeyCommands(CLI::App& app, Session& session);
 void AddPerfCommands(CLI::App& app, Session& session);
 void AddCallCommand(CLI::App& app, Session& session);
 void AddCertCommands(CLI::App& app, Session& session);
+void AddProfileCommands(CLI::App& app, Session& session);
 void AddVersionCommand(CLI::App& app, Session& session);
 void AddCompletionCommand(CLI::App& app, Session& session);
 

@@ -2,6 +2,8 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -90,6 +92,29 @@ int OutputFile::sync() {
   }
   setp(buffer_.data(), buffer_.data() + buffer_.size());
   return error_ == 0 ? 0 : -1;
+}
+
+int ReplaceFile(const std::string& path, const std::string& text, mode_t mode) {
+  const std::string fresh = path + ".new";
+  ::unlink(fresh.c_str());
+  const int file = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+  if (file < 0) return errno;
+  ::fchmod(file, mode);
+  errno = ENOSPC;  // what a short write means
+  const bool replaced = ::write(file, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(file) == 0 &&
+                        ::rename(fresh.c_str(), path.c_str()) == 0;
+  const int error = replaced ? 0 : errno;
+  ::close(file);
+  if (!replaced) ::unlink(fresh.c_str());
+  return error;
+}
+
+FolderLock::FolderLock(const std::string& path) : descriptor_(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
+  if (descriptor_ >= 0) ::flock(descriptor_, LOCK_EX);
+}
+
+FolderLock::~FolderLock() {
+  if (descriptor_ >= 0) ::close(descriptor_);
 }
 
 }  // namespace flotilla::cli

@@ -1,6 +1,8 @@
 // Descriptors as streams that know why they end: a disk is full, a reader went away, somebody interrupted.
 #pragma once
 
+#include <sys/types.h>
+
 #include <functional>
 #include <streambuf>
 #include <string>
@@ -56,6 +58,21 @@ class OutputFile final : public std::streambuf {
   const int descriptor_;
   std::vector<char> buffer_;
   int error_ = 0;
+};
+
+// Whole or not at all. Who may read the file is settled before anything is in it. Returns errno, or 0.
+int ReplaceFile(const std::string& path, const std::string& text, mode_t mode);
+
+// Makes runs of this program take turns that read a file of the folder, change it and write it. Does nothing if there is no such folder.
+class FolderLock {
+ public:
+  explicit FolderLock(const std::string& path);
+  ~FolderLock();
+  FolderLock(const FolderLock&) = delete;
+  FolderLock& operator=(const FolderLock&) = delete;
+
+ private:
+  const int descriptor_;
 };
 
 }  // namespace flotilla::cli

@@ -10,6 +10,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/files.h"
 #include "client/cli/program.h"
+#include "client/cli/secrets.h"
 
 namespace {
 
@@ -34,6 +35,16 @@ void KeepStandardDescriptors() {
     const int opened = open("/dev/null", descriptor == STDIN_FILENO ? O_WRONLY : O_RDONLY);
     static_cast<void>(opened);  // the lowest one that is free: this one
   }
+}
+
+std::string ConfigDirectory() {
+  if (const char* base = std::getenv("XDG_CONFIG_HOME"); base != nullptr && *base == '/') return std::string(base) + "/flotilla";
+  const char* home = std::getenv("HOME");
+  return home == nullptr || *home == '\0' ? "" : std::string(home) + "/.config/flotilla";
+}
+
+std::string AskSecret(const std::string& question) {
+  return flotilla::cli::AskTerminalForSecret(question, [] { return interrupted.load(); });
 }
 
 }  // namespace
@@ -61,7 +72,9 @@ int main(int argc, char** argv) {
                                                  .interrupted = [] { return interrupted.load(); },
                                                  .in_error = [&input] { return input.error(); },
                                                  .out_error = [&output] { return output.error(); },
-                                                 .out_abandoned = [&output] { return output.abandoned(); }};
+                                                 .out_abandoned = [&output] { return output.abandoned(); },
+                                                 .config_directory = ConfigDirectory(),
+                                                 .ask_secret = AskSecret};
   const int code = flotilla::cli::RunProgram({argv + 1, argv + argc}, surroundings);
   if (code != flotilla::cli::kExitNoReader) return code;
   std::signal(SIGPIPE, on_pipe);

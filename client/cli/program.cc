@@ -2,12 +2,14 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <cstdlib>
 #include <iostream>
 #include <sstream>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/mistakes.h"
+#include "client/cli/profiles.h"
 #include "client/cli/text.h"
 
 namespace flotilla::cli {
@@ -15,9 +17,9 @@ namespace {
 
 using AddCommands = void (*)(CLI::App&, Session&);
 // In the order in which help shows them.
-constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,      AddTopicCommands, AddPartitionCommands, AddGroupCommands,
-                                     AddProduceCommand,  AddConsumeCommand,    AddKeyCommands,   AddPerfCommands,      AddCallCommand,
-                                     AddCertCommands,    AddCompletionCommand, AddVersionCommand};
+constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,    AddTopicCommands,     AddPartitionCommands, AddGroupCommands,
+                                     AddProduceCommand,  AddConsumeCommand,  AddKeyCommands,       AddPerfCommands,      AddCallCommand,
+                                     AddCertCommands,    AddProfileCommands, AddCompletionCommand, AddVersionCommand};
 
 void AddGlobalOptions(CLI::App& app, GlobalOptions& options) {
   app.add_option("-b,--brokers", options.brokers, "Brokers to start from, HOST[:PORT],...; one that is dead does no harm")
@@ -47,9 +49,43 @@ void AddGlobalOptions(CLI::App& app, GlobalOptions& options) {
   app.add_option("--tls-name", options.tls.server_name, "The name that brokers' certificates carry, if flotilla cert did not make them")
       ->envname("FLOTILLA_TLS_NAME")
       ->type_name("NAME");
+  app.add_option("--api-key-file", options.api_key_file, "A file with our API key; or the key itself in FLOTILLA_API_KEY")
+      ->type_name("FILE");
+  app.add_option("--user", options.user, "Log in as this user; FLOTILLA_USER does the same")->type_name("NAME");
+  app.add_option("--password-file", options.password_file, "A file with its password; default: FLOTILLA_PASSWORD, or ask")
+      ->type_name("FILE");
+  app.add_option("--profile", options.profile, "Take what is not given from this profile, or from 'none'")
+      ->envname("FLOTILLA_PROFILE")
+      ->type_name("NAME");
   app.add_flag("--yes", options.yes, "Do not ask before what cannot be undone");
   app.add_flag("--quiet", options.quiet, "Print data and errors alone");
   app.add_flag("--no-color", options.no_color, "No colors; NO_COLOR does the same");
+}
+
+// Whoever types --profile means that cluster, whichever the environment names.
+bool NamesAProfile(const std::vector<std::string>& arguments) {
+  for (size_t i = 0; i < arguments.size() && arguments[i] != "--"; ++i) {
+    if (arguments[i] == "--profile" && i + 1 < arguments.size()) return arguments[i + 1] != kNoProfile;
+    if (arguments[i].starts_with("--profile=")) return arguments[i] != std::string("--profile=") + kNoProfile;
+  }
+  return false;
+}
+
+// An identity on the command line counts before one of either kind in the environment.
+void TakeIdentityFromEnvironment(GlobalOptions& options) {
+  const auto take = [](const char* variable, std::string& value) {
+    if (const char* found = std::getenv(variable)) value = found;
+  };
+  if (!options.api_key_file.empty()) return;
+  if (options.user.empty()) {
+    take("FLOTILLA_API_KEY", options.api_key);
+    take("FLOTILLA_USER", options.user);
+  }
+  if (options.api_key.empty()) take("FLOTILLA_PASSWORD", options.password);
+}
+
+bool TalksToACluster(const CLI::App& app) {
+  return !app.got_subcommand("cert") && !app.got_subcommand("profile") && !app.got_subcommand("completion");
 }
 
 // What was asked for before the line was found to be wrong decides how that is told.
@@ -69,6 +105,10 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
   app.get_formatter()->column_width(34);
   app.set_version_flag("--version", "flotilla " FLOTILLA_VERSION, "The version of this program");
   AddGlobalOptions(app, session.options);
+  const bool heeds_environment = !NamesAProfile(arguments);
+  if (!heeds_environment) {
+    for (CLI::Option* option : app.get_options()) option->envname("");
+  }
   for (const AddCommands add : kCommands) add(app, session);
 
   std::vector<std::string> reversed(arguments.rbegin(), arguments.rend());  // as CLI11 wants them
@@ -81,7 +121,10 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
     FindOutputFormat(arguments, session.options);
     return session.FailUsage(ExplainMistake(app, arguments, error) + "; see --help");
   }
-  if (session.options.brokers.empty()) session.options.brokers = {"127.0.0.1:9650"};
+  if (heeds_environment) TakeIdentityFromEnvironment(session.options);
+  if (TalksToACluster(app)) {
+    if (const client::Error error = CompleteOptions(session); !error.ok()) return session.Fail(error);
+  }
   return session.action ? session.action() : kExitUsage;
 }
 

@@ -164,13 +164,25 @@ bool Session::Confirm(const std::string& consequence, const std::string& word) {
   return false;
 }
 
+std::string Session::AskSecret(const std::string& question) {
+  std::string answer = around_.ask_secret(question);
+  interrupted_when_asked_ = interrupted();
+  return answer;
+}
+
 Duration Session::timeout() const { return ParseDuration(options.timeout).value_or(kDefaultTimeout); }
 
+client::ClientOptions Session::client_options() const {
+  return {.brokers = options.brokers,
+          .call_timeout = timeout(),
+          .tls = options.tls,
+          .api_key = options.api_key,
+          .user = options.user,
+          .password = options.password};
+}
+
 client::Client& Session::client() {
-  if (!client_) {
-    client_ =
-        std::make_unique<client::Client>(client::ClientOptions{.brokers = options.brokers, .call_timeout = timeout(), .tls = options.tls});
-  }
+  if (!client_) client_ = std::make_unique<client::Client>(client_options());
   return *client_;
 }
 

@@ -30,6 +30,12 @@ struct GlobalOptions {
   bool quiet = false;
   bool no_color = false;
   client::TlsOptions tls = {};
+  std::string profile = {};
+  std::string api_key_file = {};
+  std::string password_file = {};
+  std::string api_key = {};
+  std::string user = {};
+  std::string password = {};
 };
 
 // The world around the program, so that tests have one of their own.
@@ -47,6 +53,10 @@ struct Surroundings {
   std::function<int()> out_error = [] { return 0; };
   // Whoever read `out` has gone away. Any thread.
   std::function<bool()> out_abandoned = [] { return false; };
+  // Where profiles are kept. "": nowhere.
+  std::string config_directory = {};
+  // Asks without showing the answer. "": there is nobody to ask.
+  std::function<std::string(const std::string& question)> ask_secret = [](const std::string&) { return std::string(); };
 };
 
 class Session {
@@ -71,6 +81,7 @@ class Session {
   bool output_lost() const { return abandoned_ || !around_.out; }
   bool err_is_terminal() const { return around_.err_is_terminal; }
   bool color() const;
+  const std::string& config_directory() const { return around_.config_directory; }
 
   // --- Talking
   // A line for people, unless --quiet.
@@ -86,12 +97,15 @@ class Session {
   // Whether to go on with something that cannot be undone. Asks for `word` to be typed, if there is somebody to ask; needs --yes
   // if not, and then says so.
   bool Confirm(const std::string& consequence, const std::string& word);
+  // "": there is nobody to ask, or no answer.
+  std::string AskSecret(const std::string& question);
 
   // Last of all: makes sure that what was printed has arrived, and says so if not. `code` is how the command ended; returns how
   // the program does.
   int End(int code);
 
   // --- The cluster
+  client::ClientOptions client_options() const;
   client::Client& client();
   Duration timeout() const;
   client::Error Call(const std::string& method, const google::protobuf::Message& request, google::protobuf::Message* response,

@@ -14,6 +14,7 @@ flotilla_library(
           group_consumer.cc
           group_consumer_core.cc
           group_places.cc
+          identity.cc
           produce_batch.cc
           produce_lane.cc
           produce_wire.cc

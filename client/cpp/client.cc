@@ -6,7 +6,10 @@
 #include <array>
 #include <random>
 
+#include "client/cpp/identity.h"
+#include "client/cpp/utf8.h"
 #include "flotilla/v1/cluster.pb.h"
+#include "flotilla/v1/security.pb.h"
 
 namespace flotilla::client {
 namespace {
@@ -68,7 +71,51 @@ Error WithWhatWasSaid(const Error& cut_off, const Error& said) {
                std::string(cut_off.message()) + "; before, the answer was: " + std::string(said.message()));
 }
 
+Result<Identity::Token> LogIn(Client& client, const std::string& renew) {
+  constexpr int64_t kLifetimeMsMax = int64_t{365} * 24 * 3600 * 1000;
+  const ClientOptions& options = client.options();
+  v1::LoginRequest request;
+  request.set_user(options.user);
+  request.set_password(options.password);
+  request.set_renew(renew);
+  v1::LoginResponse response;
+  const Error error = client.Call(kLoginMethod, request, &response, {.timeout = std::min(options.call_timeout, options.attempt_timeout)});
+  if (!error.ok()) return error.Prefixed("login of " + options.user);
+  if (!IsSendable(response.token()) || response.lifetime_ms() <= 0) {
+    return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kNever, "the login gave no token; is that a Flotilla broker?");
+  }
+  return Identity::Token{.text = response.token(), .lifetime = std::chrono::milliseconds(std::min(response.lifetime_ms(), kLifetimeMsMax))};
+}
+
+std::shared_ptr<Identity> IdentityOf(Client& client) {
+  if (!client.options().api_key.empty()) return std::make_shared<Identity>(client.options().api_key);
+  if (client.options().user.empty()) return nullptr;
+  return std::make_shared<Identity>([&client](const std::string& renew) { return LogIn(client, renew); });
+}
+
+Result<std::vector<std::string>> BrokersOf(const ClientOptions& options, const Error& tls_error) {
+  if (!tls_error.ok()) return tls_error;
+  if (Error error = CheckIdentity(options); !error.ok()) return error;
+  return ParseBrokers(options.brokers);
+}
+
 }  // namespace
+
+Error CheckIdentity(const ClientOptions& options) {
+  const auto refuse = [](const char* text) { return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, text); };
+  const bool has_key = !options.api_key.empty();
+  const bool has_user = !options.user.empty();
+  if (has_key && has_user) return refuse("an API key and a user are given; a key names its user, so give one of them");
+  if (!has_user && !options.password.empty()) return refuse("a password is given, and no user; name the user, too (--user)");
+  if ((has_key || has_user) && options.tls.ca_file.empty()) {
+    return refuse("API keys and passwords are sent only over TLS; name the certificate of the cluster's authority (--ca)");
+  }
+  if (has_key && !IsSendable(options.api_key)) {
+    return refuse("the API key is too long, or has a space, a line end or a character beyond ASCII; give it as it was shown");
+  }
+  if (!IsUtf8(options.user) || !IsUtf8(options.password)) return refuse("the user or the password is not UTF-8; save it in that encoding");
+  return {};
+}
 
 Result<std::vector<std::string>> ParseBrokers(const std::vector<std::string>& lists) {
   constexpr std::string_view kSeparators = ",; \t\r\n";
@@ -88,8 +135,9 @@ Result<std::vector<std::string>> ParseBrokers(const std::vector<std::string>& li
 Client::Client(ClientOptions options)
     : options_(std::move(options)),
       tls_keys_(ReadTlsKeys(options_.tls)),
-      brokers_(tls_keys_.ok() ? ParseBrokers(options_.brokers) : Result<std::vector<std::string>>(tls_keys_.error())),
+      brokers_(BrokersOf(options_, tls_keys_.error())),
       view_(clock_, brokers_.ok() ? *brokers_ : std::vector<std::string>()),
+      identity_(brokers_.ok() ? IdentityOf(*this) : nullptr),
       worker_([this] { RunTasks(); }) {}
 
 Client::~Client() {
@@ -98,13 +146,15 @@ Client::~Client() {
     stopping_ = true;
   }
   wakeup_.notify_all();
+  if (identity_ != nullptr) identity_->Stop();
   worker_.join();
 }
 
 std::shared_ptr<Connection> Client::ConnectionTo(const std::string& address) {
   const std::lock_guard lock(mutex_);
   std::shared_ptr<Connection>& connection = connections_[address];
-  if (!connection) connection = std::make_shared<Connection>(address, options_.connection, tls_keys_.ok() ? *tls_keys_ : nullptr);
+  if (!connection)
+    connection = std::make_shared<Connection>(address, options_.connection, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
   return connection;
 }
 
@@ -137,7 +187,7 @@ Error Client::Call(const std::string& method, const google::protobuf::MessageLit
   const MonotonicTime deadline = clock_.Now() + timeout;
   const std::string bytes = request.SerializeAsString();
   Duration backoff = kBackoffMin;
-  Error last;
+  Error last(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, "the time was over before the call was sent");
   Error said;  // by a broker, lately
   std::map<std::string, Error> unreachable;
   while (true) {
@@ -151,6 +201,9 @@ Error Client::Call(const std::string& method, const google::protobuf::MessageLit
       std::string all;
       for (const auto& [address, error] : unreachable) all += "\n  " + std::string(error.message());
       return Error(ErrorCode::kUnavailable, reasons::kUnreachable, Retry::kSafe, "no broker can be reached:" + all);
+    }
+    if (identity_ != nullptr && method != kLoginMethod) {
+      if (const auto secret = identity_->Secret(deadline - clock_.Now()); !secret.ok()) return WithWhatWasSaid(secret.error(), said);
     }
     const Duration left = deadline - clock_.Now();
     if (left <= Duration::zero()) return WithWhatWasSaid(last, said);

@@ -44,7 +44,15 @@ struct ClientOptions {
   ConnectionOptions connection;
   // Default: plain text. What is wrong with it is the answer to every call.
   TlsOptions tls = {};
+  // Who we are, unless a certificate says so: an API key, or a user with its password. Only with TLS. With a password the client logs in
+  // by itself and renews its token in time, so streams stay open.
+  std::string api_key = {};
+  std::string user = {};
+  std::string password = {};
 };
+
+// INVALID_ARGUMENT: what is wrong with api_key, user and password. That is also the answer to every call.
+Error CheckIdentity(const ClientOptions& options);
 
 struct CallOptions {
   // Default: ClientOptions.call_timeout.
@@ -97,6 +105,7 @@ class Client {
   const Result<std::vector<std::string>> brokers_;
   const SystemClock clock_;
   ClusterView view_;
+  const std::shared_ptr<Identity> identity_;  // null: no secret
 
   std::mutex mutex_;
   std::map<std::string, std::shared_ptr<Connection>> connections_;  // guarded by mutex_

@@ -8,6 +8,7 @@
 #include <map>
 #include <mutex>
 
+#include "client/cpp/identity.h"
 #include "client/cpp/tls.h"
 #include "flotilla/v1/errors.pb.h"
 
@@ -65,6 +66,29 @@ Error ErrorOf(const grpc::Status& status, const grpc::ClientContext& context, co
   }
 }
 
+// The secret of one call.
+class CallSecret {
+ public:
+  // `identity` may be null.
+  CallSecret(const std::shared_ptr<Identity>& identity, const std::string& method)
+      : identity_(method == kLoginMethod ? nullptr : identity),
+        secret_(identity_ == nullptr ? Result<std::string>("") : identity_->Secret()) {}
+
+  // Before the call begins. Without its secret a call would be somebody else's, so it is cancelled.
+  void AddTo(grpc::ClientContext& context) const {
+    if (!secret_.ok()) context.TryCancel();
+    else if (identity_ != nullptr) context.AddMetadata("authorization", "Bearer " + *secret_);
+  }
+  Error Ended(const Error& error) const {
+    if (!secret_.ok()) return secret_.error();
+    return identity_ == nullptr ? error : identity_->Ended(*secret_, error);
+  }
+
+ private:
+  std::shared_ptr<Identity> identity_;
+  Result<std::string> secret_;
+};
+
 // The calls that use a channel. gRPC's callback queue goes away with the last channel, and must not while a call still ends.
 class OpenStreams {
  public:
@@ -101,13 +125,15 @@ class GrpcStream final : public Stream,
                          public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>,
                          public std::enable_shared_from_this<GrpcStream> {
  public:
-  GrpcStream(std::string address, std::shared_ptr<const TlsKeys> tls, OpenStreams& open, std::shared_ptr<StreamEvents> events)
-      : address_(std::move(address)), tls_(std::move(tls)), open_(open), events_(std::move(events)) {}
+  GrpcStream(std::string address, std::shared_ptr<const TlsKeys> tls, CallSecret secret, OpenStreams& open,
+             std::shared_ptr<StreamEvents> events)
+      : address_(std::move(address)), tls_(std::move(tls)), secret_(std::move(secret)), open_(open), events_(std::move(events)) {}
 
   void Start(grpc::GenericStub& stub, const std::string& method, const Metadata& metadata) {
     self_ = shared_from_this();
     open_.Add(self_);
     for (const auto& [key, value] : metadata) context_.AddMetadata(key, value);
+    secret_.AddTo(context_);
     stub.PrepareBidiStreamingCall(&context_, method, {}, this);
     AddHold();  // until the last read has failed: others start operations from outside
     reading_ = true;
@@ -176,7 +202,7 @@ class GrpcStream final : public Stream,
     if (ok) events_->OnWritten();  // else the end follows
   }
   void OnDone(const grpc::Status& status) override {
-    events_->OnEnd(ErrorOf(status, context_, address_, tls_.get()));
+    events_->OnEnd(secret_.Ended(ErrorOf(status, context_, address_, tls_.get())));
     events_.reset();
     // The connection may be gone once it is told.
     const std::shared_ptr<GrpcStream> self = std::move(self_);
@@ -194,6 +220,7 @@ class GrpcStream final : public Stream,
 
   const std::string address_;
   const std::shared_ptr<const TlsKeys> tls_;
+  const CallSecret secret_;
   OpenStreams& open_;
   std::shared_ptr<StreamEvents> events_;
   std::shared_ptr<GrpcStream> self_;  // gRPC keeps a plain pointer until OnDone
@@ -232,11 +259,13 @@ std::shared_ptr<grpc::ChannelCredentials> CredentialsWith(const TlsKeys* tls) {
 }  // namespace
 
 struct Connection::Channel {
-  Channel(const std::string& address, const ConnectionOptions& options, std::shared_ptr<const TlsKeys> keys)
+  Channel(const std::string& address, const ConnectionOptions& options, std::shared_ptr<const TlsKeys> keys, std::shared_ptr<Identity> who)
       : tls(std::move(keys)),
+        identity(tls == nullptr ? nullptr : std::move(who)),
         channel(grpc::CreateCustomChannel(address, CredentialsWith(tls.get()), ArgumentsFor(options, tls.get()))),
         stub(channel) {}
   const std::shared_ptr<const TlsKeys> tls;  // null: plain text
+  const std::shared_ptr<Identity> identity;  // null: no secret
   std::shared_ptr<grpc::Channel> channel;
   grpc::GenericStub stub;
   OpenStreams open;
@@ -264,8 +293,10 @@ void KeepCallbackQueueOpen() {
 
 }  // namespace
 
-Connection::Connection(std::string address, const ConnectionOptions& options, std::shared_ptr<const TlsKeys> tls)
-    : address_((KeepCallbackQueueOpen(), std::move(address))), channel_(std::make_unique<Channel>(address_, options, std::move(tls))) {}
+Connection::Connection(std::string address, const ConnectionOptions& options, std::shared_ptr<const TlsKeys> tls,
+                       std::shared_ptr<Identity> identity)
+    : address_((KeepCallbackQueueOpen(), std::move(address))),
+      channel_(std::make_unique<Channel>(address_, options, std::move(tls), std::move(identity))) {}
 
 Connection::~Connection() { channel_->open.CancelAndWait(); }
 
@@ -273,6 +304,8 @@ Result<std::string> Connection::Call(const std::string& method, const std::strin
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + std::chrono::duration_cast<std::chrono::system_clock::duration>(timeout));
   for (const auto& [key, value] : metadata) context.AddMetadata(key, value);
+  const CallSecret secret(channel_->identity, method);
+  secret.AddTo(context);
   const grpc::Slice slice(request);
   const grpc::ByteBuffer outgoing(&slice, 1);
   grpc::ByteBuffer incoming;
@@ -290,12 +323,13 @@ Result<std::string> Connection::Call(const std::string& method, const std::strin
     std::unique_lock lock(mutex);
     answered.wait(lock, [&] { return done; });
   }
-  if (!status.ok()) return ErrorOf(status, context, address_, channel_->tls.get());
+  if (!status.ok()) return secret.Ended(ErrorOf(status, context, address_, channel_->tls.get()));
   return std::string(BytesOf(incoming).view());
 }
 
 std::shared_ptr<Stream> Connection::Open(const std::string& method, const Metadata& metadata, std::shared_ptr<StreamEvents> events) {
-  auto stream = std::make_shared<GrpcStream>(address_, channel_->tls, channel_->open, std::move(events));
+  auto stream =
+      std::make_shared<GrpcStream>(address_, channel_->tls, CallSecret(channel_->identity, method), channel_->open, std::move(events));
   stream->Start(channel_->stub, method, metadata);
   return stream;
 }

@@ -18,6 +18,7 @@
 
 namespace flotilla::client {
 
+class Identity;
 struct TlsKeys;
 
 struct ConnectionOptions {
@@ -63,8 +64,9 @@ class Stream {
 class Connection {
  public:
   // `address` is "host:port" or any target of gRPC's. Connects with the first call.
-  // Without `tls` in plain text.
-  Connection(std::string address, const ConnectionOptions& options, std::shared_ptr<const TlsKeys> tls = nullptr);
+  // Without `tls` in plain text. Calls carry the secret of `identity`, but only with `tls`.
+  Connection(std::string address, const ConnectionOptions& options, std::shared_ptr<const TlsKeys> tls = nullptr,
+             std::shared_ptr<Identity> identity = nullptr);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;

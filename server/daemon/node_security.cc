@@ -129,9 +129,9 @@ std::vector<std::string> NodeSecurity::Warnings() const {
     warnings.emplace_back("INSECURE: its ports are open to others without TLS; whoever reaches them is believed");
   } else if (reached && config_.tls.mode == TlsMode::kOptional) {
     warnings.emplace_back("INSECURE: its ports take plain text, too (tls.mode: optional); whoever reaches them is believed");
-  } else if (clients_reach_it && config_.tls.client_auth != ClientAuth::kRequired) {
+  } else if (clients_reach_it && config_.tls.client_auth == ClientAuth::kNone) {
     warnings.emplace_back(
-        "INSECURE: it demands no certificate of clients (tls.client_auth); whoever reaches its client port is believed");
+        "INSECURE: it demands no certificate of clients (tls.client_auth: none); whoever reaches its client port is believed");
   }
   if (clients_ == nullptr) return warnings;
   const int64_t now_s = clock_.WallMillis() / 1000;

@@ -21,15 +21,19 @@ from workers import Worker
 class Certificates:
     """A folder of `flotilla cert`."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, *arguments, **environment):
         self.directory = pathlib.Path(directory)
-        self.cert("init", self.directory)
+        self.cert("init", self.directory, *arguments, **environment)
+
+    def run(self, *arguments, **environment):
+        done = subprocess.run([cli(), *map(str, arguments)], capture_output=True, text=True, env={**os.environ, **environment})
+        assert done.returncode == 0, done.stderr
 
     def cert(self, *arguments, **environment):
-        done = subprocess.run(
-            [cli(), "cert", *map(str, arguments)], capture_output=True, text=True, env={**os.environ, **environment}
-        )
-        assert done.returncode == 0, done.stderr
+        self.run("cert", *arguments, **environment)
+
+    def revoke(self, name):
+        self.cert("revoke", name, "--dir", self.directory)
 
     def make(self, kind, name, *arguments, **environment):
         self.cert(kind, name, "--dir", self.directory, *arguments, **environment)
@@ -50,8 +54,15 @@ class CertifiedPlace(Place):
 
     def __init__(self, certificate, key):
         self.certificate, self.key = certificate, key
+        self.clock = None  # of TlsScene.clock_ahead
+
+    def take(self, certificates, name):
+        put(self.key, certificates.path(f"{name}.key"))
+        put(self.certificate, certificates.path(f"{name}.crt"))
 
     def enter(self):
+        if self.clock:
+            os.environ.update(self.clock)
         os.environ["FLOTILLA_TLS__CERT"], os.environ["FLOTILLA_TLS__KEY"] = str(self.certificate), str(self.key)
 
 
@@ -71,7 +82,7 @@ def metric(node, name, port):
 class TlsScene(ClusterTest):
     """Three nodes with certificates of one authority, and a client named app, which is what these tests are."""
 
-    SETTINGS = {"mode": "required"}
+    SETTINGS = {"mode": "required", "client_auth": "required"}
 
     @classmethod
     def setUpClass(cls):
@@ -83,18 +94,41 @@ class TlsScene(ClusterTest):
         for number in (1, 2, 3):
             cls.certificates.make("node", f"n{number}", "--address", "127.0.0.1")
             place = CertifiedPlace(cls.folder / f"node{number}.crt", cls.folder / f"node{number}.key")
-            put(place.certificate, cls.certificates.path(f"n{number}.crt"))
-            put(place.key, cls.certificates.path(f"n{number}.key"))
+            place.take(cls.certificates, f"n{number}")
             places.append(place)
         cls.authorities = cls.folder / "authorities.crt"
         put(cls.authorities, cls.certificates.path("ca.crt"))
-        cls.cluster = Cluster(3, settings={"tls": {**cls.SETTINGS, "ca": cls.authorities}}, places=places)
+        files = {"ca": cls.authorities, "crl": cls.certificates.path("ca.crl")}
+        cls.cluster = Cluster(3, settings={"tls": {**cls.SETTINGS, **files}}, places=places)
         cls.begin()
 
     @classmethod
     def begin(cls):
         os.environ.update(cls.certificates.environment("app"))
         cls.cluster.__enter__()
+
+    @classmethod
+    def clock_ahead(cls, seconds):
+        """The environment of a program whose clock is so much ahead."""
+        clock = cls.folder / f"clock{seconds}"
+        clock.write_bytes(struct.pack("=q", seconds))
+        return {
+            "LD_PRELOAD": os.environ["FLOTILLA_CLOCK_SHIFT"],
+            "FLOTILLA_CLOCK_SHIFT_FILE": str(clock),
+            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+        }
+
+    def become(self, environment):
+        """The scene's own clients connect anew, with other files."""
+        os.environ.update(environment)
+        for node in self.nodes:
+            node.client.close()
+            node._client = None
+
+    def wait_until_taken(self, changes, nodes=None):
+        """By both ports, since the start."""
+        for node in nodes or self.nodes:
+            wait_until(f"node {node.number} has taken its new files", lambda: node.log().count("certificate_taken") >= 2 * changes)
 
     def run_cli(self, *arguments, node=None, **environment):
         """(exit status, all that was said)"""
@@ -153,23 +187,23 @@ class TlsTest(TlsScene):
         # A client that does not look at its own certificate, unlike ours.
         others = Certificates(self.folder / "strangers")
         others.make("client", "app")
-        clock = self.folder / "clock"
-        clock.write_bytes(struct.pack("=q", -10 * 24 * 3600))
-        back_then = {"LD_PRELOAD": os.environ["FLOTILLA_CLOCK_SHIFT"], "FLOTILLA_CLOCK_SHIFT_FILE": str(clock)}
-        self.certificates.make("client", "old", "--days", 2, **back_then)
+        self.certificates.make("client", "old", "--days", 2, **self.clock_ahead(-10 * 24 * 3600))
+        self.certificates.make("client", "early", **self.clock_ahead(24 * 3600))
         ours = self.certificates.environment
         request = cluster_pb2.GetServerInfoRequest()
         for name, environment in {
             "another authority": {**others.environment("app"), **ours()},
             "expired": ours("old"),
+            "not yet valid": ours("early"),
             "none": ours(),
         }.items():
-            with self.subTest(name):
-                client = Client(self.nodes[0].address, environment)
-                self.addCleanup(client.close)
-                with self.assertRaises(grpc.RpcError) as refused:
-                    client.cluster.GetServerInfo(request, timeout=TIMEOUT_S)
-                self.assertEqual(refused.exception.code(), grpc.StatusCode.UNAVAILABLE)
+            for address in (self.nodes[0].address, self.nodes[0].peer_address):
+                with self.subTest(name, address=address):
+                    client = Client(address, environment)
+                    self.addCleanup(client.close)
+                    with self.assertRaises(grpc.RpcError) as refused:
+                        client.cluster.GetServerInfo(request, timeout=TIMEOUT_S)
+                    self.assertEqual(refused.exception.code(), grpc.StatusCode.UNAVAILABLE)
         self.assertTrue(self.client.cluster.GetServerInfo(request, timeout=TIMEOUT_S).node_id)
 
     def test_a_clients_certificate_is_no_way_into_the_cluster(self):
@@ -202,13 +236,10 @@ class RenewalTest(TlsScene):
         def well(value):
             return all(metric(node, "flotilla_certificate_reload_success", "peer") == value for node in self.nodes)
 
-        def taken(count):
-            return all(node.log().count("certificate_taken") >= count for node in self.nodes)
-
         with Load(self.cluster, self.topic) as load:
             load.wait_for(100)
             put(self.authorities, self.certificates.path("ca.crt"), fresh.path("ca.crt"))
-            wait_until("both authorities are trusted", lambda: taken(2))
+            self.wait_until_taken(1)
             for number, place in enumerate(places, 1):
                 fresh.make("node", f"n{number}", "--days", 300)
                 put(place.key, fresh.path(f"n{number}.key"))
@@ -218,24 +249,22 @@ class RenewalTest(TlsScene):
             self.assertEqual(self.run_cli("topic", "list", **self.certificates.environment("app"))[0], 0)
             for number, place in enumerate(places, 1):
                 put(place.certificate, fresh.path(f"n{number}.crt"))
-            wait_until("the new pairs are used", lambda: well(1) and taken(4))
+            wait_until("the new pairs are used", lambda: well(1))
+            self.wait_until_taken(2)
             for node in self.nodes:
                 self.assertEqual(self.run_cli("topic", "list", node=node, **fresh.environment("app"))[0], 0)
             load.wait_for(100)
         self.assertEqual(load.retries, 0)
         load.check()
 
-        os.environ.update(fresh.environment("app"))
+        self.become(fresh.environment("app"))
         put(self.authorities, fresh.path("ca.crt"))
-        wait_until("the old authority is out", lambda: taken(6))
+        self.wait_until_taken(3)
         old = Client(self.nodes[0].address, {**self.certificates.environment("app"), "FLOTILLA_CA": str(fresh.path("ca.crt"))})
         self.addCleanup(old.close)
         with self.assertRaises(grpc.RpcError):
             old.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=TIMEOUT_S)
         # Nodes that meet again do so with what they have now.
-        for node in self.nodes:
-            node.client.close()
-            node._client = None
         self.nodes[0].kill()
         self.cluster.heal()
 

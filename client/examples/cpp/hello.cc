@@ -1,17 +1,44 @@
 // Writes a record and reads the topic from its beginning, on generated code alone: hello BROKER TOPIC
 #include <grpcpp/grpcpp.h>
 
+#include <cstdlib>
+#include <fstream>
 #include <iostream>
+#include <sstream>
 
 #include "flotilla/v1/consume.grpc.pb.h"
 #include "flotilla/v1/produce.grpc.pb.h"
 
 namespace v1 = flotilla::v1;
 
+// What is in the file that the variable names; "" if it is not set.
+static std::string FileOf(const char* variable) {
+  const char* path = std::getenv(variable);
+  std::ostringstream text;
+  if (path != nullptr && *path != '\0' && !(text << std::ifstream(path).rdbuf())) {
+    std::cerr << variable << ": cannot read " << path << "\n";
+    std::exit(1);
+  }
+  return text.str();
+}
+
+// With TLS where FLOTILLA_CA is set: the variables are those of the program flotilla.
+static std::shared_ptr<grpc::Channel> Connect(const std::string& broker) {
+  const std::string authority = FileOf("FLOTILLA_CA");
+  if (authority.empty()) return grpc::CreateChannel(broker, grpc::InsecureChannelCredentials());
+  auto credentials = grpc::SslCredentials({authority, FileOf("FLOTILLA_KEY"), FileOf("FLOTILLA_CERT")});
+  if (const char* key = std::getenv("FLOTILLA_API_KEY"); key != nullptr && *key != '\0') {
+    credentials = grpc::CompositeChannelCredentials(credentials, grpc::AccessTokenCredentials(key));
+  }
+  grpc::ChannelArguments arguments;
+  arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, "flotilla.internal");  // the name in every node's certificate
+  return grpc::CreateCustomChannel(broker, credentials, arguments);
+}
+
 int main(int argc, char** argv) {
   const std::string broker = argc > 1 ? argv[1] : "127.0.0.1:9650";
   const std::string topic = argc > 2 ? argv[2] : "hello";
-  const auto channel = grpc::CreateChannel(broker, grpc::InsecureChannelCredentials());
+  const auto channel = Connect(broker);
 
   v1::ProduceRequest request;
   request.mutable_topic()->set_name(topic);

@@ -34,7 +34,10 @@ _UNCLEAR = (
 
 
 def connect(address, options=(), environment=os.environ):
-    """A channel to a broker. With TLS where FLOTILLA_CA names the authority's certificate, as for the program flotilla."""
+    """A channel to a broker. With TLS where FLOTILLA_CA names the authority's certificate, as for the program flotilla.
+
+    We are who FLOTILLA_API_KEY says, or FLOTILLA_CERT and FLOTILLA_KEY.
+    """
 
     def read(variable):
         path = environment.get(variable)
@@ -44,9 +47,14 @@ def connect(address, options=(), environment=os.environ):
             return file.read()
 
     authority = read("FLOTILLA_CA")
+    api_key = environment.get("FLOTILLA_API_KEY", "").strip()
     if authority is None:
+        if api_key:
+            sys.exit("FLOTILLA_API_KEY is sent only over TLS: set FLOTILLA_CA, too")
         return grpc.insecure_channel(address, options=list(options))
     credentials = grpc.ssl_channel_credentials(authority, read("FLOTILLA_KEY"), read("FLOTILLA_CERT"))
+    if api_key:  # as "authorization: Bearer KEY", with every call
+        credentials = grpc.composite_channel_credentials(credentials, grpc.access_token_call_credentials(api_key))
     # The name that the certificates of all brokers carry: it is asked for whatever the address.
     name = environment.get("FLOTILLA_TLS_NAME", "flotilla.internal")
     return grpc.secure_channel(address, credentials, options=[*options, ("grpc.ssl_target_name_override", name)])

@@ -1,0 +1,132 @@
+// flotilla profile: addresses, files and secrets under a name. Talks to no broker.
+#include <CLI/CLI.hpp>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "client/cli/commands.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/files.h"
+#include "client/cli/profiles.h"
+#include "client/cli/table.h"
+#include "storage/tls/issue.h"
+
+namespace flotilla::cli {
+namespace {
+
+struct ProfileOptions {
+  std::string name;
+  bool replace = false;
+};
+
+using ProfileChange = client::Error (*)(Session&, const ProfileOptions&, Profiles&);
+
+client::Error ProfileMistake(const std::string& text) {
+  return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, text);
+}
+
+client::Result<Profile> ProfileOfOptions(Session& session) {
+  if (client::Error error = ReadSecrets(session); !error.ok()) return error;
+  const GlobalOptions& given = session.options;
+  const auto brokers = client::ParseBrokers(given.brokers);
+  if (!brokers.ok()) return brokers.error();
+  if (brokers->empty()) return ProfileMistake("a profile needs brokers; add -b HOST[:PORT],...");
+  if (const auto keys = client::ReadTlsKeys(given.tls); !keys.ok()) return keys.error();
+  if (client::Error error = client::CheckIdentity(session.client_options()); !error.ok()) return error;
+  Profile profile{.brokers = *brokers, .tls = given.tls, .api_key = given.api_key, .user = given.user, .password = given.password};
+  for (std::string* path : {&profile.tls.ca_file, &profile.tls.cert_file, &profile.tls.key_file}) {
+    if (!path->empty()) *path = std::filesystem::absolute(*path).string();
+  }
+  return profile;
+}
+
+client::Error AddProfile(Session& session, const ProfileOptions& options, Profiles& profiles) {
+  if (!tls::CheckName(options.name).ok() || options.name == kNoProfile) {
+    return ProfileMistake("'" + options.name +
+                          "' is no name for a profile; use up to 64 letters, digits, '.', '_' and '-', and not 'none'");
+  }
+  if (profiles.by_name.contains(options.name) && !options.replace) {
+    return client::Error(client::ErrorCode::kAlreadyExists, "PROFILE_EXISTS", client::Retry::kNever,
+                         "the profile '" + options.name + "' is there already; --replace puts this one in its place");
+  }
+  const client::Result<Profile> profile = ProfileOfOptions(session);
+  if (!profile.ok()) return profile.error();
+  if (profiles.by_name.empty()) profiles.current = options.name;
+  profiles.by_name[options.name] = *profile;
+  return {};
+}
+
+client::Error UseProfile(Session& /*session*/, const ProfileOptions& options, Profiles& profiles) {
+  profiles.current = options.name == kNoProfile ? "" : options.name;
+  return options.name == kNoProfile ? client::Error() : profiles.Find(options.name).error();
+}
+
+client::Error RemoveProfile(Session& /*session*/, const ProfileOptions& options, Profiles& profiles) {
+  if (profiles.by_name.erase(options.name) == 0) return profiles.Find(options.name).error();
+  if (profiles.current == options.name) profiles.current.clear();
+  return {};
+}
+
+// Never the secret.
+std::string IdentityOfProfile(const Profile& profile) {
+  if (!profile.api_key.empty()) return "api-key";
+  if (!profile.user.empty()) return "user:" + profile.user;
+  return profile.tls.cert_file.empty() ? "" : "certificate";
+}
+
+int ListProfiles(Session& session) {
+  const client::Result<Profiles> profiles = LoadProfiles(session.config_directory());
+  if (!profiles.ok()) return session.Fail(profiles.error());
+  nlohmann::ordered_json all = nlohmann::ordered_json::array();
+  Table table({"NAME", "IN-USE", "BROKERS", "IDENTITY", "CA"});
+  for (const auto& [name, profile] : profiles->by_name) {
+    const bool in_use = name == profiles->current;
+    const std::string identity = IdentityOfProfile(profile);
+    std::string brokers;
+    for (const std::string& broker : profile.brokers) brokers += (brokers.empty() ? "" : ",") + broker;
+    table.Add({name, in_use ? "yes" : "", brokers, identity, profile.tls.ca_file});
+    all.push_back({{"name", name}, {"in_use", in_use}, {"brokers", profile.brokers}, {"identity", identity}, {"ca", profile.tls.ca_file}});
+  }
+  if (session.json()) session.out() << all.dump(2) << std::endl;
+  else table.Print(session.out());
+  return kExitOk;
+}
+
+int ChangeProfiles(Session& session, const ProfileOptions& options, ProfileChange change) {
+  const std::string& directory = session.config_directory();
+  if (directory.empty()) return session.FailUsage("there is no folder for profiles; set HOME or XDG_CONFIG_HOME");
+  std::error_code told_by_saving;
+  if (std::filesystem::create_directories(directory, told_by_saving)) {
+    std::filesystem::permissions(directory, std::filesystem::perms::owner_all, told_by_saving);
+  }
+  const FolderLock lock(directory);
+  client::Result<Profiles> profiles = LoadProfiles(directory);
+  if (!profiles.ok()) return session.Fail(profiles.error());
+  if (const client::Error error = change(session, options, *profiles); !error.ok()) return session.Fail(error);
+  if (const client::Error error = SaveProfiles(directory, *profiles); !error.ok()) return session.Fail(error);
+  return ListProfiles(session);
+}
+
+void AddProfileChange(CLI::App& command, Session& session, const std::shared_ptr<ProfileOptions>& options, ProfileChange change) {
+  command.add_option("NAME", options->name, "The profile")->required();
+  command.callback(
+      [&session, options, change] { session.action = [&session, options, change] { return ChangeProfiles(session, *options, change); }; });
+}
+
+}  // namespace
+
+void AddProfileCommands(CLI::App& app, Session& session) {
+  CLI::App& profile = *app.add_subcommand("profile", "Keep addresses, files and secrets under a name");
+  profile.require_subcommand(1);
+  auto options = std::make_shared<ProfileOptions>();
+
+  CLI::App& add = *profile.add_subcommand("add", "Keep what -b, --ca, --cert, --key, --api-key-file, --user and the like say");
+  add.add_flag("--replace", options->replace, "Put it in the place of the one with this name");
+  AddProfileChange(add, session, options, AddProfile);
+  AddProfileChange(*profile.add_subcommand("use", "Use this profile from now on, or 'none'"), session, options, UseProfile);
+  AddProfileChange(*profile.add_subcommand("remove", "Forget a profile and its secrets"), session, options, RemoveProfile);
+  profile.add_subcommand("list", "Show the profiles, without their secrets")->callback([&session] {
+    session.action = [&session] { return ListProfiles(session); };
+  });
+}
+
+}  // namespace flotilla::cli

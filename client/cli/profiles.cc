@@ -1,0 +1,153 @@
+#include "client/cli/profiles.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "client/cli/files.h"
+#include "client/cli/secrets.h"
+
+namespace flotilla::cli {
+namespace {
+
+std::string ProfilesPath(const std::string& directory) { return directory + "/profiles.json"; }
+
+client::Error ProfilesTrouble(const std::string& text) {
+  return client::Error(client::ErrorCode::kFailedPrecondition, "FILE_FAILED", client::Retry::kNever, text);
+}
+
+// By their keys in the file.
+std::vector<std::pair<const char*, std::string*>> TextsOfProfile(Profile& profile) {
+  return {{"ca", &profile.tls.ca_file},           {"cert", &profile.tls.cert_file}, {"key", &profile.tls.key_file},
+          {"tls_name", &profile.tls.server_name}, {"api_key", &profile.api_key},    {"user", &profile.user},
+          {"password", &profile.password}};
+}
+
+// Throws what the JSON library throws.
+Profiles DecodeProfiles(const nlohmann::ordered_json& file) {
+  Profiles profiles{.current = file.value("current", ""), .by_name = {}};
+  for (const auto& entry : file.at("profiles").items()) {
+    Profile& profile = profiles.by_name[entry.key()];
+    entry.value().at("brokers").get_to(profile.brokers);
+    for (const auto& [key, text] : TextsOfProfile(profile)) *text = entry.value().value(key, *text);
+  }
+  return profiles;
+}
+
+nlohmann::ordered_json EncodeProfiles(Profiles profiles) {
+  nlohmann::ordered_json file = {{"current", profiles.current}, {"profiles", nlohmann::ordered_json::object()}};
+  for (auto& [name, profile] : profiles.by_name) {
+    nlohmann::ordered_json& entry = file["profiles"][name];
+    entry["brokers"] = profile.brokers;
+    for (const auto& [key, text] : TextsOfProfile(profile)) entry[key] = *text;
+  }
+  return file;
+}
+
+// Whoever names other brokers means another cluster, which is not to get this one's secrets.
+bool IsProfileFor(const Profile& profile, const std::vector<std::string>& brokers) {
+  if (brokers.empty()) return true;
+  const auto given = client::ParseBrokers(brokers);
+  const auto known = client::ParseBrokers(profile.brokers);
+  return given.ok() && known.ok() && std::find_first_of(given->begin(), given->end(), known->begin(), known->end()) != given->end();
+}
+
+void FillFromProfile(const Profile& profile, GlobalOptions& options) {
+  // A secret counts before a certificate, so the profile's would hide a certificate that was given.
+  const bool names_a_certificate = !options.tls.cert_file.empty() || !options.tls.key_file.empty();
+  if (!names_a_certificate && options.api_key.empty() && options.user.empty()) {
+    options.api_key = profile.api_key;
+    options.user = profile.user;
+  }
+  if (options.password.empty() && options.user == profile.user) options.password = profile.password;
+  if (!names_a_certificate) {
+    options.tls.cert_file = profile.tls.cert_file;
+    options.tls.key_file = profile.tls.key_file;
+  }
+  if (options.brokers.empty()) options.brokers = profile.brokers;
+  if (options.tls.ca_file.empty()) options.tls.ca_file = profile.tls.ca_file;
+  if (options.tls.server_name == tls::kNodeName) options.tls.server_name = profile.tls.server_name;
+}
+
+client::Error ApplyProfile(const std::string& directory, GlobalOptions& options) {
+  if (options.profile == kNoProfile) return {};
+  const client::Result<Profiles> profiles = LoadProfiles(directory);
+  if (!profiles.ok()) return profiles.error();
+  const bool named = !options.profile.empty();
+  if (!named && profiles->current.empty()) return {};
+  const client::Result<Profile> profile = profiles->Find(named ? options.profile : profiles->current);
+  if (!profile.ok()) return profile.error();
+  if (named || IsProfileFor(*profile, options.brokers)) FillFromProfile(*profile, options);
+  return {};
+}
+
+}  // namespace
+
+client::Result<Profile> Profiles::Find(const std::string& name) const {
+  if (const auto found = by_name.find(name); found != by_name.end()) return found->second;
+  std::string names;
+  for (const auto& [other, profile] : by_name) names += (names.empty() ? "" : ", ") + other;
+  return client::Error(
+      client::ErrorCode::kNotFound, "PROFILE_NOT_FOUND", client::Retry::kNever,
+      "there is no profile '" + name + "'; " + (names.empty() ? "flotilla profile add makes one" : "use one of: " + names));
+}
+
+client::Result<Profiles> LoadProfiles(const std::string& directory) {
+  const std::string path = ProfilesPath(directory);
+  std::error_code not_ours;  // under sudo the home folder may be that of another user
+  if (directory.empty() || !std::filesystem::is_regular_file(path, not_ours)) return Profiles();
+  std::ifstream file(path);
+  if (!file) return ProfilesTrouble(path + " cannot be read: " + std::strerror(errno) + "; --profile none does without it");
+  try {
+    return DecodeProfiles(nlohmann::ordered_json::parse(file));
+  } catch (const nlohmann::json::parse_error& error) {  // its text would quote a secret
+    return ProfilesTrouble(path + " is no JSON at byte " + std::to_string(error.byte) + "; mend or remove it");
+  } catch (const nlohmann::json::exception& error) {
+    return ProfilesTrouble(path + " is no file of profiles (" + error.what() + "); mend or remove it");
+  }
+}
+
+client::Error SaveProfiles(const std::string& directory, const Profiles& profiles) {
+  std::string text;
+  try {
+    text = EncodeProfiles(profiles).dump(2) + "\n";
+  } catch (const nlohmann::json::type_error&) {
+    return ProfilesTrouble("a path, a name or a secret is not UTF-8, which a profile cannot keep");
+  }
+  const int error = ReplaceFile(ProfilesPath(directory), text, 0600);
+  return error == 0 ? client::Error() : ProfilesTrouble(ProfilesPath(directory) + " cannot be written: " + std::strerror(error));
+}
+
+client::Error ReadSecrets(Session& session) {
+  GlobalOptions& options = session.options;
+  for (const auto& [path, secret] :
+       {std::pair{&options.api_key_file, &options.api_key}, std::pair{&options.password_file, &options.password}}) {
+    if (path->empty()) continue;
+    client::Result<std::string> read = ReadSecretFile(session, *path);
+    if (!read.ok()) return read.error();
+    *secret = *std::move(read);
+  }
+  // A key has no white space, but what was pasted may.
+  options.api_key.erase(options.api_key.find_last_not_of(" \t\r\n") + 1);
+  options.api_key.erase(0, options.api_key.find_first_not_of(" \t"));
+  return {};
+}
+
+client::Error CompleteOptions(Session& session) {
+  GlobalOptions& options = session.options;
+  if (client::Error error = ReadSecrets(session); !error.ok()) return error;
+  if (client::Error error = ApplyProfile(session.config_directory(), options); !error.ok()) return error;
+  if (options.brokers.empty()) options.brokers = {"127.0.0.1:9650"};
+  // What is wrong besides is told by the client, with the first call.
+  if (options.user.empty() || !options.password.empty() || !options.api_key.empty() || options.tls.ca_file.empty()) return {};
+  options.password = session.AskSecret("password of " + options.user + ": ");
+  if (!options.password.empty()) return {};
+  return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever,
+                       "no password for the user " + options.user + "; type it on a terminal, or use --password-file or FLOTILLA_PASSWORD");
+}
+
+}  // namespace flotilla::cli

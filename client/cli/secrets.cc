@@ -1,0 +1,68 @@
+#include "client/cli/secrets.h"
+
+#include <fcntl.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include <cstring>
+#include <istream>
+#include <ostream>
+
+#include "client/cli/files.h"
+#include "client/cli/text_input.h"
+
+namespace flotilla::cli {
+namespace {
+
+client::Error NoSecretIn(const std::string& name, const std::string& why) {
+  return client::Error(client::ErrorCode::kInvalidArgument, client::reasons::kInvalidArgument, client::Retry::kNever,
+                       (name.empty() ? "the standard input" : name) + " " + why);
+}
+
+client::Result<std::string> ReadOnlyLine(const TextSource& source) {
+  TextInput input(source, {});
+  std::string secret;
+  while (true) {
+    const auto line = input.Next();
+    if (!line.ok()) return line.error();
+    if (!*line) break;
+    if ((*line)->empty()) continue;
+    if (!secret.empty()) return NoSecretIn(source.name, "has several lines; it is to hold the secret alone");
+    secret = **line;
+  }
+  if (secret.empty()) return NoSecretIn(source.name, "is empty; it is to hold the secret");
+  return secret;
+}
+
+}  // namespace
+
+client::Result<std::string> ReadSecretFile(Session& session, const std::string& path) {
+  if (path == "-") return ReadOnlyLine(session.input());
+  InputFile file(path, [&session] { return session.interrupted(); });
+  if (file.error() != 0) return NoSecretIn(path, std::string("cannot be read: ") + std::strerror(file.error()));
+  std::istream in(&file);
+  return ReadOnlyLine({.in = in, .name = path, .error = [&file] { return file.error(); }});
+}
+
+std::string AskTerminalForSecret(const std::string& question, const std::function<bool()>& interrupted) {
+  const int terminal = ::open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY);
+  if (terminal < 0) return "";
+  std::string answer;
+  if (termios usual{}; ::tcgetattr(terminal, &usual) == 0) {
+    termios hidden = usual;
+    hidden.c_lflag &= ~static_cast<tcflag_t>(ECHO);
+    ::tcsetattr(terminal, TCSAFLUSH, &hidden);
+    InputFile keyboard(terminal, interrupted);
+    OutputFile screen(terminal);
+    std::istream in(&keyboard);
+    std::ostream out(&screen);
+    out << question << std::flush;
+    std::getline(in, answer);
+    out << std::endl;
+    ::tcsetattr(terminal, TCSANOW, &usual);
+  }
+  ::close(terminal);
+  return interrupted() ? "" : answer;
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,18 @@
+// Passwords and keys come from files and terminals, never from the command line, which every user of the machine can see.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "client/cli/session.h"
+
+namespace flotilla::cli {
+
+// The one line of the file, however an editor has saved it. "-": the standard input.
+client::Result<std::string> ReadSecretFile(Session& session, const std::string& path);
+
+// Asks on the process's terminal, also when the standard input is a pipe, and does not show what is typed. "": there is no terminal, or no
+// answer.
+std::string AskTerminalForSecret(const std::string& question, const std::function<bool()>& interrupted);
+
+}  // namespace flotilla::cli

@@ -1,0 +1,64 @@
+// The secret that a client sends with every call: an API key, or a token that it gets for a password and renews at half of its lifetime.
+// Any thread.
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <thread>
+
+#include "client/cpp/error.h"
+#include "storage/base/clock.h"
+
+namespace flotilla::client {
+
+// The one call that goes without a secret.
+inline constexpr char kLoginMethod[] = "/flotilla.v1.LoginService/Login";
+
+class Identity {
+ public:
+  struct Token {
+    std::string text;
+    Duration lifetime{};
+  };
+  // Waits for a broker's answer. `renew`: the token so far, or "".
+  using Login = std::function<Result<Token>(const std::string& renew)>;
+
+  explicit Identity(std::string api_key);
+  // Logs in on a thread of its own, from when the secret is first asked for.
+  explicit Identity(Login login);
+  ~Identity() { Stop(); }
+
+  // Waits at most `patience` for a login. Otherwise why there is none; unless that is Retry::kNever, one may follow.
+  Result<std::string> Secret(Duration patience = {});
+  // What to tell of a call that carried `secret` and ended with `error`. A token that was refused is replaced, and the call may be
+  // repeated: the next login decides whether the user is still welcome.
+  Error Ended(const std::string& secret, const Error& error);
+  // The Login is not called after this.
+  void Stop();
+
+ private:
+  void Run();
+  // With the mutex held.
+  void Take(const Result<Token>& token, MonotonicTime asked_at);
+
+  const Login login_;  // null: the secret is an API key
+  const SystemClock clock_;
+
+  std::mutex mutex_;  // guards all below
+  std::condition_variable changed_;
+  std::string secret_;
+  MonotonicTime good_until_;
+  MonotonicTime next_login_;  // not before
+  Error failure_;             // of the last login
+  bool wanted_ = false;
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+// Whether it can be sent as metadata: gRPC aborts the program on anything else.
+bool IsSendable(std::string_view secret);
+
+}  // namespace flotilla::client
