@@ -26,6 +26,7 @@ struct ConsumeOptions {
   std::string format = "%v\\n";
   bool json = false;
   std::string group;
+  std::string rack;
 };
 
 // Where to begin: everywhere at the same place, or in single partitions at offsets of their own.
@@ -91,6 +92,7 @@ int Consume(Session& session, const ConsumeOptions& options) {
     const bool as_json = options.json || session.json();
     return ConsumeInGroup(session, {.group = options.group,
                                     .topic = options.topic,
+                                    .rack = options.rack,
                                     .start = *starts->others,
                                     .count = options.count,
                                     .until_end = options.until_end,
@@ -177,6 +179,7 @@ void AddConsumeCommand(CLI::App& app, Session& session) {
   command.add_flag("--json", options->json, "An object per line, also with -o json")->excludes(format);
   command.add_option("-g,--group", options->group, "As a member of this group: others share the topic, and what was printed is committed")
       ->excludes(partitions);
+  command.add_option("--rack", options->rack, "Where this member runs: it prefers partitions that are led in this rack")->needs("--group");
   command.callback([&session, options] { session.action = [&session, options] { return Consume(session, *options); }; });
 }
 

@@ -1,5 +1,7 @@
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <chrono>
+#include <map>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -17,7 +19,9 @@ namespace {
 struct GroupOptions {
   std::string group;
   std::string prefix;
+  std::string topic;
   bool force = false;
+  bool dry_run = false;
 };
 
 int ListGroups(Session& session, const GroupOptions& options) {
@@ -34,42 +38,119 @@ int ListGroups(Session& session, const GroupOptions& options) {
   return kExitOk;
 }
 
+const std::string& NameOf(const v1::GroupMember& member) { return member.instance().empty() ? member.member() : member.instance(); }
+
+template <typename Row>
+std::string PlaceText(const Row& row) {
+  return TopicText(row.topic()) + "/" + std::to_string(row.partition());
+}
+
 void PrintMembers(Session& session, const v1::GetGroupResponse& group) {
-  Table table({"MEMBER", "ADDRESS", "PARTITIONS", "BUSY", "SESSION", "TOPICS"});
+  Table table({"MEMBER", "ADDRESS", "PARTITIONS", "BUSY", "SESSION", "TOPICS", "RACK"});
   for (const v1::GroupMember& member : group.members()) {
     std::string topics;
     for (const std::string& topic : member.topics()) topics += (topics.empty() ? "" : ",") + topic;
     const int64_t busy_ms = member.busy_since_ms() == 0 ? 0 : SystemClock().WallMillis() - member.busy_since_ms();
-    table.Add({member.instance().empty() ? member.member() : member.instance(), member.address(), std::to_string(member.partitions()),
-               busy_ms <= 0 ? "" : SpanText(busy_ms), SpanText(member.session_left_ms()), topics});
+    table.Add({NameOf(member), member.address(), std::to_string(member.partitions()), busy_ms <= 0 ? "" : SpanText(busy_ms),
+               SpanText(member.session_left_ms()), topics, member.rack()});
   }
   table.Print(session.out());
 }
 
-int DescribeGroup(Session& session, const GroupOptions& options) {
-  v1::GetGroupRequest request;
-  request.set_group(options.group);
-  request.set_with_lag(true);
-  v1::GetGroupResponse group;
-  if (client::Error error = session.Call(GroupMethod("GetGroup"), request, &group); !error.ok()) return session.Fail(error);
-  if (session.json()) return session.PrintJson(group), kExitOk;
+// Names the record at which the partition stands, if it is known to be in the way.
+void SayWhatStops(Session& session, const std::string& group, const v1::GroupPartition& partition) {
+  std::string why;
+  if (partition.not_receivable_bytes() != 0) {
+    why = "has " + std::to_string(partition.not_receivable_bytes()) + " bytes, more than its member can receive";
+  } else if (partition.lost_deliveries() > 1) {  // once is any member that died
+    why = "was in the hands of " + std::to_string(partition.lost_deliveries()) + " members when they went away";
+  } else {
+    return;
+  }
+  session.Say(PlaceText(partition) + ": the record at offset " + std::to_string(partition.offset()) + " " + why +
+              "; to see and pass it: flotilla group skip " + group + " " + PlaceText(partition));
+}
+
+void PrintPartitions(Session& session, const v1::GetGroupResponse& group) {
+  std::map<std::string, std::string> names;
+  for (const v1::GroupMember& member : group.members()) names[member.member()] = NameOf(member);
+  Table table({"PARTITION", "OFFSET", "LAG", "BEHIND", "MEMBER", "STANDSTILL"});
+  for (const v1::GroupPartition& partition : group.partitions()) {
+    table.Add({PlaceText(partition), partition.has_offset() ? std::to_string(partition.offset()) : "",
+               partition.has_lag_records() ? std::to_string(partition.lag_records()) : "",
+               partition.has_lag_ms() ? SpanText(partition.lag_ms()) : "", names[partition.member()],
+               partition.standstill_ms() == 0 ? "" : SpanText(partition.standstill_ms())});
+  }
+  table.Print(session.out());
+  for (const v1::GroupPartition& partition : group.partitions()) SayWhatStops(session, group.group(), partition);
+}
+
+void PrintDescription(Session& session, const v1::GetGroupResponse& group) {
   if (group.members().empty()) {
     session.Say("nobody is in the group");
   } else {
     PrintMembers(session, group);
     session.out() << "\n";
   }
-  Table table({"PARTITION", "OFFSET", "LAG", "BEHIND", "MEMBER"});
+  PrintPartitions(session, group);
+  if (group.last_change().empty()) return;
+  std::string text = "partitions last changed hands at " + TimeText(group.last_change_time_ms()) + ": " + group.last_change();
+  if (group.partitions_changing_hands() != 0) {
+    text += "; still on their way: " + std::to_string(group.partitions_changing_hands());
+  } else if (group.has_last_change_took_ms()) {
+    text += "; that took " + SpanText(group.last_change_took_ms());
+  }
+  session.Say(text);
+}
+
+void PrintLag(Session& session, const v1::GetGroupResponse& group) {
+  PrintPartitions(session, group);
+  int64_t records = 0;
+  int64_t oldest_ms = 0;
+  int unknown = 0;
   for (const v1::GroupPartition& partition : group.partitions()) {
-    table.Add({TopicText(partition.topic()) + "/" + std::to_string(partition.partition()),
-               partition.has_offset() ? std::to_string(partition.offset()) : "",
-               partition.has_lag_records() ? std::to_string(partition.lag_records()) : "",
-               partition.has_lag_ms() ? SpanText(partition.lag_ms()) : "", partition.member()});
+    records += partition.lag_records();
+    oldest_ms = std::max(oldest_ms, partition.lag_ms());
+    unknown += partition.has_lag_records() ? 0 : 1;
   }
+  session.Say("records that wait: " + std::to_string(records) + (records == 0 ? "" : ", the oldest for " + SpanText(oldest_ms)));
+  if (unknown != 0) session.Say("partitions that are not counted, because no leader answered: " + std::to_string(unknown));
+}
+
+int ShowGroup(Session& session, const GroupOptions& options, void (*print)(Session&, const v1::GetGroupResponse&)) {
+  v1::GetGroupRequest request;
+  request.set_group(options.group);
+  request.set_with_lag(true);
+  v1::GetGroupResponse group;
+  if (client::Error error = session.Call(GroupMethod("GetGroup"), request, &group); !error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(group), kExitOk;
+  print(session, group);
+  return kExitOk;
+}
+
+int DescribeGroup(Session& session, const GroupOptions& options) { return ShowGroup(session, options, PrintDescription); }
+int ShowLag(Session& session, const GroupOptions& options) { return ShowGroup(session, options, PrintLag); }
+
+int DeleteOffsets(Session& session, const GroupOptions& options) {
+  const std::string what = "deletes the places of group " + options.group + " in " + options.topic;
+  if (!options.dry_run && !session.Confirm(what, options.group)) return kExitUsage;
+  v1::DeleteOffsetsRequest request;
+  request.set_group(options.group);
+  request.set_validate_only(options.dry_run);
+  if (const auto partition = ParsePartition(options.topic)) {
+    *request.mutable_topic() = partition->topic();
+    request.add_partitions(partition->partition());
+  } else {
+    request.mutable_topic()->set_name(options.topic);
+  }
+  v1::DeleteOffsetsResponse response;
+  if (client::Error error = session.Call(GroupMethod("DeleteOffsets"), request, &response); !error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(response), kExitOk;
+  if (response.offsets().empty()) return session.Say("group " + options.group + " has no place in " + options.topic), kExitOk;
+  Table table({"PARTITION", "OFFSET"});
+  for (const v1::GroupOffset& place : response.offsets()) table.Add({PlaceText(place), std::to_string(place.offset())});
   table.Print(session.out());
-  if (!group.last_change().empty()) {
-    session.Say("partitions last changed hands at " + TimeText(group.last_change_time_ms()) + ": " + group.last_change());
-  }
+  session.Say(options.dry_run ? "nothing was changed" : "these places are forgotten");
   return kExitOk;
 }
 
@@ -106,12 +187,22 @@ void AddGroupCommands(CLI::App& app, Session& session) {
     auto [command, options] = add("describe", "Its members, and how far it is in each partition", DescribeGroup);
     take_name(command, options);
   }
+  {
+    auto [command, options] = add("lag", "What waits for it, in records and in time", ShowLag);
+    take_name(command, options);
+  }
   AddGroupResetCommand(group, session);
   AddGroupSkipCommand(group, session);
   {
     auto [command, options] = add("delete", "Forget a group with its places", DeleteGroup);
     take_name(command, options);
     command.add_flag("--force", options.force, "Also while it has members");
+  }
+  {
+    auto [command, options] = add("delete-offsets", "Forget its places in a topic that it does not read any more", DeleteOffsets);
+    take_name(command, options);
+    command.add_option("TOPIC,--topic", options.topic, "TOPIC or TOPIC/PARTITION")->required();
+    command.add_flag("--dry-run", options.dry_run, "Show the places, and change nothing");
   }
 }
 

@@ -110,6 +110,7 @@ int ConsumeInGroup(Session& session, const GroupConsumeOptions& options) {
                                                 .start = options.start,
                                                 .records_max = kRecordsAtOnce,
                                                 .give_up_after = session.timeout()};
+  consumer_options.rack = options.rack;
   consumer_options.on_notice = [&session](const client::GroupNotice& notice) { session.Say(notice.message); };
   auto consumer = client::GroupConsumer::Open(session.client(), consumer_options);
   if (!consumer.ok()) {

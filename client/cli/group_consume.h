@@ -16,6 +16,7 @@ namespace flotilla::cli {
 struct GroupConsumeOptions {
   std::string group;
   std::string topic;
+  std::string rack;
   client::StartAt start;          // where a group begins that has no place yet
   std::optional<uint64_t> count;  // end after so many
   bool until_end = false;         // end when nothing is left for this member

@@ -32,9 +32,9 @@ client::Result<v1::StartPosition> PositionOf(const ResetOptions& options) {
     position.set_timestamp_ms(*time);
     return position;
   }
-  if (options.to == "start") {
+  if (options.to == "start" || options.to == "earliest") {
     position.set_point(v1::START_POINT_EARLIEST);
-  } else if (options.to == "end") {
+  } else if (options.to == "end" || options.to == "latest") {
     position.set_point(v1::START_POINT_LATEST);
   } else {
     int64_t number = 0;
@@ -42,7 +42,7 @@ client::Result<v1::StartPosition> PositionOf(const ResetOptions& options) {
     const auto [rest, error] = std::from_chars(options.to.data(), end, number);
     if (options.to.empty()) return GroupUsage("say where to go on: --to, --to-time or --to-group");
     if (error != std::errc() || rest != end) {
-      return GroupUsage("--to is '" + options.to + "'; use start, end, an offset, or -N for the last N records");
+      return GroupUsage("--to is '" + options.to + "'; use start, end, an offset, or -N for the last N records; for a time, --to-time");
     }
     if (options.to.front() == '-') {
       position.set_last_records(-number);
@@ -161,7 +161,8 @@ void AddGroupResetCommand(CLI::App& group, Session& session) {
   auto options = std::make_shared<ResetOptions>();
   command.add_option("GROUP", options->group, "The group's name")->required();
   command.add_option("--topic", options->topic, "Only there: TOPIC or TOPIC/PARTITION; default: in all its topics");
-  auto* to = command.add_option("--to", options->to, "start, end, -N for the last N records, or an offset of one partition");
+  auto* to =
+      command.add_option("--to", options->to, "start (earliest), end (latest), -N for the last N records, or an offset of one partition");
   auto* time =
       command.add_option("--to-time", options->to_time, "A time: 2026-01-31T12:00:00Z, milliseconds, or -10m for ten minutes back");
   auto* other =

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstring>
+#include <functional>
 #include <mutex>
 #include <random>
 #include <thread>
@@ -16,6 +17,7 @@
 #include "client/cli/session.h"
 #include "client/cli/text.h"
 #include "client/cpp/consumer.h"
+#include "client/cpp/group_consumer.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {
@@ -271,11 +273,12 @@ int PerfProduce(Session& session, const PerfOptions& options) {
   return Report(session, report);
 }
 
-int PerfConsume(Session& session, const PerfOptions& options) {
-  auto consumer = client::Consumer::Open(
-      session.client(),
-      {.topic = options.topic, .until_end = !options.follow, .buffer_bytes = size_t{16} << 20, .give_up_after = session.timeout()});
-  if (!consumer.ok()) return session.Fail(consumer.error());
+namespace {
+
+constexpr size_t kReadAheadBytes = size_t{16} << 20;
+
+PerfReport MeasureReading(Session& session, const PerfOptions& options,
+                          const std::function<client::Result<client::ConsumerEvent>(Duration)>& next) {
   const Clock& clock = session.client().clock();
   const MonotonicTime start = clock.Now();
   std::optional<MonotonicTime> end;
@@ -286,7 +289,7 @@ int PerfConsume(Session& session, const PerfOptions& options) {
   {
     const Progress progress(session, [&seen] { return seen.load(); });
     while (!session.ShouldEnd() && (!end || clock.Now() < *end) && (!options.count || report.records < *options.count)) {
-      auto event = (*consumer)->Next(std::chrono::milliseconds(100));
+      const client::Result<client::ConsumerEvent> event = next(std::chrono::milliseconds(100));
       if (!event.ok()) {
         report.first_error = event.error();
         break;
@@ -302,7 +305,40 @@ int PerfConsume(Session& session, const PerfOptions& options) {
     }
   }
   report.seconds = std::chrono::duration<double>(last - start).count();
+  return report;
+}
+
+int PerfConsumeInGroup(Session& session, const PerfOptions& options) {
+  const auto opened = client::GroupConsumer::Open(
+      session.client(),
+      {.group = options.group, .topics = {options.topic}, .buffer_bytes = kReadAheadBytes, .give_up_after = session.timeout()});
+  if (!opened.ok()) return session.Fail(opened.error());
+  client::GroupConsumer& consumer = **opened;
+  PerfReport report = MeasureReading(session, options, [&](Duration wait) -> client::Result<client::ConsumerEvent> {
+    client::Result<client::FetchedMessage> records = consumer.Next(wait);
+    if (!records.ok()) return records.error();
+    client::ConsumerEvent event;
+    event.message = *std::move(records);
+    if (!event.message.batches.empty()) {
+      event.kind = client::ConsumerEvent::Kind::kRecords;
+    } else if (!options.follow && consumer.caught_up()) {
+      event.kind = client::ConsumerEvent::Kind::kEnded;
+    }
+    return event;
+  });
+  if (const client::Error error = consumer.Close(session.timeout()); report.first_error.ok()) report.first_error = error;
   return Report(session, report);
+}
+
+}  // namespace
+
+int PerfConsume(Session& session, const PerfOptions& options) {
+  if (!options.group.empty()) return PerfConsumeInGroup(session, options);
+  auto consumer = client::Consumer::Open(
+      session.client(),
+      {.topic = options.topic, .until_end = !options.follow, .buffer_bytes = kReadAheadBytes, .give_up_after = session.timeout()});
+  if (!consumer.ok()) return session.Fail(consumer.error());
+  return Report(session, MeasureReading(session, options, [&consumer](Duration wait) { return (*consumer)->Next(wait); }));
 }
 
 namespace {

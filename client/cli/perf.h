@@ -31,6 +31,7 @@ struct PerfOptions {
   client::Acks acks = client::Acks::kQuorum;
   bool idempotent = true;
   bool follow = false;
+  std::string group;
 };
 
 // Each returns the exit code.

@@ -33,6 +33,7 @@ void AddPerfCommands(CLI::App& app, Session& session) {
       command.add_flag("!--no-idempotence", options->idempotent, "Duplicates are allowed; more than 5 in flight too");
     } else {
       command.add_flag("--follow", options->follow, "Go on at the end; default: stop there");
+      command.add_option("-g,--group", options->group, "As a member of this group, from its place on; what is read is committed");
     }
     command.callback([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
     return command;

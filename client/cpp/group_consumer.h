@@ -93,6 +93,9 @@ struct GroupConsumerOptions {
   // Also told when an operator has moved the group; then on_assigned follows, with the new place.
   std::function<void(const std::vector<GroupPlace>&)> on_lost = {};
   std::function<void(const GroupNotice&)> on_notice = {};
+
+  // Where this process runs, as nodes say it in node.rack. As far as shares stay even, it gets partitions that are led in this rack.
+  std::string rack = {};
 };
 
 class GroupConsumerCore;
