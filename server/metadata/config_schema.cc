@@ -6,6 +6,8 @@
 #include <limits>
 #include <vector>
 
+#include "server/metadata/keyed_topics.h"
+
 namespace flotilla::metadata {
 namespace {
 
@@ -27,9 +29,17 @@ constexpr std::array kKeys = {
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kChoice,
               .default_value = "delete",
-              .choices = "compact|delete",
+              .choices = "compact|compact,delete|delete|delete,compact",
               .doc = "compact: the newest record of each key stays, and can be read by its key; the others go. delete: records stay, "
-                     "whatever their key is. Chosen when the topic is created."},
+                     "whatever their key is. delete,compact: as compact, and retention lets go of the oldest keys. Whether a topic keeps "
+                     "keys is settled when it is created; the cluster's setting is for new topics."},
+    ConfigKey{.name = "compression",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kChoice,
+              .default_value = "none",
+              .choices = "lz4|none|zstd",
+              .doc = "Batches that come plain are compressed with this before they are stored. Readers notice nothing. Not for topics that "
+                     "keep keys."},
     ConfigKey{.name = "default_partition_count",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
@@ -55,6 +65,13 @@ constexpr std::array kKeys = {
               .doc =
                   "How long the records of a deleted topic are kept, so that it can be undeleted, in milliseconds. They go earlier when a "
                   "disk is about to be full. 0: they go at once."},
+    ConfigKey{.name = "disk_warn_percent",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kInteger,
+              .default_value = "90",
+              .min = 1,
+              .max = 100,
+              .doc = "Health and metrics warn of a node whose disk is fuller than this."},
     ConfigKey{.name = "move_rate_bytes",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
@@ -231,6 +248,7 @@ Setting EffectiveSetting(const Image& image, const Topic& topic, std::string_vie
   const ConfigKey* key = FindConfigKey(ConfigScope::kTopic, name);
   CHECK(key != nullptr) << "no topic setting " << name;
   if (auto at = topic.configs.find(name); at != topic.configs.end()) return {at->second, ConfigSource::kTopic};
+  if (!Inherits(topic, name)) return {std::string(key->default_value), ConfigSource::kDefault};
   return EffectiveSetting(image, NameIn(ConfigScope::kCluster, *key));
 }
 

@@ -1,6 +1,6 @@
 #include "server/metadata/keyed_topics.h"
 
-#include <algorithm>
+#include <utility>
 
 namespace flotilla::metadata {
 namespace {
@@ -9,59 +9,81 @@ constexpr std::string_view kCleanup = "cleanup";
 constexpr std::string_view kCompact = "compact";
 constexpr std::string_view kDelete = "delete";
 
-std::string_view CleanupOf(const Topic& topic) { return KeepsKeys(topic) ? kCompact : kDelete; }
+template <typename Settings>
+std::string_view ValueIn(const Settings& configs, std::string_view name, std::string_view otherwise) {
+  const auto setting = configs.find(std::string(name));
+  return setting == configs.end() ? otherwise : std::string_view(setting->second);
+}
 
-Status Refused(std::string message) { return Status(Reason::kInvalidArgument, std::move(message)).With("field", std::string(kCleanup)); }
+std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, kCleanup, kDelete); }
+
+uint32_t LevelOf(std::string_view name, std::string_view value) {
+  if (name == kCleanup) return value == kCompact || value == kDelete ? kKeyedTopicsLevel : kExpiringKeysLevel;
+  if (name == "topic.cleanup" || name == "disk_warn_percent" || name.ends_with("compression")) return kExpiringKeysLevel;
+  return name.ends_with("tombstone_retention_ms") ? kKeyedTopicsLevel : 0;
+}
+
+Status Refused(std::string_view setting, std::string message) {
+  return Status(Reason::kInvalidArgument, std::move(message)).With("field", std::string(setting));
+}
 
 }  // namespace
 
-bool KeepsKeys(const Topic& topic) {
-  const auto setting = topic.configs.find(kCleanup);
-  return setting != topic.configs.end() && setting->second == kCompact;
+bool KeepsKeys(const Topic& topic) { return CleanupOf(topic) != kDelete; }
+
+bool Inherits(const Topic& topic, std::string_view name) {
+  if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
+  if (name == "compression") return !KeepsKeys(topic);
+  return name != kCleanup;
 }
 
-bool AsksForKeys(const std::map<std::string, std::string>& configs) {
-  const auto setting = configs.find(std::string(kCleanup));
-  return setting != configs.end() && setting->second == kCompact;
+std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image) {
+  const std::string_view cleanup = ValueIn(image.cluster_configs, "topic.cleanup", kDelete);
+  if (cleanup != kDelete) configs.emplace(kCleanup, cleanup);
+  return configs;
 }
 
 Status CheckKeySettings(const std::map<std::string, std::string>& configs, const Image& image) {
-  if (image.feature_level() >= kKeyedTopicsLevel) return {};
   for (const auto& [name, value] : configs) {
-    if (!name.ends_with(kCleanup) && !name.ends_with("tombstone_retention_ms")) continue;
-    return Refuse(Refusal::kUnsupported, "setting " + name + " needs feature level " + std::to_string(kKeyedTopicsLevel) +
-                                             ", and the cluster is at " + std::to_string(image.feature_level()) +
+    const uint32_t needed = LevelOf(name, value);
+    if (image.feature_level() >= needed) continue;
+    return Refuse(Refusal::kUnsupported, "setting " + name + " needs feature level " + std::to_string(needed) + ", and the cluster is at " +
+                                             std::to_string(image.feature_level()) +
                                              "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
         .With("feature_level", image.feature_level())
-        .With("needed", kKeyedTopicsLevel);
+        .With("needed", needed);
   }
   return {};
 }
 
-Status CheckCleanupStays(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic* topic) {
-  if (topic == nullptr) {
-    if (!set.contains("topic.cleanup")) return {};
-    return Refused("cleanup is chosen for each topic, when it is created: flotilla topic create NAME --set cleanup=compact");
+Status CheckFitsCleanup(const std::map<std::string, std::string>& configs) {
+  const std::string_view cleanup = ValueIn(configs, kCleanup, kDelete);
+  if (cleanup != kDelete && ValueIn(configs, "compression", "none") != "none") {
+    return Refused("compression", "compression is not for a topic that keeps keys: it stores records plain, to find each by its key");
   }
-  const auto wanted = set.find(std::string(kCleanup));
-  const bool reset_it = std::find(reset.begin(), reset.end(), kCleanup) != reset.end();
-  const std::string_view next = wanted != set.end() ? std::string_view(wanted->second) : reset_it ? kDelete : CleanupOf(*topic);
-  if (next == CleanupOf(*topic)) return {};
-  return Refused("topic " + Quoted(topic->name) + " was created with cleanup " + std::string(CleanupOf(*topic)) +
-                 ", and that stays; create another one with --set cleanup=" + std::string(next) +
-                 " and copy the records: flotilla consume OLD --json --until-end | jq -c 'del(.partition)' | flotilla produce NEW --jsonl");
-}
-
-Status CheckKeepsNoTime(const std::map<std::string, std::string>& configs) {
   for (const char* name : {"retention_ms", "retention_bytes"}) {
-    const auto setting = configs.find(name);
-    if (setting == configs.end() || setting->second == "-1") continue;
-    return Status(Reason::kInvalidArgument, std::string(name) +
-                                                " is not for a topic with cleanup compact: it keeps the newest record of each key, however "
-                                                "old; write a record without a value to delete a key")
-        .With("field", std::string(name));
+    if (cleanup != kCompact || ValueIn(configs, name, "-1") == "-1") continue;
+    return Refused(name, std::string(name) +
+                             " is not for a topic with cleanup compact: it keeps the newest record of each key, however "
+                             "old; unset it, or let old keys go with cleanup=delete,compact");
   }
   return {};
+}
+
+Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic) {
+  std::map<std::string, std::string> after = set;
+  after.insert(topic.configs.begin(), topic.configs.end());
+  for (const std::string& name : reset) after.erase(name);
+  const std::string next(ValueIn(after, kCleanup, kDelete));
+  if ((next != kDelete) == KeepsKeys(topic)) return CheckFitsCleanup(after);
+  const std::string why =
+      KeepsKeys(topic)
+          ? " keeps keys, and that stays: whoever reads it by key would fail. To let old keys go, set cleanup=delete,compact. Otherwise"
+          : " does not keep keys, and that stays: its records may have no key, or one key in several partitions. Instead";
+  return Refused(
+      kCleanup,
+      "topic " + Quoted(topic.name) + why + " create another one with --set cleanup=" + next +
+          " and copy the records: flotilla consume OLD --json --until-end | jq -c 'del(.partition)' | flotilla produce NEW --jsonl");
 }
 
 Status CheckMayGrow(const Topic& topic) {

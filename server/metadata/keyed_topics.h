@@ -16,17 +16,21 @@ namespace flotilla::metadata {
 
 // The feature level from which on there are such topics, and their settings.
 inline constexpr uint32_t kKeyedTopicsLevel = 3;
+// And from which on their keys may expire, the cluster may say `cleanup` and `disk_warn_percent`, and topics may compress.
+inline constexpr uint32_t kExpiringKeysLevel = 4;
 
 bool KeepsKeys(const Topic& topic);
-// A topic with these settings will be one.
-bool AsksForKeys(const std::map<std::string, std::string>& configs);
+// Whether the cluster's value of the setting `name` holds where the topic has none of its own.
+bool Inherits(const Topic& topic, std::string_view name);
+// The settings of a new topic with the cluster's `cleanup` among them: a later change of that must not reach the topic.
+std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image);
 
-// UNSUPPORTED: settings of such topics in a cluster below the level.
+// UNSUPPORTED: settings that the cluster's feature level does not have.
 Status CheckKeySettings(const std::map<std::string, std::string>& configs, const Image& image);
-// INVALID_ARGUMENT: `cleanup` of a topic cannot change. `topic` is null for the cluster's settings, which do not have it.
-Status CheckCleanupStays(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic* topic);
-// INVALID_ARGUMENT: `configs` are to be set on a topic that keeps keys, and say how long it keeps records.
-Status CheckKeepsNoTime(const std::map<std::string, std::string>& configs);
+// INVALID_ARGUMENT: one of a topic's own settings would have no effect with its `cleanup`.
+Status CheckFitsCleanup(const std::map<std::string, std::string>& configs);
+// The same for the settings after a change; also when the topic would begin or cease to keep keys.
+Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic);
 // INVALID_ARGUMENT.
 Status CheckMayGrow(const Topic& topic);
 

@@ -137,7 +137,8 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
     FLOTILLA_RETURN_IF_ERROR(CheckConfig(ConfigScope::kTopic, name, value));
   }
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.configs, image));
-  if (AsksForKeys(request.configs)) FLOTILLA_RETURN_IF_ERROR(CheckKeepsNoTime(request.configs));
+  const std::map<std::string, std::string> configs = request.system ? request.configs : WithClusterCleanup(request.configs, image);
+  FLOTILLA_RETURN_IF_ERROR(CheckFitsCleanup(configs));
   Decision decision{.records = {}, .outcome = {.topic = request.tag.validate_only ? Uuid() : context.fresh_id, .config_version = 1}};
   Record out;
   record::TopicCreated& record = *out.mutable_topic_created();
@@ -146,7 +147,7 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
   record.set_name(request.topic.name);
   record.set_partition_count(static_cast<uint32_t>(partitions));
   record.set_replication_factor(static_cast<uint32_t>(replication_factor));
-  for (const auto& [name, value] : request.configs) {
+  for (const auto& [name, value] : configs) {
     record::ConfigEntry& entry = *record.add_configs();
     entry.set_name(name);
     entry.set_value(value);
@@ -287,8 +288,7 @@ Result<Decision> Change(const ChangeConfig& request, const Image& image) {
   FLOTILLA_RETURN_IF_ERROR(CheckChange(request, *target));
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.set, image));
   const Topic* topic = request.topic ? image.FindTopic(target->topic) : nullptr;
-  FLOTILLA_RETURN_IF_ERROR(CheckCleanupStays(request.set, request.reset, topic));
-  if (topic != nullptr && KeepsKeys(*topic)) FLOTILLA_RETURN_IF_ERROR(CheckKeepsNoTime(request.set));
+  if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckCleanupChange(request.set, request.reset, *topic));
   Decision decision{.records = {}, .outcome = {.topic = target->topic, .config_version = target->version}};
   record::ConfigChanged change = NewsIn(request, *target);
   if (change.set().empty() && change.reset().empty()) {

@@ -18,6 +18,7 @@ flotilla_library(
     key_reads.cc
     key_upkeep.cc
     landmarks.cc
+    log_front.cc
     partition.cc
     partition_machine.cc
     pending_batches.cc

@@ -80,12 +80,6 @@ Status CheckClaims(size_t bytes, const BatchClaims& claims) {
   return {};
 }
 
-Result<RecordSetSummary> WalkCompressed(std::string_view compressed, const BatchClaims& claims, Decompressor& decompressor) {
-  const auto records = std::make_unique_for_overwrite<char[]>(claims.uncompressed_bytes);
-  FLOTILLA_RETURN_IF_ERROR(decompressor.Decompress(claims.codec, compressed, records.get(), claims.uncompressed_bytes));
-  return WalkRecordSet({records.get(), claims.uncompressed_bytes}, {});
-}
-
 }  // namespace
 
 void EncodeBatchHeader(const BatchHeader& header, char* out) {
@@ -154,7 +148,14 @@ Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& clai
   FLOTILLA_RETURN_IF_ERROR(CheckClaims(bytes.size(), claims));
   const uint32_t crc = crc32c::Value(bytes);
   if (claims.crc32c && *claims.crc32c != crc) return CrcMismatch(*claims.crc32c, crc);
-  Result<RecordSetSummary> summary = claims.codec == Codec::kNone ? WalkRecordSet(bytes, {}) : WalkCompressed(bytes, claims, decompressor);
+  std::string_view plain = bytes;
+  std::unique_ptr<char[]> unpacked;
+  if (claims.codec != Codec::kNone) {
+    unpacked = std::make_unique_for_overwrite<char[]>(claims.uncompressed_bytes);
+    FLOTILLA_RETURN_IF_ERROR(decompressor.Decompress(claims.codec, bytes, unpacked.get(), claims.uncompressed_bytes));
+    plain = {unpacked.get(), claims.uncompressed_bytes};
+  }
+  Result<RecordSetSummary> summary = WalkRecordSet(plain, {});
   if (!summary.ok()) return summary.status();
   if (claims.record_count != 0 && claims.record_count != summary->records) {
     return WrongCount(claims.record_count, summary->records);
@@ -163,7 +164,19 @@ Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& clai
                        .codec = claims.codec,
                        .crc32c = crc,
                        .uncompressed_bytes = claims.uncompressed_bytes,
-                       .summary = *summary};
+                       .summary = *summary,
+                       .plain_crc32c = claims.codec == Codec::kNone ? crc : crc32c::Value(plain)};
+}
+
+PreparedBatch CompressBatch(PreparedBatch batch, Codec codec, Compressor& compressor) {
+  if (codec == Codec::kNone || batch.codec != Codec::kNone) return batch;
+  const std::string frame = compressor.Compress(codec, batch.records.view());
+  if (frame.size() >= batch.records.size()) return batch;
+  batch.codec = codec;
+  batch.crc32c = crc32c::Value(frame);
+  batch.uncompressed_bytes = static_cast<uint32_t>(batch.records.size());
+  batch.records = RecordBuffer::CopyOf(frame);
+  return batch;
 }
 
 }  // namespace flotilla::partition

@@ -97,11 +97,16 @@ struct PreparedBatch {
   uint32_t crc32c = 0;
   uint32_t uncompressed_bytes = 0;
   RecordSetSummary summary;
+  // CRC32C of the RecordSet before compression; equal to `crc32c` without a codec.
+  uint32_t plain_crc32c = 0;
 };
 
 // Checks the bytes against the claims and the limits that hold for every topic: sizes, CRC, codec, every tag
 // and length (of compressed records, too, in memory that is given back), count. Everything that a topic may
 // restrict further is left to the partition. Any thread.
 Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& claims, Decompressor& decompressor);
+
+// The same records, compressed. A batch stays as it is when it has a codec already, or would not become smaller.
+PreparedBatch CompressBatch(PreparedBatch batch, Codec codec, Compressor& compressor);
 
 }  // namespace flotilla::partition

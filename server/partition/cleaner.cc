@@ -17,6 +17,12 @@ constexpr uint64_t kDeletionsPace = 256;
 constexpr uint64_t kLeftoversPace = 64;
 // Records that were replaced, but for deletions, are in no hurry.
 constexpr int64_t kLeftoversPauses = 10;
+// A cleaning that gives back space that somebody asked for, or that the disk needs, waits for this part of the pause only.
+constexpr int64_t kUrgentPauseShare = 12;
+constexpr uint64_t kUrgentPace = 16 * limits::kKiB;
+// It is worth its cost when this part of the log is too much.
+constexpr uint64_t kWasteShare = 5;
+constexpr raft::Tick kHurryTicks = 60;  // 3 s
 
 // Takes entries one by one until enough is gathered.
 class Gatherer {
@@ -109,7 +115,8 @@ class Gatherer {
         taken_bytes_ += record.framed.size() + kKeptRunBytes;
       }
       out_.to = offset + 1;
-      enough_ = taken_bytes_ >= limits::kCleanStepBytes || ++looked_ >= call_.records_max;
+      ++out_.looked;
+      enough_ = taken_bytes_ >= limits::kCleanStepBytes || out_.looked >= call_.records_max;
     }
     return {};
   }
@@ -130,7 +137,6 @@ class Gatherer {
   Gathered out_;
   size_t read_bytes_ = 0;
   size_t taken_bytes_ = 0;
-  size_t looked_ = 0;
   bool enough_ = false;
 };
 
@@ -147,23 +153,34 @@ void Cleaner::Leave() {
   if (context_.around.cleaning != nullptr) context_.around.cleaning->Leave(this);
 }
 
+void Cleaner::Hurry() { hurry_until_ = context_.now + kHurryTicks; }
+
+bool Cleaner::Rested(int64_t pause_ms, uint64_t pace) const {
+  const CleanState& clean = context_.machine.clean();
+  const int64_t now_ms = context_.around.clock.WallMillis();
+  const uint64_t all = (clean.last() ? clean.last()->bytes : 0) + clean.new_bytes();
+  const int64_t pause = std::max(pause_ms, static_cast<int64_t>(all / pace));
+  return now_ms < clean.begun_ms() || now_ms - clean.begun_ms() >= pause;  // also after a clock that was ahead
+}
+
 bool Cleaner::Due() const {
   const CleanState& clean = context_.machine.clean();
   const PartitionOptions& options = context_.options;
+  const PartitionConfig& config = context_.config;
   const uint64_t kept = clean.last() ? clean.last()->bytes : 0;
-  if (clean.new_bytes() >= std::max<uint64_t>(options.clean_bytes, kept)) return true;
-  const int64_t now_ms = context_.around.clock.WallMillis();
-  const uint64_t all = kept + clean.new_bytes();
-  const auto rested = [&](int64_t pause_ms, uint64_t pace) {
-    const int64_t pause = std::max(pause_ms, static_cast<int64_t>(all / pace));
-    return now_ms < clean.begun_ms() || now_ms - clean.begun_ms() >= pause;  // also after a clock that was ahead
-  };
+  const uint64_t trimmed = retention_.trimmed_bytes();
+  if (clean.new_bytes() >= std::max<uint64_t>(options.clean_bytes, kept - std::min(kept, trimmed))) return true;
+
   const int64_t oldest_ms = clean.last() ? clean.last()->oldest_deletion_ms : 0;
-  const bool expired = oldest_ms != 0 && oldest_ms + context_.config.tombstone_retention_ms <= now_ms;
-  if ((expired || clean.new_deletions() != 0) && rested(options.clean_pause_ms, kDeletionsPace)) return true;
-  const bool holds_records = clean.last() && clean.last()->max_timestamp_ms != kNoTimestamp;
-  const bool trimmed = holds_records && context_.machine.log_start() >= clean.clean_point();
-  return (clean.new_bytes() != 0 || trimmed) && rested(kLeftoversPauses * options.clean_pause_ms, kLeftoversPace);
+  const bool expired = oldest_ms != 0 && oldest_ms + config.tombstone_retention_ms <= context_.around.clock.WallMillis();
+  const bool deletions = expired || clean.new_deletions() != 0;
+  const uint64_t all = kept + clean.new_bytes();
+  const bool hurried = context_.now < hurry_until_;
+  const bool too_large = config.retention_bytes >= 0 && all > static_cast<uint64_t>(config.retention_bytes);
+  const uint64_t waste = trimmed + (hurried || too_large ? clean.new_bytes() : 0);
+  if (waste > all / kWasteShare || (hurried && deletions)) return Rested(options.clean_pause_ms / kUrgentPauseShare, kUrgentPace);
+  if (deletions) return Rested(options.clean_pause_ms, kDeletionsPace);
+  return (clean.new_bytes() != 0 || trimmed != 0) && Rested(kLeftoversPauses * options.clean_pause_ms, kLeftoversPace);
 }
 
 void Cleaner::OnTick() {
@@ -179,7 +196,10 @@ void Cleaner::Advance() {
 void Cleaner::Look() {
   const CleanState& clean = context_.machine.clean();
   const bool wanted = context_.MayServe().ok() && (clean.running() || Due());
-  if (!wanted) return Leave();
+  if (!wanted) {
+    obstacle_ = {};
+    return Leave();
+  }
   if (!has_turn_ && context_.around.cleaning != nullptr && !context_.around.cleaning->Take(this)) return;
   has_turn_ = true;
   const int64_t now_ms = context_.around.clock.WallMillis();
@@ -187,8 +207,11 @@ void Cleaner::Look() {
     return Propose(storage::EntryKind::kControl, EncodeCleanStep({.kind = CleanStep::Kind::kBegin, .time_ms = now_ms}));
   }
   if (clean.running()->next == clean.running()->end) {
-    return Propose(storage::EntryKind::kControl, EncodeCleanStep({.kind = CleanStep::Kind::kEnd, .time_ms = now_ms}));
+    Propose(storage::EntryKind::kControl, EncodeCleanStep({.kind = CleanStep::Kind::kEnd, .time_ms = now_ms}));
+    if (busy_) ++counters_.cleanings;
+    return;
   }
+  if (const Status room = context_.MayWrite(Need::kUpkeep); !room.ok()) return Fail(room);
   Step();
 }
 
@@ -197,6 +220,13 @@ void Cleaner::Rest() {
   Leave();
   place_in_ = {};
   look_at_ = context_.now + context_.options.cut_retry_ticks;
+}
+
+void Cleaner::Fail(const Status& why) {
+  LOG_IF(WARNING, obstacle_.ok()) << "cleaning waits group=" << context_.around.group << " reason=" << why;
+  ++counters_.failures;
+  obstacle_ = why;
+  Rest();
 }
 
 // --- A step
@@ -267,11 +297,9 @@ void Cleaner::OnGathered(Term term, const Status& status, const Gathered& gather
   // Records that are proposed and not applied yet count, too.
   if (!led || !status.ok() || !unapplied_.Read(context_)) {
     keys.EndLook(look);
-    if (led && !status.ok()) {
-      LOG(WARNING) << "cleaning waits group=" << context_.around.group << " reason=" << status;
-      if (status.reason() == Reason::kDataLoss && !context_.handle.alone()) context_.handle.Fail(status);
-    }
-    return Rest();
+    if (!led || status.ok()) return Rest();
+    if (status.reason() == Reason::kDataLoss && !context_.handle.alone()) context_.handle.Fail(status);
+    return Fail(status);
   }
   const CleanState& clean = context_.machine.clean();
   place_in_ = clean.running()->begin;
@@ -302,7 +330,7 @@ void Cleaner::OnGathered(Term term, const Status& status, const Gathered& gather
     writer.Add(record.record, record.origin, record.offset, record.deleted_since_ms);
   }
   keys.EndLook(look);
-  ++steps_;
+  counters_.records += gathered.looked;
   Propose(storage::EntryKind::kData, std::move(writer).Finish(header));
 }
 
@@ -313,9 +341,11 @@ void Cleaner::Propose(storage::EntryKind kind, Bytes payload) {
   if (!index.ok()) Rest();
 }
 
-void Cleaner::OnProposal(uint64_t /*token*/, const Status& status, const storage::EntryHeader& /*header*/) {
+void Cleaner::OnProposal(uint64_t /*token*/, const Status& status, const storage::EntryHeader& header) {
   busy_ = false;
-  if (!status.ok()) Rest();
+  if (!status.ok()) return Rest();
+  obstacle_ = {};
+  counters_.written_bytes += header.payload_bytes;
 }
 
 }  // namespace flotilla::partition

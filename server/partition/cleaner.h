@@ -18,6 +18,7 @@
 #include "raft/node/raft_host.h"
 #include "server/partition/clean_state.h"
 #include "server/partition/context.h"
+#include "server/partition/retention.h"
 #include "server/partition/unapplied_keys.h"
 
 namespace flotilla::partition {
@@ -46,33 +47,49 @@ class CleaningTurns {
   std::deque<const void*> waiting_;
 };
 
+// What this replica has done as a leader, since it was opened.
+struct CleanCounters {
+  uint64_t cleanings = 0;  // ended
+  uint64_t records = 0;    // looked at
+  uint64_t written_bytes = 0;
+  uint64_t failures = 0;
+};
+
 struct Gathered;
 
 class Cleaner final : private raft::ProposalSink {
  public:
-  Cleaner(Context& context, UnappliedKeys& unapplied) : context_(context), unapplied_(unapplied), alive_(std::make_shared<bool>(true)) {}
+  Cleaner(Context& context, UnappliedKeys& unapplied, const Retention& retention)
+      : context_(context), unapplied_(unapplied), retention_(retention), alive_(std::make_shared<bool>(true)) {}
   ~Cleaner() override;
 
   // Something was applied, or the leadership moved.
   void Advance();
   void OnTick();
-  uint64_t steps() const { return steps_; }
+  // The disk is about to be full: for the next seconds, a cleaning that may free something does not wait for its time.
+  void Hurry();
+  const CleanCounters& counters() const { return counters_; }
+  // Why the last step failed; OK when cleaning gets on, or has nothing to do.
+  const Status& obstacle() const { return obstacle_; }
 
  private:
   struct Job;   // on a reader
   struct Done;  // back on the executor
 
   bool Due() const;
+  bool Rested(int64_t pause_ms, uint64_t pace) const;
   void Look();
   void Leave();
   void Step();
   void OnGathered(Term term, const Status& status, const Gathered& gathered);
   void Propose(storage::EntryKind kind, Bytes payload);
   void Rest();
+  void Fail(const Status& why);
   void OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) override;
 
   Context& context_;
   UnappliedKeys& unapplied_;
+  const Retention& retention_;
   std::shared_ptr<bool> alive_;
   bool busy_ = false;  // a reader is at work, or a proposal on its way
   bool has_turn_ = false;
@@ -82,7 +99,9 @@ class Cleaner final : private raft::ProposalSink {
   LogIndex place_in_;
   Offset place_of_;
   LogIndex place_;
-  uint64_t steps_ = 0;
+  raft::Tick hurry_until_ = 0;
+  CleanCounters counters_;
+  Status obstacle_;
 };
 
 // --- What reader threads do
@@ -115,6 +134,7 @@ struct Gathered {
   Offset to;                    // everything before it was looked at
   LogIndex place;               // of the entry with that
   uint32_t trimmed = 0;
+  size_t looked = 0;  // records
 };
 Result<Gathered> Gather(const GatherCall& call, const storage::LogReader& log);
 

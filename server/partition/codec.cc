@@ -65,6 +65,25 @@ Status DecompressZstd(ZSTD_DCtx* context, std::string_view input, char* out, siz
   return {};
 }
 
+std::string CompressLz4(std::string_view input) {
+  LZ4F_preferences_t preferences = LZ4F_INIT_PREFERENCES;
+  preferences.frameInfo.contentSize = input.size();
+  std::string frame(LZ4F_compressFrameBound(input.size(), &preferences), '\0');
+  const size_t bytes = LZ4F_compressFrame(frame.data(), frame.size(), input.data(), input.size(), &preferences);
+  CHECK(!LZ4F_isError(bytes)) << LZ4F_getErrorName(bytes);
+  frame.resize(bytes);
+  return frame;
+}
+
+std::string CompressZstd(ZSTD_CCtx* context, std::string_view input) {
+  constexpr int kFastestLevel = 1;  // a producer waits meanwhile
+  std::string frame(ZSTD_compressBound(input.size()), '\0');
+  const size_t bytes = ZSTD_compressCCtx(context, frame.data(), frame.size(), input.data(), input.size(), kFastestLevel);
+  CHECK(!ZSTD_isError(bytes)) << ZSTD_getErrorName(bytes);
+  frame.resize(bytes);
+  return frame;
+}
+
 }  // namespace
 
 bool IsCodec(uint32_t number) { return number >= 1 && number <= 3; }
@@ -113,6 +132,21 @@ Status Decompressor::Decompress(Codec codec, std::string_view input, char* out, 
     CHECK(contexts_->zstd != nullptr);
   }
   return DecompressZstd(contexts_->zstd.get(), input, out, bytes);
+}
+
+struct Compressor::ZstdContext {
+  std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> context{ZSTD_createCCtx(), &ZSTD_freeCCtx};
+};
+
+Compressor::Compressor() = default;
+Compressor::~Compressor() = default;
+
+std::string Compressor::Compress(Codec codec, std::string_view input) {
+  CHECK(codec != Codec::kNone);
+  if (codec == Codec::kLz4) return CompressLz4(input);
+  if (zstd_ == nullptr) zstd_ = std::make_unique<ZstdContext>();
+  CHECK(zstd_->context != nullptr);
+  return CompressZstd(zstd_->context.get(), input);
 }
 
 }  // namespace flotilla::partition

@@ -1,5 +1,5 @@
-// Compression of a batch's records. The broker never compresses: it decompresses to check what a producer
-// sent, and for readers that accept no codec.
+// Compression of a batch's records. The broker decompresses to check what a producer sent, and for readers that accept no codec. It
+// compresses for topics that ask for it.
 //
 //   Decompressor decompressor;                                          // one per thread
 //   std::string out(uncompressed_bytes, '\0');
@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <string_view>
 
 #include "storage/base/status.h"
@@ -55,6 +56,20 @@ class Decompressor {
  private:
   struct Contexts;
   std::unique_ptr<Contexts> contexts_;
+};
+
+// Keeps zstd's working memory between calls. Not thread-safe.
+class Compressor {
+ public:
+  Compressor();
+  ~Compressor();
+
+  // One frame with `input` in it. `codec` is not kNone.
+  std::string Compress(Codec codec, std::string_view input);
+
+ private:
+  struct ZstdContext;
+  std::unique_ptr<ZstdContext> zstd_;  // made when it is first needed
 };
 
 }  // namespace flotilla::partition

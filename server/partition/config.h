@@ -29,6 +29,8 @@ struct PartitionConfig {
   int64_t retention_bytes = -1;
   // The topic was deleted and may come back: nobody reads, writes or trims meanwhile.
   bool shelved = false;
+  // A topic of the cluster itself. Readers in groups depend on it, so it may use the disk's reserve.
+  bool vital = false;
 };
 
 // Of the broker; fixed.

@@ -28,6 +28,20 @@ class ClockWitness {
   virtual int64_t DoubtfulUntilMs() const = 0;
 };
 
+// What an entry needs room on the disks for.
+enum class Need : uint8_t {
+  kRecords,
+  kUpkeep,  // deletions of keys, cleaning, the cluster's own topics: these may use half of the reserve
+};
+
+// Asked before an entry is proposed. An entry that the disks refuse later has an unknown outcome, and blocks the trims behind it.
+class DiskGate {
+ public:
+  virtual ~DiskGate() = default;
+  // DISK_FULL: this node or a majority of the group has no room for that.
+  virtual Status Admit(GroupId group, Need need) = 0;
+};
+
 class CleaningTurns;
 class KeyReads;
 class UnappliedKeys;
@@ -43,6 +57,7 @@ struct Surroundings {
   LeadershipListener* leadership = nullptr;
   const ClockWitness* witness = nullptr;  // null: all append times are believed
   CleaningTurns* cleaning = nullptr;      // of all partitions of a node; null: each cleans when it likes
+  DiskGate* disks = nullptr;              // null: only the store refuses
 };
 
 struct Context {
@@ -59,6 +74,7 @@ struct Context {
   // OK when this replica may answer for the partition: it leads, surely. Otherwise NOT_LEADER
   // (leader_node_id, leader_epoch), NO_LEADER, or, of the only replica, the machine's fault. TOPIC_NOT_FOUND: it is shelved.
   Status MayServe() const;
+  Status MayWrite(Need need) const { return around.disks == nullptr ? Status() : around.disks->Admit(around.group, need); }
 };
 
 }  // namespace flotilla::partition

@@ -59,9 +59,9 @@ bool CountsFromTheEnd(const StartPosition& start) {
   return !std::holds_alternative<Earliest>(start) && !std::holds_alternative<Offset>(start);
 }
 
-// The first record at or after a time, of an entry that has one.
+// The first record at or after a time, of a plain batch that has one.
 Offset FindInBatch(const FetchedBatch& batch, int64_t timestamp_ms) {
-  if (batch.header.codec != Codec::kNone || batch.header.timestamp_type == TimestampType::kAppendTime) return batch.base_offset;
+  if (batch.header.timestamp_type == TimestampType::kAppendTime) return batch.base_offset;
   const std::optional<uint32_t> record = FindRecordByTime(batch.records.view(), timestamp_ms, batch.header.append_timestamp_ms);
   return batch.base_offset + record.value_or(0);
 }
@@ -74,8 +74,10 @@ Result<std::optional<Offset>> FindTime(const storage::LogReader& log, GroupId gr
   const LogIndex index = (*header)->index;
   const Result<std::vector<storage::Entry>> entries = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
   if (!entries.ok()) return entries.status();
-  const Result<FetchedBatch> batch = BatchOf(entries->front());
+  Result<FetchedBatch> batch = BatchOf(entries->front());
   if (!batch.ok()) return batch.status();
+  Decompressor decompressor;
+  FLOTILLA_RETURN_IF_ERROR(DecompressBatch(&*batch, decompressor));
   return std::optional(FindInBatch(*batch, timestamp_ms));
 }
 

@@ -82,7 +82,7 @@ Partition::Partition(const Surroundings& surroundings, const PartitionOptions& o
       retention_(context_),
       alive_(std::make_shared<bool>(true)) {
   if (!config.keeps_keys) return;
-  keyed_ = std::make_unique<Keyed>(context_);
+  keyed_ = std::make_unique<Keyed>(context_, retention_);
   context_.key_reads = &keyed_->reads;
   context_.unapplied_keys = &keyed_->unapplied;
 }
@@ -134,9 +134,8 @@ void Partition::LookAround() {
   if (keyed_) {
     keyed_->reads.Advance();
     keyed_->cleaner.Advance();
-  } else {
-    retention_.Advance();
   }
+  retention_.Advance();
   PlaceCut();
   if (leadership_moved && context_.around.leadership != nullptr) {
     context_.around.leadership->OnPartitionLeadership(context_.around.group, machine_.leadership());
@@ -150,9 +149,8 @@ void Partition::Tick(raft::Tick now) {
   if (keyed_) {
     keyed_->cleaner.OnTick();
     keyed_->upkeep.OnTick();
-  } else {
-    retention_.OnTick();
   }
+  retention_.OnTick();
   if (cut_retry_at_ <= now) {
     cut_retry_at_ = raft::kNever;
     PlaceCut();
@@ -328,6 +326,7 @@ PartitionStatus Partition::status() const {
           .producers = machine_.producers().producers(),
           .checkpoints = machine_.checkpoints(),
           .clean_point = keyed_ ? machine_.clean().clean_point() : Offset{},
+          .uncleaned_bytes = keyed_ ? machine_.clean().new_bytes() : 0,
           .produce = produce_.counters(),
           .fetch = fetch_.counters(),
           .fault = machine_.fault()};

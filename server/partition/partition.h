@@ -44,7 +44,8 @@ struct PartitionStatus {
   LogIndex anchor;  // up to here the log may be cut
   uint64_t producers = 0;
   uint64_t checkpoints = 0;
-  Offset clean_point;  // of a partition with keys: before it only the newest records are left
+  Offset clean_point;            // of a partition with keys: before it only the newest records are left
+  uint64_t uncleaned_bytes = 0;  // of records that no cleaning is about yet
   ProduceCounters produce;
   FetchCounters fetch;
   Status fault;
@@ -89,7 +90,10 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // or commit. Optional.
   void OnDiskAdvanced() { produce_.Advance(); }
   // The disk is about to be full: what the topic's settings let go goes at once.
-  void HurryRetention() { retention_.Hurry(); }
+  void HurryRetention() {
+    retention_.Hurry();
+    if (keyed_) keyed_->cleaner.Hurry();
+  }
 
   // --- views
   Offset log_start() const { return machine_.log_start(); }
@@ -103,6 +107,8 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   PartitionStatus status() const;
   // What is old here, and what goes next.
   const Retention& retention() const { return retention_; }
+  // Null: the partition does not keep keys.
+  const Cleaner* cleaner() const { return keyed_ ? &keyed_->cleaner : nullptr; }
   // Not OK: this replica has stopped, and why.
   const Status& fault() const { return machine_.fault(); }
 
@@ -115,7 +121,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   };
   // What only a partition with keys has.
   struct Keyed {
-    explicit Keyed(Context& context) : reads(context), cleaner(context, unapplied), upkeep(context) {}
+    Keyed(Context& context, const Retention& retention) : reads(context), cleaner(context, unapplied, retention), upkeep(context) {}
     UnappliedKeys unapplied;
     KeyReads reads;
     Cleaner cleaner;

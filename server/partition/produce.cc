@@ -23,6 +23,17 @@ SequencedBatch SequenceOf(const ProduceCall& call) {
   return {.producer = call.producer, .count = call.batch.summary.records, .after = call.after};
 }
 
+bool OnlyDeletes(const PreparedBatch& batch) {
+  for (RecordWalk walk(batch.records.view()); walk.Next();) {
+    if (walk.record().has_value) return false;
+  }
+  return true;
+}
+
+Need NeedOf(const PreparedBatch& batch, const PartitionConfig& config) {
+  return config.vital || (config.keeps_keys && OnlyDeletes(batch)) ? Need::kUpkeep : Need::kRecords;
+}
+
 raft::Proposal MakeProposal(ProduceCall call, TimestampType type, int64_t now_ms) {
   const RecordSetSummary& summary = call.batch.summary;
   raft::Proposal proposal{
@@ -200,6 +211,7 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
 }
 
 Status ProducePath::Propose(ProduceCall call, int64_t now_ms, uint64_t number, Waiting* waiting) {
+  FLOTILLA_RETURN_IF_ERROR(context_.MayWrite(NeedOf(call.batch, context_.config)));
   GroupHandle& handle = context_.handle;
   const Offset base_offset = handle.end().end_offset;
   const SequencedBatch sequence = SequenceOf(call);
@@ -262,7 +274,8 @@ void ProducePath::TakeRepeated(Calls::iterator call, const ProduceCall& repeated
   // Nobody can tell any more: it is believed. Of what was cleaned only the newest records are there.
   const Offset told = context_.machine.keys() == nullptr ? Offset{} : context_.machine.clean().clean_point();
   if (offset < std::max(context_.machine.log_start(), told)) return AwaitFirstAttempt(call);
-  const RepeatedBatch batch{.base_offset = offset, .count = count, .crc32c = repeated.batch.crc32c};
+  const RepeatedBatch batch{
+      .base_offset = offset, .count = count, .crc32c = repeated.batch.crc32c, .plain_crc32c = repeated.batch.plain_crc32c};
   switch (CompareInMemory(batch, context_)) {
     case Sameness::kSame: return AwaitFirstAttempt(call);
     case Sameness::kOther: ++counters_.refused; return RefuseSurely(call->first, SequenceReused(repeated.producer));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -11,6 +12,15 @@
 
 namespace flotilla::partition {
 namespace {
+
+// Nothing: the records are damaged, or larger than any batch that a broker compresses. The limit keeps the executor's pause short.
+std::optional<Bytes> PlainRecords(const storage::Entry& entry, const BatchHeader& header) {
+  if (header.codec == Codec::kNone) return RecordsOf(entry.payload);
+  if (header.uncompressed_bytes > kBatchRecordsBytesMax) return std::nullopt;
+  std::string plain(header.uncompressed_bytes, '\0');
+  if (!Decompressor().Decompress(header.codec, RecordsOf(entry.payload).view(), plain.data(), plain.size()).ok()) return std::nullopt;
+  return Bytes(std::move(plain));
+}
 
 // Takes the log's entries one by one, from the one with the batch's first record on.
 class Comparison {
@@ -23,17 +33,17 @@ class Comparison {
     const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
     if (!header.ok()) return false;
     const bool whole = entry.header.base_offset == repeated_.base_offset && entry.header.record_count == repeated_.count;
-    if (whole) return header->crc32c == repeated_.crc32c;
-    if (header->codec != Codec::kNone) return false;
+    if (whole && header->crc32c == repeated_.crc32c) return true;
+    const std::optional<Bytes> set = PlainRecords(entry, *header);
+    if (!set) return false;
     const Offset end = std::min(repeated_.base_offset + repeated_.count, entry.header.end_offset());
-    AddRecords(entry, end);
+    AddRecords(entry, set->view(), end);
     if (end < repeated_.base_offset + repeated_.count) return std::nullopt;
-    return crc_ == repeated_.crc32c;
+    return crc_ == repeated_.plain_crc32c;
   }
 
  private:
-  void AddRecords(const storage::Entry& entry, Offset end) {
-    const std::string_view set = entry.payload.view().substr(kBatchHeaderBytes);
+  void AddRecords(const storage::Entry& entry, std::string_view set, Offset end) {
     const size_t from = FindRecord(set, static_cast<uint32_t>(next_ - entry.header.base_offset));
     const size_t to = FindRecord(set, static_cast<uint32_t>(end - entry.header.base_offset));
     crc_ = crc32c::Extend(crc_, set.data() + from, to - from);

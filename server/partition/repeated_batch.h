@@ -4,8 +4,8 @@
 //   Sameness sameness = CompareInMemory(repeated, context);       // nearly always knows
 //   if (sameness == Sameness::kNotInMemory) ... CompareInLog(repeated, log, group) ...      // on a reader
 //
-// Nothing is remembered for this: the log's entries have their checksums. A batch that was divided into others than the first time is
-// compared record by record, as long as nothing is compressed.
+// Nothing is remembered for this: the log's entries have their checksums. A batch that was divided or compressed in another way
+// than the first time is compared by its plain records.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +21,7 @@ struct RepeatedBatch {
   Offset base_offset;  // where its sequence was appended, committed or not
   uint32_t count = 0;  // of records
   uint32_t crc32c = 0;
+  uint32_t plain_crc32c = 0;  // before compression
 };
 
 enum class Sameness : uint8_t { kSame, kOther, kNotInMemory };

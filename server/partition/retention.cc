@@ -73,6 +73,11 @@ void Retention::Begin() {
   marks_ = Landmarks({.end = machine.log_start(), .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
   // What was here before has no landmarks yet, and nobody has counted it.
   measured_ = machine.counted_from() <= machine.log_start();
+  if (machine.keys() != nullptr) {
+    const uint64_t bytes = FrontOf(machine.clean()).kept_bytes + machine.clean().new_bytes();
+    bytes_before_ = bytes - std::min(bytes, machine.applied_bytes());
+    return;
+  }
   if (!measured_) marks_.Reach({machine.counted_from(), 0, machine.producers().time_ms(), now}, spacing());
 }
 
@@ -80,10 +85,16 @@ void Retention::Advance() {
   const PartitionMachine& machine = context_.machine;
   if (!begun_) Begin();
   marks_.Trim(machine.log_start());
+  if (front_ && front_->cleaning != machine.key_bounds().begin) {
+    front_.reset();
+    Hurry();
+  }
   if (machine.high_watermark() <= marks_.end().end) return;
   if (marks_.empty()) Hurry();  // somebody has to look at the oldest record
   const Clock& clock = context_.around.clock;
-  const int64_t appended_ms = AppendedBehind(marks_.end(), machine.last_append_ms(), clock.WallMillis());
+  // Where keys are kept, a snapshot moves the end over records that stay, and that were never applied here as new ones.
+  const int64_t newest_ms = machine.keys() != nullptr ? machine.clean().time_ms() : machine.last_append_ms();
+  const int64_t appended_ms = AppendedBehind(marks_.end(), newest_ms, clock.WallMillis());
   marks_.Reach({machine.high_watermark(), bytes_before_ + machine.applied_bytes(), appended_ms, clock.Now()}, spacing());
 }
 
@@ -116,7 +127,9 @@ void Retention::OnTick() {
   look_at_ = time + interval();
   const raft::StateMachine::Leadership& leadership = context_.machine.leadership();
   const bool leads = leadership.role == raft::Role::kLeader && leadership.surely && context_.machine.fault().ok();
-  if (!leads || context_.config.shelved || marks_.empty()) return;
+  if (!leads || context_.config.shelved) return;
+  if (context_.machine.keys() != nullptr) return LookAtFront();
+  if (marks_.empty()) return;
   if (oldest_seen_of_ != marks_.start().end || !measured_) {
     return Ask({.first = marks_.start().end, .end = marks_.marks().front().end, .entries = measured_ ? 1 : kLooks, .measure = !measured_});
   }
@@ -230,6 +243,76 @@ void Retention::OnSeen(const Look& look, const Sights& sights) {
   Hurry();
 }
 
+// --- Where keys are kept
+
+struct Retention::FrontSeen {
+  Retention* retention;
+  std::weak_ptr<bool> alive;
+  PartitionConfig config;  // by which it was judged
+  LogIndex last;
+  Result<LogFront> front;
+
+  void operator()() const {
+    if (!alive.expired()) retention->OnFront(*this);
+  }
+};
+
+struct Retention::FrontJob {
+  FrontSeen seen;
+  FrontRule rule;
+  const storage::LogReader* log;
+  raft::Executor* executor;
+
+  void operator()() {
+    seen.front = AdvanceFront(*seen.front, rule, *log);
+    executor->Post(std::move(seen));
+  }
+};
+
+void Retention::LookAtFront() {
+  const PartitionMachine& machine = context_.machine;
+  const PartitionConfig& config = context_.config;
+  if (config.retention_ms < 0 && config.retention_bytes < 0 && machine.log_start() == Offset{}) return;
+  // A trim that failed is decided anew.
+  if (!front_ || front_->gone_end > machine.log_start()) front_ = FrontOf(machine.clean());
+  const RetentionTime time = now();
+  // Landmarks know what this replica has had for long enough. Their sizes count replaced records, and are of no use here.
+  const Offset old_end = JudgeRetention(marks_, {.retention_ms = config.retention_ms}, time).log_start;
+  const Surroundings& around = context_.around;
+  const FrontRule rule{.group = around.group,
+                       .last = std::min(machine.applied(), context_.handle.stable()),
+                       .log_start = std::max(machine.log_start(), old_end),
+                       .doubtful_until_ms = time.doubtful_until_ms,
+                       .old_until_ms = config.retention_ms < 0 ? kNoTimestamp : time.wall_ms - kClockToleranceMillis - config.retention_ms,
+                       .retention_bytes = config.retention_bytes};
+  busy_ = true;
+  around.readers.Post(FrontJob{.seen = {.retention = this, .alive = alive_, .config = config, .last = rule.last, .front = *front_},
+                               .rule = rule,
+                               .log = &around.log,
+                               .executor = &around.executor});
+}
+
+void Retention::OnFront(const FrontSeen& seen) {
+  busy_ = false;
+  const PartitionConfig& config = context_.config;
+  const bool same_rule = seen.config.retention_ms == config.retention_ms && seen.config.retention_bytes == config.retention_bytes;
+  if (!seen.front.ok() || !same_rule || !context_.MayServe().ok()) return;
+  const LogFront& front = *seen.front;
+  if (front.cleaning == context_.machine.key_bounds().begin) front_ = front;
+  if (front.gone_end > context_.machine.log_start()) return MoveStart(front.gone_end);
+  if (front.oldest_append_ms) {
+    marks_.BeginAt(*front.oldest_append_ms);
+    oldest_seen_of_ = marks_.start().end;
+  } else if (front.place <= seen.last) {
+    Hurry();
+  }
+}
+
+uint64_t Retention::trimmed_bytes() const {
+  const PartitionMachine& machine = context_.machine;
+  return front_ && front_->cleaning == machine.key_bounds().begin && front_->gone_end <= machine.log_start() ? front_->gone_bytes : 0;
+}
+
 // --- What is to come
 
 Retention::Outlook Retention::outlook() const {
@@ -240,6 +323,7 @@ Retention::Outlook Retention::outlook() const {
   if (retention_ms < 0 || retention_ms > std::numeric_limits<int64_t>::max() - outlook.oldest_append_ms) return outlook;
   outlook.next_expiry_ms = outlook.oldest_append_ms + retention_ms;
   outlook.next_expiry_bytes = marks_.BytesUntil(outlook.oldest_append_ms + kHourMillis);
+  if (front_) outlook.next_expiry_bytes = std::min(outlook.next_expiry_bytes, front_->kept_bytes + context_.machine.clean().new_bytes());
   return outlook;
 }
 

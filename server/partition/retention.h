@@ -5,6 +5,7 @@
 // the record for so long by its monotonic clock: that is never too much. One of them is enough.
 //
 // What has to be read for it is read on a reader, a few entries between two landmarks at a time: nobody goes through the log.
+// Where keys are kept, the oldest records are walked instead (log_front.h).
 #pragma once
 
 #include <cstdint>
@@ -14,6 +15,7 @@
 
 #include "server/partition/context.h"
 #include "server/partition/landmarks.h"
+#include "server/partition/log_front.h"
 
 namespace flotilla::partition {
 
@@ -50,6 +52,8 @@ class Retention final : private raft::ProposalSink {
   Outlook outlook() const;
   // What goes within so long by its age, of what is there now, about.
   uint64_t BytesGoingWithin(int64_t within_ms) const;
+  // Where keys are kept: what trimmed records take until the next cleaning, as far as the leader has counted.
+  uint64_t trimmed_bytes() const;
 
  private:
   // What a reader saw of an entry.
@@ -70,6 +74,8 @@ class Retention final : private raft::ProposalSink {
   };
   struct Job;
   struct Seen;
+  struct FrontJob;
+  struct FrontSeen;
   static Sights LookAt(const storage::LogReader& log, GroupId group, const Look& look);
 
   void Begin();
@@ -78,6 +84,8 @@ class Retention final : private raft::ProposalSink {
   RetentionTime now() const;
   void Ask(const Look& look);
   void OnSeen(const Look& look, const Sights& sights);
+  void LookAtFront();
+  void OnFront(const FrontSeen& seen);
   void MoveStart(Offset log_start);
   void OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) override;
 
@@ -91,6 +99,7 @@ class Retention final : private raft::ProposalSink {
   Offset whole_;                          // the end of a stretch that is one batch: there is nothing to see inside
   bool busy_ = false;                     // a reader looks, or a trim is on its way
   MonotonicTime look_at_;
+  std::optional<LogFront> front_;  // where keys are kept
 };
 
 }  // namespace flotilla::partition

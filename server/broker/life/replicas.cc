@@ -54,8 +54,8 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.keeps_keys = metadata::KeepsKeys(topic);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.shelved = topic.shelved.has_value();
-  // The cluster sees to its own topics, what was deleted stays until it goes as a whole, and a table keeps what is newest.
-  if (topic.topic_namespace != metadata::kDefaultNamespace || config.keeps_keys) return config;
+  config.vital = topic.topic_namespace != metadata::kDefaultNamespace;
+  if (config.vital) return config;  // the cluster trims its own topics
   config.retention_ms = number("retention_ms");
   config.retention_bytes = number("retention_bytes");
   return config;
@@ -327,7 +327,8 @@ Replicas::Replica& Replicas::Make(GroupId group, ReplicaId self, const metadata:
                                                                                      .clock = clock,
                                                                                      .leadership = this,
                                                                                      .witness = around_.witness,
-                                                                                     .cleaning = &cleaning_},
+                                                                                     .cleaning = &cleaning_,
+                                                                                     .disks = around_.disks},
                                                              options_, ConfigOf(key));
   return replica;
 }

@@ -57,6 +57,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
     // By which records get their append times, and what is known of it. Null: that of `time`, and it is believed.
     const Clock* append_clock = nullptr;
     const partition::ClockWitness* witness = nullptr;
+    partition::DiskGate* disks = nullptr;
   };
 
   // References outlive this.

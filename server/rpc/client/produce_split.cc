@@ -10,6 +10,7 @@
 
 #include "proto/partitioner.h"
 #include "server/errors/refusal.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/keyed_topics.h"
 #include "server/metadata/topic_rules.h"
 #include "server/partition/record_walk.h"
@@ -96,6 +97,20 @@ partition::ProducerBatch ProducerOf(const RawItem& item) {
           .scope = item.partition ? partition::SequenceScope::kPartition : partition::SequenceScope::kTopic};
 }
 
+// What a topic wants done to batches that come plain.
+struct Compression {
+  partition::Codec codec = partition::Codec::kNone;
+  // The topic's limit is for batches as they are sent. A larger one stays plain, and its partition refuses it.
+  size_t batch_bytes_max = 0;
+};
+
+Compression CompressionOf(const metadata::Topic& topic, const metadata::Image& image) {
+  const std::string name = metadata::EffectiveSetting(image, topic, "compression").value;
+  if (name == "none") return {};
+  return {.codec = name == "lz4" ? partition::Codec::kLz4 : partition::Codec::kZstd,
+          .batch_bytes_max = static_cast<size_t>(metadata::IntegerOf(metadata::EffectiveSetting(image, topic, "batch_bytes_max")))};
+}
+
 // --- Topics that keep the newest record of each key
 
 // As it will be stored: whoever cleans the partition looks at each record.
@@ -157,6 +172,7 @@ struct ProduceSplitter::Target {
   const metadata::Topic& topic;
   int32_t spread_over;
   bool spread_was_said;
+  Compression compression;
 };
 
 Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata::Image& image) {
@@ -169,7 +185,10 @@ Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const 
   const Result<int32_t> spread = SpreadOver(request.partition_count, **topic);
   if (!spread.ok()) return spread.status();
 
-  const Target target{.topic = **topic, .spread_over = *spread, .spread_was_said = request.partition_count != 0};
+  const Target target{.topic = **topic,
+                      .spread_over = *spread,
+                      .spread_was_said = request.partition_count != 0,
+                      .compression = CompressionOf(**topic, image)};
   broker::ProduceCommand command;
   command.topic.set_name(target.topic.name);
   command.topic.set_topic_namespace(target.topic.topic_namespace);
@@ -188,6 +207,10 @@ broker::ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& targe
     split.parts = *std::move(parts);
   } else {
     split.refusal = parts.status();
+  }
+  for (ProducePart& part : split.parts) {
+    if (part.batch.records.size() > target.compression.batch_bytes_max) continue;
+    part.batch = partition::CompressBatch(std::move(part.batch), target.compression.codec, compressor_);
   }
   return split;
 }

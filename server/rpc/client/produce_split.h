@@ -4,7 +4,7 @@
 //   Result<broker::ProduceCommand> command = splitter.Split(std::move(request), *image);
 //
 // All the work per record is done here, on the thread that received the request. An item that goes to one partition keeps its
-// buffer; only what is split is copied.
+// buffer; only what is split, or compressed for its topic, is copied.
 #pragma once
 
 #include <cstdint>
@@ -39,6 +39,7 @@ class ProduceSplitter {
   Result<std::vector<broker::ProducePart>> ByKey(const RawItem& item, partition::PreparedBatch batch, const Target& target);
 
   partition::Decompressor decompressor_;
+  partition::Compressor compressor_;
   Random random_;
 };
 

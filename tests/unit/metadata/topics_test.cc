@@ -306,11 +306,10 @@ TEST_F(TopicsTest, WhatATopicKeepsIsChosenOnce) {
   const auto change = [&](const char* topic, const char* cleanup) {
     return TextOf(Change({.topic = TopicSelector{.name = topic}, .set = {{"cleanup", cleanup}}}));
   };
-  EXPECT_THAT(change("prices", "delete"), HasSubstr("was created with cleanup compact, and that stays"));
+  EXPECT_THAT(change("prices", "delete"), HasSubstr("keeps keys, and that stays"));
   EXPECT_THAT(change("orders", "compact"), HasSubstr("create another one with --set cleanup=compact and copy the records"));
   EXPECT_TRUE(Change({.topic = TopicSelector{.name = "orders"}, .set = {{"cleanup", "delete"}}}).ok()) << "as it is";
   EXPECT_EQ(ReasonOf(Change({.topic = TopicSelector{.name = "prices"}, .reset = {"cleanup"}})), "INVALID_ARGUMENT");
-  EXPECT_EQ(ReasonOf(Change({.set = {{"topic.cleanup", "compact"}}})), "INVALID_ARGUMENT");
   EXPECT_TRUE(Change({.topic = TopicSelector{.name = "prices"}, .set = {{"tombstone_retention_ms", "5"}}}).ok());
 }
 
@@ -323,6 +322,27 @@ TEST_F(TopicsTest, WhatKeepsTheNewestOfEachKeyKeepsItHoweverOld) {
   EXPECT_THAT(change("retention_bytes", "1000000"), HasSubstr("retention_bytes is not for a topic with cleanup compact"));
 }
 
+TEST_F(TopicsTest, TheClustersCleanupIsForNewTopics) {
+  scene_.Create("before", {.partitions = 1});
+  ASSERT_TRUE(Change({.set = {{"topic.cleanup", "compact"}}}).ok());
+  scene_.Create("after", {.partitions = 1});
+  EXPECT_EQ(EffectiveSetting(scene_.image(), scene_.topic("before"), "cleanup").value, "delete");
+  ASSERT_TRUE(Change({.reset = {"topic.cleanup"}}).ok());
+  EXPECT_TRUE(KeepsKeys(scene_.topic("after")));
+}
+
+TEST_F(TopicsTest, TheClustersRetentionReachesKeysOnlyWhileTheTopicSaysDelete) {
+  ASSERT_TRUE(Change({.set = {{"topic.retention_ms", "60000"}}}).ok());
+  scene_.Create("prices", {.partitions = 1, .configs = {{"cleanup", "compact"}}});
+  const auto retention_with = [&](const char* cleanup) {
+    EXPECT_TRUE(Change({.topic = TopicSelector{.name = "prices"}, .set = {{"cleanup", cleanup}}}).ok());
+    return EffectiveSetting(scene_.image(), scene_.topic("prices"), "retention_ms").value;
+  };
+  EXPECT_EQ(retention_with("delete,compact"), "60000");
+  EXPECT_EQ(retention_with("compact"), "-1");
+  EXPECT_EQ(retention_with("compact,delete"), "60000");
+}
+
 TEST_F(TopicsTest, KeysStayInTheirPartitions) {
   scene_.Create("prices", {.partitions = 2, .configs = {{"cleanup", "compact"}}});
   EXPECT_THAT(TextOf(Grow({.topic = {.name = "prices"}, .partition_count = 4})), HasSubstr("keys would move to other partitions"));
@@ -332,6 +352,8 @@ TEST(KeyedTopicsTest, OlderProgramsWouldNotUnderstandThem) {
   const Image older;
   EXPECT_EQ(RefusalOf(CheckKeySettings({{"cleanup", "compact"}}, older)), Refusal::kUnsupported);
   EXPECT_EQ(RefusalOf(CheckKeySettings({{"topic.tombstone_retention_ms", "5"}}, older)), Refusal::kUnsupported);
+  EXPECT_EQ(CheckKeySettings({{"cleanup", "delete,compact"}}, older).Detail("needed"), "4");
+  EXPECT_EQ(CheckKeySettings({{"topic.compression", "lz4"}}, older).Detail("needed"), "4");
   EXPECT_TRUE(CheckKeySettings({{"timestamp_type", "append"}}, older).ok());
 }
 

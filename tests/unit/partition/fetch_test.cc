@@ -97,7 +97,7 @@ TEST(FetchTimeTest, ATimeIsFoundToTheRecord) {
   EXPECT_EQ(start_of(10), 0u);
   EXPECT_EQ(start_of(11), 1u);
   EXPECT_EQ(start_of(21), 4u);
-  EXPECT_EQ(start_of(40), 4u);  // in a compressed batch: the batch's first
+  EXPECT_EQ(start_of(40), 5u);  // also inside of a compressed batch
   EXPECT_EQ(start_of(41), 6u);  // all are older: the end
 }
 

@@ -1,0 +1,87 @@
+#include "server/partition/log_front.h"
+
+#include <vector>
+
+namespace flotilla::partition {
+namespace {
+
+// Little, because most walks stop at their first entry.
+constexpr size_t kReadBytes = 64 * limits::kKiB;
+
+struct MetBatch {
+  Offset end;
+  uint64_t bytes = 0;
+  int64_t appended_ms = 0;
+};
+
+bool AmongKept(const LogFront& front) { return front.next < front.clean_point; }
+
+bool Goes(const MetBatch& batch, const LogFront& front, const FrontRule& rule) {
+  if (batch.end <= rule.log_start) return true;
+  if (batch.appended_ms > rule.doubtful_until_ms && batch.appended_ms <= rule.old_until_ms) return true;
+  return rule.retention_bytes >= 0 && front.gone_bytes + batch.bytes + static_cast<uint64_t>(rule.retention_bytes) <= front.kept_bytes;
+}
+
+// False: the batch stays.
+bool Pass(const MetBatch& batch, const FrontRule& rule, LogFront* front) {
+  if (batch.end <= front->next) return true;
+  if (!Goes(batch, *front, rule)) {
+    front->oldest_append_ms = batch.appended_ms;
+    return false;
+  }
+  front->next = front->gone_end = batch.end;
+  front->gone_bytes += batch.bytes;
+  return true;
+}
+
+Status PassKept(const storage::Entry& entry, const FrontRule& rule, LogFront* front) {
+  if (!IsKept(entry.header)) return {};
+  const Result<KeptBatch> kept = DecodeKept(entry.payload);
+  if (!kept.ok()) return kept.status();
+  for (const KeptRun& run : kept->runs) {
+    const MetBatch batch{
+        .end = run.end_offset(), .bytes = kKeptRunBytes + run.records.size(), .appended_ms = run.header.append_timestamp_ms};
+    if (!Pass(batch, rule, front)) return {};
+  }
+  front->next = kept->header.to;
+  return {};
+}
+
+Status PassNew(const storage::Entry& entry, const FrontRule& rule, LogFront* front) {
+  if (entry.header.record_count == 0) return {};
+  const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
+  if (!header.ok()) return header.status();
+  FrontRule by_age = rule;
+  by_age.retention_bytes = -1;
+  Pass({.end = entry.header.end_offset(), .bytes = entry.payload.size(), .appended_ms = header->append_timestamp_ms}, by_age, front);
+  return {};
+}
+
+}  // namespace
+
+LogFront FrontOf(const CleanState& clean) {
+  if (!clean.last()) return {.place = LogIndex{1}};
+  const Cleaning& last = *clean.last();
+  return {.cleaning = last.begin, .clean_point = last.end, .kept_bytes = last.bytes, .place = last.begin + 1};
+}
+
+Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const storage::LogReader& log) {
+  front.oldest_append_ms.reset();
+  for (size_t read_bytes = 0; front.place <= rule.last && read_bytes < limits::kCleanReadBytes;) {
+    const Result<std::vector<storage::Entry>> entries = log.Read(rule.group, front.place, rule.last + 1, {.bytes = kReadBytes});
+    if (!entries.ok()) return entries.status();
+    const bool among_kept = AmongKept(front);
+    for (const storage::Entry& entry : *entries) {
+      read_bytes += entry.bytes();
+      FLOTILLA_RETURN_IF_ERROR(among_kept ? PassKept(entry, rule, &front) : PassNew(entry, rule, &front));
+      if (front.oldest_append_ms) return front;
+      front.place = entry.index() + 1;
+      if (among_kept == AmongKept(front)) continue;
+      front.place = front.cleaning + 1;  // new records were written while the cleaning ran
+      break;
+    }
+  }
+  return front;
+}
+
+}  // namespace flotilla::partition

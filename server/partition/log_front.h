@@ -1,0 +1,48 @@
+// The oldest records of a partition that keeps keys, walked by offset for as long as they may go.
+//
+//   Result<LogFront> front = AdvanceFront(FrontOf(machine.clean()), rule, log);      // on a reader
+//   if (front->gone_end > log_start) ... trim ...
+//
+// In such a log old records stand behind new ones, so landmarks cannot be looked between. The walk reads what the last cleaning kept, and
+// then what came since. It stops at the first batch that stays: its cost is that of what goes.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "server/partition/clean_state.h"
+#include "storage/log/log_store.h"
+
+namespace flotilla::partition {
+
+struct LogFront {
+  // Of the last cleaning. After the next one the walk begins anew.
+  LogIndex cleaning = {};
+  Offset clean_point = {};
+  uint64_t kept_bytes = 0;
+
+  Offset next = {};         // everything before it was passed
+  LogIndex place = {};      // the entry where the walk goes on
+  Offset gone_end = {};     // one past the last record that was passed
+  uint64_t gone_bytes = 0;  // what the passed records take in the log
+  // The append time of the first batch that stays. Nothing: the walk has not met one.
+  std::optional<int64_t> oldest_append_ms = {};
+};
+
+struct FrontRule {
+  GroupId group;
+  LogIndex last;     // entries up to this one are applied and on the disk
+  Offset log_start;  // records before it are gone already
+  // A batch is old when its append time is in (doubtful_until_ms, old_until_ms].
+  int64_t doubtful_until_ms = kNoTimestamp;
+  int64_t old_until_ms = kNoTimestamp;
+  // The oldest of what the cleaning kept go as long as so much of it stays. Negative: no limit.
+  int64_t retention_bytes = -1;
+};
+
+// Before the oldest record.
+LogFront FrontOf(const CleanState& clean);
+// Reads about limits::kCleanReadBytes at most. TRIMMED: another cleaning has ended meanwhile. DATA_LOSS.
+Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const storage::LogReader& log);
+
+}  // namespace flotilla::partition
