@@ -15,6 +15,7 @@ constexpr int32_t kScanPage = 10'000;
 
 struct KeyOptions {
   std::string topic;
+  std::optional<std::string> after;
   std::string key;  // of get; of scan what keys begin with
   std::optional<uint64_t> count;
   std::string format;
@@ -65,6 +66,7 @@ int ScanKeys(Session& session, const KeyOptions& options) {
   v1::ScanRequest request;
   request.mutable_topic()->set_name(options.topic);
   request.set_key_prefix(options.key);
+  if (options.after) request.set_after_key(*options.after);
   while (left > 0 && !session.ShouldEnd()) {
     request.set_page_size(static_cast<int32_t>(std::min<uint64_t>(left, kScanPage)));
     v1::ScanResponse response;
@@ -99,6 +101,7 @@ void AddKeyCommands(CLI::App& app, Session& session) {
   all->format = "%k\\t%v\\n";
   scan.add_option("TOPIC", all->topic, "The topic")->required();
   scan.add_option("--prefix", all->key, "Only keys that begin with this");
+  scan.add_option("--after", all->after, "Only keys behind this one");
   scan.add_option("-n,--count", all->count, "End after so many records");
   AddFormat(scan, *all);
   scan.callback([&session, all] { session.action = [&session, all] { return ScanKeys(session, *all); }; });

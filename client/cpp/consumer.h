@@ -57,6 +57,8 @@ struct ConsumerOptions {
   bool verify_checksum = true;
   // After so long without any broker that serves the subscription, Next says why. 0: it goes on for ever.
   Duration give_up_after = std::chrono::seconds(30);
+  // Go on at the oldest record when the next ones were trimmed away. Otherwise the partition ends with OFFSET_OUT_OF_RANGE.
+  bool skip_trimmed = false;
 };
 
 struct ConsumerEvent {

@@ -243,6 +243,9 @@ void ConsumerCore::Subscribe(MonotonicTime now) {
 v1::SubscribeRequest ConsumerCore::RequestFor(const std::vector<TopicPartition>& places) const {
   v1::SubscribeRequest request;
   request.set_until_end(options_.until_end);
+  request.set_skip_trimmed(options_.skip_trimmed);
+  // A member of a group cannot begin anew by itself.
+  request.set_check_read_time(!options_.topic.empty());
   request.set_receive_bytes_max(ReceiveBytesMax(client_.options().connection));
   request.add_accepted_codecs(v1::CODEC_LZ4);
   request.add_accepted_codecs(v1::CODEC_ZSTD);
@@ -252,6 +255,7 @@ v1::SubscribeRequest ConsumerCore::RequestFor(const std::vector<TopicPartition>&
     topic.mutable_topic()->set_name(place.topic);
     topic.mutable_topic()->set_topic_id(partition.source.topic_id);
     topic.add_partitions(place.partition);
+    if (request.check_read_time()) topic.set_read_since_ms(partition.read_since_ms);
     *topic.mutable_start() = PositionOf(partition.received >= 0 ? StartAt::Offset(partition.received) : partition.source.start);
   }
   return request;
@@ -381,6 +385,7 @@ void ConsumerCore::TakeRecords(const std::shared_ptr<Subscription>& from, Result
   Partition& partition = it->second;
   if (partition.returned < 0) partition.returned = message->start_offset;
   partition.received = message->next_offset;
+  partition.read_since_ms = message->read_since_ms;
   const bool at_end = options_.until_end && partition.end >= 0 && partition.received >= partition.end;
   Push({.kind = ConsumerEvent::Kind::kRecords,
         .partition = it->first.partition,

@@ -57,9 +57,10 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   class Subscription;
   struct Partition {
     Source source;
-    int64_t received = -1;  // where to go on after what is in the queue; -1: from the start position
-    int64_t returned = -1;  // after what Next has returned; -1: not known
-    int64_t end = -1;       // with until_end: where it was when the consumer was opened
+    int64_t received = -1;      // where to go on after what is in the queue; -1: from the start position
+    int64_t returned = -1;      // after what Next has returned; -1: not known
+    int64_t end = -1;           // with until_end: where it was when the consumer was opened
+    int64_t read_since_ms = 0;  // as the broker told it
     bool finished = false;
     bool paused = false;
     std::shared_ptr<Subscription> from;

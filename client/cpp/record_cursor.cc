@@ -86,6 +86,7 @@ Result<FetchedMessage> ParseFetchedPartition(const Bytes& bytes, bool verify_crc
       case 7: message.log_start_offset = walk.number(); break;
       case 8: message.high_watermark = walk.number(); break;
       case 9: message.caught_up = walk.number() != 0; break;
+      case 10: message.read_since_ms = walk.number(); break;
       default: break;
     }
   }

@@ -185,6 +185,7 @@ void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
   }
   call->scan = request;
   call->after = place->after;
+  if (!call->after && request.has_after_key()) call->after = request.after_key();
   call->count = request.page_size() == 0 ? kScanPageDefault : static_cast<size_t>(request.page_size());
   const bool one = call->one_partition;
   calls_.insert_or_assign(id, *std::move(call));

@@ -28,6 +28,8 @@ Subscription::Subscription(const Surroundings& around, std::string id, const v1:
       sink_(sink),
       on_gone_(std::move(on_gone)),
       until_end_(request.until_end()),
+      skip_trimmed_(request.skip_trimmed()),
+      check_read_time_(request.check_read_time()),
       start_by_(around.time.In(kStartWithin)),
       quiet_since_(around.time.now()) {
   const Status resolved = Resolve(request);
@@ -132,7 +134,10 @@ Status Subscription::Resolve(const v1::SubscribeTopic& wanted) {
   for (size_t i = 0; i < (*topic)->partitions.size(); ++i) {
     if (!by_partition_.contains({(*topic)->id, static_cast<uint32_t>(i)})) unnamed.push_back(static_cast<int32_t>(i));
   }
-  return AddCursors(unnamed, **topic, *start);
+  const size_t first = cursors_.size();
+  FLOTILLA_RETURN_IF_ERROR(AddCursors(unnamed, **topic, *start));
+  for (size_t i = first; i < cursors_.size(); ++i) cursors_[i].read_since_ms = wanted.read_since_ms();
+  return {};
 }
 
 Status Subscription::AddCursors(const std::vector<int32_t>& partitions, const metadata::Topic& topic,
@@ -230,8 +235,17 @@ void Subscription::Locate(size_t index) {
   cursor.read = around_.reads.Locate({.partition = cursor.key, .start = cursor.start, .deadline = raft::kNever}, caller_, index, *this);
 }
 
+std::optional<Offset> Subscription::StartBehind(Offset wanted, const ReadAnswer& answer) const {
+  const bool trimmed = answer.status.reason() == Reason::kOffsetOutOfRange && wanted < answer.result.log_start_offset;
+  return skip_trimmed_ && trimmed ? std::optional(answer.result.log_start_offset) : std::nullopt;
+}
+
 void Subscription::OnLocated(size_t index, ReadAnswer answer) {
   Cursor& cursor = cursors_[index];
+  if (const auto* wanted = std::get_if<Offset>(&cursor.start); wanted != nullptr && StartBehind(*wanted, answer)) {
+    cursor.start = partition::Earliest{};
+    return Locate(index);
+  }
   cursor.located = true;
   if (!answer.status.ok()) return Fail(index, answer.status);
   cursor.offset = cursor.next = answer.result.start_offset;
@@ -349,6 +363,10 @@ void Subscription::OnMessage(size_t index, ReadAnswer answer) {
   Cursor& cursor = cursors_[index];
   if (cursor.behind) --ahead_;
   Drop(std::exchange(cursor.held, 0));
+  if (const std::optional<Offset> start = StartBehind(cursor.next, answer)) {
+    answer.status = {};
+    answer.result.next_offset = *start;
+  }
   if (!answer.status.ok()) return Fail(index, answer.status);
   NoteLeader(&cursor, answer);
   partition::FetchResult& result = answer.result;
@@ -362,6 +380,7 @@ void Subscription::OnMessage(size_t index, ReadAnswer answer) {
   cursor.surely = result.caught_up;
   cursor.log_start = result.log_start_offset;
   if (cursor.since_ms == 0) cursor.since_ms = result.read_since_ms;
+  if (check_read_time_) cursor.read_since_ms = cursor.since_ms;
   if (result.batches.empty()) {
     cursor.next = result.next_offset;  // beyond records that a topic with keys let go of
     cursor.stage = Stage::kIdle;

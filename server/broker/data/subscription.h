@@ -94,6 +94,8 @@ class Subscription final : public EventStream, private ReadSink {
   // Forgets what is on its way of it, and what is ready.
   void Halt(size_t index);
   void OnLocated(size_t index, ReadAnswer answer);
+  // Where the log begins, if the answer says that `wanted` was trimmed away and the client asked to go on then.
+  std::optional<Offset> StartBehind(Offset wanted, const ReadAnswer& answer) const;
   void StartReads();
   bool MayRead(const Cursor& cursor) const;
   // What the client is not ready for is read again later: others need the memory.
@@ -124,6 +126,8 @@ class Subscription final : public EventStream, private ReadSink {
   const std::function<void()> on_gone_;
   const bool follows_ = false;
   bool until_end_ = false;
+  bool skip_trimmed_ = false;
+  bool check_read_time_ = false;
   size_t min_bytes_ = 1;
   Duration max_wait_{};
   std::optional<int64_t> credit_;
