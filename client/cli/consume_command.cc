@@ -23,7 +23,6 @@ struct ConsumeOptions {
   std::string from_time;
   std::optional<uint64_t> count;
   bool until_end = false;
-  bool skip_trimmed = false;
   std::string format = "%v\\n";
   bool json = false;
   std::string group;
@@ -109,8 +108,7 @@ int Consume(Session& session, const ConsumeOptions& options) {
                                                             .start = starts->others.value_or(client::StartAt()),
                                                             .resume = starts->places,
                                                             .until_end = options.until_end,
-                                                            .give_up_after = session.timeout(),
-                                                            .skip_trimmed = options.skip_trimmed});
+                                                            .give_up_after = session.timeout()});
   if (!consumer.ok()) return session.Fail(consumer.error());
   const bool as_json = options.json || session.json();
   uint64_t records = 0;
@@ -179,7 +177,6 @@ void AddConsumeCommand(CLI::App& app, Session& session) {
   command.add_flag("--json", options->json, "An object per line, also with -o json")->excludes(format);
   command.add_option("-g,--group", options->group, "As a member of this group: others share the topic, and what was printed is committed")
       ->excludes(partitions);
-  command.add_flag("--skip-trimmed", options->skip_trimmed, "Go on at the oldest record when the next ones are gone")->excludes("--group");
   command.callback([&session, options] { session.action = [&session, options] { return Consume(session, *options); }; });
 }
 

@@ -25,6 +25,7 @@ constexpr double kDefaultSeconds = 10;
 constexpr double kDefaultEndToEndRate = 1000;
 constexpr Duration kFinishTimeout = std::chrono::seconds(30);
 constexpr Duration kLookForReaderEvery = std::chrono::milliseconds(100);
+constexpr Duration kLookForFullDiskEvery = std::chrono::milliseconds(100);
 constexpr Duration kSleepAtLeast = std::chrono::microseconds(60);  // less is not slept, but overslept
 
 uint64_t Nanos(MonotonicTime time) { return static_cast<uint64_t>(time.time_since_epoch().count()); }
@@ -62,6 +63,7 @@ class Tally {
     } else {
       failed_ += static_cast<uint64_t>(delivery.record_count);
       if (first_error_.ok()) first_error_ = delivery.error;
+      if (delivery.error.reason() == client::reasons::kDiskFull) disk_full_ = true;
     }
     settled_ += static_cast<uint64_t>(delivery.record_count);
     if (outstanding_max_) room_.notify_all();
@@ -77,6 +79,8 @@ class Tally {
     const std::lock_guard lock(mutex_);
     return !first_error_.ok();
   }
+  // There is nothing to measure any more.
+  bool disk_full() const { return disk_full_; }
   uint64_t acknowledged() const {
     const std::lock_guard lock(mutex_);
     return acknowledged_;
@@ -106,6 +110,7 @@ class Tally {
   uint64_t sent_ = 0;
   MonotonicTime last_;
   client::Error first_error_;
+  std::atomic<bool> disk_full_{false};
 };
 
 // When the records of one thread are due, and when it ends.
@@ -154,7 +159,8 @@ client::Result<client::ProducerOptions> ProducerOptionsOf(const PerfOptions& opt
                                  .batch_bytes = static_cast<size_t>(*batch),
                                  .linger = *linger,
                                  .in_flight_max = options.in_flight,
-                                 .buffer_bytes = static_cast<size_t>(*buffer) / static_cast<size_t>(options.producers)};
+                                 .buffer_bytes = static_cast<size_t>(*buffer) / static_cast<size_t>(options.producers),
+                                 .wait_for_disk = false};
 }
 
 client::Error EnsureTopic(Session& session, const PerfOptions& options) {
@@ -217,6 +223,14 @@ class Progress {
   std::thread thread_;
 };
 
+// Waits for what is on its way, unless a disk is full.
+void Finish(client::Producer& producer, Tally& tally) {
+  for (Duration waited{}; waited < kFinishTimeout && !tally.disk_full(); waited += kLookForFullDiskEvery) {
+    if (producer.Flush(kLookForFullDiskEvery).ok()) break;
+  }
+  if (client::Error error = producer.Close(Duration::zero()); !error.ok()) tally.Fail(error);
+}
+
 void RunProducer(Session& session, const PerfOptions& options, client::Producer& producer, const Schedule& schedule, Tally& tally) {
   Payloads payloads(static_cast<size_t>(options.record_bytes));
   std::string key(static_cast<size_t>(options.key_bytes), 'k');
@@ -235,9 +249,9 @@ void RunProducer(Session& session, const PerfOptions& options, client::Producer&
       tally.Fail(error);
       return false;
     }
-    return true;
+    return !tally.disk_full();
   });
-  if (client::Error error = producer.Close(kFinishTimeout); !error.ok()) tally.Fail(error);
+  Finish(producer, tally);
 }
 
 }  // namespace
@@ -411,9 +425,9 @@ int PerfEndToEnd(Session& session, const PerfOptions& given) {
       put_time(Nanos(due));
       client::Error error = (*producer)->Send({.value = value}, {.tag = Nanos(due)});
       if (!error.ok()) tally.Fail(error);
-      return error.ok();
+      return error.ok() && !tally.disk_full();
     });
-    if (client::Error error = (*producer)->Close(kFinishTimeout); !error.ok()) tally.Fail(error);
+    Finish(**producer, tally);
     writing = false;
     reading.join();
   }

@@ -65,6 +65,7 @@ inline constexpr std::string_view kOutcomeUnknown = "OUTCOME_UNKNOWN";
 inline constexpr std::string_view kDeadlineExceeded = "DEADLINE_EXCEEDED";
 inline constexpr std::string_view kOutOfOrder = "OUT_OF_ORDER";
 inline constexpr std::string_view kUnknownProducer = "UNKNOWN_PRODUCER";
+inline constexpr std::string_view kDiskFull = "DISK_FULL";
 inline constexpr std::string_view kFenced = "FENCED";
 inline constexpr std::string_view kInvalidArgument = "INVALID_ARGUMENT";
 inline constexpr std::string_view kLimitExceeded = "LIMIT_EXCEEDED";

@@ -13,6 +13,7 @@ Error OutcomeUnknown(std::string message) {
 }
 
 Error TimeIsOver(const ProduceBatch& batch, bool unclear) {
+  if (!unclear && batch.last_error.reason() == reasons::kDiskFull) return batch.last_error;
   std::string why = unclear ? "not acknowledged in time; it may or may not be appended" : "not sent in time; it is not appended";
   if (!batch.last_error.ok()) why += "; the last attempt ended with " + batch.last_error.ToString();
   return Error(ErrorCode::kDeadlineExceeded, unclear ? reasons::kOutcomeUnknown : reasons::kTimedOut,
@@ -69,6 +70,7 @@ void ProduceLane::OnAnswer(uint64_t id, const Delivery& answer, MonotonicTime no
   if (error.reason() == reasons::kOutOfOrder || error.reason() == reasons::kUnknownProducer) {
     return OnSequenceRefused(index, error, now, settled);
   }
+  if (error.reason() == reasons::kDiskFull && !options_.wait_for_disk) return FailForGood(index, error, settled);
   switch (error.retry()) {
     case Retry::kSafe: return Rewind(error, now);
     case Retry::kIfIdempotent: return OnLost(id, error, /*sent=*/true, now, settled);

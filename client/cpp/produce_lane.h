@@ -37,6 +37,7 @@ struct ProduceLaneOptions {
   int in_flight_max = 5;
   Duration backoff_min = std::chrono::milliseconds(20);
   Duration backoff_max = std::chrono::seconds(1);
+  bool wait_for_disk = true;
 };
 
 class ProduceLane {

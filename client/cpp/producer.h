@@ -73,6 +73,8 @@ struct ProducerOptions {
   bool require_leader = false;
   // Called for records that are settled together, before their callbacks: a batch, or a part of one when only that failed.
   std::function<void(const Delivery&)> on_delivery = {};
+  // Records that a full disk refuses are sent again until delivery_timeout. False: they fail with DISK_FULL at once.
+  bool wait_for_disk = true;
 };
 
 struct SendOptions {

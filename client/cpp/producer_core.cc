@@ -109,8 +109,10 @@ ProducerCore::ProducerCore(Client& client, const ProducerOptions& options, int32
 ProducerCore::~ProducerCore() = default;
 
 std::unique_ptr<ProducerCore::Lane> ProducerCore::NewLane(size_t partition) const {
-  const ProduceLaneOptions lane{
-      .partition = static_cast<int32_t>(partition), .idempotent = options_.idempotent, .in_flight_max = options_.in_flight_max};
+  const ProduceLaneOptions lane{.partition = static_cast<int32_t>(partition),
+                                .idempotent = options_.idempotent,
+                                .in_flight_max = options_.in_flight_max,
+                                .wait_for_disk = options_.wait_for_disk};
   return std::make_unique<Lane>(lane, identity_);
 }
 

@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "server/broker/calls/health.h"
+
 namespace flotilla {
 namespace {
 
@@ -26,6 +28,38 @@ http::HistogramData Doubling(const Counts& counts, uint64_t sum_micros) {
   }
   data.sum = Number(sum_micros) / 1e6;
   return data;
+}
+
+void CollectCleaning(const partition::CleanCounters& cleaning, const http::Labels& labels, http::MetricWriter& writer) {
+  writer.Counter("flotilla_cleanings_total", "Cleanings that this node has ended.", labels, Number(cleaning.cleanings));
+  writer.Counter("flotilla_cleaning_records_total", "Records that cleanings have looked at.", labels, Number(cleaning.records));
+  writer.Counter("flotilla_cleaning_written_bytes_total", "Bytes that cleanings have written again.", labels,
+                 Number(cleaning.written_bytes));
+  writer.Counter("flotilla_cleaning_failures_total", "Steps of cleanings that failed.", labels, Number(cleaning.failures));
+}
+
+// Each partition is told of by its leader.
+void CollectLogs(const broker::LogFigures& logs, http::MetricWriter& writer) {
+  for (const auto& [topic, bytes] : logs.topic_bytes) {
+    writer.Gauge("flotilla_topic_bytes", "What the partitions of a topic take that this node leads.", {{"topic", topic}}, Number(bytes));
+  }
+  for (const broker::LogFigures::Partition& row : logs.partitions) {
+    const http::Labels labels = {{"topic", row.topic}, {"partition", std::to_string(row.number)}};
+    writer.Gauge("flotilla_partition_bytes", "What one replica takes, of the 1,000 largest partitions that this node leads.", labels,
+                 Number(row.bytes));
+    if (row.outlook.next_expiry_ms != 0) {
+      writer.Gauge("flotilla_partition_next_expiry_timestamp_seconds", "When the oldest record goes, in seconds since 1970.", labels,
+                   static_cast<double>(row.outlook.next_expiry_ms) / 1e3);
+      writer.Gauge("flotilla_partition_next_expiry_bytes", "What goes with the oldest record and within the hour after it, about.", labels,
+                   Number(row.outlook.next_expiry_bytes));
+    }
+    if (!row.cleaning) continue;
+    writer.Gauge("flotilla_partition_uncleaned_bytes", "What was written since the last cleaning began.", labels,
+                 Number(row.uncleaned_bytes));
+    CollectCleaning(*row.cleaning, labels, writer);
+  }
+  writer.Gauge("flotilla_cleaning_stalled_partitions", "Partitions led by this node whose cleaning fails; cluster health says why.", {},
+               Number(logs.stalled.size()));
 }
 
 }  // namespace
@@ -70,6 +104,9 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
     writer.Gauge("flotilla_disk_unfit", "1 while the disk is too slow or too full to lead with: the node hands over what others can lead.",
                  {{"reason", reason}}, unfit ? 1 : 0);
   }
+  writer.Gauge("flotilla_disk_nearly_full", "1 while the disk is fuller than the cluster's setting disk_warn_percent.", {},
+               broker::IsNearlyFull(counters->disk_space, *image) ? 1 : 0);
+  CollectLogs(*counters->logs, writer);
   for (const broker::DiskForecast& forecast : counters->forecasts) {
     writer.Gauge(
         "flotilla_disk_full_in_seconds",
@@ -130,8 +167,9 @@ void NodeMetrics::CollectStore(http::MetricWriter& writer) const {
   writer.Counter("flotilla_log_entries_total", "Log entries written.", {}, Number(store.entries));
   writer.Counter("flotilla_log_bytes_total", "Bytes of log entries written.", {}, Number(store.bytes_written));
   writer.Gauge("flotilla_log_queue_bytes", "Bytes that wait for the next synced write.", {}, Number(store.queue_bytes));
-  writer.Counter("flotilla_log_refused_disk_full_total", "Writes refused because the disk was below its reserve.", {},
-                 Number(store.refused_disk_full));
+  const std::optional<broker::MemberCounters> member = broker_.counters();
+  writer.Counter("flotilla_log_refused_disk_full_total", "Writes refused because a disk was below its reserve.", {},
+                 Number(store.refused_disk_full + (member ? member->disk_refusals : 0)));
   writer.Gauge("flotilla_rocksdb_wal_bytes", "Size of RocksDB's write-ahead log.", {}, Number(store.wal_bytes));
   writer.Counter("flotilla_rocksdb_stall_seconds_total", "Time that RocksDB held writes back.", {}, Number(store.stall_micros) / 1e6);
   writer.Counter("flotilla_rocksdb_background_errors_total", "Errors of RocksDB's background work.", {}, Number(store.background_errors));

@@ -8,6 +8,29 @@
 #include "storage/rocks/rows.h"
 
 namespace flotilla::storage {
+namespace {
+
+// How long a sweep waits for more trims.
+constexpr std::chrono::seconds kSweepAfter{20};
+constexpr std::chrono::seconds kSweepAfterWhenScarce{1};
+// Removed entries may take this part of what lives in their log, and the WAL this part of all files; or so many bytes.
+constexpr uint64_t kWasteShare = 8;
+constexpr uint64_t kWasteBytesMin = 256 * limits::kKiB;
+constexpr uint64_t kWalBytesMin = 4 * limits::kMiB;
+
+uint64_t FileBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family) {
+  uint64_t bytes = 0;
+  db.GetIntProperty(family, rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
+  return bytes;
+}
+
+uint64_t FileBytesIn(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
+  const rocksdb::Range range(ToSlice(begin), ToSlice(end));
+  uint64_t bytes = 0;
+  return db.GetApproximateSizes(rocksdb::SizeApproximationOptions(), family, &range, 1, &bytes).ok() ? bytes : 0;
+}
+
+}  // namespace
 
 Janitor::Janitor(Engine& engine, uint64_t wal_bytes_max, std::function<void(const ReclaimJob&)> done)
     : engine_(engine), pinned_bytes_max_(wal_bytes_max / 2), done_(std::move(done)), thread_([this] { Run(); }) {}
@@ -25,11 +48,22 @@ void Janitor::Forget(GroupId group) {
   while (running_ == group) changed_.Wait(mutex_);
 }
 
-void Janitor::CheckPins(uint64_t position) {
+void Janitor::CheckPins(uint64_t position, bool scarce) {
   MutexLock lock(mutex_);
   position_ = position;
+  scarce_ = scarce;
   changed_.NotifyAll();
 }
+
+void Janitor::Sweep(const ReclaimJob& job, bool scarce) {
+  MutexLock lock(mutex_);
+  unswept_[job.group] = job;
+  scarce_ = scarce;
+  sweep_at_ = std::min(sweep_at_, Time::now() + (scarce ? kSweepAfterWhenScarce : kSweepAfter));
+  changed_.NotifyAll();
+}
+
+bool Janitor::SweepDue() const { return !sweeping_.empty() || sweep_at_ <= Time::now(); }
 
 void Janitor::Stop() {
   {
@@ -44,19 +78,34 @@ void Janitor::Stop() {
 void Janitor::Run() {
   while (true) {
     std::optional<ReclaimJob> job;
+    std::optional<ReclaimJob> swept;
     std::optional<uint64_t> position;
+    bool sweep_begins = false;
+    bool scarce = false;
     {
       MutexLock lock(mutex_);
-      while (!stopping_ && jobs_.empty() && !position_) changed_.Wait(mutex_);
+      while (!stopping_ && jobs_.empty() && !position_ && !SweepDue()) {
+        changed_.WaitFor(mutex_, std::min<Time::duration>(sweep_at_ - Time::now(), kSweepAfter));
+      }
       if (stopping_) return;
+      scarce = scarce_;
       position = std::exchange(position_, std::nullopt);
       if (!jobs_.empty()) {
         job = jobs_.front();
         jobs_.pop_front();
-        if (job->kind != ReclaimJob::Kind::kCompact) running_ = job->group;
+        running_ = job->group;
+      } else if (!sweeping_.empty()) {
+        swept = sweeping_.front();
+        sweeping_.pop_front();
+      } else if (SweepDue()) {
+        for (const auto& [group, removed] : std::exchange(unswept_, {})) sweeping_.push_back(removed);
+        sweep_at_ = Time::time_point::max();
+        sweep_begins = true;
       }
     }
+    if (sweep_begins || (position && scarce)) ReleaseWal(scarce);
     if (position) FlushPinned(*position);
+    if (swept) SweepUp(*swept);
     if (!job) continue;
     Reclaim(*job);
     MutexLock lock(mutex_);
@@ -69,7 +118,6 @@ void Janitor::Reclaim(const ReclaimJob& job) {
   const std::string begin = GroupPrefix(job.group);
   bool deleted = true;
   switch (job.kind) {
-    case ReclaimJob::Kind::kCompact: return Compact(job);
     case ReclaimJob::Kind::kTrim: deleted = DeleteFiles(engine_.log(job.family), begin, LogKey(job.group, job.upto + 1)); break;
     case ReclaimJob::Kind::kDestroy:
       for (auto* family : {engine_.log(job.family), engine_.family(kStateFamily), engine_.family(kSnapshotsFamily)}) {
@@ -88,29 +136,54 @@ bool Janitor::DeleteFiles(rocksdb::ColumnFamilyHandle* family, const std::string
   return status.ok();
 }
 
-// Files in level 0 are not deleted by range; a compaction of the range drops them, at the price of the files
-// at its edges.
-void Janitor::Compact(const ReclaimJob& job) {
+void Janitor::SweepUp(const ReclaimJob& job) {
   const std::string begin = GroupPrefix(job.group);
   const std::string end = GroupEnd(job.group);
+  rocksdb::ColumnFamilyHandle* const log = engine_.log(job.family);
+  if (job.kind == ReclaimJob::Kind::kDestroy) {
+    for (auto* family : {log, engine_.family(kStateFamily)}) {
+      if (FileBytesIn(engine_.db(), family, begin, end) > kWasteBytesMin) Compact(family, begin, end);
+    }
+    return;
+  }
+  const std::string start = LogKey(job.group, job.upto + 1);
+  const uint64_t living = FileBytesIn(engine_.db(), log, start, end);
+  if (FileBytesIn(engine_.db(), log, begin, start) > std::max(kWasteBytesMin, living / kWasteShare)) Compact(log, begin, start);
+}
+
+// Files in level 0 are not deleted by range; a compaction of the range drops them, at the price of the files
+// at its edges.
+void Janitor::Compact(rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
   const rocksdb::Slice begin_slice = ToSlice(begin);
   const rocksdb::Slice end_slice = ToSlice(end);
   rocksdb::CompactRangeOptions options;
   options.exclusive_manual_compaction = false;
-  const rocksdb::Status status = engine_.db().CompactRange(options, engine_.log(job.family), &begin_slice, &end_slice);
-  LOG_IF(WARNING, !status.ok()) << "compacting removed entries group=" << job.group << " error=" << status.ToString();
+  // A file that holds entries together with their removal is otherwise only moved.
+  options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+  const rocksdb::Status status = engine_.db().CompactRange(options, family, &begin_slice, &end_slice);
+  LOG_IF(WARNING, !status.ok()) << "compacting removed entries family=" << family->GetName() << " error=" << status.ToString();
+}
+
+// A file of the WAL goes when no family has anything of it in memory alone.
+void Janitor::ReleaseWal(bool scarce) {
+  uint64_t file_bytes = 0;
+  for (Family family = 0; family < engine_.pins().size(); ++family) file_bytes += FileBytes(engine_.db(), engine_.family(family));
+  if (engine_.WalBytesOnDisk() <= std::max(kWalBytesMin, scarce ? 0 : file_bytes / kWasteShare)) return;
+  for (Family family = 0; family < engine_.pins().size(); ++family) Flush(family);
 }
 
 void Janitor::FlushPinned(uint64_t position) {
+  for (Family family = 0; family < engine_.pins().size(); ++family) {
+    if (engine_.pins().PinnedBytes(family, position) > pinned_bytes_max_) Flush(family);
+  }
+}
+
+void Janitor::Flush(Family family) {
   rocksdb::FlushOptions options;
   options.wait = true;
   options.allow_write_stall = false;
-  for (Family family = 0; family < engine_.pins().size(); ++family) {
-    if (engine_.pins().PinnedBytes(family, position) <= pinned_bytes_max_) continue;
-    const rocksdb::Status status = engine_.db().Flush(options, engine_.family(family));
-    LOG_IF(WARNING, !status.ok()) << "flushing a cold family failed family=" << engine_.family(family)->GetName()
-                                  << " error=" << status.ToString();
-  }
+  const rocksdb::Status status = engine_.db().Flush(options, engine_.family(family));
+  LOG_IF(WARNING, !status.ok()) << "flushing failed family=" << engine_.family(family)->GetName() << " error=" << status.ToString();
 }
 
 }  // namespace flotilla::storage

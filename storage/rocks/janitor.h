@@ -3,11 +3,16 @@
 //
 // A job begins only after the batch that made it possible was synced. When its files are gone the writer is
 // told, and removes what is left of the range with the next batch.
+//
+// That leaves removed entries in files that they share with living ones, and in the WAL. A sweep gets them out, a while later and for
+// many trims at a time, where they are enough to be worth the writing.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <optional>
 #include <thread>
 
@@ -20,7 +25,6 @@ struct ReclaimJob {
   enum class Kind {
     kTrim,     // entries up to `upto`
     kDestroy,  // everything of the group
-    kCompact,  // what is left in the group's range, now: the disk is nearly full
   };
   Kind kind = Kind::kTrim;
   GroupId group;
@@ -39,15 +43,24 @@ class Janitor {
   // Drops the group's jobs, and waits for one that runs (some unlinks): its range is about to be used again.
   void Forget(GroupId group) FLOTILLA_EXCLUDES(mutex_);
   // The WAL has grown to `position` bytes since the start: flushes what pins more than half of its limit.
-  void CheckPins(uint64_t position) FLOTILLA_EXCLUDES(mutex_);
+  // `scarce`: the disk is nearly full, and everything is flushed.
+  void CheckPins(uint64_t position, bool scarce) FLOTILLA_EXCLUDES(mutex_);
+  // The writer has removed what was left of the job's range.
+  void Sweep(const ReclaimJob& job, bool scarce) FLOTILLA_EXCLUDES(mutex_);
   // No job runs after it. Waiting ones are dropped: they are found again at the next start.
   void Stop() FLOTILLA_EXCLUDES(mutex_);
 
  private:
+  using Time = std::chrono::steady_clock;  // that of waits
+
   void Run() FLOTILLA_EXCLUDES(mutex_);
   void Reclaim(const ReclaimJob& job);
   bool DeleteFiles(rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end);
-  void Compact(const ReclaimJob& job);
+  bool SweepDue() const FLOTILLA_REQUIRES(mutex_);
+  void SweepUp(const ReclaimJob& job);
+  void Compact(rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end);
+  void ReleaseWal(bool scarce);
+  void Flush(Family family);
   void FlushPinned(uint64_t position);
 
   Engine& engine_;
@@ -59,6 +72,10 @@ class Janitor {
   std::deque<ReclaimJob> jobs_ FLOTILLA_GUARDED_BY(mutex_);
   std::optional<GroupId> running_ FLOTILLA_GUARDED_BY(mutex_);
   std::optional<uint64_t> position_ FLOTILLA_GUARDED_BY(mutex_);
+  std::map<GroupId, ReclaimJob> unswept_ FLOTILLA_GUARDED_BY(mutex_);  // for the next sweep
+  std::deque<ReclaimJob> sweeping_ FLOTILLA_GUARDED_BY(mutex_);
+  Time::time_point sweep_at_ FLOTILLA_GUARDED_BY(mutex_) = Time::time_point::max();
+  bool scarce_ FLOTILLA_GUARDED_BY(mutex_) = false;
   bool stopping_ FLOTILLA_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };

@@ -9,8 +9,8 @@
 namespace flotilla::storage {
 
 Status DiskReserve::Check() const {
-  if (free_bytes() >= reserve_bytes_) return {};
-  return Status(Reason::kDiskFull, std::to_string(free_bytes()) + " bytes are free, below the reserve of " +
+  if (free_bytes() >= reserve_bytes_ / 2) return {};
+  return Status(Reason::kDiskFull, std::to_string(free_bytes()) + " bytes are free, less than half of the reserve of " +
                                        std::to_string(reserve_bytes_) + "; free space or add a disk")
       .With("free_bytes", free_bytes())
       .With("reserve_bytes", reserve_bytes_);
@@ -168,7 +168,7 @@ void Writer::PassSync(Lane& lane) {
   wal_position_ += lane.batch.rows().GetDataSize();
   if (wal_position_ - wal_checked_at_ >= wal_check_bytes_) {
     wal_checked_at_ = wal_position_;
-    janitor_->CheckPins(wal_position_);
+    janitor_->CheckPins(wal_position_, reserve_.scarce());
   }
   lane.passed_sync = true;
   numbers_.writing_since.store(MonotonicTime{}, std::memory_order_relaxed);
@@ -187,12 +187,7 @@ void Writer::Publish(Lane& lane) {
   } else {
     CountWritten(lane);
     PublishGroups(lane);
-    if (reserve_.scarce()) {
-      for (ReclaimJob job : lane.reclaimed) {
-        job.kind = ReclaimJob::Kind::kCompact;
-        janitor_->Schedule(job);
-      }
-    }
+    for (const ReclaimJob& job : lane.reclaimed) janitor_->Sweep(job, reserve_.scarce());
   }
   Complete(lane);
   SyncEvidence(/*now_or_never=*/lane.last);

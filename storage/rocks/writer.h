@@ -36,7 +36,7 @@ class DiskReserve {
 
   // Before each batch: a microsecond, where the sync takes hundreds.
   void Look() { free_bytes_.store(free_space_.FreeBytes(), std::memory_order_relaxed); }
-  // DISK_FULL below the reserve.
+  // DISK_FULL below half of the reserve. Whoever proposes entries decides what the other half is used for.
   Status Check() const;
   // Whether space that could be given back should be, at once.
   bool scarce() const { return free_bytes() < 2 * reserve_bytes_; }

@@ -6,14 +6,13 @@
 #include "server/broker/calls/describe.h"
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/health_hints.h"
+#include "server/metadata/config_schema.h"
 
 namespace flotilla::broker {
 namespace {
 
 constexpr size_t kProblemsMax = 100;
 constexpr std::string_view kDiskFillsUp = "DISK_FILLS_UP";
-// Less free than this share of its disk: time to do something.
-constexpr uint64_t kFreeShare = 10;
 
 v1::HealthProblem Problem(v1::HealthStatus severity, std::string kind, std::string message) {
   v1::HealthProblem problem;
@@ -49,7 +48,7 @@ void JudgeNodes(const HealthView& view, v1::GetHealthResponse* health, std::vect
     const auto report = view.reports.find(id);
     if (report == view.reports.end() || !node->alive) return;
     const auto& [total, free] = std::pair{report->second.disk_total_bytes, report->second.disk_free_bytes};
-    if (total != 0 && free < total / kFreeShare) {
+    if (IsNearlyFull({.total_bytes = total, .free_bytes = free}, view.image)) {
       problems->push_back(Problem(v1::HEALTH_STATUS_WARNING, "DISK_NEARLY_FULL",
                                   "node " + std::to_string(id.value()) + " has " + std::to_string(free >> 20) + " MiB free of " +
                                       std::to_string(total >> 20) + " MiB; trim or delete topics, or enlarge the disk"));
@@ -66,9 +65,30 @@ void JudgeNodes(const HealthView& view, v1::GetHealthResponse* health, std::vect
   });
 }
 
+bool HasFullDisk(const HealthView& view, NodeId id) {
+  const auto report = view.reports.find(id);
+  return report != view.reports.end() && std::any_of(report->second.warnings.begin(), report->second.warnings.end(),
+                                                     [](const std::string& warning) { return warning.starts_with("DISK_FULL:"); });
+}
+
+// Whether a majority of the replicas lives, and would have a leader but for full disks.
+bool LacksRoom(const HealthView& view, const metadata::Partition& partition) {
+  size_t living = 0;
+  size_t writing = 0;
+  for (const ReplicaId& replica : partition.replicas) {
+    const metadata::Node* node = view.image.FindNode(replica.node);
+    if (node == nullptr || !node->alive) continue;
+    ++living;
+    if (!HasFullDisk(view, replica.node)) ++writing;
+  }
+  const size_t half = partition.replicas.size() / 2;
+  return living > half && writing <= half;
+}
+
 void JudgePartitions(const HealthView& view, v1::GetHealthResponse* health, std::vector<v1::HealthProblem>* problems) {
   view.image.topics.ForEach([&](const Uuid&, const metadata::Shared<metadata::Topic>& topic) {
     std::vector<uint32_t> leaderless;
+    std::vector<uint32_t> cramped;
     std::vector<uint32_t> lagging;
     std::vector<uint32_t> stalled;
     std::string stalled_why;
@@ -77,7 +97,7 @@ void JudgePartitions(const HealthView& view, v1::GetHealthResponse* health, std:
       // Nobody misses the leader of what was deleted. It goes with the topic.
       if (topic->shelved) continue;
       if (view.leaders.Of(partition->group).node.value() == 0) {
-        leaderless.push_back(partition->number);
+        (LacksRoom(view, *partition) ? cramped : leaderless).push_back(partition->number);
         continue;
       }
       const auto group = view.groups.find(partition->group);
@@ -98,9 +118,10 @@ void JudgePartitions(const HealthView& view, v1::GetHealthResponse* health, std:
     };
     tell(leaderless, v1::HEALTH_STATUS_FAILED, "LEADERLESS",
          "no leader, neither written nor read; a majority of their replicas is missing");
+    tell(cramped, v1::HEALTH_STATUS_FAILED, "LEADERLESS", "no leader, neither written nor read; the disks of their replicas are full");
     tell(lagging, v1::HEALTH_STATUS_WARNING, "UNDER_REPLICATED", "a replica is not in sync; one more failure may stop them");
     tell(stalled, v1::HEALTH_STATUS_WARNING, "MOVE_STALLED", "the change of their replicas does not get on: " + stalled_why);
-    health->set_partitions_leaderless(health->partitions_leaderless() + static_cast<int32_t>(leaderless.size()));
+    health->set_partitions_leaderless(health->partitions_leaderless() + static_cast<int32_t>(leaderless.size() + cramped.size()));
     health->set_partitions_under_replicated(health->partitions_under_replicated() + static_cast<int32_t>(lagging.size()));
   });
 }
@@ -124,6 +145,11 @@ void TellForecasts(const HealthView& view, std::vector<v1::HealthProblem>* probl
 }
 
 }  // namespace
+
+bool IsNearlyFull(const DiskSpace& space, const metadata::Image& image) {
+  const auto percent = static_cast<uint64_t>(metadata::IntegerOf(metadata::EffectiveSetting(image, "disk_warn_percent")));
+  return space.free_bytes < space.total_bytes / 100 * (100 - percent);
+}
 
 v1::GetHealthResponse JudgeHealth(const HealthView& view) {
   v1::GetHealthResponse health;

@@ -8,6 +8,7 @@
 #include "flotilla/v1/cluster.pb.h"
 #include "server/broker/calls/disk_forecast.h"
 #include "server/broker/calls/group_descriptions.h"
+#include "server/broker/life/disk_fitness.h"
 #include "server/broker/life/leader_table.h"
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_controller.h"
@@ -33,5 +34,8 @@ struct HealthView {
 // What somebody wants to be so is told (a node that is drained or decommissioned: severity OK) and is no reason to be anything but
 // well: who restarts node after node waits for OK in between.
 v1::GetHealthResponse JudgeHealth(const HealthView& view);
+
+// Whether the disk is fuller than the cluster's setting disk_warn_percent.
+bool IsNearlyFull(const DiskSpace& space, const metadata::Image& image);
 
 }  // namespace flotilla::broker

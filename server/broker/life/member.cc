@@ -87,7 +87,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
                  .time = time_,
                  .leaders = leaders_,
                  .append_clock = &cluster_clock_,
-                 .witness = &cluster_clock_},
+                 .witness = &cluster_clock_,
+                 .disks = &disk_room_},
                 self_, options.partition),
       sizes_(host_, replicas_, around.store, time_),
       dispatcher_({.self = self_,
@@ -137,8 +138,10 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
                          .unfit_to_lead = [this] { return !disk_.fitness().fit(); },
                          .on_unknown = callbacks_.on_unknown}),
       clock_watch_(Context(), cluster_clock_),
-      services_{&clock_watch_, &topic_calls_,    &partition_calls_, &cluster_calls_,   &consume_calls_,
-                &key_calls_,   &producer_calls_, &group_calls_,     &membership_calls_},
+      disk_room_(Context(), options.disk.reserve_bytes, options.disk_space),
+      log_watch_(Context()),
+      services_{&clock_watch_,    &topic_calls_, &partition_calls_,  &cluster_calls_, &consume_calls_, &key_calls_,
+                &producer_calls_, &group_calls_, &membership_calls_, &disk_room_,     &log_watch_},
       disk_(options.disk, around.store, around.clock, options.disk_space),
       balancer_(self_, {}),
       followed_(machine_.image()) {
@@ -465,6 +468,7 @@ void Member::ShowReluctance(bool reluctant) {
 std::vector<std::string> Member::Warnings() const {
   std::vector<std::string> warnings = options_.warnings();
   for (std::string& warning : disk_.fitness().Warnings()) warnings.push_back(std::move(warning));
+  if (std::optional<std::string> stalled = log_watch_.Warning()) warnings.push_back(*std::move(stalled));
   return warnings;
 }
 
@@ -572,6 +576,9 @@ MemberCounters Member::counters() const {
                           .under_replicated = CountUnderReplicated(),
                           .disk_slow = disk_.fitness().slow(),
                           .disk_full = disk_.fitness().full(),
+                          .disk_space = disk_.space(),
+                          .disk_refusals = disk_room_.refusals(),
+                          .logs = log_watch_.figures(),
                           .forecasts = forecasts_,
                           .stages = dispatcher_.stage_times(),
                           .group_lags = group_calls_.lags()};

@@ -30,7 +30,9 @@
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_stream.h"
 #include "server/broker/life/cluster_clock.h"
+#include "server/broker/life/disk_room.h"
 #include "server/broker/life/disk_watch.h"
+#include "server/broker/life/log_figures.h"
 #include "server/broker/life/log_sizes.h"
 #include "server/broker/life/member_context.h"
 #include "server/broker/life/membership_calls.h"
@@ -70,6 +72,9 @@ struct MemberCounters {
   // Of the disk, why this node had better not lead.
   bool disk_slow = false;
   bool disk_full = false;
+  DiskSpace disk_space;
+  uint64_t disk_refusals = 0;              // of entries, before they were proposed
+  std::shared_ptr<const LogFigures> logs;  // never null
   // Of the node that leads the metadata: the disks that will be full within a week.
   std::vector<DiskForecast> forecasts;
   StageTimes stages;
@@ -197,6 +202,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   GroupCalls group_calls_;
   MembershipCalls membership_calls_;
   ClockWatch clock_watch_;
+  DiskRoom disk_room_;
+  LogWatch log_watch_;
   const std::vector<CallService*> services_;
   DiskWatch disk_;
   metadata::LeaderBalancer balancer_;

@@ -180,10 +180,10 @@ TEST_P(WriterTest, CountersCount) {
 TEST_P(WriterTest, BelowTheReserveOnlyWhatGrowsIsRefused) {
   ASSERT_THAT(Append({"a", "b"}), IsOk());
   ASSERT_THAT(Put("key", "value"), IsOk());
-  machine().SetFreeBytes(limits::kDiskReserveBytes - 1);
+  machine().SetFreeBytes(limits::kDiskReserveBytes / 2 - 1);
   const Status refused = Append({"c"});
   EXPECT_THAT(refused, FailsWith(Reason::kDiskFull));
-  EXPECT_EQ(refused.Detail("free_bytes"), std::to_string(limits::kDiskReserveBytes - 1));
+  EXPECT_EQ(refused.Detail("free_bytes"), std::to_string(limits::kDiskReserveBytes / 2 - 1));
   EXPECT_THAT(Put("key", "more"), FailsWith(Reason::kDiskFull));
   EXPECT_THAT(Create(kOther), FailsWith(Reason::kDiskFull));
   EXPECT_THAT(Write({.group = kGroup, .chunks = {{.id = 1, .number = 1, .data = Bytes::Static("x")}}}), FailsWith(Reason::kDiskFull));

@@ -1,0 +1,51 @@
+// Which disks of the cluster have room for what, so that a leader refuses an entry before it is in the log.
+//
+// Records need the reserve to be free. Stores write down to half of it: that is for upkeep (partition::Need), and for entries that were
+// on their way when the reserve was reached. A node below its reserve tells the others, because their entries need a majority of disks.
+//
+// Executor only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+
+#include "flotilla/internal/v1/peer.pb.h"
+#include "server/broker/life/disk_fitness.h"
+#include "server/broker/life/member_context.h"
+
+namespace flotilla::broker {
+
+class DiskRoom final : public CallService, public partition::DiskGate {
+ public:
+  DiskRoom(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space);
+
+  Status Admit(GroupId group, partition::Need need) override;
+  void Tick() override;
+  // How often Admit said no.
+  uint64_t refusals() const { return refusals_; }
+
+ private:
+  enum class Room : uint8_t { kNone, kForUpkeep, kForRecords };
+  struct Heard {
+    Room room = Room::kForRecords;
+    raft::Tick until = 0;
+  };
+
+  void Look();
+  void Tell();
+  void Hear(uint64_t id, const internal::v1::TellDiskRoomRequest& request);
+  Status CheckOwn(Room needed) const;
+  Status CheckMajority(GroupId group, Room needed) const;
+
+  const MemberContext member_;
+  const uint64_t reserve_bytes_;
+  const std::function<DiskSpace()> space_;
+  uint64_t free_bytes_ = 0;
+  Room room_ = Room::kForRecords;
+  raft::Tick tell_at_ = raft::kNever;
+  std::map<NodeId, Heard> others_;
+  uint64_t refusals_ = 0;
+};
+
+}  // namespace flotilla::broker

@@ -1,0 +1,54 @@
+// What the logs that this node leads take, what goes next, and how their cleaning does: gathered once a second, for metrics and health.
+//
+// Executor only; what figures() returns may go to any thread.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/broker/life/member_context.h"
+
+namespace flotilla::broker {
+
+struct LogFigures {
+  // Partitions that are told of one by one: each is several series of a metrics store.
+  static constexpr size_t kPartitionsMax = 1000;
+
+  struct Partition {
+    std::string topic;
+    uint32_t number = 0;
+    uint64_t bytes = 0;
+    partition::Retention::Outlook outlook;
+    // Where keys are kept.
+    std::optional<partition::CleanCounters> cleaning = {};
+    uint64_t uncleaned_bytes = 0;
+  };
+  std::vector<Partition> partitions;  // the largest ones
+  std::map<std::string, uint64_t> topic_bytes;
+  // Why cleaning does not get on, by "topic/partition".
+  std::map<std::string, std::string> stalled;
+};
+
+class LogWatch final : public CallService {
+ public:
+  explicit LogWatch(const MemberContext& member) : member_(member) {}
+
+  void Tick() override;
+  // Never null.
+  const std::shared_ptr<const LogFigures>& figures() const { return figures_; }
+  // "CLEANING_STALLED: which partition, and why".
+  std::optional<std::string> Warning() const;
+
+ private:
+  void Add(GroupId group, const partition::Partition& replica, LogFigures* gathered) const;
+
+  const MemberContext member_;
+  raft::Tick look_at_ = 0;
+  std::shared_ptr<const LogFigures> figures_ = std::make_shared<const LogFigures>();
+};
+
+}  // namespace flotilla::broker
