@@ -28,6 +28,7 @@ flotilla_library(
     calls/topic_calls.cc
     data/append_lane.cc
     data/dispatcher.cc
+    data/fence_gate.cc
     data/fetch_session.cc
     data/forward_session.cc
     data/partition_reads.cc
@@ -56,6 +57,15 @@ flotilla_library(
     life/membership_calls.cc
     life/replica_mover.cc
     life/replicas.cc
+    paths/fence_calls.cc
+    paths/key_watches.cc
+    paths/lead_proofs.cc
+    paths/local_copies.cc
+    paths/lock_waits.cc
+    paths/path_calls.cc
+    paths/path_desk.cc
+    paths/path_stream.cc
+    paths/relay.cc
   HEADERS messages
-  PUBLIC flotilla_coordinator flotilla_metadata flotilla_partition flotilla_errors flotilla_messages
+  PUBLIC flotilla_coordinator flotilla_metadata flotilla_partition flotilla_paths flotilla_errors flotilla_messages
   PRIVATE flotilla_partitioner)

@@ -20,6 +20,7 @@
 #include "flotilla/v1/produce.pb.h"
 #include "raft/node/executor.h"
 #include "server/broker/caller.h"
+#include "server/broker/fence.h"
 #include "server/metadata/image.h"
 #include "server/partition/batch.h"
 #include "server/partition/fetch.h"
@@ -50,6 +51,7 @@ struct ProduceCommand {
   partition::Acks acks = partition::Acks::kQuorum;
   std::vector<ProduceItem> items;
   bool alone = false;  // the only one of its session
+  std::optional<Fence> fence = {};
 };
 
 class ProduceSink {
@@ -134,7 +136,20 @@ class ConsumeStream : public EventStream {
   virtual void HearNoMore() = 0;
 };
 
-// --- Everything else: unary calls by name, as serialized messages
+// --- Everything else: calls and streams by name, as serialized messages
+
+class ByteSink {
+ public:
+  virtual ~ByteSink() = default;
+  // As SubscribeSink.
+  virtual void OnEvent(std::string event) = 0;
+  virtual void OnEnd(const Status& status) = 0;
+};
+class ByteStream : public EventStream {
+ public:
+  // Of a stream that answers each request with one event: the next request, after Ready().
+  virtual void Hear(const std::string& /*request*/) {}
+};
 
 using CallDone = std::function<void(Result<std::string>)>;
 

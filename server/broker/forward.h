@@ -6,6 +6,7 @@
 #include <string>
 #include <variant>
 
+#include "server/broker/fence.h"
 #include "server/metadata/uuid.h"
 #include "server/partition/batch.h"
 #include "server/partition/fetch.h"
@@ -25,6 +26,7 @@ struct ForwardAppend {
   partition::Acks acks = partition::Acks::kQuorum;
   std::optional<Offset> expected_next_offset;
   std::optional<partition::KeyCondition> key_condition = {};
+  std::optional<Fence> fence = {};
 };
 struct ForwardFetch {
   partition::StartPosition start;

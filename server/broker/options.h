@@ -13,6 +13,7 @@
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_machine.h"
 #include "server/partition/config.h"
+#include "server/paths/limits.h"
 #include "storage/base/clock.h"
 #include "storage/log/log_store.h"
 
@@ -35,6 +36,7 @@ struct BrokerOptions {
   size_t metadata_snapshot_bytes = metadata::kSnapshotAfterBytes;
   partition::PartitionOptions partition;
   StreamOptions streams;
+  paths::Slack path_log;
   // Connections of clients that the node has room for, to tell them.
   size_t connections_max = 0;
   // What people should know of this node now: "INSECURE: ...".
@@ -42,6 +44,8 @@ struct BrokerOptions {
   // When its disk is too sick or too full to lead with.
   DiskFitnessOptions disk;
   std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };
+  // Draws a number that nobody can guess. Empty: from the seed, for simulations.
+  std::function<uint64_t()> secret_number = {};
 };
 
 // References outlive the broker, but for the store: it goes first, when executor and readers have stopped.

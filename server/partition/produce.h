@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -54,6 +55,8 @@ struct ProduceCall {
   std::optional<Offset> expected_next_offset = {};
   // The same.
   std::optional<KeyCondition> key_condition = {};
+  // The same: whether the lock under which the batch is written still allows it. Empty: there is none.
+  std::function<Status()> fence = {};
   // OUTCOME_UNKNOWN at this tick if nothing is known by then.
   raft::Tick deadline = raft::kNever;
 };

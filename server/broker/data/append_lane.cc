@@ -81,7 +81,8 @@ void AppendLane::Send(uint64_t number, Item* item) {
                                              .link = NextLink(call),
                                              .acks = call.acks,
                                              .expected_next_offset = call.expected_next_offset,
-                                             .key_condition = call.key_condition}};
+                                             .key_condition = call.key_condition,
+                                             .fence = call.fence}};
   item->tried = true;
   item->state = State::kSent;
   ++sent_;

@@ -41,6 +41,7 @@ struct LaneCall {
   partition::ProducerBatch producer;
   std::optional<Offset> expected_next_offset;
   std::optional<partition::KeyCondition> key_condition = {};
+  std::optional<Fence> fence = {};
   partition::Acks acks = partition::Acks::kQuorum;
   raft::Tick deadline = raft::kNever;
   bool require_leader = false;

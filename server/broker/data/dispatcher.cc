@@ -35,6 +35,15 @@ Status Lost(bool append) {
 
 }  // namespace
 
+std::optional<Term> TermLed(Replicas& replicas, GroupId group) {
+  const partition::Partition* partition = replicas.Find(group);
+  if (partition == nullptr || !partition->MayServe().ok()) return std::nullopt;
+  return partition->status().leadership.term;
+}
+
+Dispatcher::Dispatcher(const Surroundings& around, Random chains)
+    : around_(around), next_chain_(chains.Next()), fences_([this](GroupId group) { return TermLed(around_.replicas, group); }) {}
+
 Dispatcher::~Dispatcher() {
   around_.replicas.ForEachOpen([this](GroupId, partition::Partition& partition) {
     partition.Forget(static_cast<partition::ProduceSink&>(*this));
@@ -70,19 +79,30 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   return ticket;
 }
 
+void Dispatcher::AppendHere(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence) {
+  auto& append = std::get<ForwardAppend>(attempt.operation);
+  const Status taken = partition.Produce({.batch = std::move(append.batch),
+                                          .producer = append.producer,
+                                          .after = append.after,
+                                          .link = append.link,
+                                          .acks = append.acks,
+                                          .expected_next_offset = append.expected_next_offset,
+                                          .key_condition = append.key_condition,
+                                          .fence = std::move(fence),
+                                          .deadline = attempt.deadline},
+                                         ticket, *this);
+  if (!taken.ok()) Answer(ticket, {.status = taken});
+}
+
 void Dispatcher::StartHere(uint64_t ticket, Row* row, partition::Partition& partition, Attempt attempt) {
-  if (auto* append = std::get_if<ForwardAppend>(&attempt.operation)) {
-    const Status taken = partition.Produce({.batch = std::move(append->batch),
-                                            .producer = append->producer,
-                                            .after = append->after,
-                                            .link = append->link,
-                                            .acks = append->acks,
-                                            .expected_next_offset = append->expected_next_offset,
-                                            .key_condition = append->key_condition,
-                                            .deadline = attempt.deadline},
-                                           ticket, *this);
-    if (!taken.ok()) Answer(ticket, {.status = taken});
-    return;
+  if (const auto* append = std::get_if<ForwardAppend>(&attempt.operation)) {
+    if (!append->fence && fences_.idle()) return AppendHere(ticket, partition, std::move(attempt), {});
+    return fences_.Admit(attempt.group, append->fence, {.producer_id = append->producer.producer_id, .chain = append->link.chain},
+                         [this, ticket, attempt](FenceGate::Check fence) {
+                           // A replica that closed meanwhile has had its attempts answered.
+                           partition::Partition* here = around_.replicas.Find(attempt.group);
+                           if (here != nullptr) AppendHere(ticket, *here, attempt, std::move(fence));
+                         });
   }
   Result<uint64_t> taken = Status(Reason::kInvalidArgument, "nothing to do");
   if (const auto* fetch = std::get_if<ForwardFetch>(&attempt.operation)) {
@@ -176,6 +196,7 @@ void Dispatcher::OnForwardBroken(NodeId to) {
 }
 
 void Dispatcher::OnReplicaClosing(GroupId group) {
+  fences_.Forget(group);
   partition::Partition* here = around_.replicas.Find(group);
   if (here == nullptr) return;
   here->Forget(static_cast<partition::ProduceSink&>(*this));

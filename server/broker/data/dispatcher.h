@@ -16,6 +16,7 @@
 #include <variant>
 
 #include "server/broker/caller.h"
+#include "server/broker/data/fence_gate.h"
 #include "server/broker/data/stage_times.h"
 #include "server/broker/forward.h"
 #include "server/broker/life/leader_table.h"
@@ -25,6 +26,9 @@
 #include "storage/base/random.h"
 
 namespace flotilla::broker {
+
+// The term in which this node surely leads the partition; nothing: it does not.
+std::optional<Term> TermLed(Replicas& replicas, GroupId group);
 
 struct Attempt {
   metadata::PartitionKey partition;
@@ -71,7 +75,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
     PeerNetwork& network;
   };
   // References outlive this. `chains`: of names for chains, which no other dispatcher of the cluster may choose.
-  Dispatcher(const Surroundings& around, Random chains) : around_(around), next_chain_(chains.Next()) {}
+  Dispatcher(const Surroundings& around, Random chains);
   ~Dispatcher() override;
 
   // For partition::ChainLink.
@@ -87,6 +91,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   // Attempts that are not answered yet.
   size_t size() const { return rows_.size(); }
   const DispatchCounters& counters() const { return counters_; }
+  FenceGate& fences() { return fences_; }
   StageTimes& stage_times() { return stage_times_; }
   const StageTimes& stage_times() const { return stage_times_; }
 
@@ -110,6 +115,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   using Rows = std::unordered_map<uint64_t, Row>;
 
   void StartHere(uint64_t ticket, Row* row, partition::Partition& partition, Attempt attempt);
+  void AppendHere(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence);
   void StartThere(uint64_t ticket, Row* row, const Leader& leader, Attempt attempt);
   void Answer(uint64_t ticket, AttemptAnswer answer);
   void Flush();
@@ -122,6 +128,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
 
   const Surroundings around_;
   uint64_t next_chain_;
+  FenceGate fences_;
   uint64_t next_ticket_ = 1;
   Rows rows_;
   std::deque<std::pair<uint64_t, AttemptAnswer>> answers_;

@@ -76,6 +76,7 @@ void ProduceSessionImpl::Submit(ProduceCommand command, const Caller& caller, ui
                    .producer = part.producer,
                    .expected_next_offset = part.expected_next_offset,
                    .key_condition = part.key_condition,
+                   .fence = command.fence,
                    .acks = command.acks,
                    .deadline = deadline,
                    .require_leader = caller.require_leader,

@@ -8,6 +8,7 @@
 #include "proto/partitioner.h"
 #include "server/broker/limits.h"
 #include "server/errors/refusal.h"
+#include "server/paths/checks.h"
 
 namespace flotilla::broker {
 namespace {
@@ -61,10 +62,27 @@ Result<GroupId> Coordinators::GroupFor(std::string_view name) const {
   return GroupFor(static_cast<uint32_t>(PartitionForKey(name, count)));
 }
 
+Result<GroupId> Coordinators::GroupForPath(std::string_view path) const { return GroupFor(paths::RootOf(path).substr(1)); }
+
+std::vector<GroupKeeper*> Coordinators::Ready() const {
+  std::vector<GroupKeeper*> ready;
+  for (const auto& [group, keeper] : keepers_) {
+    if (keeper->current()) ready.push_back(keeper.get());
+  }
+  return ready;
+}
+
+void Coordinators::LoadWhatIsLed() {
+  if (topic() == nullptr || member_.image().feature_level() < kPathsLevel) return;
+  for (const auto& partition : topic()->partitions) {
+    if (TermLed(member_.replicas, partition->group)) KeeperOf(partition->group).WhenReady([](const Status&) {});
+  }
+}
+
 GroupKeeper& Coordinators::KeeperOf(GroupId group) {
   std::unique_ptr<GroupKeeper>& keeper = keepers_[group];
   if (keeper == nullptr) {
-    keeper = std::make_unique<GroupKeeper>(member_, *member_.image().groups.Find(group), group, random_.Fork(),
+    keeper = std::make_unique<GroupKeeper>(member_, *member_.image().groups.Find(group), group, slack_, random_.Fork(),
                                            [this, group](const Status& why) { listener_.OnDropped(group, why); });
   }
   return *keeper;
@@ -95,6 +113,7 @@ void Coordinators::Tick() {
   for (auto& [group, keeper] : keepers_) keeper->Tick();
   if (look_at_ > member_.time.now()) return;
   look_at_ = member_.time.In(kLookInterval);
+  LoadWhatIsLed();
   const bool sweep = sweep_at_ <= member_.time.now();
   if (sweep) sweep_at_ = member_.time.In(kSweepInterval);
   const bool follow = seen_ != member_.metadata.image()->version;

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/broker/groups/group_keeper.h"
 
@@ -17,6 +18,8 @@ namespace flotilla::broker {
 
 // The feature level from which on there are coordinators.
 inline constexpr uint32_t kCoordinatorsLevel = 2;
+// And the one from which on they keep sessions, locks and keys.
+inline constexpr uint32_t kPathsLevel = 4;
 
 using TopicTexts = google::protobuf::RepeatedPtrField<std::string>;
 
@@ -50,9 +53,15 @@ class Coordinators {
   // The Raft group that serves the consumer group, or one of the partitions; TOPIC_NOT_FOUND.
   Result<GroupId> GroupFor(std::string_view name) const;
   Result<GroupId> GroupFor(uint32_t partition) const;
+  // The first part of the path hashes as the name of a group does.
+  Result<GroupId> GroupForPath(std::string_view path) const;
 
+  // Before the first keeper is made.
+  void set_slack(const paths::Slack& slack) { slack_ = slack; }
   // Of a partition of the topic; there for good.
   GroupKeeper& KeeperOf(GroupId group);
+  // Those that are current.
+  std::vector<GroupKeeper*> Ready() const;
 
   TopicsAsked LookFor(const TopicTexts& topics) const;
   // The group follows what the caller asks for, with what its members do. LIMIT_EXCEEDED.
@@ -65,6 +74,8 @@ class Coordinators {
   void Tick();
 
  private:
+  // Sessions of locks end in time only if a new leader reads them without being asked.
+  void LoadWhatIsLed();
   void FollowTopics(GroupId group, GroupKeeper& keeper);
   // Forgets topics that are gone, once that is sure: this node may know less than the groups.
   void ForgetTopics(GroupKeeper& keeper);
@@ -72,6 +83,7 @@ class Coordinators {
   const MemberContext member_;
   Random random_;
   Listener& listener_;
+  paths::Slack slack_;
   std::map<GroupId, std::unique_ptr<GroupKeeper>> keepers_;
   raft::Tick look_at_ = 0;
   raft::Tick sweep_at_ = 0;

@@ -2,7 +2,7 @@
 
 #include <glog/logging.h>
 
-#include <iterator>
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -15,15 +15,22 @@ namespace {
 constexpr size_t kReadBytes = 4 * flotilla::limits::kMiB;
 constexpr size_t kWriteBytes = 512 * flotilla::limits::kKiB;
 constexpr Duration kAttemptTimeout = std::chrono::seconds(10);
-// Records that a cut of the log has to take away at least.
+// The log is cut when that takes away so many records, or when a quarter of its slack was written since the last cut.
 constexpr uint64_t kTrimAtLeast = 5000;
 
-Status NotHere() { return Status(Reason::kNoLeader, "this node does not lead the coordinator of the group (any more); ask again shortly"); }
+Status NotHere() { return Status(Reason::kNoLeader, "this node does not lead the coordinator (any more); ask again shortly"); }
 
 }  // namespace
 
-GroupKeeper::GroupKeeper(const MemberContext& member, const metadata::PartitionKey& partition, GroupId group, Random random, Then dropped)
-    : member_(member), partition_(partition), group_(group), random_(random), dropped_(std::move(dropped)), groups_(random_.Fork()) {}
+GroupKeeper::GroupKeeper(const MemberContext& member, const metadata::PartitionKey& partition, GroupId group,
+                         const flotilla::paths::Slack& slack, Random random, Then dropped)
+    : member_(member),
+      partition_(partition),
+      group_(group),
+      slack_(slack),
+      random_(random),
+      dropped_(std::move(dropped)),
+      groups_(random_.Fork()) {}
 
 GroupKeeper::~GroupKeeper() {
   if (attempt_ != 0) member_.dispatcher.Cancel(attempt_);
@@ -98,6 +105,10 @@ Status GroupKeeper::Replay(const partition::FetchResult& read) {
     for (int i = 0; i < set.records_size(); ++i) {
       const Offset at = batch.base_offset + static_cast<uint64_t>(i);
       if (at < read.start_offset) continue;
+      if (set.records(i).key().empty()) {
+        FLOTILLA_RETURN_IF_ERROR(paths_.Replay(set.records(i).value(), at));
+        continue;
+      }
       internal::v1::GroupChange change;
       if (!change.ParseFromString(set.records(i).value())) {
         return Status(Reason::kDataLoss, "the change of a group at offset " + std::to_string(at.value()) + " does not decode");
@@ -111,7 +122,11 @@ Status GroupKeeper::Replay(const partition::FetchResult& read) {
 // --- Into the log
 
 void GroupKeeper::WhenWritten(Then then) {
-  waiting_for_write_.push_back(std::move(then));
+  waiting_for_write_.push_back({.then = std::move(then), .path_records = paths_.log().decided()});
+  WriteSoon();
+}
+
+void GroupKeeper::WriteSoon() {
   if (std::exchange(write_posted_, true)) return;
   member_.executor.Post([this] {
     write_posted_ = false;
@@ -121,23 +136,17 @@ void GroupKeeper::WhenWritten(Then then) {
 
 void GroupKeeper::Write() {
   if (stage_ != Stage::kReady) {
-    for (const Then& then : std::exchange(waiting_for_write_, {})) then(NotHere());
+    for (const Waiter& waiter : std::exchange(waiting_for_write_, {})) waiter.then(NotHere());
     return;
   }
   if (attempt_ != 0) return;  // its end leads back here
-  if (!groups_.changed()) {
-    for (const Then& then : std::exchange(waiting_for_write_, {})) then({});
+  if (!groups_.changed() && !paths_.changed()) {
+    for (const Waiter& waiter : std::exchange(waiting_for_write_, {})) waiter.then({});
     return;
   }
-  v1::RecordSet set;
-  for (const internal::v1::GroupChange& change : groups_.TakeChanges({.first = end_, .bytes_max = kWriteBytes})) {
-    v1::Record& record = *set.add_records();
-    record.set_key(change.group());
-    record.set_value(change.SerializeAsString());
-  }
-  if (!groups_.changed()) being_written_ = std::exchange(waiting_for_write_, {});
-  Result<partition::PreparedBatch> batch =
-      partition::PrepareBatch(partition::RecordBuffer::CopyOf(set.SerializeAsString()), {}, decompressor_);
+  const std::string records = TakeRecords().SerializeAsString();
+  bytes_since_trim_ += records.size();
+  Result<partition::PreparedBatch> batch = partition::PrepareBatch(partition::RecordBuffer::CopyOf(records), {}, decompressor_);
   if (!batch.ok()) {
     LOG(ERROR) << "event=groups_not_writable group=" << group_ << " reason=\"" << batch.status() << '"';
     return Drop(batch.status());
@@ -150,6 +159,26 @@ void GroupKeeper::Write() {
                                                               .acks = partition::Acks::kQuorum,
                                                               .expected_next_offset = end_}),
                                       token_, *this);
+}
+
+// The next write. Those who wait for nothing else go with it.
+v1::RecordSet GroupKeeper::TakeRecords() {
+  v1::RecordSet set;
+  // Where the paths make the log long in bytes, groups must not hold back its cut.
+  const Offset rewrite_before = paths_.log().needed_from().value_or(Offset{});
+  for (const auto& change : groups_.TakeChanges({.first = end_, .bytes_max = kWriteBytes, .rewrite_before = rewrite_before})) {
+    v1::Record& record = *set.add_records();
+    record.set_key(change.group());
+    record.set_value(change.SerializeAsString());
+  }
+  if (groups_.changed()) return set;
+  for (std::string& record : paths_.TakeRecords(end_ + static_cast<uint64_t>(set.records_size()), kWriteBytes)) {
+    set.add_records()->set_value(std::move(record));
+  }
+  for (; !waiting_for_write_.empty() && waiting_for_write_.front().path_records <= paths_.log().taken(); waiting_for_write_.pop_front()) {
+    being_written_.push_back(std::move(waiting_for_write_.front().then));
+  }
+  return set;
 }
 
 void GroupKeeper::Written(const AttemptAnswer& answer) {
@@ -167,8 +196,10 @@ void GroupKeeper::Written(const AttemptAnswer& answer) {
 
 void GroupKeeper::Trim() {
   partition::Partition* partition = member_.replicas.Find(group_);
-  const Offset needed = groups_.needed_from(end_);
-  if (trimming_ || partition == nullptr || needed < partition->log_start() + kTrimAtLeast) return;
+  const Offset needed = std::min(groups_.needed_from(end_), paths_.log().needed_from().value_or(end_));
+  const uint64_t worthwhile = bytes_since_trim_ < slack_.bytes / 4 ? kTrimAtLeast : 1;
+  if (trimming_ || partition == nullptr || needed < partition->log_start() + worthwhile) return;
+  bytes_since_trim_ = 0;
   trimming_ = true;
   partition->Trim(needed, 0, *this);
 }
@@ -180,16 +211,19 @@ void GroupKeeper::OnTrimmed(uint64_t, const Status& status, Offset) {
 
 // What the groups decided and is not in the log has not been told to anybody.
 void GroupKeeper::Drop(const Status& why) {
+  const Status unknown(Reason::kOutcomeUnknown, "the coordinator lost its leader during a write, which may have been done");
+  const Status outcome = attempt_ == 0 ? why : unknown;
   if (attempt_ != 0) member_.dispatcher.Cancel(std::exchange(attempt_, 0));
   token_ = 0;
   stage_ = Stage::kIdle;
   groups_ = coordinator::GroupTable(random_.Fork());
+  paths_ = flotilla::paths::Table(slack_);
+  ++reading_;
+  const std::vector<Then> written = std::exchange(being_written_, {});
   std::vector<Then> waiting = std::exchange(waiting_for_groups_, {});
-  for (std::vector<Then>* others : {&being_written_, &waiting_for_write_}) {
-    std::move(others->begin(), others->end(), std::back_inserter(waiting));
-    others->clear();
-  }
+  for (Waiter& waiter : std::exchange(waiting_for_write_, {})) waiting.push_back(std::move(waiter.then));
   dropped_(why);
+  for (const Then& then : written) then(outcome);
   for (const Then& then : waiting) then(why);
 }
 

@@ -1,5 +1,5 @@
-// The consumer groups of one partition of system/coordinators, on the node that leads it: reads them out of the log, and writes what they
-// decide behind it.
+// The consumer groups and the paths (sessions, locks, keys) of one partition of system/coordinators, on the node that leads it: reads them
+// out of the log, and writes what they decide behind it. A record of a group has its name as the key; a record of the paths has no key.
 //
 //   keeper.WhenReady([&](const Status& status) { ... keeper.groups().Make("billing").Poll(...) ... });
 //   keeper.WhenWritten([&](const Status& status) { ... tell the member ... });
@@ -9,12 +9,15 @@
 // what was told is in the log, and what is in memory is what the log says. Executor only.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <vector>
 
+#include "flotilla/v1/records.pb.h"
 #include "server/broker/life/member_context.h"
 #include "server/coordinator/group_table.h"
 #include "server/partition/codec.h"
+#include "server/paths/table.h"
 
 namespace flotilla::broker {
 
@@ -26,7 +29,8 @@ class GroupKeeper final : private AttemptSink, private partition::TrimSink {
   using Then = std::function<void(const Status&)>;
 
   // `dropped`: the groups are not here any more.
-  GroupKeeper(const MemberContext& member, const metadata::PartitionKey& partition, GroupId group, Random random, Then dropped);
+  GroupKeeper(const MemberContext& member, const metadata::PartitionKey& partition, GroupId group, const flotilla::paths::Slack& slack,
+              Random random, Then dropped);
   ~GroupKeeper() override;
 
   // Calls `then` once the groups are here, perhaps at once; NO_LEADER, NOT_LEADER: this node does not lead the partition.
@@ -39,8 +43,16 @@ class GroupKeeper final : private AttemptSink, private partition::TrimSink {
   }
   // When ready; what is changed in a turn has to be followed by a WhenWritten in it.
   coordinator::GroupTable& groups() { return groups_; }
-  // Calls `then`, in a later turn, once everything that the groups have decided so far is committed; or why it may not be.
+  flotilla::paths::Table& paths() { return paths_; }
+  // Calls `then`, in a later turn, once everything that was decided so far is committed. OUTCOME_UNKNOWN: it may be. Any other error: the
+  // last of it is not.
   void WhenWritten(Then then);
+  // The same when nobody waits.
+  void WriteSoon();
+  GroupId group() const { return group_; }
+  Term term() const { return term_; }
+  // Another number whenever the keeper has forgotten everything.
+  uint64_t reading() const { return reading_; }
   coordinator::Now now() const {
     return {.monotonic = member_.time.clock().Now(),
             .wall_ms = member_.time.clock().WallMillis(),
@@ -51,12 +63,17 @@ class GroupKeeper final : private AttemptSink, private partition::TrimSink {
 
  private:
   enum class Stage : uint8_t { kIdle, kLoading, kReady };
+  struct Waiter {
+    Then then;
+    uint64_t path_records;  // that were decided when it came
+  };
 
   // The term in which this node leads the partition.
   Result<Term> Leading() const;
   void Load(const partition::StartPosition& start);
   Status Replay(const partition::FetchResult& read);
   void Write();
+  v1::RecordSet TakeRecords();
   void Written(const AttemptAnswer& answer);
   void Trim();
   void Drop(const Status& why);
@@ -69,9 +86,12 @@ class GroupKeeper final : private AttemptSink, private partition::TrimSink {
   const MemberContext member_;
   const metadata::PartitionKey partition_;
   const GroupId group_;
+  const flotilla::paths::Slack slack_;
   Random random_;
   const Then dropped_;
   coordinator::GroupTable groups_;
+  flotilla::paths::Table paths_{slack_};
+  uint64_t reading_ = 0;
   partition::Decompressor decompressor_;
   Stage stage_ = Stage::kIdle;
   Term term_;  // in which the groups were read
@@ -81,8 +101,9 @@ class GroupKeeper final : private AttemptSink, private partition::TrimSink {
   uint64_t token_ = 0;  // of `attempt_`; answers to others are of before
   bool write_posted_ = false;
   bool trimming_ = false;
+  size_t bytes_since_trim_ = 0;
   std::vector<Then> waiting_for_groups_;
-  std::vector<Then> waiting_for_write_;  // the next one
+  std::deque<Waiter> waiting_for_write_;  // one of the next
   std::vector<Then> being_written_;
 };
 

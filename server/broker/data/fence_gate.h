@@ -1,0 +1,83 @@
+// The highest token of each lock that the partitions led here have met, and the appends that wait while a coordinator is asked about a
+// new one.
+//
+// Nothing of this is replicated. A leader begins each term knowing no token and believes only answers to questions of that term; a
+// coordinator never confirms a token after it has granted a larger one. So no smaller token passes behind a larger one, whoever leads.
+// Executor only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "server/broker/fence.h"
+#include "storage/base/ids.h"
+#include "storage/base/status.h"
+
+namespace flotilla::broker {
+
+class FenceGate {
+ public:
+  // The term in which this node leads the partition; nothing: it does not.
+  using TermOf = std::function<std::optional<Term>(GroupId)>;
+  // Asks the coordinator and answers once: OK, LOCK_FENCED, or why nobody knows.
+  using Ask = std::function<void(const Fence&, std::function<void(const Status&)>)>;
+  // To be called at the moment of the append: OK, LOCK_FENCED, or NO_LEADER to have it sent again. Empty: there is no fence.
+  using Check = std::function<Status()>;
+
+  // Appends with the same producer or the same chain keep their order. 0: none.
+  struct Sender {
+    uint64_t producer_id = 0;
+    uint64_t chain = 0;
+    auto operator<=>(const Sender&) const = default;
+  };
+
+  explicit FenceGate(TermOf term_of) : term_of_(std::move(term_of)) {}
+  // Before the first Admit.
+  void AskWith(Ask ask) { ask_ = std::move(ask); }
+
+  // Nothing waits, so an append without a fence need not come here.
+  bool idle() const { return waiting_ == 0; }
+  // Calls `go` once, at once if the token is not new and nothing of the sender waits.
+  void Admit(GroupId group, const std::optional<Fence>& fence, const Sender& sender, std::function<void(Check)> go);
+  // The replica closes.
+  void Forget(GroupId group);
+
+ private:
+  struct Highest {
+    int64_t token = 0;
+    uint64_t used_at = 0;
+  };
+  struct Waiting {
+    std::optional<Fence> fence;
+    Sender sender;
+    std::function<void(Check)> go;
+    std::optional<Status> verdict;  // nothing: the coordinator has not answered
+  };
+  struct Gate {
+    std::optional<Term> term;
+    std::map<std::string, Highest> highest;
+    std::set<Fence> asked;
+    std::list<Waiting> waiting;
+  };
+
+  // Without the tokens of earlier terms.
+  Gate& GateOf(GroupId group);
+  void OnAnswer(GroupId group, std::optional<Term> term, const Fence& fence, const Status& verdict);
+  void Learn(Gate& gate, const Fence& fence);
+  void Pass(GroupId group, const Waiting& append);
+  Status Judge(GroupId group, const Fence& fence);
+
+  const TermOf term_of_;
+  Ask ask_;
+  std::map<GroupId, Gate> gates_;
+  size_t waiting_ = 0;
+  uint64_t uses_ = 0;
+};
+
+}  // namespace flotilla::broker

@@ -1,0 +1,40 @@
+// Makes sure that this node still leads a partition: one that was frozen or cut off may have been replaced and not know it. One round of
+// ReadIndex is on its way for each partition at a time, and serves everybody who asked before it began. Executor only.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "server/broker/life/member_context.h"
+
+namespace flotilla::broker {
+
+class LeadProofs final : private raft::ReadSink {
+ public:
+  using Then = std::function<void(const Status&)>;
+
+  explicit LeadProofs(const MemberContext& member) : member_(member) {}
+
+  // Calls `then` in a later turn: OK when this node led in `term` at some moment after this call, else NO_LEADER.
+  void Prove(GroupId group, Term term, Then then);
+
+ private:
+  struct Asker {
+    Term term;
+    Then then;
+  };
+  struct Rounds {
+    std::vector<Asker> present;
+    std::vector<Asker> next;
+  };
+
+  void BeginRound(GroupId group);
+  void EndRound(GroupId group, bool confirmed);
+  void OnRead(uint64_t token, const Status& status, LogIndex index) override;
+
+  const MemberContext member_;
+  std::map<GroupId, Rounds> rounds_;
+};
+
+}  // namespace flotilla::broker
