@@ -312,6 +312,13 @@ std::unique_ptr<EventStream> Broker::WatchMetadata(const v1::WatchMetadataReques
   return member_->Watch(request, sink);
 }
 
+std::unique_ptr<ByteStream> Broker::OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {
+  const Status status = Available();
+  if (status.ok()) return member_->OpenStream(method, request, sink);
+  sink.OnEnd(status);
+  return nullptr;
+}
+
 v1::GetServerInfoResponse Broker::ServerInfo() const {
   v1::GetServerInfoResponse info;
   const internal::v1::NodeIdentity identity = Identity();

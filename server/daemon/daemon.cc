@@ -190,6 +190,7 @@ broker::BrokerOptions RunningNode::BrokerOptionsOf() const {
   options.streams.heartbeat = config_.grpc.stream_heartbeat;
   options.streams.stall = config_.limits.consumer_stall;
   options.connections_max = connections_max_;
+  options.secret_number = Seed;
   options.warnings = [this] { return security_->Warnings(); };
   options.disk = {.slow_sync = config_.storage.slow_sync,
                   .slow_for = config_.storage.slow_for,

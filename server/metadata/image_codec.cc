@@ -127,7 +127,7 @@ Record RecordOf(const Topic& topic, const Partition& partition) {
   record.set_partition(partition.number);
   record.set_group_id(partition.group.value());
   AddReplicas(partition.replicas, [&] { return record.add_replicas(); });
-  if (partition.placement_epoch != 0) AddMovement(partition, record.mutable_movement());
+  if (partition.placement_epoch != 0 || partition.next_incarnation != 1) AddMovement(partition, record.mutable_movement());
   return out;
 }
 

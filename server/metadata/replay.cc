@@ -10,6 +10,9 @@
 namespace flotilla::metadata {
 namespace {
 
+// From this feature level on, a partition that begins anew goes on counting incarnations.
+constexpr uint32_t kCountedBeginningsLevel = 4;
+
 Status DoesNotFit(std::string message) { return Status(Reason::kReplicaFaulted, std::move(message)); }
 
 std::string Number(uint64_t value) { return std::to_string(value); }
@@ -515,6 +518,8 @@ Status ImageBuilder::Add(const record::PartitionBegunAnew& record) {
   }
   const Uuid topic = image_.groups.Find(group)->topic;
   Partition after{.number = (*slot)->number, .group = image_.next_group, .replicas = *std::move(replicas), .preferred_leader = {}};
+  // A coordinator tells by this that its empty log is not the first one.
+  if (image_.feature_level() >= kCountedBeginningsLevel) after.next_incarnation = (*slot)->next_incarnation + 1;
   after.preferred_leader = after.replicas.front().node;
   image_.next_group = GroupId{image_.next_group.value() + 1};
   image_.survivals = image_.survivals.Without(group);

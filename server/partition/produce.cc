@@ -138,6 +138,7 @@ SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_
   SequenceVerdict verdict;
   if (call.producer.producer_id != 0) verdict = pending_.Judge(context_.machine.producers(), SequenceOf(call));
   if (verdict.kind != SequenceVerdict::Kind::kNew) return verdict;
+  if (Status status = call.fence ? call.fence() : Status(); !status.ok()) return Refused(status);
   if (Status status = CheckLimits(call); !status.ok()) return Refused(status);
   if (Status status = CheckTimes(call.batch.summary, now_ms); !status.ok()) return Refused(status);
   const Offset end = context_.handle.end().end_offset;
@@ -415,7 +416,7 @@ void ProducePath::RefuseSurely(uint64_t number, const Status& refusal) {
     return context_.key_reads->Lookup({.keys = {call->second.key}, .applied = context_.handle.end().last.index}, number, *this);
   }
   const bool by_log = kind == Refusal::kOutOfOrder || kind == Refusal::kUnknownProducer || kind == Refusal::kOffsetMismatch ||
-                      kind == Refusal::kSequenceReused;
+                      kind == Refusal::kSequenceReused || kind == Refusal::kLockFenced;
   if (!by_log) return Fail(call, refusal);
   call->second.refusal = refusal;
   call->second.term = context_.machine.leadership().term;

@@ -131,6 +131,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
       producer_calls_(Context(), decisions_),
       // Draws of its own, from a number that nobody else's come from.
       group_calls_(Context(), decisions_, around.readers, Random(Random(random).Next() ^ 0x67726f757073)),
+      path_calls_(Context(), group_calls_.coordinators(), options, around, Random(Random(random).Next() ^ 0x7061746873)),
       membership_calls_(Context(), decisions_, sizes_,
                         {.identity = callbacks_.identity,
                          .disk_space = [this] { return disk_.space(); },
@@ -140,8 +141,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
       clock_watch_(Context(), cluster_clock_),
       disk_room_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
-      services_{&clock_watch_,    &topic_calls_, &partition_calls_,  &cluster_calls_, &consume_calls_, &key_calls_,
-                &producer_calls_, &group_calls_, &membership_calls_, &disk_room_,     &log_watch_},
+      services_{&clock_watch_,    &topic_calls_, &partition_calls_, &cluster_calls_,    &consume_calls_, &key_calls_,
+                &producer_calls_, &group_calls_, &path_calls_,      &membership_calls_, &disk_room_,     &log_watch_},
       disk_(options.disk, around.store, around.clock, options.disk_space),
       balancer_(self_, {}),
       followed_(machine_.image()) {
@@ -516,6 +517,7 @@ void Member::BeginShutdown() {
   const Status stopping(Reason::kShuttingDown, "this node is about to stop; ask another one");
   for (const auto& [id, subscription] : subscriptions_) subscription->End(stopping);
   for (const auto& [number, watch] : watches_) watch->End(stopping);
+  path_calls_.EndAll(stopping);
   HandOver();
 }
 
@@ -581,7 +583,8 @@ MemberCounters Member::counters() const {
                           .logs = log_watch_.figures(),
                           .forecasts = forecasts_,
                           .stages = dispatcher_.stage_times(),
-                          .group_lags = group_calls_.lags()};
+                          .group_lags = group_calls_.lags(),
+                          .paths = path_calls_.counters()};
   image().groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {
     if (leaders_.Of(group).node.value() == 0) ++counters.leaderless;
   });

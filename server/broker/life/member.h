@@ -38,6 +38,7 @@
 #include "server/broker/life/membership_calls.h"
 #include "server/broker/life/replica_mover.h"
 #include "server/broker/options.h"
+#include "server/broker/paths/path_calls.h"
 #include "server/metadata/leader_balance.h"
 
 namespace flotilla::broker {
@@ -80,6 +81,7 @@ struct MemberCounters {
   StageTimes stages;
   // How far the consumer groups are that this node keeps. Never null.
   std::shared_ptr<const GroupLags> group_lags;
+  PathCounters paths;
 };
 
 class Member final : private metadata::MetadataListener, private LeaderListener, private raft::GroupSink {
@@ -117,6 +119,9 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::unique_ptr<EventStream> Subscribe(const v1::SubscribeRequest& request, const Caller& caller, SubscribeSink& sink);
   std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink);
   std::unique_ptr<EventStream> Watch(const v1::WatchMetadataRequest& request, WatchSink& sink);
+  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {
+    return path_calls_.OpenStream(method, request, sink);
+  }
   std::unique_ptr<ForwardSession> OpenForward(ForwardSink& sink);
 
   // --- peers and time
@@ -200,6 +205,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   KeyCalls key_calls_;
   ProducerCalls producer_calls_;
   GroupCalls group_calls_;
+  PathCalls path_calls_;
   MembershipCalls membership_calls_;
   ClockWatch clock_watch_;
   DiskRoom disk_room_;

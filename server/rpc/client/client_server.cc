@@ -15,6 +15,7 @@
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/consume.pb.h"
+#include "flotilla/v1/coordination.pb.h"
 #include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/produce.pb.h"
 #include "grpc/health/v1/health.pb.h"
@@ -32,7 +33,7 @@ namespace {
 std::vector<const google::protobuf::ServiceDescriptor*> AllServices() {
   std::vector<const google::protobuf::ServiceDescriptor*> services;
   for (const google::protobuf::Descriptor* message :
-       {v1::ProduceRequest::descriptor(), v1::FetchRequest::descriptor(), v1::PollRequest::descriptor(),
+       {v1::ProduceRequest::descriptor(), v1::FetchRequest::descriptor(), v1::PollRequest::descriptor(), v1::LockRequest::descriptor(),
         v1::CreateTopicRequest::descriptor(), v1::InitClusterRequest::descriptor(), grpc::health::v1::HealthCheckRequest::descriptor(),
         grpc::reflection::v1::ServerReflectionRequest::descriptor(), grpc::reflection::v1alpha::ServerReflectionRequest::descriptor()}) {
     const google::protobuf::FileDescriptor* file = message->file();

@@ -25,6 +25,9 @@ Start StartOf(const google::protobuf::MethodDescriptor& descriptor, const std::s
   if (method == "/flotilla.v1.ConsumeService/Subscribe") return StartSubscribe;
   if (method == "/flotilla.v1.GroupService/Consume") return StartConsume;
   if (method == "/flotilla.v1.ClusterService/WatchMetadata") return StartWatchMetadata;
+  if (descriptor.service()->name() == "CoordinationService" && descriptor.server_streaming()) {
+    return descriptor.client_streaming() ? StartPlainExchange : StartPlainStream;
+  }
   if (method == "/grpc.health.v1.Health/Check") return StartHealthCheck;
   if (method == "/grpc.health.v1.Health/Watch") return StartHealthWatch;
   if (method == "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") return StartReflection;

@@ -11,6 +11,7 @@
 #include "server/rpc/client/fetch_codec.h"
 #include "server/rpc/client/fetch_room.h"
 #include "server/rpc/client/one_request.h"
+#include "server/rpc/client/produce_codec.h"
 #include "server/rpc/grpc_status.h"
 
 namespace flotilla::rpc::client {
@@ -334,6 +335,58 @@ class WatchCall final : public EventStreamCall, public broker::WatchSink {
   v1::WatchMetadataResponse event_;
 };
 
+// A stream that the broker serves by its name, as serialized messages.
+class PlainStreamCall : public EventStreamCall, public broker::ByteSink {
+ public:
+  PlainStreamCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context)
+      : EventStreamCall(edge, counters, context), method_(counters.method()) {}
+  ~PlainStreamCall() override { stream_.reset(); }
+
+  void OnEvent(std::string event) final {
+    event_ = std::move(event);
+    Send();
+  }
+  void OnEnd(const Status& status) final { End(status); }
+
+ private:
+  Status Accept(const grpc::ByteBuffer& request) final {
+    FLOTILLA_RETURN_IF_ERROR(CheckRequestBytes(request.Length()));
+    request_ = ToBytes(request).view();
+    return edge_.Authorise({.principal = caller_.principal, .action = Action::kCall, .resource = method_});
+  }
+  std::unique_ptr<broker::EventStream> Open() final { return edge_.api.OpenStream(method_, std::exchange(request_, {}), *this); }
+  Result<std::optional<grpc::ByteBuffer>> Encode() final { return std::optional(ToByteBuffer(flotilla::Bytes(std::move(event_)))); }
+
+  const std::string& method_;
+  std::string request_;
+  std::string event_;
+};
+
+// The same with further requests. The next one is read when the answer to the last one is written.
+class PlainExchangeCall final : public PlainStreamCall {
+ public:
+  using PlainStreamCall::PlainStreamCall;
+
+  void LookAfter(MonotonicTime now) override {
+    if (!ending() && IsHalf(now, edge_.options.upload_max)) End(edge_.TooSlow());
+    EventStreamCall::LookAfter(now);
+  }
+
+ private:
+  bool HasFurther() const override { return true; }
+  bool OnSent() override {
+    if (!ending()) ReceiveFurther();
+    return false;
+  }
+  // gRPC's thread.
+  void OnFurther(const grpc::ByteBuffer* received) override {
+    if (received == nullptr) return edge_.executor.Post([this] { End({}); });
+    edge_.executor.Post([this, request = std::string(ToBytes(*received).view())] {
+      if (!ending()) static_cast<broker::ByteStream&>(*stream_).Hear(request);
+    });
+  }
+};
+
 template <typename Call>
 BytesStream* StartStream(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) {
   auto* call = new Call(edge, counters, context);  // deletes itself after WhenDone
@@ -342,6 +395,14 @@ BytesStream* StartStream(Edge& edge, MethodCounters& counters, grpc::CallbackSer
 }
 
 }  // namespace
+
+BytesStream* StartPlainStream(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) {
+  return StartStream<PlainStreamCall>(edge, counters, context);
+}
+
+BytesStream* StartPlainExchange(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) {
+  return StartStream<PlainExchangeCall>(edge, counters, context);
+}
 
 BytesStream* StartSubscribe(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) {
   return StartStream<SubscribeCall>(edge, counters, context);

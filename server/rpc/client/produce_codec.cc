@@ -132,6 +132,16 @@ void ReadTopic(MessageReader& in, RawTopic* topic) {
   }
 }
 
+void ReadFence(MessageReader& in, broker::Fence* fence) {
+  while (in.Next()) {
+    switch (in.field()) {
+      case 1: fence->name = in.Text(); break;
+      case 2: fence->token = in.Int64(); break;
+      default: in.Skip();
+    }
+  }
+}
+
 struct BatchTarget {
   RawBatch* batch;
   Status* refusal;
@@ -207,6 +217,7 @@ void ReadRequest(MessageReader& in, RawProduce* request) {
       case 2: ReadItems(in, request); break;
       case 3: request->acks = in.Int32(); break;
       case 4: request->partition_count = in.Int32(); break;
+      case 32: in.Message(request->fence ? &*request->fence : &request->fence.emplace(), ReadFence); break;
       default: RefuseUnknown(Unskippable::kCondition, in.field(), "ProduceRequest", &request->refusal); in.Skip();
     }
   }

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "server/broker/fence.h"
 #include "server/partition/batch.h"
 #include "storage/base/status.h"
 
@@ -61,6 +62,7 @@ struct RawProduce {
   std::vector<RawItem> items;
   int32_t acks = 0;
   int32_t partition_count = 0;
+  std::optional<broker::Fence> fence;
 };
 
 struct RawStreamRequest {

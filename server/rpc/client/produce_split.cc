@@ -14,6 +14,7 @@
 #include "server/metadata/keyed_topics.h"
 #include "server/metadata/topic_rules.h"
 #include "server/partition/record_walk.h"
+#include "server/paths/checks.h"
 #include "server/rpc/client/limits.h"
 
 namespace flotilla::rpc::client {
@@ -178,6 +179,7 @@ struct ProduceSplitter::Target {
 Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata::Image& image) {
   if (!request.refusal.ok()) return request.refusal;
   if (request.items.empty()) return Invalid("items", "no items; send at least one");
+  if (request.fence) FLOTILLA_RETURN_IF_ERROR(paths::CheckFence(request.fence->name, request.fence->token));
   const Result<partition::Acks> acks = AcksOf(request.acks);
   if (!acks.ok()) return acks.status();
   const Result<const metadata::Topic*> topic = FindTopic(request.topic, image);
@@ -195,6 +197,7 @@ Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const 
   command.topic.set_topic_id(target.topic.id.ToString());
   command.topic_id = target.topic.id;
   command.acks = *acks;
+  command.fence = std::move(request.fence);
   command.items.reserve(request.items.size());
   for (RawItem& item : request.items) command.items.push_back(SplitItem(std::move(item), target));
   return command;

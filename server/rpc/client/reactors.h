@@ -21,6 +21,10 @@ BytesStream* StartFetch(Edge& edge, MethodCounters& counters, grpc::CallbackServ
 // `requests` counts what comes on the stream.
 BytesStream* StartProduceStream(Edge& edge, MethodCounters& counters, MethodCounters& requests, grpc::CallbackServerContext* context);
 
+// Streams that the broker serves by their name: events after one request, and one answer to each request.
+BytesStream* StartPlainStream(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
+BytesStream* StartPlainExchange(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
+
 BytesStream* StartSubscribe(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
 BytesStream* StartConsume(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
 BytesStream* StartWatchMetadata(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);

@@ -256,6 +256,9 @@ void PutFields(Out& out, const ForwardAppend& append) {
   out.Varint(6, append.link.number);
   if (append.key_condition && append.key_condition->offset) out.AlwaysVarint(7, append.key_condition->offset->value());
   if (append.key_condition && !append.key_condition->offset) out.Varint(8, 1);
+  if (!append.fence) return;
+  out.Payload(32, Bytes(append.fence->name));
+  out.AlwaysVarint(33, static_cast<uint64_t>(append.fence->token));
 }
 struct IncomingAppend {
   Status refusal;
@@ -265,6 +268,7 @@ struct IncomingAppend {
   std::optional<uint64_t> after;
   partition::ChainLink link;
   std::optional<partition::KeyCondition> key_condition;
+  std::optional<broker::Fence> fence;
 };
 Acks ReadAcks(WireReader& in) {
   const uint64_t number = in.Varint();
@@ -272,6 +276,7 @@ Acks ReadAcks(WireReader& in) {
   return number == 2 ? Acks::kLeader : number == 3 ? Acks::kNone : Acks::kQuorum;
 }
 void ReadFields(WireReader& in, IncomingAppend* append) {
+  const auto fence = [append]() -> broker::Fence& { return append->fence ? *append->fence : append->fence.emplace(); };
   while (in.Next()) {
     switch (in.field()) {
       case 1: ReadMessage(in, &append->batch); break;
@@ -284,6 +289,8 @@ void ReadFields(WireReader& in, IncomingAppend* append) {
       case 8:
         if (in.Bool() && !append->key_condition) append->key_condition.emplace();
         break;
+      case 32: fence().name = in.Slice(limits::kMiB).view(); break;
+      case 33: fence().token = static_cast<int64_t>(in.Varint()); break;
       default: RefuseUnknown(Unskippable::kCondition, in.field(), "ForwardedAppend", &append->refusal); in.Skip();
     }
   }
@@ -392,7 +399,8 @@ Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& de
                        .link = append.link,
                        .acks = append.acks,
                        .expected_next_offset = append.expected_next_offset,
-                       .key_condition = append.key_condition};
+                       .key_condition = append.key_condition,
+                       .fence = append.fence};
 }
 
 // What the parts of an operation become; those that need no checking are what they were read as.

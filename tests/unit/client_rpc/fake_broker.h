@@ -177,6 +177,10 @@ class FakeBroker final : public broker::ClientApi {
     log.Add("consume " + first.start().group());
     return std::make_unique<Echo>(*this, sink);
   }
+  std::unique_ptr<broker::ByteStream> OpenStream(std::string_view, const std::string&, broker::ByteSink& sink) override {
+    sink.OnEnd({});
+    return nullptr;
+  }
   std::unique_ptr<broker::EventStream> WatchMetadata(const v1::WatchMetadataRequest&, const broker::Caller&,
                                                      broker::WatchSink& sink) override {
     v1::WatchMetadataResponse event;
