@@ -20,8 +20,11 @@ flotilla_library(
           group_reset_command.cc
           group_skip_command.cc
           group_text.cc
+          guarded_command.cc
           histogram.cc
           key_commands.cc
+          kv_commands.cc
+          lock_commands.cc
           mistakes.cc
           move_commands.cc
           node_commands.cc

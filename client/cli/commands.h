@@ -26,6 +26,8 @@ void AddGroupSkipCommand(CLI::App& group, Session& session);
 void AddProduceCommand(CLI::App& app, Session& session);
 void AddConsumeCommand(CLI::App& app, Session& session);
 void AddKeyCommands(CLI::App& app, Session& session);
+void AddLockCommands(CLI::App& app, Session& session);
+void AddKvCommands(CLI::App& app, Session& session);
 void AddPerfCommands(CLI::App& app, Session& session);
 void AddCallCommand(CLI::App& app, Session& session);
 void AddCertCommands(CLI::App& app, Session& session);

@@ -11,6 +11,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/files.h"
 #include "client/cli/mistakes.h"
+#include "client/cli/path_options.h"
 #include "client/cli/produce_outcome.h"
 #include "client/cli/record_text.h"
 #include "client/cli/session.h"
@@ -35,6 +36,7 @@ struct ProduceOptions {
   client::Acks acks = client::Acks::kQuorum;
   client::Codec compression = client::Codec::kNone;
   std::string linger = "2ms";
+  std::optional<client::Fence> fence;
 };
 
 // How lines become records.
@@ -166,6 +168,7 @@ int Produce(Session& session, const ProduceOptions& options) {
                                            .linger = *linger,
                                            .delivery_timeout = session.timeout(),
                                            .compression = options.compression};
+  producer_options.fence = options.fence;
   producer_options.on_delivery = [&outcome](const client::Delivery& delivery) { outcome.Add(delivery); };
   auto producer = client::Producer::Open(session.client(), producer_options);
   if (!producer.ok()) return session.Fail(producer.error());
@@ -207,6 +210,7 @@ void AddProduceCommand(CLI::App& app, Session& session) {
   command.add_option("-H,--header", options->headers, "KEY=VALUE, for every record")->expected(1)->take_all();
   command.add_option("-p,--partition", options->partition, "Where they go; default: by the key");
   command.add_flag("--raw", options->raw, "Every byte of a line counts: no decoding, and CR and blank lines stay")->excludes("--jsonl");
+  AddFenceFlag(command, options->fence);
   command.add_option("--acks", options->acks, "When a record counts as written: quorum, leader or none")
       ->transform(AcksChoice())
       ->type_name("ACKS");

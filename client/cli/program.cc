@@ -17,8 +17,9 @@ namespace {
 
 using AddCommands = void (*)(CLI::App&, Session&);
 // In the order in which help shows them.
-constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,    AddTopicCommands,     AddPartitionCommands, AddGroupCommands,
-                                     AddProduceCommand,  AddConsumeCommand,  AddKeyCommands,       AddPerfCommands,      AddCallCommand,
+constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,    AddTopicCommands,     AddPartitionCommands,
+                                     AddGroupCommands,   AddProduceCommand,  AddConsumeCommand,    AddKeyCommands,
+                                     AddLockCommands,    AddKvCommands,      AddPerfCommands,      AddCallCommand,
                                      AddCertCommands,    AddProfileCommands, AddCompletionCommand, AddVersionCommand};
 
 void AddGlobalOptions(CLI::App& app, GlobalOptions& options) {
@@ -132,6 +133,7 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
 
 int RunProgram(const std::vector<std::string>& arguments, const Surroundings& surroundings) {
   Session session(surroundings);
+  session.arguments = arguments;
   return session.End(ParseAndRun(arguments, surroundings, session));
 }
 

@@ -64,6 +64,8 @@ class Session {
   explicit Session(const Surroundings& surroundings) : around_(surroundings) {}
 
   GlobalOptions options;
+  // The command line as it was typed.
+  std::vector<std::string> arguments;
 
   // What the chosen command does; returns the exit code. Set while the command line is parsed.
   std::function<int()> action;

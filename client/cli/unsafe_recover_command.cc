@@ -46,7 +46,8 @@ void SayWhatIsForgotten(Session& session, const std::string& partition, const v1
   session.Say(std::string(done ? "given up: " : "would be given up: ") + "the replicas on nodes " + NodesText(recovery.lost_node_ids()));
   session.Say(std::string(done ? "forgotten: " : "would be forgotten: ") + "everything in " + partition +
               "; of system/coordinators that is who is in the consumer groups that belong to this partition, and how far they are. Such a "
-              "group begins again where its members say, by default with the oldest records: what it has dealt with comes once more");
+              "group begins again where its members say, by default with the oldest records: what it has dealt with comes once more. The "
+              "locks and small keys of this partition are gone, too");
 }
 
 int Recover(Session& session, const RecoverOptions& options) {

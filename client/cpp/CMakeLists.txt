@@ -10,11 +10,13 @@ flotilla_library(
           connection.cc
           consumer.cc
           consumer_core.cc
+          coordination.cc
           error.cc
           group_consumer.cc
           group_consumer_core.cc
           group_places.cc
           identity.cc
+          key_watch.cc
           produce_batch.cc
           produce_lane.cc
           produce_wire.cc

@@ -64,6 +64,12 @@ std::vector<Bytes> EncodeProduce(int64_t correlation_id, const ProduceTarget& ta
   Field(topic, 1, target.topic);
   Field(head_of_request, 1, topic);
   Varint(head_of_request, 3, static_cast<uint64_t>(target.acks));
+  if (target.fence != nullptr) {
+    std::string fence;
+    Field(fence, 1, target.fence->name);
+    Varint(fence, 2, static_cast<uint64_t>(target.fence->token));
+    Field(head_of_request, 32, fence);
+  }
   Opening(head_of_request, 2, item_size);
   const size_t request_size = head_of_request.size() + item_size;
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "client/cpp/compression.h"
+#include "client/cpp/fence.h"
 #include "client/cpp/produce_batch.h"
 #include "storage/base/bytes.h"
 
@@ -17,6 +18,7 @@ struct ProduceTarget {
   const std::string& topic;
   int32_t partition = 0;
   int acks = 0;  // flotilla.v1.Acks
+  const Fence* fence = nullptr;
 };
 
 struct WireBatch {

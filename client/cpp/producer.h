@@ -30,6 +30,7 @@
 #include "client/cpp/client.h"
 #include "client/cpp/compression.h"
 #include "client/cpp/error.h"
+#include "client/cpp/fence.h"
 #include "client/cpp/produce_lane.h"
 #include "client/cpp/record.h"
 
@@ -75,6 +76,8 @@ struct ProducerOptions {
   std::function<void(const Delivery&)> on_delivery = {};
   // Records that a full disk refuses are sent again until delivery_timeout. False: they fail with DISK_FULL at once.
   bool wait_for_disk = true;
+  // The lock under which it writes (coordination.h). Once a later holder is known, records fail with LOCK_FENCED.
+  std::optional<Fence> fence = {};
 };
 
 struct SendOptions {

@@ -479,7 +479,10 @@ std::vector<Bytes> ProducerCore::Encode(Outgoing what) const {
   what.batch.codec = what.records->codec();
   what.batch.content = what.records->content();
   what.batch.crc32c = what.records->crc32c();
-  const ProduceTarget target{.topic = options_.topic, .partition = what.partition, .acks = static_cast<int>(options_.acks)};
+  const ProduceTarget target{.topic = options_.topic,
+                             .partition = what.partition,
+                             .acks = static_cast<int>(options_.acks),
+                             .fence = options_.fence ? &*options_.fence : nullptr};
   return EncodeProduce(what.correlation_id, target, what.batch);
 }
 

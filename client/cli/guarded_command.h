@@ -1,0 +1,46 @@
+// A command that cannot outlive its permission to run, nor leave a process behind.
+//
+// Between this program and the command stands a small process, the guard. It adopts whatever the command starts, and kills all of it when
+// the permission is not extended in time or this program is gone. So it also works while this program is frozen, and after kill -9.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "storage/base/clock.h"
+
+namespace flotilla::cli {
+
+class GuardedCommand {
+ public:
+  // Forks the guard: make this before the program has threads. The command gets `lock` as FLOTILLA_LOCK_NAME.
+  GuardedCommand(const std::vector<std::string>& command, const std::string& lock);
+  // Kills what is left, and waits for that.
+  ~GuardedCommand();
+  GuardedCommand(const GuardedCommand&) = delete;
+  GuardedCommand& operator=(const GuardedCommand&) = delete;
+
+  // Why there is no guard, as errno has it; 0: there is one.
+  int error() const { return error_; }
+
+  struct Permission {
+    int64_t token = 0;  // FLOTILLA_LOCK_TOKEN
+    MonotonicTime kill_at;
+    bool stop = false;  // every process gets SIGTERM, once
+  };
+  // The first one starts the command.
+  void Permit(const Permission& permission) const;
+  // The command's exit status as a shell gives it, once all its processes have ended; nothing: not within `timeout`.
+  std::optional<int> Wait(Duration timeout);
+
+ private:
+  int error_ = 0;
+  int socket_ = -1;
+  pid_t guard_ = -1;
+};
+
+}  // namespace flotilla::cli

@@ -1,0 +1,207 @@
+// `kv`: small keys.
+#include <CLI/CLI.hpp>
+#include <cstring>
+#include <nlohmann/json.hpp>
+
+#include "client/cli/commands.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/pages.h"
+#include "client/cli/path_options.h"
+#include "client/cli/session.h"
+#include "client/cli/table.h"
+#include "client/cpp/key_watch.h"
+
+namespace flotilla::cli {
+namespace {
+
+constexpr size_t kKvValueBytesMax = size_t{64} << 10;
+constexpr Duration kKvLooksEvery = std::chrono::milliseconds(200);
+
+struct KvLine {
+  std::string path;
+  std::optional<std::string> value;
+  std::optional<int64_t> if_revision;
+  bool if_absent = false;
+  std::optional<client::Fence> fence;
+  bool stale = false;
+  bool exact = false;
+  bool with_state = false;
+  int64_t from_revision = 0;
+  std::optional<uint64_t> count;
+};
+
+nlohmann::ordered_json KvJson(const v1::KeyValue& entry) {
+  nlohmann::ordered_json object = {{"key", entry.key()}, {"revision", entry.revision()}};
+  if (entry.deleted()) return object;
+  const bool text = IsUtf8(entry.value());
+  object[text ? "value" : "value_base64"] = text ? entry.value() : ToBase64(entry.value());
+  object["create_revision"] = entry.create_revision();
+  object["owner"] = entry.owner();
+  return object;
+}
+
+int FailNoSuchKey(Session& session, const std::string& key) {
+  return session.Fail(client::Error(client::ErrorCode::kNotFound, "KEY_NOT_FOUND", client::Retry::kNever, "there is no key " + key));
+}
+
+int KvGet(Session& session, const KvLine& line) {
+  v1::GetRequest request;
+  request.set_key(line.path);
+  request.set_stale_ok(line.stale);
+  v1::GetResponse response;
+  if (const client::Error error = session.Call(CoordinationMethod("Get"), request, &response); !error.ok()) return session.Fail(error);
+  if (!response.has_entry()) return FailNoSuchKey(session, line.path);
+  const std::string text = session.json() ? KvJson(response.entry()).dump() : response.entry().value();
+  // A file that was put comes back as it was, unless it is text without a last line feed.
+  session.out() << text << (IsUtf8(text) && !text.ends_with('\n') ? "\n" : "");
+  return kExitOk;
+}
+
+template <typename Request>
+Request KvWriteOf(const KvLine& line) {
+  Request request;
+  request.set_key(line.path);
+  request.set_request_id(client::NewRequestId());
+  if (line.if_revision || line.if_absent) request.set_expected_revision(line.if_revision.value_or(0));
+  if (line.fence) {
+    request.mutable_fence()->set_name(line.fence->name);
+    request.mutable_fence()->set_token(line.fence->token);
+  }
+  return request;
+}
+
+int TellKvWritten(Session& session, const std::string& verb, const std::string& key, int64_t revision) {
+  if (session.json()) session.out() << nlohmann::ordered_json{{"key", key}, {"revision", revision}}.dump() << "\n";
+  else session.Say(verb + " " + key + " at revision " + std::to_string(revision));
+  return kExitOk;
+}
+
+int KvPut(Session& session, const KvLine& line) {
+  auto request = KvWriteOf<v1::PutRequest>(line);
+  std::string& value = *request.mutable_value();
+  if (line.value) {
+    value = *line.value;
+  } else {
+    const TextSource input = session.input();
+    value.resize(kKvValueBytesMax + 1);
+    value.resize(static_cast<size_t>(input.in.read(value.data(), static_cast<std::streamsize>(value.size())).gcount()));
+    if (session.interrupted()) return kExitInterrupted;
+    if (input.error() != 0) return session.FailUsage(std::string("cannot read the standard input: ") + std::strerror(input.error()));
+    if (value.size() > kKvValueBytesMax) return session.FailUsage("the standard input has more than 65536 bytes, the limit of a value");
+  }
+  v1::PutResponse response;
+  if (const client::Error error = session.Call(CoordinationMethod("Put"), request, &response); !error.ok()) return session.Fail(error);
+  return TellKvWritten(session, "put", line.path, response.revision());
+}
+
+int KvDelete(Session& session, const KvLine& line) {
+  v1::DeleteResponse response;
+  const client::Error error = session.Call(CoordinationMethod("Delete"), KvWriteOf<v1::DeleteRequest>(line), &response);
+  if (!error.ok()) return session.Fail(error);
+  return response.deleted() ? TellKvWritten(session, "deleted", line.path, response.revision()) : FailNoSuchKey(session, line.path);
+}
+
+int KvList(Session& session, const KvLine& line) {
+  v1::RangeRequest request;
+  request.set_prefix(line.path);
+  request.set_stale_ok(line.stale);
+  v1::RangeResponse all;
+  if (const client::Error error = CallAllPages(session, CoordinationMethod("Range"), request, &all); !error.ok())
+    return session.Fail(error);
+  if (session.json()) {
+    nlohmann::ordered_json object = {{"entries", nlohmann::ordered_json::array()}};
+    for (const v1::KeyValue& entry : all.entries()) object["entries"].push_back(KvJson(entry));
+    session.out() << object.dump(1) << "\n";
+    return kExitOk;
+  }
+  Table table({"KEY", "REVISION", "OWNER", "VALUE"});
+  for (const v1::KeyValue& entry : all.entries()) {
+    const std::string value = session.wide() ? Excerpt(entry.value(), kKvValueBytesMax) : Excerpt(entry.value());
+    table.Add({entry.key(), std::to_string(entry.revision()), entry.owner(), value});
+  }
+  table.Print(session.out());
+  return kExitOk;
+}
+
+void PrintKvEvent(Session& session, const char* event, const v1::KeyValue& entry) {
+  if (session.json()) {
+    nlohmann::ordered_json object = {{"event", event}};
+    object.update(KvJson(entry));
+    session.out() << object.dump() << "\n";
+    return;
+  }
+  session.out() << event << "\t" << entry.revision() << "\t" << entry.key() << "\t" << Excerpt(entry.value(), kKvValueBytesMax) << "\n";
+}
+
+int KvWatch(Session& session, const KvLine& line) {
+  v1::WatchRequest request;
+  *(line.exact ? request.mutable_key() : request.mutable_prefix()) = line.path;
+  request.set_start_revision(line.from_revision);
+  request.set_with_state(line.with_state);
+  client::KeyWatch watch(session.client(), request);
+  for (uint64_t left = line.count.value_or(~uint64_t{0}); left > 0; session.out().flush()) {
+    if (session.ShouldEnd()) return kExitInterrupted;
+    const client::Result<v1::WatchResponse> news = watch.Next(kKvLooksEvery);
+    if (!news.ok()) return session.Fail(news.error());
+    if (news->compacted()) session.Say("some changes are not kept any more; the present state follows");
+    if (news->starts_over()) session.out() << (session.json() ? R"({"event":"reset"})" : "reset") << "\n";
+    for (const v1::KeyValue& entry : news->state()) PrintKvEvent(session, "state", entry);
+    for (auto change = news->changes().begin(); change != news->changes().end() && left > 0; ++change, --left) {
+      PrintKvEvent(session, change->deleted() ? "delete" : "put", *change);
+    }
+  }
+  return kExitOk;
+}
+
+// With the path that every verb takes. The line lives as long as the command.
+KvLine& BindKvLine(CLI::App& command, Session& session, const std::string& argument, int (*run)(Session&, const KvLine&)) {
+  const auto line = std::make_shared<KvLine>();
+  AddPathArgument(command, argument, line->path, "A path such as /billing/settings")->required();
+  command.callback([&session, line, run] { session.action = std::bind_front(run, std::ref(session), *line); });
+  return *line;
+}
+
+void AddKvConditions(CLI::App& command, KvLine& line) {
+  // An empty text, as of a shell variable that is not set, would be read as no condition.
+  command.add_option("--if-revision", line.if_revision, "Only if this is the revision of its last change")
+      ->check([](const std::string& text) { return text.empty() ? "the revision is empty" : ""; });
+  AddFenceFlag(command, line.fence);
+}
+
+}  // namespace
+
+void AddKvCommands(CLI::App& app, Session& session) {
+  constexpr char kStaleHelp[] = "What the asked node has, even without a majority";
+  CLI::App& kv = *app.add_subcommand("kv", "Small keys: settings and the like");
+  kv.require_subcommand(1);
+
+  CLI::App& get = *kv.add_subcommand("get", "Print the value of a key; with -o json its revision too");
+  get.add_flag("--stale", BindKvLine(get, session, "KEY", KvGet).stale, kStaleHelp);
+
+  CLI::App& put = *kv.add_subcommand("put", "Set a key");
+  KvLine& putting = BindKvLine(put, session, "KEY", KvPut);
+  put.add_option(
+      "VALUE",
+      [&putting](const CLI::results_t& words) {
+        putting.value = words.front();  // as typed, also when it is empty
+        return true;
+      },
+      "Up to 64 KiB; default: the standard input");
+  AddKvConditions(put, putting);
+  put.add_flag("--if-absent", putting.if_absent, "Only if it does not exist")->excludes("--if-revision");
+
+  CLI::App& remove = *kv.add_subcommand("delete", "Delete a key");
+  AddKvConditions(remove, BindKvLine(remove, session, "KEY", KvDelete));
+
+  CLI::App& list = *kv.add_subcommand("list", "The keys that begin with a prefix");
+  list.add_flag("--stale", BindKvLine(list, session, "PREFIX", KvList).stale, kStaleHelp);
+
+  CLI::App& watch = *kv.add_subcommand("watch", "Print every change of the keys that begin with a prefix");
+  KvLine& watching = BindKvLine(watch, session, "PREFIX", KvWatch);
+  watch.add_flag("--exact", watching.exact, "Only the key of this very name");
+  watch.add_option("--from-revision", watching.from_revision, "The first revision to print; default: from now on");
+  watch.add_flag("--state", watching.with_state, "Begin with the keys as they are")->excludes("--from-revision");
+  watch.add_option("-n,--count", watching.count, "End after so many changes");
+}
+
+}  // namespace flotilla::cli

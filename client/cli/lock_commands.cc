@@ -1,0 +1,243 @@
+// `lock` and `elect`: commands that run on one machine at a time, and who holds what.
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <cstring>
+#include <thread>
+
+#include "client/cli/commands.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/guarded_command.h"
+#include "client/cli/pages.h"
+#include "client/cli/path_options.h"
+#include "client/cli/session.h"
+#include "client/cli/table.h"
+#include "flotilla/v1/coordination.pb.h"
+
+namespace flotilla::cli {
+namespace {
+
+constexpr Duration kLockLooksEvery = std::chrono::milliseconds(50);
+constexpr Duration kReleaseLooksEvery = std::chrono::milliseconds(200);
+
+struct LockLine {
+  client::LockOptions lock;
+  std::string ttl = "10s";
+  std::string wait;
+  bool try_once = false;
+  bool elect = false;
+  std::string value;
+  std::vector<std::string> topics;
+  std::vector<std::string> parsed_command;
+  bool now = false;
+};
+
+// --- run, elect
+
+client::Result<std::unique_ptr<client::Lock>> WaitForLock(Session& session, const LockLine& line) {
+  client::LockOptions options = line.lock;
+  options.ttl = *ParseDuration(line.ttl);
+  options.wait = line.try_once ? Duration::zero() : ParseDuration(line.wait);
+  options.on_waiting = [&session, said = std::optional<bool>()](const client::Error& why) mutable {
+    const bool held = why.reason() == client::reasons::kLockHeld;
+    if (std::exchange(said, held) != held) session.Say("waiting: " + std::string(why.message()));
+    return !session.interrupted();
+  };
+  return line.elect ? client::Lock::Elect(session.client(), options, line.value) : client::Lock::Acquire(session.client(), options);
+}
+
+// The lock is renewed until the command has ended, however long it takes to stop.
+int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lock& lock, Duration ttl) {
+  const client::Error overdue(client::ErrorCode::kFailedPrecondition, client::reasons::kLockLost, client::Retry::kNever,
+                              "lock " + lock.fence().name + " was not renewed in time");
+  client::Error lost;
+  GuardedCommand::Permission permission{.token = lock.token(), .kill_at = {}};
+  for (std::optional<int> status;; status = command.Wait(kLockLooksEvery)) {
+    if (lost.ok()) {
+      permission.kill_at = lock.valid_until();
+      // A tenth of the TTL lies between SIGTERM and SIGKILL.
+      lost = SystemClock().Now() + ttl / 10 < permission.kill_at ? lock.lost() : overdue;
+    }
+    if (status) return lost.ok() ? *status : session.Fail(lost.Prefixed("the command was stopped"));
+    permission.stop = !lost.ok() || session.interrupted();
+    command.Permit(permission);
+  }
+}
+
+int RunUnderLock(Session& session, const LockLine& line) {
+  // As it was typed: the parser takes "[a,b]" for a list.
+  const auto dashes = std::find(session.arguments.begin(), session.arguments.end(), "--");
+  if (session.arguments.end() - dashes < 2 || line.parsed_command.front() != dashes[1]) {
+    return session.FailUsage("write the lock's name, then --, then the command: NAME -- COMMAND...");
+  }
+  GuardedCommand command({dashes + 1, session.arguments.end()}, line.lock.name);
+  if (command.error() != 0) {
+    return session.Fail(client::Error(client::ErrorCode::kResourceExhausted, "CANNOT_START", client::Retry::kSafe,
+                                      std::string("cannot start a process: ") + std::strerror(command.error())));
+  }
+  const auto lock = WaitForLock(session, line);
+  if (session.interrupted()) return kExitInterrupted;
+  if (!lock.ok()) return session.Fail(lock.error());
+  for (const std::string& topic : line.topics) {
+    if (const client::Error error = (*lock)->RaiseFence(topic); !error.ok()) return session.Fail(error);
+  }
+  return SuperviseCommand(session, command, **lock, *ParseDuration(line.ttl));
+}
+
+// --- list, describe, release
+
+std::string LockModeText(const v1::LockState& lock, const v1::LockUser& user) {
+  if (lock.permits() != 0) return "semaphore/" + std::to_string(lock.permits());
+  return user.mode() == v1::LOCK_MODE_SHARED ? "shared" : "exclusive";
+}
+
+std::string LockTokenText(const v1::LockUser& user) { return user.token() == 0 ? "" : std::to_string(user.token()); }
+
+int ListLocks(Session& session, const LockLine& line) {
+  v1::ListLocksRequest request;
+  request.set_prefix(line.lock.name);
+  v1::ListLocksResponse all;
+  if (const client::Error error = CallAllPages(session, CoordinationMethod("ListLocks"), request, &all); !error.ok())
+    return session.Fail(error);
+  if (session.json()) {
+    session.PrintJson(all);
+    return kExitOk;
+  }
+  Table table({"NAME", "MODE", "HOLDERS", "TOKEN", "HELD", "WAITERS", "LONGEST-WAIT", "OWNER"});
+  for (const v1::LockState& lock : all.locks()) {
+    const bool held = !lock.holders().empty();
+    const v1::LockUser& holder = held ? lock.holders(0) : v1::LockUser::default_instance();
+    table.Add({lock.name(), held ? LockModeText(lock, holder) : "", std::to_string(lock.holder_count()), LockTokenText(holder),
+               held ? SpanText(holder.age_ms()) : "", std::to_string(lock.waiter_count()),
+               lock.waiters().empty() ? "" : SpanText(lock.waiters(0).age_ms()), holder.owner()});
+  }
+  table.Print(session.out());
+  return kExitOk;
+}
+
+client::Result<v1::DescribeLockResponse> LookAtLock(Session& session, const std::string& name) {
+  v1::DescribeLockRequest request;
+  request.set_name(name);
+  v1::DescribeLockResponse response;
+  if (client::Error error = session.Call(CoordinationMethod("DescribeLock"), request, &response); !error.ok()) return error;
+  return response;
+}
+
+int DescribeLock(Session& session, const LockLine& line) {
+  const auto described = LookAtLock(session, line.lock.name);
+  if (!described.ok()) return session.Fail(described.error());
+  if (session.json()) {
+    session.PrintJson(*described);
+    return kExitOk;
+  }
+  const v1::LockState& lock = described->lock();
+  if (lock.holders().empty() && lock.waiters().empty()) {
+    session.out() << "lock " << lock.name() << " is free\n";
+    return kExitOk;
+  }
+  Table table({"STATE", "MODE", "TOKEN", "FOR", "EXPIRES-IN", "OWNER"});
+  const auto add = [&](const char* state, const v1::LockUser& user) {
+    table.Add({user.revoked() ? "revoked" : state, LockModeText(lock, user), LockTokenText(user), SpanText(user.age_ms()),
+               SpanText(user.expires_in_ms()), user.owner() + (user.value().empty() ? "" : " (" + Excerpt(user.value()) + ")")});
+  };
+  for (const v1::LockUser& holder : lock.holders()) add("holds", holder);
+  for (const v1::LockUser& waiter : lock.waiters()) add("waits", waiter);
+  table.Print(session.out());
+  return kExitOk;
+}
+
+int AwaitRevokedHolders(Session& session, const std::string& name) {
+  for (bool said = false; !session.interrupted(); std::this_thread::sleep_for(kReleaseLooksEvery)) {
+    const auto described = LookAtLock(session, name);
+    if (!described.ok()) return session.Fail(described.error());
+    const auto& holders = described->lock().holders();
+    const auto stopping = std::find_if(holders.begin(), holders.end(), [](const v1::LockUser& holder) { return holder.revoked(); });
+    if (stopping == holders.end()) return kExitOk;
+    if (std::exchange(said, true)) continue;
+    session.Say("waiting at most " + SpanText(stopping->expires_in_ms()) + " for " + stopping->owner() + " to stop; --now does not wait");
+  }
+  return kExitInterrupted;
+}
+
+int ReleaseLock(Session& session, const LockLine& line) {
+  v1::ForceUnlockRequest request;
+  request.set_name(line.lock.name);
+  request.set_at_once(line.now);
+  v1::ForceUnlockResponse response;
+  const client::Error error = session.Call(CoordinationMethod("ForceUnlock"), request, &response, {.idempotent = false});
+  if (!error.ok()) return session.Fail(error);
+  if (response.holders().empty()) {
+    return session.Fail(client::Error(client::ErrorCode::kNotFound, "LOCK_NOT_HELD", client::Retry::kNever,
+                                      "nobody holds lock " + line.lock.name + "; see flotilla lock list"));
+  }
+  if (session.json()) session.PrintJson(response);
+  for (const v1::LockUser& holder : response.holders()) session.Say("took " + line.lock.name + " from " + holder.owner());
+  return AwaitRevokedHolders(session, line.lock.name);
+}
+
+// --- The command line
+
+std::string WrongLockTtl(const std::string& text) {
+  const std::optional<Duration> ttl = ParseDuration(text);
+  return ttl && *ttl >= std::chrono::seconds(5) && *ttl <= std::chrono::seconds(60) ? ""
+                                                                                    : "'" + Excerpt(text) + "' is no time from 5s to 60s";
+}
+
+std::string WrongLockWait(const std::string& text) {
+  return ParseDuration(text) ? "" : "'" + Excerpt(text) + "' is no time; use 500ms, 10s or 2m";
+}
+
+// The line lives as long as the command.
+LockLine& BindLockLine(CLI::App& command, Session& session, int (*run)(Session&, const LockLine&)) {
+  const auto line = std::make_shared<LockLine>();
+  command.callback([&session, line, run] { session.action = std::bind_front(run, std::ref(session), *line); });
+  return *line;
+}
+
+LockLine& AddRunOptions(CLI::App& command, Session& session) {
+  LockLine& line = BindLockLine(command, session, RunUnderLock);
+  AddPathArgument(command, "NAME", line.lock.name, "A path such as /billing/nightly")->required();
+  command.add_option("COMMAND", line.parsed_command, "After --; gets FLOTILLA_LOCK_NAME and FLOTILLA_LOCK_TOKEN")->required();
+  command.add_option("--ttl", line.ttl, "How long others wait when this machine dies, 5s to 60s; default: 10s")
+      ->check(WrongLockTtl)
+      ->type_name("TIME");
+  command.add_option("--owner", line.lock.owner, "Who this is, for people; default: HOST:PID")->check(WrongUtf8);
+  command.add_option("--wait", line.wait, "Give up after so long, with exit code 5; default: never")
+      ->check(WrongLockWait)
+      ->type_name("TIME");
+  command.add_flag("--try", line.try_once, "Do not wait at all")->excludes("--wait");
+  command.add_option("--raise-fence", line.topics, "Shut earlier holders out of this topic before the command starts")
+      ->allow_extra_args(false)
+      ->type_name("TOPIC");
+  return line;
+}
+
+}  // namespace
+
+void AddLockCommands(CLI::App& app, Session& session) {
+  CLI::App& lock = *app.add_subcommand("lock", "Locks and semaphores");
+  lock.require_subcommand(1);
+
+  CLI::App& run = *lock.add_subcommand("run", "Run a command while a lock is held, and stop it if the lock is lost");
+  LockLine& running = AddRunOptions(run, session);
+  run.add_flag("--shared", running.lock.shared, "Hold it together with others who say --shared");
+  run.add_option("--permits", running.lock.permits, "A semaphore: so many may hold it")->check(CLI::Range(1, 1000))->excludes("--shared");
+
+  CLI::App& list = *lock.add_subcommand("list", "Locks and elections that are held or waited for");
+  AddPathArgument(list, "PREFIX", BindLockLine(list, session, ListLocks).lock.name, "Only these, such as /billing");
+
+  CLI::App& describe = *lock.add_subcommand("describe", "Who holds a lock, who waits for it, and for how long");
+  AddPathArgument(describe, "NAME", BindLockLine(describe, session, DescribeLock).lock.name, "The lock")->required();
+
+  CLI::App& release = *lock.add_subcommand("release", "Take a lock away from its holders, and wait until they have stopped");
+  LockLine& releasing = BindLockLine(release, session, ReleaseLock);
+  AddPathArgument(release, "NAME", releasing.lock.name, "The lock")->required();
+  release.add_flag("--force", "Yes, although it is somebody else's")->required();
+  release.add_flag("--now", releasing.now, "Give it to the next at once: the holders are known to be dead");
+
+  CLI::App& elect = *app.add_subcommand("elect", "Run a command once this process is the leader, and stop it if it is no longer");
+  LockLine& electing = AddRunOptions(elect, session);
+  electing.elect = true;
+  elect.add_option("--value", electing.value, "What observers are told while this one leads, such as its address");
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,32 @@
+// For callers that stay with one broker until it fails them, and then try each of the others before that one again.
+#pragma once
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "client/cpp/client.h"
+#include "flotilla/v1/cluster.pb.h"
+
+namespace flotilla::client {
+
+// Tells the client of all nodes, and returns the address of one that has just answered. UNREACHABLE and the like.
+inline Result<std::string> MeetBrokers(Client& client) {
+  v1::GetMetadataRequest request;
+  request.set_nodes_only(true);
+  v1::GetMetadataResponse nodes;
+  if (Error error = client.Call("/flotilla.v1.ClusterService/GetMetadata", request, &nodes); !error.ok()) return error;
+  std::string answered = client.view().Addresses().front();
+  client.view().Learn(nodes);
+  return answered;
+}
+
+inline std::string BrokerAfter(Client& client, const std::string& failed) {
+  client.view().Avoid(failed);
+  std::vector<std::string> all = client.view().Addresses();
+  std::sort(all.begin(), all.end());
+  const auto next = std::upper_bound(all.begin(), all.end(), failed);
+  return next == all.end() ? all.front() : *next;
+}
+
+}  // namespace flotilla::client
