@@ -46,9 +46,11 @@ flotilla_library(
     life/cluster_clock.cc
     life/cluster_life.cc
     life/disk_fitness.cc
+    life/disk_room.cc
     life/disk_watch.cc
     life/leader_table.cc
     life/leader_waits.cc
+    life/log_figures.cc
     life/log_sizes.cc
     life/member.cc
     life/membership_calls.cc

@@ -196,7 +196,7 @@ void ClusterLife::InitCluster(const v1::InitClusterRequest& request, InitDone do
     return done(Status(Reason::kNoLeader, "another node is founding a cluster with this one; ask again in " +
                                               std::to_string(left / std::chrono::seconds(1) + 1) + " seconds"));
   }
-  birth_.emplace();
+  birth_ = Birth{};
   birth_->validate_only = request.validate_only();
   birth_->done = std::move(done);
   birth_->patience = around_.clock.Now() + limits::kSeedPatience;
