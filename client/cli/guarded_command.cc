@@ -129,7 +129,8 @@ int WatchOver(pid_t command, int socket, GuardedCommand::Permission permission) 
   const pid_t child = fork();
   if (child == 0) BecomeCommand(command, blocked_before);
   if (child < 0) std::perror("error: cannot start the command");
-  setpgid(0, 0);
+  // Not only a group of its own: within the same session, the command's end could orphan the caller's group, which brings it SIGHUP.
+  setsid();
   _exit(WatchOver(child, socket, permission));
 }
 
