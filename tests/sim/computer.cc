@@ -51,7 +51,7 @@ void Computer::BeginLife() {
   sync_scheduled_ = false;
   death_ = {.effects = 0};
   paused_until_ = 0;
-  Process& process = process_.emplace();
+  Process& process = process_.emplace(Process{});
   storage::MemoryStoreOptions store_options = store_options_;
   store_options.now = [this] { return MonotonicTime(std::chrono::microseconds(events_.now())); };
   auto store = storage::MemoryStore::Open(disk_, store_options);

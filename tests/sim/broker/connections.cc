@@ -482,18 +482,17 @@ void Connections::Say(uint64_t stream, const v1::ConsumeRequest& request) {
   });
 }
 
-class Connections::WatchPort final : public Session, public flotilla::broker::WatchSink {
+template <typename Sink, typename Event, typename Listener>
+class Connections::WatchPort final : public Session, public Sink {
  public:
-  WatchPort(Connections& connections, Machine& machine, uint64_t stream, WatchListener& listener)
+  WatchPort(Connections& connections, Machine& machine, uint64_t stream, Listener& listener)
       : connections_(connections), machine_(machine), stream_(stream), listener_(listener) {}
 
-  void Open(const v1::WatchMetadataRequest& request, const Caller& caller) {
-    events_ = machine_.broker().WatchMetadata(request, caller, *this);
-  }
+  void Open(std::unique_ptr<flotilla::broker::EventStream> events) { events_ = std::move(events); }
   void Ready() {
     if (!ended_) events_->Ready();
   }
-  void OnEvent(v1::WatchMetadataResponse event) override {
+  void OnEvent(Event event) override {
     if (machine_.DiesHere("crash before an event to a client")) return;
     connections_.AtClient(stream_, [&connections = connections_, stream = stream_, &listener = listener_, event = std::move(event)] {
       listener.OnEvent(stream, event);
@@ -517,22 +516,37 @@ class Connections::WatchPort final : public Session, public flotilla::broker::Wa
   Connections& connections_;
   Machine& machine_;
   const uint64_t stream_;
-  WatchListener& listener_;
+  Listener& listener_;
   bool ended_ = false;
   std::unique_ptr<flotilla::broker::EventStream> events_;
 };
 
-uint64_t Connections::Watch(Place client, Machine& machine, const v1::WatchMetadataRequest& request, WatchListener& listener) {
+template <typename Port, typename Listener, typename Opener>
+uint64_t Connections::OpenWatch(Place client, Machine& machine, Listener& listener, Opener open) {
   const uint64_t id = OpenStream(client, machine, [&listener](uint64_t stream) { listener.OnClosed(stream); });
-  AtMachine(id, [this, id, client, &machine, &listener, request](Stream& stream) {
-    auto port = std::make_unique<WatchPort>(*this, machine, id, listener);
-    WatchPort* opened = port.get();
+  AtMachine(id, [this, id, &machine, &listener, open](Stream& stream) {
+    auto port = std::make_unique<Port>(*this, machine, id, listener);
+    Port* opened = port.get();
     stream.session = machine.Keep(std::move(port));
-    machine.Post([&machine, opened, client, request, session = stream.session] {
-      if (machine.Find(session) != nullptr) opened->Open(request, CallerOf(client, machine, 3600 * kSecond));
+    machine.Post([&machine, opened, open, session = stream.session] {
+      if (machine.Find(session) != nullptr) opened->Open(open(*opened));
     });
   });
   return id;
+}
+
+uint64_t Connections::Watch(Place client, Machine& machine, const v1::WatchMetadataRequest& request, WatchListener& listener) {
+  using Port = WatchPort<flotilla::broker::WatchSink, v1::WatchMetadataResponse, WatchListener>;
+  return OpenWatch<Port>(client, machine, listener, [client, &machine, request](Port& port) {
+    return machine.broker().WatchMetadata(request, CallerOf(client, machine, 3600 * kSecond), port);
+  });
+}
+
+uint64_t Connections::Open(Place client, Machine& machine, std::string_view method, const std::string& request, ByteListener& listener) {
+  using Port = WatchPort<flotilla::broker::ByteSink, std::string, ByteListener>;
+  return OpenWatch<Port>(client, machine, listener, [&machine, name = std::string(method), request](Port& port) {
+    return machine.broker().OpenStream(name, request, port);
+  });
 }
 
 }  // namespace flotilla::sim::broker

@@ -69,6 +69,12 @@ class WatchListener {
   virtual void OnEvent(uint64_t stream, const v1::WatchMetadataResponse& event) = 0;
   virtual void OnClosed(uint64_t stream) = 0;
 };
+class ByteListener {
+ public:
+  virtual ~ByteListener() = default;
+  virtual void OnEvent(uint64_t stream, const std::string& event) = 0;
+  virtual void OnClosed(uint64_t stream) = 0;
+};
 
 class Connections {
  public:
@@ -87,6 +93,7 @@ class Connections {
   uint64_t Consume(Place client, Machine& machine, const v1::ConsumeRequest& first, ConsumeListener& listener);
   void Say(uint64_t stream, const v1::ConsumeRequest& request);
   uint64_t Watch(Place client, Machine& machine, const v1::WatchMetadataRequest& request, WatchListener& listener);
+  uint64_t Open(Place client, Machine& machine, std::string_view method, const std::string& request, ByteListener& listener);
   void Close(uint64_t stream);
   bool IsOpen(uint64_t stream) const { return streams_.contains(stream); }
   size_t open_streams() const { return streams_.size(); }
@@ -99,6 +106,7 @@ class Connections {
   class ProducePort;
   class SubscribePort;
   class ConsumePort;
+  template <typename Sink, typename Event, typename Listener>
   class WatchPort;
   struct Stream {
     Place client;
@@ -110,6 +118,9 @@ class Connections {
 
   std::shared_ptr<Pending> Begin(Place client, Machine& machine, Time timeout);
   uint64_t OpenStream(Place client, Machine& machine, std::function<void(uint64_t)> broken);
+  // `open` makes the broker's stream for a port.
+  template <typename Port, typename Listener, typename Opener>
+  uint64_t OpenWatch(Place client, Machine& machine, Listener& listener, Opener open);
   // At the machine, when the request has come.
   void AtMachine(uint64_t stream, std::function<void(Stream&)> work);
   // Back at the client.

@@ -80,6 +80,7 @@ flotilla::broker::BrokerOptions Machine::Options() {
   options.partition = swarm.partition;
   options.metadata_snapshot_bytes = swarm.metadata_snapshot_bytes;
   options.keep_entries_for_followers = swarm.keep_entries_for_followers;
+  options.path_log = swarm.path_log;
   options.streams = swarm.streams;
   options.disk = swarm.disk;
   options.disk_space = [this] { return flotilla::broker::DiskSpace{.total_bytes = kDiskBytes, .free_bytes = disk().free_bytes()}; };

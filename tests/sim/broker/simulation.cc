@@ -9,6 +9,8 @@
 
 #include "tests/sim/broker/end_check.h"
 #include "tests/sim/broker/group_workers.h"
+#include "tests/sim/broker/key_users.h"
+#include "tests/sim/broker/lockers.h"
 #include "tests/sim/broker/movers.h"
 #include "tests/sim/broker/nemesis.h"
 #include "tests/sim/broker/onlookers.h"
@@ -67,6 +69,10 @@ class Simulation {
         default: return std::make_unique<GroupWorker>(world_, group_);
       }
     });
+    const uint32_t path_clients = swarm.lost_disks != 0 ? 0 : swarm.path_clients;
+    add(path_clients, [this] { return std::make_unique<Locker>(world_, lock_); });
+    add(path_clients, [this] { return std::make_unique<KeyUser>(world_, keys_); });
+    add(path_clients, [this] { return std::make_unique<KeyWatcher>(world_, keys_); });
   }
 
   void Run() {
@@ -189,6 +195,7 @@ class Simulation {
                                 machine->too_old_for(), ", which nobody ever decided");
     }
     CheckStarts();
+    keys_.CheckEnd(world_.verdict());
     world_.witness().CheckLeftovers();
     world_.moves().CheckEnd(world_.machines());
   }
@@ -277,6 +284,8 @@ class Simulation {
 
   World world_;
   GroupFacts group_;
+  LockFacts lock_;
+  KeyFacts keys_;
   Nemesis nemesis_;
   std::vector<std::unique_ptr<Client>> clients_;
 };

@@ -135,6 +135,12 @@ void MakeRetention(Random& random, Swarm* swarm) {
   swarm->group_workers = 0;
 }
 
+// Mostly with a log that is cut again and again.
+void MakePaths(Random& random, Swarm* swarm) {
+  swarm->path_clients = static_cast<uint32_t>(random.Between(2, 4));
+  swarm->path_log.bytes = OneOf<size_t>(random, {500, 5000, swarm->path_log.bytes});
+}
+
 }  // namespace
 
 Swarm MakeSwarm(uint64_t seed) {
@@ -180,6 +186,10 @@ Swarm MakeSwarm(uint64_t seed) {
   // Whatever has one copy for a while must not lose it.
   if (seed >= Swarm::kSeedsWithGroups && swarm.moves && !loses && swarm.lost_disks == 0) {
     swarm.operations.resize = static_cast<Time>(2 + seed % 5) * kSecond;
+  }
+  if (seed >= Swarm::kSeedsWithPaths && seed < Swarm::kSeedsWithPathsEnd) {
+    MakePaths(random, &swarm);
+    return swarm;
   }
   if (seed >= Swarm::kSeedsWithRetention) MakeRetention(random, &swarm);
   return swarm;

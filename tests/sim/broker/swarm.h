@@ -9,6 +9,7 @@
 #include "server/broker/client_api.h"
 #include "server/broker/life/disk_fitness.h"
 #include "server/partition/config.h"
+#include "server/paths/limits.h"
 #include "storage/memory/memory_store.h"
 #include "tests/sim/broker/wires.h"
 #include "tests/sim/event_queue.h"
@@ -110,6 +111,11 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithRetention = 30'000'000;
   Time retention = 0;
   Time delete_grace = 0;  // 0: deleted topics go at once
+  // These seeds have clients of locks, small keys and watches, beside workers of a group who share their coordinator's log.
+  static constexpr uint64_t kSeedsWithPaths = 40'000'000;
+  static constexpr uint64_t kSeedsWithPathsEnd = 50'000'000;
+  uint32_t path_clients = 0;  // of each kind
+  paths::Slack path_log;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
   bool single_replicas = true;  // topics without redundancy, too
