@@ -10,8 +10,10 @@ void ClusterView::Learn(const v1::GetMetadataResponse& answer) {
   const MutexLock lock(mutex_);
   if (answer.nodes_size() > 0) {
     nodes_.clear();
+    // The only node is where it was reached. Its own idea of its address is wrong behind a container's port or a tunnel.
+    single_node_ = answer.nodes_size() == 1;
     for (const v1::Node& node : answer.nodes()) {
-      if (!node.client_address().empty() && node.state() != v1::NODE_STATE_DEAD) {
+      if (!single_node_ && !node.client_address().empty() && node.state() != v1::NODE_STATE_DEAD) {
         nodes_[node.node_id()] = node.client_address();
       }
     }
@@ -32,7 +34,7 @@ void ClusterView::Learn(const v1::GetMetadataResponse& answer) {
 
 void ClusterView::Learn(const v1::LeaderHint& hint) {
   const MutexLock lock(mutex_);
-  if (hint.node_id() != 0 && !hint.address().empty()) nodes_[hint.node_id()] = hint.address();
+  if (!single_node_ && hint.node_id() != 0 && !hint.address().empty()) nodes_[hint.node_id()] = hint.address();
   const auto topic = topics_.find(hint.topic().name());
   if (topic == topics_.end()) return;
   Leader& leader = topic->second.leaders[hint.partition()];

@@ -59,6 +59,7 @@ class ClusterView {
   std::map<int32_t, std::string> nodes_ FLOTILLA_GUARDED_BY(mutex_);  // client addresses
   std::map<std::string, Topic, std::less<>> topics_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, MonotonicTime, std::less<>> avoided_until_ FLOTILLA_GUARDED_BY(mutex_);
+  bool single_node_ FLOTILLA_GUARDED_BY(mutex_) = false;
   size_t first_ FLOTILLA_GUARDED_BY(mutex_) = 0;
 };
 

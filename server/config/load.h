@@ -64,7 +64,7 @@ LoadedConfig LoadConfig(const std::string& path, const Environment& environment)
 // As LoadConfig, of a text. `file` is what errors call it.
 LoadedConfig ParseConfig(const std::string& file, std::string_view text, const Environment& environment);
 // For trying out, without a file: one node on loopback that founds a cluster of its own, named "dev". The environment is
-// heard; what listens beyond loopback is refused. `data_dir` is absolute.
+// heard; what listens beyond loopback needs tls.insecure. `data_dir` is absolute.
 LoadedConfig LoadDevConfig(const std::string& data_dir, const Environment& environment);
 // What LoadDevConfig gives in an empty environment.
 Config DevConfig(const std::string& data_dir);

@@ -196,13 +196,14 @@ std::vector<Finding> CheckFileRelations(const Config& config) {
 }
 
 std::vector<Finding> CheckDevRelations(const Config& config) {
+  if (config.tls.insecure) return {};
   std::vector<Finding> findings;
   for (const Listener& listener : ListenersOf(config)) {
     if (IsLoopback(listener.address->host)) continue;
     findings.push_back({.section = "listen",
                         .name = listener.name,
                         .text = Named(listener) + " is open to other machines, and --dev serves this one only; use 127.0.0.1, or "
-                                                  "start with a configuration file"});
+                                                  "let whoever reaches it read and change everything with FLOTILLA_TLS__INSECURE=true"});
   }
   return findings;
 }

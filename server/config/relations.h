@@ -20,7 +20,7 @@ struct Finding {
 std::vector<Finding> CheckRelations(const Config& config);
 // In addition, of a file: others are told the ports before they are open.
 std::vector<Finding> CheckFileRelations(const Config& config);
-// In addition, for --dev: this machine only.
+// In addition, for --dev: this machine only, unless tls.insecure is said.
 std::vector<Finding> CheckDevRelations(const Config& config);
 
 }  // namespace flotilla::config

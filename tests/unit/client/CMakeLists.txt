@@ -15,4 +15,4 @@ flotilla_test(
   SOURCES group_consumer_test.cc group_places_test.cc
   HEADERS message_tests
   LIBRARIES flotilla_client flotilla_fake_broker flotilla_proto)
-flotilla_test(client_test SOURCES client_test.cc HEADERS message_tests LIBRARIES flotilla_client flotilla_fake_broker)
+flotilla_test(client_test SOURCES client_test.cc cluster_view_test.cc HEADERS message_tests LIBRARIES flotilla_client flotilla_fake_broker)

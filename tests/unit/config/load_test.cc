@@ -180,10 +180,18 @@ TEST(DevConfigTest, IsOneNodeOnLoopbackThatFoundsItsCluster) {
 
 TEST(DevConfigTest, HearsTheEnvironmentButStaysOnLoopback) {
   EXPECT_EQ(LoadDevConfig("/d", With({{"FLOTILLA_LISTEN__CLIENT", "127.0.0.1:0"}})).config.listen.client.port, 0);
-  EXPECT_THAT(Messages(LoadDevConfig("/d", With({{"FLOTILLA_LISTEN__CLIENT", "0.0.0.0:9650"}, {"FLOTILLA_TLS__INSECURE", "true"}}))),
-              ElementsAre("environment: FLOTILLA_LISTEN__CLIENT: listen.client 0.0.0.0:9650 is open to other machines, and --dev serves "
-                          "this one only; use 127.0.0.1, or start with a configuration file"));
+  EXPECT_THAT(Messages(LoadDevConfig("/d", With({{"FLOTILLA_LISTEN__CLIENT", "0.0.0.0:9650"}}))),
+              ElementsAre(testing::HasSubstr("is open to other machines without TLS"),
+                          "environment: FLOTILLA_LISTEN__CLIENT: listen.client 0.0.0.0:9650 is open to other machines, and --dev serves "
+                          "this one only; use 127.0.0.1, or let whoever reaches it read and change everything with "
+                          "FLOTILLA_TLS__INSECURE=true"));
   EXPECT_THAT(Messages(LoadDevConfig("d", kHost)), ElementsAre("node.data_dir is \"d\"; use an absolute path, such as /var/lib/flotilla"));
+}
+
+TEST(DevConfigTest, ListensBeyondLoopbackWhenInsecureIsSaid) {
+  const LoadedConfig loaded = LoadDevConfig("/d", With({{"FLOTILLA_LISTEN__CLIENT", "0.0.0.0:9650"}, {"FLOTILLA_TLS__INSECURE", "true"}}));
+  EXPECT_THAT(Messages(loaded), ElementsAre());
+  EXPECT_EQ(ToString(loaded.config.listen.client), "0.0.0.0:9650");
 }
 
 TEST(AdvertisedAddressTest, IsWhatIsWrittenElseWhereTheNodeListens) {
