@@ -1,10 +1,12 @@
 cmake_minimum_required(VERSION 3.25)
-project(flotilla LANGUAGES CXX DESCRIPTION "A message broker with its own Raft on RocksDB")
+project(flotilla VERSION 0.1.0 LANGUAGES CXX DESCRIPTION "A message broker with its own Raft on RocksDB")
 
 # Build through the presets (`cmake --workflow --preset release`, or tests/run.sh, which also installs what is missing):
 # they choose the compiler, the build type and the sanitizers, and keep every tree in build/<preset>.
 set(FLOTILLA_SANITIZE "" CACHE STRING "Value of -fsanitize= for everything of ours, e.g. address,undefined or thread")
 option(FLOTILLA_WERROR "Warnings are errors: for CI. Another compiler than ours may warn of more" OFF)
+option(FLOTILLA_CLIENT_ONLY "Build the C++ client library alone: no RocksDB, no programs, no tests" OFF)
+option(FLOTILLA_UNITY "Compile several sources as one: a clean build is faster, a small change slower" OFF)
 option(FLOTILLA_FUZZ "Instrument for libFuzzer and build the fuzzers as such (clang only)" OFF)
 
 set(CMAKE_CXX_STANDARD 20)
@@ -27,14 +29,16 @@ endif()
 
 find_package(Threads REQUIRED)
 find_package(glog CONFIG REQUIRED)
-find_package(RocksDB CONFIG REQUIRED) # link RocksDB::rocksdb-shared, PRIVATE, in storage/rocks only
+if(NOT FLOTILLA_CLIENT_ONLY)
+  find_package(RocksDB CONFIG REQUIRED) # link RocksDB::rocksdb-shared, PRIVATE, in storage/rocks only
+endif()
 find_package(Protobuf REQUIRED) # Debian's has no config file: found by module
 find_package(gRPC CONFIG REQUIRED) # link gRPC::grpc++ in proto, server/rpc and client only
 
 # The programs allocate with tcmalloc: with glibc's malloc threads wait for each other's arenas, and large buffers go back to the kernel
 # and come again page by page. Sanitizers bring allocators of their own.
 add_library(flotilla_allocator INTERFACE)
-if(NOT FLOTILLA_SANITIZE)
+if(NOT FLOTILLA_SANITIZE AND NOT FLOTILLA_CLIENT_ONLY)
   find_library(FLOTILLA_TCMALLOC_LIBRARY tcmalloc_minimal REQUIRED)
   target_link_libraries(flotilla_allocator INTERFACE ${FLOTILLA_TCMALLOC_LIBRARY})
   target_compile_definitions(flotilla_allocator INTERFACE FLOTILLA_TCMALLOC)
@@ -59,6 +63,10 @@ target_compile_options(
 # Checks operator[] and friends of the standard library: cheap, and an out-of-range read must never become an answer.
 target_compile_definitions(flotilla_options INTERFACE _GLIBCXX_ASSERTIONS)
 
+# The client's objects also go into shared libraries, and precompiled headers want one kind of code everywhere. The second option lets
+# the compiler inline as it does in a program.
+add_compile_options(-fPIC -fno-semantic-interposition)
+
 if(FLOTILLA_SANITIZE)
   # A report ends the process, so that a test cannot pass over it.
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
@@ -73,6 +81,13 @@ if(FLOTILLA_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 
+include(deploy/cmake/unity.cmake) # flotilla_unite
+
+# flotilla_release_options(TARGET option...): options that override the release build's -O2 -g1. Other builds keep their own.
+function(flotilla_release_options target)
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:RelWithDebInfo>:${ARGN}>")
+endfunction()
+
 # Half of the time of a build went into reading the same headers again. Each set below is compiled once and used by every target
 # that names it, so all targets have the same options. A file still includes what it uses: CMAKE_DISABLE_PRECOMPILE_HEADERS, which
 # the preset `tsan` sets, builds without them.
@@ -83,10 +98,11 @@ endif()
 #   tests     standard and GoogleTest
 #   message_tests  messages and GoogleTest
 #   none      for what does not link glog, whose definitions belong to all of them
-set(standard_headers <algorithm> <array> <atomic> <chrono> <condition_variable> <cstdint> <deque> <functional> <map> <memory> <mutex> <optional>
-                     <set> <span> <sstream> <string> <string_view> <thread> <unordered_map> <utility> <variant> <vector> <glog/logging.h>)
+set(standard_headers <algorithm> <array> <atomic> <chrono> <condition_variable> <cstdint> <deque> <filesystem> <fstream> <functional> <future>
+                     <map> <memory> <mutex> <optional> <random> <set> <span> <sstream> <string> <string_view> <thread> <unordered_map>
+                     <utility> <variant> <vector> <glog/logging.h>)
 set(message_headers "\"flotilla/v1/admin.pb.h\"" "\"flotilla/v1/cluster.pb.h\"" "\"flotilla/v1/consume.pb.h\"" "\"flotilla/v1/produce.pb.h\""
-                    "\"flotilla/internal/v1/peer.pb.h\"")
+                    "\"flotilla/v1/group.pb.h\"" "\"flotilla/internal/v1/peer.pb.h\"")
 set(service_headers <grpcpp/grpcpp.h> "\"flotilla/v1/consume.grpc.pb.h\"" "\"flotilla/v1/produce.grpc.pb.h\"")
 set(test_headers <gmock/gmock.h> <gtest/gtest.h>)
 
@@ -95,7 +111,7 @@ function(flotilla_precompile name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "LIBRARIES;HEADERS")
   set(source ${PROJECT_BINARY_DIR}/headers/${name}.cc)
   file(CONFIGURE OUTPUT ${source} CONTENT "// Nothing but its precompiled headers.\n")
-  add_library(flotilla_${name}_headers OBJECT ${source})
+  add_library(flotilla_${name}_headers OBJECT EXCLUDE_FROM_ALL ${source})
   target_link_libraries(flotilla_${name}_headers PRIVATE ${arg_LIBRARIES} glog::glog flotilla_options)
   target_precompile_headers(flotilla_${name}_headers PRIVATE ${arg_HEADERS})
 endfunction()
@@ -119,6 +135,9 @@ function(flotilla_library name)
   target_include_directories(${name} PUBLIC ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PUBLIC ${arg_PUBLIC} PRIVATE ${arg_PRIVATE} flotilla_options)
   flotilla_use_headers(${name} "${arg_HEADERS}")
+  if(FLOTILLA_UNITY)
+    flotilla_unite(${name})
+  endif()
 endfunction()
 
 # flotilla_binary(NAME SOURCES file.cc... [LIBRARIES lib...] [HEADERS set])
@@ -131,6 +150,9 @@ function(flotilla_binary name)
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PRIVATE ${arg_LIBRARIES} flotilla_options)
   flotilla_use_headers(${name} "${arg_HEADERS}")
+  if(FLOTILLA_UNITY)
+    flotilla_unite(${name})
+  endif()
   if(FLOTILLA_SANITIZE)
     # Options and suppressions live in the program, so that they hold under ctest, by hand and in a debugger alike.
     target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/tests/support/sanitizers/defaults.cc)
@@ -161,6 +183,14 @@ endfunction()
 
 # ---- What we build --------------------------------------------------------------------------------------------------
 
+if(FLOTILLA_CLIENT_ONLY)
+  add_subdirectory(proto EXCLUDE_FROM_ALL)
+  add_subdirectory(storage EXCLUDE_FROM_ALL)
+  add_subdirectory(client/cpp)
+  add_subdirectory(client/cpp/package)
+  return()
+endif()
+
 option(BUILD_TESTING "Build the tests" ON)
 if(BUILD_TESTING)
   enable_testing()
@@ -173,6 +203,15 @@ foreach(folder proto storage raft server client)
     add_subdirectory(${folder})
   endif()
 endforeach()
+
+# No record passes through these. Not less than -O1: of an inline function the linker keeps one copy for all callers, maybe theirs.
+# They use no precompiled headers, which GCC 14 takes only at the level that they were made with.
+foreach(target flotilla_config flotilla_metadata_record_proto flotilla_standard)
+  flotilla_release_options(${target} -O1)
+endforeach()
+target_precompile_headers(flotilla_messages PRIVATE <google/protobuf/generated_message_reflection.h> <google/protobuf/map_field_inl.h>
+                          <google/protobuf/message.h> <google/protobuf/wire_format.h>)
+
 if(BUILD_TESTING)
   add_subdirectory(tests)
 endif()

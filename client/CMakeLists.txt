@@ -1,5 +1,8 @@
 # Clients: the library, the program, and examples that use neither.
 add_subdirectory(cpp)
+if(NOT FLOTILLA_SANITIZE)
+  add_subdirectory(cpp/package)
+endif()
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/cli/CMakeLists.txt)
   add_subdirectory(cli)
 endif()

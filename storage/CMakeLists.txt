@@ -9,8 +9,8 @@ flotilla_library(
   SOURCES log/entry_codec.cc log/log_store.cc log/task_check.cc
   PUBLIC flotilla_base)
 
-foreach(folder memory rocks tls)
-  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
-  endif()
-endforeach()
+add_subdirectory(tls)
+if(NOT FLOTILLA_CLIENT_ONLY)
+  add_subdirectory(memory)
+  add_subdirectory(rocks)
+endif()

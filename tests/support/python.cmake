@@ -60,6 +60,6 @@ function(flotilla_python_test name)
     ${name} PROPERTIES LABELS ${arg_LABEL} TIMEOUT ${arg_TIMEOUT}
                        ENVIRONMENT "PYTHONPATH=${FLOTILLA_PYTHON_PATH};PYTHONDONTWRITEBYTECODE=1;${arg_ENVIRONMENT}")
   if(arg_LOCK)
-    set_tests_properties(${name} PROPERTIES RESOURCE_LOCK ${arg_LOCK})
+    set_tests_properties(${name} PROPERTIES RESOURCE_LOCK ${arg_LOCK} COST ${FLOTILLA_SCENE_COST})
   endif()
 endfunction()

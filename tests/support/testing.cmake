@@ -7,6 +7,10 @@ find_package(benchmark CONFIG REQUIRED)
 flotilla_precompile(tests LIBRARIES GTest::gmock HEADERS ${standard_headers} ${test_headers})
 flotilla_precompile(message_tests LIBRARIES GTest::gmock flotilla_messages HEADERS ${standard_headers} ${message_headers} ${test_headers})
 
+# Optimizing a test takes longer than running it. What it tests, the simulators and the benchmarks stay optimized.
+flotilla_release_options(flotilla_tests_headers -O0 -g0)
+flotilla_release_options(flotilla_message_tests_headers -O0 -g0)
+
 set(FLOTILLA_SUPPORT_DIR ${CMAKE_CURRENT_LIST_DIR})
 set(FLOTILLA_FUZZ_SECONDS 30 CACHE STRING "How long each fuzzer runs under ctest in the preset 'fuzz'")
 
@@ -29,6 +33,10 @@ function(flotilla_test name)
     set(arg_HEADERS tests)
   endif()
   flotilla_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock_main HEADERS ${arg_HEADERS})
+  flotilla_release_options(${name} -O0 -g0)
+  if(NOT arg_HEADERS MATCHES "tests$" AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
+    set_target_properties(${name} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON) # the other sets are precompiled with -O2
+  endif()
   string(REPLACE ";" "\\;" labels "${arg_LABELS}") # gtest_discover_tests takes a list only when escaped
   gtest_discover_tests(
     ${name}
@@ -90,3 +98,19 @@ endfunction()
 if(FLOTILLA_FUZZ)
   add_custom_target(flotilla_fuzzers) # what the preset `fuzz` builds
 endif()
+
+# The default set runs in this order (ctest begins with the highest COST, and with 0 where none is given): small tests, two at a time;
+# then the scenes on real nodes, one at a time. Scenes mostly wait, so background tests take the second processor meanwhile.
+set(FLOTILLA_SCENE_COST -1)
+set(FLOTILLA_BACKGROUND_COST -2)
+
+# flotilla_background_test(NAME program argument...)
+#
+# A test of the default set that only computes, on one processor, and checks no time. It gives way to every other process.
+function(flotilla_background_test name program)
+  if(TARGET ${program})
+    set(program $<TARGET_FILE:${program}>)
+  endif()
+  add_test(NAME ${name} COMMAND nice -n 19 ${program} ${ARGN})
+  set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 1200 COST ${FLOTILLA_BACKGROUND_COST})
+endfunction()
