@@ -9,6 +9,12 @@ readonly BUILD_PACKAGES=(cmake ninja-build g++ ccache librocksdb-dev libgoogle-g
   libgoogle-perftools-dev)
 # shellcheck disable=SC2034
 readonly PYTHON_PACKAGES=(python3-grpcio python3-protobuf)
+# shellcheck disable=SC2034
+readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" mold)
+# shellcheck disable=SC2034
+readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed)
+# shellcheck disable=SC2034
+readonly CLIENT_TEST_PACKAGES=(python3-pip python3-setuptools python3-wheel python3-venv)
 
 # shellcheck disable=SC2034
 readonly PACKAGING_PACKAGES=(debhelper dpkg-dev lintian)
@@ -16,7 +22,7 @@ readonly PACKAGING_PACKAGES=(debhelper dpkg-dev lintian)
 # shellcheck disable=SC2034
 readonly DEPLOY_CHECK_PACKAGES=(systemd shellcheck)
 # shellcheck disable=SC2034
-readonly DEPLOY_TEST_PACKAGES=(systemd-container mmdebstrap iproute2 nftables e2fsprogs)
+readonly DEPLOY_TEST_PACKAGES=(systemd-container mmdebstrap iproute2 nftables e2fsprogs pkgconf procps)
 
 missing_packages() {
   local package

@@ -20,6 +20,7 @@ usage: tests/run.sh [--label SET] [--jobs N]
                   abuse    real nodes and clients that want too much, take too long, or mean harm
                   deploy   three machines with systemd, as containers: the package, power cuts, full disks (root)
                   fuzz     every fuzzer for 30 seconds (clang 14; skipped on a Debian without it)
+                  tidy     clang-tidy 14 on the sources added since the first release
                   mutants  break the code on purpose; a test must notice
                   bench    benchmarks: they report, they gate nothing
                   all      all of these, one after the other, with a total
@@ -30,7 +31,7 @@ With CI in the environment warnings are errors.
 TXT
 }
 
-readonly SETS=(unit asan tsan scenes sim crash clients torture abuse deploy fuzz mutants bench)
+readonly SETS=(unit asan tsan scenes sim crash clients torture abuse deploy fuzz tidy mutants bench)
 readonly FUZZ_PACKAGES=(clang-14 libclang-rt-14-dev llvm-14) # llvm-14: names instead of addresses in reports
 
 say() { printf '==> %s\n' "$*"; }
@@ -51,7 +52,7 @@ step() {
 }
 
 # shellcheck source=deploy/packages.sh
-. deploy/packages.sh # ensure_packages, BUILD_PACKAGES, PYTHON_PACKAGES
+. deploy/packages.sh # ensure_packages, and the lists of packages
 
 # ---- Sets: each leaves its result in $passed, $failed and $skipped ----------------------------------------------------
 
@@ -114,23 +115,31 @@ run_logged() {
     { grep --line-buffered -vE '^[0-9]+ passed, [0-9]+ failed' || true; }
 }
 
-run_set() {
+install_for_set() {
+  local more=()
   case $1 in
-    fuzz)
-      if ! can_install "${FUZZ_PACKAGES[@]}"; then
-        say "skipped: this Debian has no ${FUZZ_PACKAGES[0]}"
-        skipped=1
-        return
-      fi
-      ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" "${FUZZ_PACKAGES[@]}" || { failed=1; return; }
+    unit)
+      more=("${DEPLOY_CHECK_PACKAGES[@]}" "${LINT_PACKAGES[@]}")
+      if has_clang_14; then more+=(clang-format-14); fi
       ;;
-    deploy)
-      ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" "${DEPLOY_TEST_PACKAGES[@]}" "${PACKAGING_PACKAGES[@]}" ||
-        { failed=1; return; }
-      ;;
-    unit) ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" "${DEPLOY_CHECK_PACKAGES[@]}" || { failed=1; return; } ;;
-    *) ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" || { failed=1; return; } ;;
+    tidy) if has_clang_14; then more=(git clang-tidy-14); fi ;;
+    clients) more=("${CLIENT_TEST_PACKAGES[@]}" "${LINT_PACKAGES[@]}") ;;
+    deploy) more=("${DEPLOY_TEST_PACKAGES[@]}" "${PACKAGING_PACKAGES[@]}") ;;
+    fuzz) more=("${FUZZ_PACKAGES[@]}") ;;
   esac
+  ensure_packages "${TEST_PACKAGES[@]}" "${more[@]}"
+}
+
+# Debian 12 has it. Asking apt would need the network at each run on Debian 13.
+has_clang_14() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
+
+run_set() {
+  if [ "$1" = fuzz ] && ! can_install "${FUZZ_PACKAGES[@]}"; then
+    say "skipped: this Debian has no ${FUZZ_PACKAGES[0]}"
+    skipped=1
+    return
+  fi
+  install_for_set "$1" || { failed=1; return; }
   local personality=()
   case $1 in
     unit) ctest_set release release ;;
@@ -140,7 +149,7 @@ run_set() {
       if setarch -R true 2>/dev/null; then personality=(setarch -R); fi
       ctest_set tsan tsan
       ;;
-    scenes | sim | crash | clients | torture | abuse | deploy) ctest_set release "$1" ;;
+    scenes | sim | crash | clients | torture | abuse | deploy | tidy) ctest_set release "$1" ;;
     fuzz)
       export ASAN_SYMBOLIZER_PATH=${ASAN_SYMBOLIZER_PATH:-/usr/bin/llvm-symbolizer-14}
       ctest_set fuzz fuzz

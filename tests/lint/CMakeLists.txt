@@ -1,0 +1,5 @@
+foreach(linter clang-format shellcheck flake8 mypy clang-tidy)
+  flotilla_background_test(lint.${linter} ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${linter})
+  set_tests_properties(lint.${linter} PROPERTIES SKIP_RETURN_CODE 77)
+endforeach()
+set_tests_properties(lint.clang-tidy PROPERTIES LABELS tidy TIMEOUT 10800)
