@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes the Debian package, with debhelper, in a copy: nothing in the source tree changes.
+# Makes the Debian packages flotilla and flotilla-dev, with debhelper, in a copy: nothing in the source tree changes.
 #
-#   deploy/package.sh                              # builds, and writes build/packages/flotilla_VERSION_ARCH.deb
+#   deploy/package.sh                              # builds, and writes build/packages/flotilla{,-dev}_VERSION_ARCH.deb
 #   deploy/package.sh --build-dir DIR --output DIR # from programs that are built already
 set -euo pipefail
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -39,6 +39,7 @@ if [ -z "$build" ]; then
   step "build" cmake --preset release >/dev/null
   cmake --build --preset release --target flotillad flotilla
 fi
+cmake --build "$build" --target flotilla_shared_client
 
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
@@ -53,4 +54,5 @@ version=$("$build/client/cli/flotilla" version | cut -d' ' -f2)
   { cat "$copy/log" >&2; fail "dpkg-buildpackage failed; what it said is above"; }
 mkdir -p "$output"
 cp "$copy"/*.deb "$output/"
+ls -1 "$output"/flotilla-dev_"$version"-1_*.deb
 ls -1 "$output"/flotilla_"$version"-1_*.deb
