@@ -12,9 +12,11 @@ from pkgutil import extend_path
 # Generated code may lie elsewhere: in a checkout it is made into a folder of its own, which is on the path.
 __path__ = extend_path(__path__, __name__)
 
+from flotilla import aio  # noqa: E402
 from flotilla.client import Client, connect  # noqa: E402
 from flotilla.consumer import Consumer, Record  # noqa: E402
 from flotilla.errors import Error, Retry  # noqa: E402
+from flotilla.lock import Lock  # noqa: E402
 from flotilla.producer import Delivery, Producer  # noqa: E402
 
-__all__ = ["Client", "Consumer", "Delivery", "Error", "Producer", "Record", "Retry", "connect"]
+__all__ = ["Client", "Consumer", "Delivery", "Error", "Lock", "Producer", "Record", "Retry", "aio", "connect"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import functools
 import logging
 import os
 import random
@@ -12,15 +13,24 @@ import threading
 import time
 import uuid
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, Iterable, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, TypeVar
 
 import grpc
 
 from flotilla.errors import Error, Retry, error_of_call
-from flotilla.v1 import admin_pb2_grpc, cluster_pb2_grpc, group_pb2_grpc, produce_pb2
+from flotilla.v1 import (
+    admin_pb2_grpc,
+    cluster_pb2_grpc,
+    coordination_pb2,
+    coordination_pb2_grpc,
+    group_pb2_grpc,
+    produce_pb2,
+    produce_pb2_grpc,
+)
 
 if TYPE_CHECKING:
     from flotilla.consumer import Consumer
+    from flotilla.lock import Lock
     from flotilla.producer import Producer
 
 T = TypeVar("T")
@@ -39,7 +49,8 @@ FORK_S = 4.0
 _OPTIONS = [
     # An idle or frozen connection is noticed within 15 s. Brokers allow no more pings than this.
     ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.keepalive_timeout_ms", 4_000),
+    ("grpc.http2.ping_timeout_ms", 4_000),  # what newer versions of gRPC go by
     ("grpc.http2.max_pings_without_data", 0),
     # Each channel has a connection of its own, tried at once, with the name looked up anew.
     ("grpc.use_local_subchannel_pool", 1),
@@ -59,6 +70,7 @@ def connect(
     cert: str | bytes | os.PathLike[str] | None = None,
     key: str | bytes | os.PathLike[str] | None = None,
     tls_name: str = "flotilla.internal",
+    api_key: str | None = None,
     timeout: float = 30.0,
 ) -> Client:
     """A client of the cluster that has brokers at these addresses. One of them has to be up.
@@ -67,9 +79,11 @@ def connect(
     ca            encrypts: the certificate of the authority that made the brokers', as a file or as PEM text
     cert, key     our own certificate and its key, likewise
     tls_name      the name in the brokers' certificates
+    api_key       sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none
     timeout       for so many seconds a call is tried before it fails
     """
-    return Client(_addresses(addresses), _credentials(ca, cert, key), tls_name, timeout)
+    metadata = _metadata(api_key, encrypted=ca is not None)
+    return Client(_addresses(addresses), _credentials(ca, cert, key), tls_name, metadata, timeout)
 
 
 def _addresses(given: str | Iterable[str]) -> list[str]:
@@ -111,7 +125,19 @@ def _credentials(*given: str | bytes | os.PathLike[str] | None) -> grpc.ChannelC
     return None if ca is None else grpc.ssl_channel_credentials(ca, key, cert)
 
 
-#: Clients, producers and consumers.
+def _metadata(api_key: str | None, encrypted: bool) -> list[tuple[str, str]]:
+    """What every call carries."""
+    secret = (os.environ.get("FLOTILLA_API_KEY", "") if api_key is None else api_key).strip()
+    if not secret:
+        return []
+    if not encrypted:
+        raise ValueError("an API key (api_key or FLOTILLA_API_KEY) is not sent without TLS; give ca=...")
+    if not re.fullmatch(r"[!-~]+", secret):
+        raise ValueError("the API key has a space or a character that is not ASCII; copy it again")
+    return [("authorization", f"Bearer {secret}")]
+
+
+#: Clients, producers, consumers and locks.
 in_process: weakref.WeakSet[Any] = weakref.WeakSet()
 _inherited: list[Any] = []
 
@@ -129,22 +155,30 @@ class Client:
     """Made by connect(). Any thread may use it. After a fork the child has connections of its own."""
 
     def __init__(
-        self, addresses: list[str], credentials: grpc.ChannelCredentials | None, tls_name: str, timeout: float
+        self,
+        addresses: list[str],
+        credentials: grpc.ChannelCredentials | None,
+        tls_name: str,
+        metadata: list[tuple[str, str]],
+        timeout: float,
     ) -> None:
         self._addresses = addresses
         self._credentials = credentials
         self._tls_name = tls_name
+        self._metadata = metadata
         self._timeout = timeout
         self._at = 0
         self._closed = False
         self._way: _Way | None = None
         self._consumers: set[Consumer] = set()
         self._producers: weakref.WeakSet[Producer] = weakref.WeakSet()
+        self._locks: weakref.WeakSet[Lock] = weakref.WeakSet()
         self.after_fork()
         #: Generated stubs, connected. Calls are repeated where that is safe, and raise flotilla.Error.
         self.admin: Any = self.stub(admin_pb2_grpc.AdminServiceStub)
         self.cluster: Any = self.stub(cluster_pb2_grpc.ClusterServiceStub)
         self.groups: Any = self.stub(group_pb2_grpc.GroupServiceStub)
+        self.coordination: Any = self.stub(coordination_pb2_grpc.CoordinationServiceStub)
         in_process.add(self)
 
     def stub(self, kind: Callable[[Any], T]) -> T:
@@ -160,11 +194,12 @@ class Client:
         batch_bytes: int = 1 << 20,
         buffer_bytes: int = 64 << 20,
         delivery_timeout: float = 120.0,
+        fence: Lock | None = None,
     ) -> Producer:
         """Writes to a topic, each record once. The options are explained at Producer."""
         from flotilla.producer import Producer
 
-        producer = Producer(self, topic, linger, batch_bytes, buffer_bytes, delivery_timeout)
+        producer = Producer(self, topic, linger, batch_bytes, buffer_bytes, delivery_timeout, fence)
         self._producers.add(producer)
         return producer
 
@@ -187,8 +222,46 @@ class Client:
         self._consumers.add(consumer)
         return consumer
 
+    def lock(
+        self,
+        name: str,
+        *,
+        ttl: float = 10.0,
+        wait: float | None = None,
+        owner: str = "",
+        on_lost: Callable[[], object] | None = None,
+        shared: bool = False,
+        permits: int = 0,
+    ) -> Lock:
+        """`with client.lock("/billing/nightly") as lock:` holds it. The options are explained at Lock."""
+        from flotilla.lock import Lock
+
+        mode = coordination_pb2.LOCK_MODE_SHARED if shared else None
+        request = coordination_pb2.LockRequest(name=name, owner=owner, mode=mode, permits=permits)
+        lock = Lock(self, request, ttl, wait, on_lost)
+        self._locks.add(lock)
+        return lock
+
+    def elect(
+        self,
+        name: str,
+        value: bytes | str = b"",
+        *,
+        ttl: float = 10.0,
+        wait: float | None = None,
+        owner: str = "",
+        on_lost: Callable[[], object] | None = None,
+    ) -> Lock:
+        """As lock(), and those who observe the election see `value`: the leader's address, for example."""
+        from flotilla.lock import Lock
+
+        published = value.encode() if isinstance(value, str) else value
+        lock = Lock(self, coordination_pb2.CampaignRequest(name=name, owner=owner, value=published), ttl, wait, on_lost)
+        self._locks.add(lock)
+        return lock
+
     def close(self) -> None:
-        """Closes consumers and producers too: what was sent is written, or this raises Error."""
+        """Closes consumers, producers and locks too: what was sent is written, or this raises Error."""
         self.__exit__(None, None, None)
 
     def __enter__(self) -> Client:
@@ -198,6 +271,8 @@ class Client:
         with contextlib.ExitStack() as closing:
             if failure[0] is None:  # else producers go on with what they have
                 closing.callback(self._disconnect)
+            for lock in list(self._locks):
+                closing.callback(lock.release)
             for producer in list(self._producers):
                 closing.callback(producer.__exit__, *failure)
             for consumer in list(self._consumers):
@@ -246,6 +321,26 @@ class Client:
             if way is not self._way and not way.calls:
                 way.channel.close()
 
+    @contextlib.contextmanager
+    def produce_stream(
+        self, requests: Iterator[produce_pb2.ProduceStreamRequest], timeout: float
+    ) -> Iterator[Iterator[produce_pb2.ProduceStreamResponse]]:
+        """The answers of a short ProduceStream. A fork waits for its end."""
+        with _under_way:
+            way, failed = self.enter(), False
+            try:
+                stub = produce_pb2_grpc.ProduceServiceStub(way.channel)  # type: ignore[no-untyped-call]
+                answers = stub.ProduceStream(requests, timeout=timeout, metadata=self._metadata)
+                try:
+                    yield answers
+                finally:
+                    answers.cancel()
+            except grpc.RpcError as failure:
+                failed = True
+                raise error_of_call(failure, way.address) from None
+            finally:
+                self.leave(way, failed)
+
     def repeat(
         self,
         attempt: Callable[[float], T],
@@ -265,7 +360,7 @@ class Client:
                 if error.retry is Retry.NEVER or (error.retry is Retry.IF_IDEMPOTENT and not harmless) or stopped():
                     raise
                 # A little random, lest all clients of a node that failed come back in the same moment.
-                pause = max(error.retry_after, min(2.0, 0.05 * 2**failures) * random.uniform(0.5, 1))
+                pause = max(error.retry_after, min(2.0, 0.05 * 2 ** min(failures, 6)) * random.uniform(0.5, 1))
                 if time.monotonic() + pause >= deadline:
                     raise
                 if error.reason == "DEADLINE_EXCEEDED":
@@ -293,7 +388,7 @@ class _Calls:
                 way = client.enter()
                 try:
                     callable_ = way.channel.unary_unary(method, request_serializer, response_deserializer)
-                    return callable_(request, timeout=timeout)
+                    return callable_(request, timeout=timeout, metadata=client._metadata)
                 except grpc.RpcError as failure:
                     error = error_of_call(failure, way.address)
                 finally:
@@ -314,19 +409,18 @@ class _Calls:
                 i.batch.producer_id for i in request.items
             )
             seconds = client._timeout if timeout is None else timeout
-            return client.repeat(lambda left: once(request, left), seconds, harmless=numbered)
+            return client.repeat(functools.partial(once, request), seconds, harmless=numbered)
 
         return call
 
     def __getattr__(self, kind: str) -> Callable[..., Any]:
         """Streams."""
 
-        def make(*method: Any, **more: Any) -> Callable[..., Any]:
-            return lambda *request, **options: getattr(self._client.enter().channel, kind)(*method, **more)(
-                *request, **options
-            )
+        def open_stream(method: Any, more: Any, *request: Any, metadata: Any = None, **options: Any) -> Any:
+            call = getattr(self._client.enter().channel, kind)(*method, **more)
+            return call(*request, metadata=[*self._client._metadata, *(metadata or ())], **options)
 
-        return make
+        return lambda *method, **more: functools.partial(open_stream, method, more)
 
 
 # --- Forks, and the end of the program

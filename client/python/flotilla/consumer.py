@@ -13,6 +13,7 @@ import time
 import uuid
 from typing import TYPE_CHECKING, Any, Iterator, NamedTuple
 
+from flotilla import tracing
 from flotilla.client import RECEIVE_BYTES_MAX, in_process, log
 from flotilla.errors import Error
 from flotilla.v1 import common_pb2, group_pb2
@@ -95,10 +96,17 @@ class Consumer:
         in_process.add(self)
 
     def __iter__(self) -> Iterator[Record]:
-        while (record := self._present()) is not None:
-            yield record
-            self._at += 1
-            self._since = None
+        trace = tracing.Scope()
+        while not self._stopped:
+            if (record := self.take()) is None:
+                self.fetch()
+                continue
+            trace.enter(record.headers)
+            try:
+                yield record
+            finally:
+                trace.leave()
+            self.was_handled()
 
     def stop(self) -> None:
         """Ends the loop when it asks for the next record, at most 2 seconds later."""
@@ -106,7 +114,8 @@ class Consumer:
 
     def close(self) -> None:
         """Leaves the group with what was handled, so that others go on at once."""
-        self._stopped = True
+        with self._guard:
+            self._stopped = True
         self._client.forget(self)
         if self._closed.is_set():
             return
@@ -131,6 +140,7 @@ class Consumer:
 
     def after_fork(self) -> None:
         """The child is a member of its own."""
+        self._guard = threading.RLock()  # an answer may arrive while another thread closes
         self._member = str(uuid.uuid4())
         self._stopped = self._closed.is_set()
         self._closed = threading.Event()
@@ -144,36 +154,47 @@ class Consumer:
         self._at, self._since = 0, None
         self._told = ""
 
-    # --- Asking
+    @property
+    def stopped(self) -> bool:
+        return self._stopped
 
-    def _present(self) -> Record | None:
-        """The first record that is not handled. None: the loop ends."""
-        while not self._stopped:
-            if self._at < len(self._records):
-                self._since = time.monotonic()
-                return _record(self._records[self._at])
-            done = self._token
-            # Whoever is at work waits through any outage; only a first call fails.
-            patience = math.inf if self._joined else self._client._timeout
-            try:
-                answer = self._client.repeat(
-                    lambda seconds: self._poll(done, self._max_records, WAIT_MS, seconds),
-                    patience,
-                    stopped=lambda: self._stopped,
-                )
-            except Error:
-                if self._stopped:
-                    break
-                raise
+    def take(self) -> Record | None:
+        """The first record that is not handled. None: it has to be fetched."""
+        if self._at == len(self._records):
+            return None
+        self._since = time.monotonic()
+        return _record(self._records[self._at])
+
+    def was_handled(self) -> None:
+        self._at += 1
+        self._since = None
+
+    def fetch(self) -> None:
+        """Commits the last answer, and waits for the next one, which may be empty."""
+        done = self._token
+        # Whoever is at work waits through any outage; only a first call fails.
+        patience = math.inf if self._joined else self._client._timeout
+        try:
+            answer = self._client.repeat(
+                functools.partial(self._poll, done, self._max_records, WAIT_MS), patience, stopped=lambda: self._stopped
+            )
+        except Error:
+            if self._stopped:
+                return
+            raise
+        self._tell(answer.notices)
+        with self._guard:
             self._joined = True
+            if self._stopped:
+                return
             self._done, self._token, self._records, self._at = done, answer.token, list(answer.records), 0
-            self._tell(answer.notices)
             if self._records and self._thread is None:
                 self._thread = threading.Thread(
                     target=self._keep_alive, name=f"flotilla consumer {self.group}", daemon=True
                 )
                 self._thread.start()
-        return None
+
+    # --- Asking
 
     def _poll(self, done: bytes, most: int, wait_ms: int, seconds: float) -> group_pb2.PollResponse:
         request = group_pb2.PollRequest(
