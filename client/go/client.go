@@ -2,6 +2,7 @@ package flotilla
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -46,6 +47,8 @@ type Options struct {
 	CA, Cert, Key string
 	// TLSName is the name that the nodes' certificates carry. Default: that of `flotilla cert`.
 	TLSName string
+	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY.
+	APIKey string
 	// Patience is how long something is tried without success when its context has no deadline. Default: 2 minutes,
 	// and 15 seconds before any node was reached.
 	Patience time.Duration
@@ -56,9 +59,10 @@ type Options struct {
 // Client is connected to a cluster. Any number of goroutines may use it.
 type Client struct {
 	// The generated stubs. Calls that may be repeated are, as the catalogue of errors allows; errors are of type *Error.
-	Admin   flotillav1.AdminServiceClient
-	Cluster flotillav1.ClusterServiceClient
-	Groups  flotillav1.GroupServiceClient
+	Admin        flotillav1.AdminServiceClient
+	Cluster      flotillav1.ClusterServiceClient
+	Groups       flotillav1.GroupServiceClient
+	Coordination flotillav1.CoordinationServiceClient
 
 	produce  flotillav1.ProduceServiceClient
 	conn     *grpc.ClientConn
@@ -81,12 +85,17 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	identity, err := options.identity()
+	if err != nil {
+		return nil, err
+	}
 	client := &Client{patience: options.Patience}
 	client.conn, err = grpc.NewClient("flotilla:///"+nodeName, append([]grpc.DialOption{
 		grpc.WithResolvers(nodes),
 		// Each attempt goes to another node.
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`),
 		grpc.WithTransportCredentials(security),
+		identity,
 		grpc.WithNoProxy(),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingPatience, PermitWithoutStream: true}),
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -103,6 +112,7 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	client.Admin = flotillav1.NewAdminServiceClient(client.conn)
 	client.Cluster = flotillav1.NewClusterServiceClient(client.conn)
 	client.Groups = flotillav1.NewGroupServiceClient(client.conn)
+	client.Coordination = flotillav1.NewCoordinationServiceClient(client.conn)
 	client.produce = flotillav1.NewProduceServiceClient(client.conn)
 	return client, nil
 }
@@ -110,7 +120,7 @@ func Connect(addresses string, options *Options) (*Client, error) {
 // Conn is for stubs that Client has no field for.
 func (c *Client) Conn() grpc.ClientConnInterface { return c.conn }
 
-// Close ends the connections. Close producers and consumers before.
+// Close ends the connections. Close producers, consumers and locks before.
 func (c *Client) Close() error {
 	c.closed.Store(true)
 	return c.conn.Close()
@@ -125,6 +135,29 @@ func (c *Client) patienceNow() time.Duration {
 		patience = min(patience, firstPatience)
 	}
 	return patience
+}
+
+// --- API keys
+
+type apiKey string
+
+func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{"authorization": "Bearer " + string(k)}, nil
+}
+
+func (apiKey) RequireTransportSecurity() bool { return true }
+
+func (o *Options) identity() (grpc.DialOption, error) {
+	key := strings.TrimSpace(cmp.Or(o.APIKey, os.Getenv("FLOTILLA_API_KEY")))
+	switch {
+	case key == "":
+		return grpc.EmptyDialOption{}, nil
+	case o.CA == "":
+		return nil, errors.New("flotilla: an API key (Options.APIKey or FLOTILLA_API_KEY) is not sent without TLS; set Options.CA")
+	case strings.ContainsFunc(key, func(r rune) bool { return r < '!' || r > '~' }):
+		return nil, errors.New("flotilla: the API key has a space or a character that is not ASCII; copy it again")
+	}
+	return grpc.WithPerRPCCredentials(apiKey(key)), nil
 }
 
 // --- TLS

@@ -93,7 +93,7 @@ func (e *Error) Hint() string {
 			}
 		}
 	case flotillav1.ErrorReason_ERROR_REASON_UNAUTHENTICATED:
-		return "here that is Options.CA, with Options.Cert and Options.Key"
+		return "here that is Options.CA, with Options.APIKey or with Options.Cert and Options.Key"
 	case flotillav1.ErrorReason_ERROR_REASON_NOT_INITIALIZED:
 		return "flotilla cluster init"
 	case flotillav1.ErrorReason_ERROR_REASON_TOPIC_NOT_FOUND:

@@ -26,6 +26,9 @@ func (c *Client) recordLimits(ctx context.Context, topic *flotillav1.TopicRef) (
 	limits := recordLimits{topic: topic.Name, bytes: recordBytesMax, aheadMs: time.Hour.Milliseconds()}
 	config, err := c.Admin.GetConfig(ctx, &flotillav1.GetConfigRequest{
 		Resource: &flotillav1.ConfigResource{Resource: &flotillav1.ConfigResource_Topic{Topic: topic}}})
+	if ReasonOf(err) == flotillav1.ErrorReason_ERROR_REASON_PERMISSION_DENIED {
+		return limits, nil // a writer need not be allowed to read settings
+	}
 	if err != nil {
 		return limits, err
 	}

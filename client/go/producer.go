@@ -31,6 +31,8 @@ type ProducerOptions struct {
 	Linger time.Duration
 	// BufferBytes is how much memory unanswered records take; Send waits when it is used up. Default: 32 MiB.
 	BufferBytes int
+	// Fence is a lock to write under. The records of earlier holders fail with LOCK_FENCED once the producer is made.
+	Fence *Lock
 }
 
 // Producer writes records to one topic, each of them exactly once, whichever nodes fail meanwhile. Any number of
@@ -38,6 +40,7 @@ type ProducerOptions struct {
 type Producer struct {
 	client *Client
 	topic  *flotillav1.TopicRef
+	fence  *flotillav1.Fence
 	linger time.Duration
 	buffer int
 	ctx    context.Context // ends when all is answered after Close, or Close gave up
@@ -126,6 +129,13 @@ func (c *Client) Producer(ctx context.Context, topic string, options *ProducerOp
 	if err = p.begin(ctx); err != nil {
 		return nil, err
 	}
+	if options.Fence != nil {
+		p.fence = options.Fence.Fence()
+		raising := &flotillav1.RaiseFenceRequest{Name: p.fence.Name, Token: p.fence.Token, Topic: p.topic}
+		if _, err = c.Coordination.RaiseFence(ctx, raising); err != nil {
+			return nil, err
+		}
+	}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	go p.run()
 	return p, nil
@@ -195,9 +205,11 @@ func (p *Producer) Close() error {
 // All records or none.
 func (p *Producer) take(ctx context.Context, delivery *delivery, records []Record) error {
 	entries := make([]entry, len(records))
+	trace := traceHeaders(ctx)
 	bytes := 0
 	for i := range records {
 		record := records[i].toProto()
+		stamp(record, trace)
 		entries[i] = entry{record: record, bytes: proto.Size(record), delivery: delivery}
 		if err := p.check(ctx, &entries[i]); err != nil {
 			return err
@@ -364,6 +376,7 @@ func (p *Producer) batchOf(entries []entry) *batch {
 	p.requests++
 	request := &flotillav1.ProduceStreamRequest{CorrelationId: p.requests, Request: &flotillav1.ProduceRequest{
 		Topic:          p.topic,
+		Fence:          p.fence,
 		PartitionCount: p.id.PartitionCount,
 		Items: []*flotillav1.ProduceItem{{Batch: &flotillav1.RecordBatch{
 			ProducerId:    p.id.ProducerId,

@@ -74,11 +74,14 @@ func mayRepeat(failure *Error, repeatable bool) bool {
 	return failure.Retry == flotillav1.Retry_RETRY_SAFE || (repeatable && failure.Retry != flotillav1.Retry_RETRY_NEVER)
 }
 
+// Calls of CoordinationService that are safe to repeat, whatever their fields say.
+var safeCalls = []string{"OpenSession", "KeepAlive", "CloseSession", "Lock", "Campaign", "RaiseFence"}
+
 // Whether a second time does no harm: the call only reads, its comment says so (all of GroupService), or it has a
 // request_id. Where there can be one and the caller gave none, it gets one.
 func withRequestID(method string, request any) (any, bool) {
 	name := path.Base(method)
-	for _, reads := range []string{"Get", "List", "Check", "Fetch", "Lookup", "Scan"} {
+	for _, reads := range []string{"Get", "List", "Check", "Fetch", "Lookup", "Scan", "Describe", "Range"} {
 		if strings.HasPrefix(name, reads) {
 			return request, true
 		}
@@ -89,7 +92,7 @@ func withRequestID(method string, request any) (any, bool) {
 	}
 	field := message.ProtoReflect().Descriptor().Fields().ByName("request_id")
 	if field == nil {
-		return request, strings.Contains(method, ".GroupService/")
+		return request, strings.Contains(method, ".GroupService/") || slices.Contains(safeCalls, name)
 	}
 	if !message.ProtoReflect().Has(field) {
 		message = proto.Clone(message)

@@ -1200,7 +1200,11 @@ type CheckSafeToStopResponse struct {
 	// Partitions it leads at present: each pauses for a moment when it stops without being drained.
 	LeaderCount int32 `protobuf:"varint,5,opt,name=leader_count,json=leaderCount,proto3" json:"leader_count,omitempty"`
 	// Why not, for people. Empty: it is safe.
-	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The same as `partitions_at_risk`, whose accessors in Java have numbers in their names. Empty from older brokers.
+	AtRiskPartitions []*PartitionRef `protobuf:"bytes,7,rep,name=at_risk_partitions,json=atRiskPartitions,proto3" json:"at_risk_partitions,omitempty"`
+	// The same as `partitions_at_risk_count`, likewise. 0 from older brokers: decide by `safe`.
+	AtRiskTotal   int32 `protobuf:"varint,8,opt,name=at_risk_total,json=atRiskTotal,proto3" json:"at_risk_total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1275,6 +1279,20 @@ func (x *CheckSafeToStopResponse) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *CheckSafeToStopResponse) GetAtRiskPartitions() []*PartitionRef {
+	if x != nil {
+		return x.AtRiskPartitions
+	}
+	return nil
+}
+
+func (x *CheckSafeToStopResponse) GetAtRiskTotal() int32 {
+	if x != nil {
+		return x.AtRiskTotal
+	}
+	return 0
 }
 
 // Which node to decommission.
@@ -3119,14 +3137,16 @@ const file_flotilla_v1_cluster_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\x11.flotilla.v1.NodeR\x04node\x12)\n" +
 	"\x10metadata_version\x18\x02 \x01(\x03R\x0fmetadataVersion\"1\n" +
 	"\x16CheckSafeToStopRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x05R\x06nodeId\"\x94\x02\n" +
+	"\anode_id\x18\x01 \x01(\x05R\x06nodeId\"\x81\x03\n" +
 	"\x17CheckSafeToStopResponse\x12\x12\n" +
 	"\x04safe\x18\x01 \x01(\bR\x04safe\x12G\n" +
 	"\x12partitions_at_risk\x18\x02 \x03(\v2\x19.flotilla.v1.PartitionRefR\x10partitionsAtRisk\x127\n" +
 	"\x18partitions_at_risk_count\x18\x03 \x01(\x05R\x15partitionsAtRiskCount\x12(\n" +
 	"\x10metadata_at_risk\x18\x04 \x01(\bR\x0emetadataAtRisk\x12!\n" +
 	"\fleader_count\x18\x05 \x01(\x05R\vleaderCount\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"W\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12G\n" +
+	"\x12at_risk_partitions\x18\a \x03(\v2\x19.flotilla.v1.PartitionRefR\x10atRiskPartitions\x12\"\n" +
+	"\rat_risk_total\x18\b \x01(\x05R\vatRiskTotal\"W\n" +
 	"\x17DecommissionNodeRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x05R\x06nodeId\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"l\n" +
@@ -3370,72 +3390,73 @@ var file_flotilla_v1_cluster_proto_depIdxs = []int32{
 	45, // 6: flotilla.v1.DrainNodeResponse.node:type_name -> flotilla.v1.Node
 	45, // 7: flotilla.v1.UndrainNodeResponse.node:type_name -> flotilla.v1.Node
 	47, // 8: flotilla.v1.CheckSafeToStopResponse.partitions_at_risk:type_name -> flotilla.v1.PartitionRef
-	45, // 9: flotilla.v1.DecommissionNodeResponse.node:type_name -> flotilla.v1.Node
-	45, // 10: flotilla.v1.RecommissionNodeResponse.node:type_name -> flotilla.v1.Node
-	27, // 11: flotilla.v1.StartBalanceResponse.moves:type_name -> flotilla.v1.PlannedMove
-	47, // 12: flotilla.v1.PlannedMove.partition:type_name -> flotilla.v1.PartitionRef
-	0,  // 13: flotilla.v1.GetHealthResponse.status:type_name -> flotilla.v1.HealthStatus
-	34, // 14: flotilla.v1.GetHealthResponse.problems:type_name -> flotilla.v1.HealthProblem
-	0,  // 15: flotilla.v1.HealthProblem.severity:type_name -> flotilla.v1.HealthStatus
-	48, // 16: flotilla.v1.HealthProblem.topic:type_name -> flotilla.v1.TopicRef
-	47, // 17: flotilla.v1.GetQuorumRequest.partition:type_name -> flotilla.v1.PartitionRef
-	37, // 18: flotilla.v1.GetQuorumResponse.members:type_name -> flotilla.v1.QuorumMember
-	49, // 19: flotilla.v1.QuorumMember.role:type_name -> flotilla.v1.ReplicaRole
-	50, // 20: flotilla.v1.QuorumMember.state:type_name -> flotilla.v1.ReplicaState
-	47, // 21: flotilla.v1.TransferLeadershipRequest.partition:type_name -> flotilla.v1.PartitionRef
-	48, // 22: flotilla.v1.GetMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
-	45, // 23: flotilla.v1.GetMetadataResponse.nodes:type_name -> flotilla.v1.Node
-	42, // 24: flotilla.v1.GetMetadataResponse.topics:type_name -> flotilla.v1.TopicMetadata
-	51, // 25: flotilla.v1.TopicMetadata.topic:type_name -> flotilla.v1.Topic
-	52, // 26: flotilla.v1.TopicMetadata.partitions:type_name -> flotilla.v1.Partition
-	48, // 27: flotilla.v1.WatchMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
-	45, // 28: flotilla.v1.WatchMetadataResponse.nodes:type_name -> flotilla.v1.Node
-	42, // 29: flotilla.v1.WatchMetadataResponse.topics:type_name -> flotilla.v1.TopicMetadata
-	53, // 30: flotilla.v1.WatchMetadataResponse.leaders:type_name -> flotilla.v1.LeaderHint
-	54, // 31: flotilla.v1.WatchMetadataResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	1,  // 32: flotilla.v1.ClusterService.InitCluster:input_type -> flotilla.v1.InitClusterRequest
-	5,  // 33: flotilla.v1.ClusterService.GetServerInfo:input_type -> flotilla.v1.GetServerInfoRequest
-	8,  // 34: flotilla.v1.ClusterService.ListNodes:input_type -> flotilla.v1.ListNodesRequest
-	10, // 35: flotilla.v1.ClusterService.GetNode:input_type -> flotilla.v1.GetNodeRequest
-	13, // 36: flotilla.v1.ClusterService.DrainNode:input_type -> flotilla.v1.DrainNodeRequest
-	15, // 37: flotilla.v1.ClusterService.UndrainNode:input_type -> flotilla.v1.UndrainNodeRequest
-	17, // 38: flotilla.v1.ClusterService.CheckSafeToStop:input_type -> flotilla.v1.CheckSafeToStopRequest
-	19, // 39: flotilla.v1.ClusterService.DecommissionNode:input_type -> flotilla.v1.DecommissionNodeRequest
-	21, // 40: flotilla.v1.ClusterService.RecommissionNode:input_type -> flotilla.v1.RecommissionNodeRequest
-	23, // 41: flotilla.v1.ClusterService.RemoveNode:input_type -> flotilla.v1.RemoveNodeRequest
-	25, // 42: flotilla.v1.ClusterService.StartBalance:input_type -> flotilla.v1.StartBalanceRequest
-	28, // 43: flotilla.v1.ClusterService.GetBalance:input_type -> flotilla.v1.GetBalanceRequest
-	30, // 44: flotilla.v1.ClusterService.CancelBalance:input_type -> flotilla.v1.CancelBalanceRequest
-	3,  // 45: flotilla.v1.ClusterService.RaiseFeatureLevel:input_type -> flotilla.v1.RaiseFeatureLevelRequest
-	32, // 46: flotilla.v1.ClusterService.GetHealth:input_type -> flotilla.v1.GetHealthRequest
-	35, // 47: flotilla.v1.ClusterService.GetQuorum:input_type -> flotilla.v1.GetQuorumRequest
-	38, // 48: flotilla.v1.ClusterService.TransferLeadership:input_type -> flotilla.v1.TransferLeadershipRequest
-	40, // 49: flotilla.v1.ClusterService.GetMetadata:input_type -> flotilla.v1.GetMetadataRequest
-	43, // 50: flotilla.v1.ClusterService.WatchMetadata:input_type -> flotilla.v1.WatchMetadataRequest
-	2,  // 51: flotilla.v1.ClusterService.InitCluster:output_type -> flotilla.v1.InitClusterResponse
-	6,  // 52: flotilla.v1.ClusterService.GetServerInfo:output_type -> flotilla.v1.GetServerInfoResponse
-	9,  // 53: flotilla.v1.ClusterService.ListNodes:output_type -> flotilla.v1.ListNodesResponse
-	11, // 54: flotilla.v1.ClusterService.GetNode:output_type -> flotilla.v1.GetNodeResponse
-	14, // 55: flotilla.v1.ClusterService.DrainNode:output_type -> flotilla.v1.DrainNodeResponse
-	16, // 56: flotilla.v1.ClusterService.UndrainNode:output_type -> flotilla.v1.UndrainNodeResponse
-	18, // 57: flotilla.v1.ClusterService.CheckSafeToStop:output_type -> flotilla.v1.CheckSafeToStopResponse
-	20, // 58: flotilla.v1.ClusterService.DecommissionNode:output_type -> flotilla.v1.DecommissionNodeResponse
-	22, // 59: flotilla.v1.ClusterService.RecommissionNode:output_type -> flotilla.v1.RecommissionNodeResponse
-	24, // 60: flotilla.v1.ClusterService.RemoveNode:output_type -> flotilla.v1.RemoveNodeResponse
-	26, // 61: flotilla.v1.ClusterService.StartBalance:output_type -> flotilla.v1.StartBalanceResponse
-	29, // 62: flotilla.v1.ClusterService.GetBalance:output_type -> flotilla.v1.GetBalanceResponse
-	31, // 63: flotilla.v1.ClusterService.CancelBalance:output_type -> flotilla.v1.CancelBalanceResponse
-	4,  // 64: flotilla.v1.ClusterService.RaiseFeatureLevel:output_type -> flotilla.v1.RaiseFeatureLevelResponse
-	33, // 65: flotilla.v1.ClusterService.GetHealth:output_type -> flotilla.v1.GetHealthResponse
-	36, // 66: flotilla.v1.ClusterService.GetQuorum:output_type -> flotilla.v1.GetQuorumResponse
-	39, // 67: flotilla.v1.ClusterService.TransferLeadership:output_type -> flotilla.v1.TransferLeadershipResponse
-	41, // 68: flotilla.v1.ClusterService.GetMetadata:output_type -> flotilla.v1.GetMetadataResponse
-	44, // 69: flotilla.v1.ClusterService.WatchMetadata:output_type -> flotilla.v1.WatchMetadataResponse
-	51, // [51:70] is the sub-list for method output_type
-	32, // [32:51] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	47, // 9: flotilla.v1.CheckSafeToStopResponse.at_risk_partitions:type_name -> flotilla.v1.PartitionRef
+	45, // 10: flotilla.v1.DecommissionNodeResponse.node:type_name -> flotilla.v1.Node
+	45, // 11: flotilla.v1.RecommissionNodeResponse.node:type_name -> flotilla.v1.Node
+	27, // 12: flotilla.v1.StartBalanceResponse.moves:type_name -> flotilla.v1.PlannedMove
+	47, // 13: flotilla.v1.PlannedMove.partition:type_name -> flotilla.v1.PartitionRef
+	0,  // 14: flotilla.v1.GetHealthResponse.status:type_name -> flotilla.v1.HealthStatus
+	34, // 15: flotilla.v1.GetHealthResponse.problems:type_name -> flotilla.v1.HealthProblem
+	0,  // 16: flotilla.v1.HealthProblem.severity:type_name -> flotilla.v1.HealthStatus
+	48, // 17: flotilla.v1.HealthProblem.topic:type_name -> flotilla.v1.TopicRef
+	47, // 18: flotilla.v1.GetQuorumRequest.partition:type_name -> flotilla.v1.PartitionRef
+	37, // 19: flotilla.v1.GetQuorumResponse.members:type_name -> flotilla.v1.QuorumMember
+	49, // 20: flotilla.v1.QuorumMember.role:type_name -> flotilla.v1.ReplicaRole
+	50, // 21: flotilla.v1.QuorumMember.state:type_name -> flotilla.v1.ReplicaState
+	47, // 22: flotilla.v1.TransferLeadershipRequest.partition:type_name -> flotilla.v1.PartitionRef
+	48, // 23: flotilla.v1.GetMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
+	45, // 24: flotilla.v1.GetMetadataResponse.nodes:type_name -> flotilla.v1.Node
+	42, // 25: flotilla.v1.GetMetadataResponse.topics:type_name -> flotilla.v1.TopicMetadata
+	51, // 26: flotilla.v1.TopicMetadata.topic:type_name -> flotilla.v1.Topic
+	52, // 27: flotilla.v1.TopicMetadata.partitions:type_name -> flotilla.v1.Partition
+	48, // 28: flotilla.v1.WatchMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
+	45, // 29: flotilla.v1.WatchMetadataResponse.nodes:type_name -> flotilla.v1.Node
+	42, // 30: flotilla.v1.WatchMetadataResponse.topics:type_name -> flotilla.v1.TopicMetadata
+	53, // 31: flotilla.v1.WatchMetadataResponse.leaders:type_name -> flotilla.v1.LeaderHint
+	54, // 32: flotilla.v1.WatchMetadataResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	1,  // 33: flotilla.v1.ClusterService.InitCluster:input_type -> flotilla.v1.InitClusterRequest
+	5,  // 34: flotilla.v1.ClusterService.GetServerInfo:input_type -> flotilla.v1.GetServerInfoRequest
+	8,  // 35: flotilla.v1.ClusterService.ListNodes:input_type -> flotilla.v1.ListNodesRequest
+	10, // 36: flotilla.v1.ClusterService.GetNode:input_type -> flotilla.v1.GetNodeRequest
+	13, // 37: flotilla.v1.ClusterService.DrainNode:input_type -> flotilla.v1.DrainNodeRequest
+	15, // 38: flotilla.v1.ClusterService.UndrainNode:input_type -> flotilla.v1.UndrainNodeRequest
+	17, // 39: flotilla.v1.ClusterService.CheckSafeToStop:input_type -> flotilla.v1.CheckSafeToStopRequest
+	19, // 40: flotilla.v1.ClusterService.DecommissionNode:input_type -> flotilla.v1.DecommissionNodeRequest
+	21, // 41: flotilla.v1.ClusterService.RecommissionNode:input_type -> flotilla.v1.RecommissionNodeRequest
+	23, // 42: flotilla.v1.ClusterService.RemoveNode:input_type -> flotilla.v1.RemoveNodeRequest
+	25, // 43: flotilla.v1.ClusterService.StartBalance:input_type -> flotilla.v1.StartBalanceRequest
+	28, // 44: flotilla.v1.ClusterService.GetBalance:input_type -> flotilla.v1.GetBalanceRequest
+	30, // 45: flotilla.v1.ClusterService.CancelBalance:input_type -> flotilla.v1.CancelBalanceRequest
+	3,  // 46: flotilla.v1.ClusterService.RaiseFeatureLevel:input_type -> flotilla.v1.RaiseFeatureLevelRequest
+	32, // 47: flotilla.v1.ClusterService.GetHealth:input_type -> flotilla.v1.GetHealthRequest
+	35, // 48: flotilla.v1.ClusterService.GetQuorum:input_type -> flotilla.v1.GetQuorumRequest
+	38, // 49: flotilla.v1.ClusterService.TransferLeadership:input_type -> flotilla.v1.TransferLeadershipRequest
+	40, // 50: flotilla.v1.ClusterService.GetMetadata:input_type -> flotilla.v1.GetMetadataRequest
+	43, // 51: flotilla.v1.ClusterService.WatchMetadata:input_type -> flotilla.v1.WatchMetadataRequest
+	2,  // 52: flotilla.v1.ClusterService.InitCluster:output_type -> flotilla.v1.InitClusterResponse
+	6,  // 53: flotilla.v1.ClusterService.GetServerInfo:output_type -> flotilla.v1.GetServerInfoResponse
+	9,  // 54: flotilla.v1.ClusterService.ListNodes:output_type -> flotilla.v1.ListNodesResponse
+	11, // 55: flotilla.v1.ClusterService.GetNode:output_type -> flotilla.v1.GetNodeResponse
+	14, // 56: flotilla.v1.ClusterService.DrainNode:output_type -> flotilla.v1.DrainNodeResponse
+	16, // 57: flotilla.v1.ClusterService.UndrainNode:output_type -> flotilla.v1.UndrainNodeResponse
+	18, // 58: flotilla.v1.ClusterService.CheckSafeToStop:output_type -> flotilla.v1.CheckSafeToStopResponse
+	20, // 59: flotilla.v1.ClusterService.DecommissionNode:output_type -> flotilla.v1.DecommissionNodeResponse
+	22, // 60: flotilla.v1.ClusterService.RecommissionNode:output_type -> flotilla.v1.RecommissionNodeResponse
+	24, // 61: flotilla.v1.ClusterService.RemoveNode:output_type -> flotilla.v1.RemoveNodeResponse
+	26, // 62: flotilla.v1.ClusterService.StartBalance:output_type -> flotilla.v1.StartBalanceResponse
+	29, // 63: flotilla.v1.ClusterService.GetBalance:output_type -> flotilla.v1.GetBalanceResponse
+	31, // 64: flotilla.v1.ClusterService.CancelBalance:output_type -> flotilla.v1.CancelBalanceResponse
+	4,  // 65: flotilla.v1.ClusterService.RaiseFeatureLevel:output_type -> flotilla.v1.RaiseFeatureLevelResponse
+	33, // 66: flotilla.v1.ClusterService.GetHealth:output_type -> flotilla.v1.GetHealthResponse
+	36, // 67: flotilla.v1.ClusterService.GetQuorum:output_type -> flotilla.v1.GetQuorumResponse
+	39, // 68: flotilla.v1.ClusterService.TransferLeadership:output_type -> flotilla.v1.TransferLeadershipResponse
+	41, // 69: flotilla.v1.ClusterService.GetMetadata:output_type -> flotilla.v1.GetMetadataResponse
+	44, // 70: flotilla.v1.ClusterService.WatchMetadata:output_type -> flotilla.v1.WatchMetadataResponse
+	52, // [52:71] is the sub-list for method output_type
+	33, // [33:52] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_cluster_proto_init() }

@@ -278,6 +278,17 @@ const (
 	ErrorReason_ERROR_REASON_UNAUTHENTICATED ErrorReason = 143
 	// PERMISSION_DENIED. This principal may not do that. Metadata: principal, action, resource.
 	ErrorReason_ERROR_REASON_PERMISSION_DENIED ErrorReason = 144
+	// NOT_FOUND. The session has ended, is of another root, or a lock was taken from it by force. Stop what its locks
+	// protected, then close it and open a new one. Metadata: path.
+	ErrorReason_ERROR_REASON_SESSION_NOT_FOUND ErrorReason = 160
+	// ABORTED. Others hold the lock or are ahead in its queue, and the time to wait is over. Metadata: name, owner (of the
+	// first of them).
+	ErrorReason_ERROR_REASON_LOCK_HELD ErrorReason = 161
+	// FAILED_PRECONDITION. The token does not hold the lock. Nothing was written. Metadata: name, token.
+	ErrorReason_ERROR_REASON_LOCK_FENCED ErrorReason = 162
+	// ABORTED. A key is not as the write expects it. Nothing was written. Read again and decide anew. Metadata: key, actual (its
+	// revision; 0: it does not exist).
+	ErrorReason_ERROR_REASON_REVISION_MISMATCH ErrorReason = 163
 )
 
 // Enum value maps for ErrorReason.
@@ -357,6 +368,10 @@ var (
 		142: "ERROR_REASON_PROTOCOL_MISMATCH",
 		143: "ERROR_REASON_UNAUTHENTICATED",
 		144: "ERROR_REASON_PERMISSION_DENIED",
+		160: "ERROR_REASON_SESSION_NOT_FOUND",
+		161: "ERROR_REASON_LOCK_HELD",
+		162: "ERROR_REASON_LOCK_FENCED",
+		163: "ERROR_REASON_REVISION_MISMATCH",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":              0,
@@ -433,6 +448,10 @@ var (
 		"ERROR_REASON_PROTOCOL_MISMATCH":        142,
 		"ERROR_REASON_UNAUTHENTICATED":          143,
 		"ERROR_REASON_PERMISSION_DENIED":        144,
+		"ERROR_REASON_SESSION_NOT_FOUND":        160,
+		"ERROR_REASON_LOCK_HELD":                161,
+		"ERROR_REASON_LOCK_FENCED":              162,
+		"ERROR_REASON_REVISION_MISMATCH":        163,
 	}
 )
 
@@ -651,7 +670,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\n" +
 	"RETRY_SAFE\x10\x01\x12\x17\n" +
 	"\x13RETRY_IF_IDEMPOTENT\x10\x02\x12\x0f\n" +
-	"\vRETRY_NEVER\x10\x03*\xd2\x19\n" +
+	"\vRETRY_NEVER\x10\x03*\x80\x1b\n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -730,7 +749,13 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x1aERROR_REASON_NODE_MISMATCH\x10\x8d\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
 	"\x1eERROR_REASON_PROTOCOL_MISMATCH\x10\x8e\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12+\n" +
 	"\x1cERROR_REASON_UNAUTHENTICATED\x10\x8f\x01\x1a\b\x8a\xb5\x18\x04\b\x10\x10\x03\x12-\n" +
-	"\x1eERROR_REASON_PERMISSION_DENIED\x10\x90\x01\x1a\b\x8a\xb5\x18\x04\b\a\x10\x03\"\x04\bA\x10O\"\x04\bX\x10b\"\x04\bm\x10w\"\x06\b\xa0\x01\x10\xc7\x01:`\n" +
+	"\x1eERROR_REASON_PERMISSION_DENIED\x10\x90\x01\x1a\b\x8a\xb5\x18\x04\b\a\x10\x03\x12-\n" +
+	"\x1eERROR_REASON_SESSION_NOT_FOUND\x10\xa0\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12%\n" +
+	"\x16ERROR_REASON_LOCK_HELD\x10\xa1\x01\x1a\b\x8a\xb5\x18\x04\b\n" +
+	"\x10\x03\x12'\n" +
+	"\x18ERROR_REASON_LOCK_FENCED\x10\xa2\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
+	"\x1eERROR_REASON_REVISION_MISMATCH\x10\xa3\x01\x1a\b\x8a\xb5\x18\x04\b\n" +
+	"\x10\x03\"\x04\bA\x10O\"\x04\bX\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
 	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraitsB4\n" +
 	"\vflotilla.v1B\vErrorsProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 

@@ -112,7 +112,7 @@ type PollRequest struct {
 	MaxRecords int32 `protobuf:"varint,7,opt,name=max_records,json=maxRecords,proto3" json:"max_records,omitempty"`
 	// Where the group begins in partitions in which it has no place yet. Default: the earliest record. An offset is refused, because
 	// partitions differ. What the first member of a topic says holds for the partitions that the topic has at that time; those that
-	// come later are read from their beginning.
+	// come later are read from their beginning, and so are topics that are made after the group asked for them.
 	Start *StartPosition `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
 	// How long the member may take until its next call, milliseconds. After that its partitions go to others. Default (0): 60,000.
 	// 5,000 to 3,600,000.
@@ -121,7 +121,12 @@ type PollRequest struct {
 	ReceiveBytesMax int32 `protobuf:"varint,10,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
 	// Passes a record that cannot be handled or received: the group goes on behind it. Only if it is the next one of its partition.
 	// Default: none.
-	Skip          *RecordPlace `protobuf:"bytes,11,opt,name=skip,proto3" json:"skip,omitempty"`
+	Skip *RecordPlace `protobuf:"bytes,11,opt,name=skip,proto3" json:"skip,omitempty"`
+	// Where the member runs, as nodes say it in their setting node.rack. As far as shares stay even, the member gets partitions whose
+	// preferred leaders are in this rack. That saves traffic between racks for members that read from leaders; the records of Poll go
+	// through the node that keeps the group in any case. Up to 128 printable ASCII characters without space. Without effect below
+	// feature level 4. Default: none.
+	Rack          string `protobuf:"bytes,12,opt,name=rack,proto3" json:"rack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +236,13 @@ func (x *PollRequest) GetSkip() *RecordPlace {
 		return x.Skip
 	}
 	return nil
+}
+
+func (x *PollRequest) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
 }
 
 // Names a record.
@@ -495,7 +507,10 @@ type PollNotice struct {
 	// Where the group goes on.
 	NextOffset int64 `protobuf:"varint,5,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	// For people: what happened, and what to do.
-	Message       string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	// NOTHING_ASSIGNED in an answer to Poll: when the first session of those members ends unless it calls again, milliseconds since
+	// 1970-01-01 UTC. Else 0.
+	HeldUntilMs   int64 `protobuf:"varint,7,opt,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,6 +585,13 @@ func (x *PollNotice) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *PollNotice) GetHeldUntilMs() int64 {
+	if x != nil {
+		return x.HeldUntilMs
+	}
+	return 0
 }
 
 // Which session to prolong.
@@ -940,6 +962,226 @@ func (*CommitOffsetsResponse) Descriptor() ([]byte, []int) {
 	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
+// Whose places to tell.
+type GetOffsetsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group. Required.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Only in this topic. Default: in all.
+	Topic         *TopicRef `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetOffsetsRequest) Reset() {
+	*x = GetOffsetsRequest{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetOffsetsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetOffsetsRequest) ProtoMessage() {}
+
+func (x *GetOffsetsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetOffsetsRequest.ProtoReflect.Descriptor instead.
+func (*GetOffsetsRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *GetOffsetsRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GetOffsetsRequest) GetTopic() *TopicRef {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+// A group's places.
+type GetOffsetsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By topic and partition, without epochs. Partitions in which the group has no place are left out.
+	Offsets       []*GroupOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetOffsetsResponse) Reset() {
+	*x = GetOffsetsResponse{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetOffsetsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetOffsetsResponse) ProtoMessage() {}
+
+func (x *GetOffsetsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetOffsetsResponse.ProtoReflect.Descriptor instead.
+func (*GetOffsetsResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *GetOffsetsResponse) GetOffsets() []*GroupOffset {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+// Which places to forget.
+type DeleteOffsetsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group. Required.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The topic. Required.
+	Topic *TopicRef `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Only in these partitions. Default: all.
+	Partitions []int32 `protobuf:"varint,3,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	// Tells what would happen, and changes nothing.
+	ValidateOnly  bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteOffsetsRequest) Reset() {
+	*x = DeleteOffsetsRequest{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteOffsetsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteOffsetsRequest) ProtoMessage() {}
+
+func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteOffsetsRequest.ProtoReflect.Descriptor instead.
+func (*DeleteOffsetsRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *DeleteOffsetsRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *DeleteOffsetsRequest) GetTopic() *TopicRef {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *DeleteOffsetsRequest) GetPartitions() []int32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *DeleteOffsetsRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// What was forgotten.
+type DeleteOffsetsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The places that the group had, by partition.
+	Offsets       []*GroupOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteOffsetsResponse) Reset() {
+	*x = DeleteOffsetsResponse{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteOffsetsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteOffsetsResponse) ProtoMessage() {}
+
+func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteOffsetsResponse.ProtoReflect.Descriptor instead.
+func (*DeleteOffsetsResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *DeleteOffsetsResponse) GetOffsets() []*GroupOffset {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
 // Which group to describe.
 type GetGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -953,7 +1195,7 @@ type GetGroupRequest struct {
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[12]
+	mi := &file_flotilla_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1207,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[12]
+	mi := &file_flotilla_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1220,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetGroupRequest) GetGroup() string {
@@ -1010,13 +1252,18 @@ type GetGroupResponse struct {
 	LastChangeTimeMs int64 `protobuf:"varint,5,opt,name=last_change_time_ms,json=lastChangeTimeMs,proto3" json:"last_change_time_ms,omitempty"`
 	// The node that keeps the group.
 	CoordinatorNodeId int32 `protobuf:"varint,6,opt,name=coordinator_node_id,json=coordinatorNodeId,proto3" json:"coordinator_node_id,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// How long it took after the last change until every partition was with its new member, milliseconds. Absent: it is not over, or not
+	// known, as below feature level 4.
+	LastChangeTookMs *int64 `protobuf:"varint,7,opt,name=last_change_took_ms,json=lastChangeTookMs,proto3,oneof" json:"last_change_took_ms,omitempty"`
+	// How many partitions are on their way to another member.
+	PartitionsChangingHands int32 `protobuf:"varint,8,opt,name=partitions_changing_hands,json=partitionsChangingHands,proto3" json:"partitions_changing_hands,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[13]
+	mi := &file_flotilla_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1028,7 +1275,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[13]
+	mi := &file_flotilla_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1041,7 +1288,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetGroupResponse) GetGroup() string {
@@ -1086,6 +1333,20 @@ func (x *GetGroupResponse) GetCoordinatorNodeId() int32 {
 	return 0
 }
 
+func (x *GetGroupResponse) GetLastChangeTookMs() int64 {
+	if x != nil && x.LastChangeTookMs != nil {
+		return *x.LastChangeTookMs
+	}
+	return 0
+}
+
+func (x *GetGroupResponse) GetPartitionsChangingHands() int32 {
+	if x != nil {
+		return x.PartitionsChangingHands
+	}
+	return 0
+}
+
 // A member of a group.
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1103,13 +1364,15 @@ type GroupMember struct {
 	BusySinceMs int64 `protobuf:"varint,6,opt,name=busy_since_ms,json=busySinceMs,proto3" json:"busy_since_ms,omitempty"`
 	// How long until its session ends, milliseconds, unless it calls.
 	SessionLeftMs int64 `protobuf:"varint,7,opt,name=session_left_ms,json=sessionLeftMs,proto3" json:"session_left_ms,omitempty"`
+	// Its rack. Empty: none.
+	Rack          string `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[14]
+	mi := &file_flotilla_v1_group_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1384,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[14]
+	mi := &file_flotilla_v1_group_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1397,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GroupMember) GetMember() string {
@@ -1186,6 +1449,13 @@ func (x *GroupMember) GetSessionLeftMs() int64 {
 	return 0
 }
 
+func (x *GroupMember) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
 // A partition as a group sees it.
 type GroupPartition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1203,14 +1473,20 @@ type GroupPartition struct {
 	// answer.
 	LagRecords *int64 `protobuf:"varint,6,opt,name=lag_records,json=lagRecords,proto3,oneof" json:"lag_records,omitempty"`
 	// How long the next of them has been waiting, by the time it was appended, milliseconds. 0: none waits. Absent: as above.
-	LagMs         *int64 `protobuf:"varint,7,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LagMs *int64 `protobuf:"varint,7,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"`
+	// For how long the place has not moved although records wait, milliseconds. 0: none waits. Absent: as above.
+	StandstillMs *int64 `protobuf:"varint,8,opt,name=standstill_ms,json=standstillMs,proto3,oneof" json:"standstill_ms,omitempty"`
+	// As PolledRecord.lost_deliveries, of the record at `offset`.
+	LostDeliveries int32 `protobuf:"varint,9,opt,name=lost_deliveries,json=lostDeliveries,proto3" json:"lost_deliveries,omitempty"`
+	// The size of the record at `offset`, bytes, if it was too large for a member that polls. Else 0.
+	NotReceivableBytes int64 `protobuf:"varint,10,opt,name=not_receivable_bytes,json=notReceivableBytes,proto3" json:"not_receivable_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[15]
+	mi := &file_flotilla_v1_group_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1498,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[15]
+	mi := &file_flotilla_v1_group_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1511,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GroupPartition) GetTopic() *TopicRef {
@@ -1287,6 +1563,27 @@ func (x *GroupPartition) GetLagMs() int64 {
 	return 0
 }
 
+func (x *GroupPartition) GetStandstillMs() int64 {
+	if x != nil && x.StandstillMs != nil {
+		return *x.StandstillMs
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetLostDeliveries() int32 {
+	if x != nil {
+		return x.LostDeliveries
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetNotReceivableBytes() int64 {
+	if x != nil {
+		return x.NotReceivableBytes
+	}
+	return 0
+}
+
 // Which groups to list.
 type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1302,7 +1599,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[16]
+	mi := &file_flotilla_v1_group_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1611,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[16]
+	mi := &file_flotilla_v1_group_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1624,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListGroupsRequest) GetNamePrefix() string {
@@ -1364,7 +1661,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[17]
+	mi := &file_flotilla_v1_group_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1673,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[17]
+	mi := &file_flotilla_v1_group_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1686,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*GroupSummary {
@@ -1421,7 +1718,7 @@ type GroupSummary struct {
 
 func (x *GroupSummary) Reset() {
 	*x = GroupSummary{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[18]
+	mi := &file_flotilla_v1_group_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1730,7 @@ func (x *GroupSummary) String() string {
 func (*GroupSummary) ProtoMessage() {}
 
 func (x *GroupSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[18]
+	mi := &file_flotilla_v1_group_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1743,7 @@ func (x *GroupSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSummary.ProtoReflect.Descriptor instead.
 func (*GroupSummary) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GroupSummary) GetGroup() string {
@@ -1491,7 +1788,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[19]
+	mi := &file_flotilla_v1_group_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1503,7 +1800,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[19]
+	mi := &file_flotilla_v1_group_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1516,7 +1813,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -1572,7 +1869,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[20]
+	mi := &file_flotilla_v1_group_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1881,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[20]
+	mi := &file_flotilla_v1_group_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1894,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -1624,7 +1921,7 @@ type OffsetChange struct {
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[21]
+	mi := &file_flotilla_v1_group_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1933,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[21]
+	mi := &file_flotilla_v1_group_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1946,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OffsetChange) GetTopic() *TopicRef {
@@ -1693,7 +1990,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[22]
+	mi := &file_flotilla_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +2002,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[22]
+	mi := &file_flotilla_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +2015,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -1744,7 +2041,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[23]
+	mi := &file_flotilla_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1756,7 +2053,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[23]
+	mi := &file_flotilla_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1769,7 +2066,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 // Who joins to read by itself, and what it has.
@@ -1791,14 +2088,16 @@ type JoinGroupRequest struct {
 	MaxWaitMs *int32 `protobuf:"varint,7,opt,name=max_wait_ms,json=maxWaitMs,proto3,oneof" json:"max_wait_ms,omitempty"`
 	// The partitions that the client reads at present, with their epochs. Those of the last answer that are not here go to others. Empty:
 	// none; also in the first call of a process.
-	Held          []*HeldPartition `protobuf:"bytes,8,rep,name=held,proto3" json:"held,omitempty"`
+	Held []*HeldPartition `protobuf:"bytes,8,rep,name=held,proto3" json:"held,omitempty"`
+	// As PollRequest.rack.
+	Rack          string `protobuf:"bytes,9,opt,name=rack,proto3" json:"rack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinGroupRequest) Reset() {
 	*x = JoinGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[24]
+	mi := &file_flotilla_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +2109,7 @@ func (x *JoinGroupRequest) String() string {
 func (*JoinGroupRequest) ProtoMessage() {}
 
 func (x *JoinGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[24]
+	mi := &file_flotilla_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +2122,7 @@ func (x *JoinGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinGroupRequest.ProtoReflect.Descriptor instead.
 func (*JoinGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JoinGroupRequest) GetGroup() string {
@@ -1882,6 +2181,13 @@ func (x *JoinGroupRequest) GetHeld() []*HeldPartition {
 	return nil
 }
 
+func (x *JoinGroupRequest) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
 // A partition that a member reads.
 type HeldPartition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1897,7 +2203,7 @@ type HeldPartition struct {
 
 func (x *HeldPartition) Reset() {
 	*x = HeldPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	mi := &file_flotilla_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +2215,7 @@ func (x *HeldPartition) String() string {
 func (*HeldPartition) ProtoMessage() {}
 
 func (x *HeldPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	mi := &file_flotilla_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2228,7 @@ func (x *HeldPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldPartition.ProtoReflect.Descriptor instead.
 func (*HeldPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *HeldPartition) GetTopic() *TopicRef {
@@ -1959,7 +2265,7 @@ type JoinGroupResponse struct {
 
 func (x *JoinGroupResponse) Reset() {
 	*x = JoinGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[26]
+	mi := &file_flotilla_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2277,7 @@ func (x *JoinGroupResponse) String() string {
 func (*JoinGroupResponse) ProtoMessage() {}
 
 func (x *JoinGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[26]
+	mi := &file_flotilla_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2290,7 @@ func (x *JoinGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinGroupResponse.ProtoReflect.Descriptor instead.
 func (*JoinGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JoinGroupResponse) GetPartitions() []*AssignedPartition {
@@ -2022,7 +2328,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[27]
+	mi := &file_flotilla_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2340,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[27]
+	mi := &file_flotilla_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2353,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AssignedPartition) GetTopic() *TopicRef {
@@ -2118,7 +2424,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[28]
+	mi := &file_flotilla_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2436,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[28]
+	mi := &file_flotilla_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2449,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ConsumeRequest) GetStart() *ConsumeStart {
@@ -2224,13 +2530,15 @@ type ConsumeStart struct {
 	AcceptedCodecs []Codec `protobuf:"varint,8,rep,packed,name=accepted_codecs,json=acceptedCodecs,proto3,enum=flotilla.v1.Codec" json:"accepted_codecs,omitempty"`
 	// What the client can receive in one message, bytes, as in FetchRequest.
 	ReceiveBytesMax int32 `protobuf:"varint,9,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As PollRequest.rack. Open the stream at a node of that rack.
+	Rack          string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[29]
+	mi := &file_flotilla_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2242,7 +2550,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[29]
+	mi := &file_flotilla_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2255,7 +2563,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConsumeStart) GetGroup() string {
@@ -2321,6 +2629,13 @@ func (x *ConsumeStart) GetReceiveBytesMax() int32 {
 	return 0
 }
 
+func (x *ConsumeStart) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
 // What the broker says on a Consume stream.
 type ConsumeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2343,7 +2658,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[30]
+	mi := &file_flotilla_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2670,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[30]
+	mi := &file_flotilla_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2683,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConsumeResponse) GetEvent() isConsumeResponse_Event {
@@ -2523,7 +2838,7 @@ type ConsumeCommitted struct {
 
 func (x *ConsumeCommitted) Reset() {
 	*x = ConsumeCommitted{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[31]
+	mi := &file_flotilla_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2850,7 @@ func (x *ConsumeCommitted) String() string {
 func (*ConsumeCommitted) ProtoMessage() {}
 
 func (x *ConsumeCommitted) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[31]
+	mi := &file_flotilla_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2863,7 @@ func (x *ConsumeCommitted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeCommitted.ProtoReflect.Descriptor instead.
 func (*ConsumeCommitted) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConsumeCommitted) GetOffsets() []*GroupOffset {
@@ -2569,7 +2884,7 @@ var File_flotilla_v1_group_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17flotilla/v1/group.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/consume.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\x84\x03\n" +
+	"\x17flotilla/v1/group.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/consume.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\x98\x03\n" +
 	"\vPollRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -2584,7 +2899,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"session_ms\x18\t \x01(\x05R\tsessionMs\x12*\n" +
 	"\x11receive_bytes_max\x18\n" +
 	" \x01(\x05R\x0freceiveBytesMax\x12,\n" +
-	"\x04skip\x18\v \x01(\v2\x18.flotilla.v1.RecordPlaceR\x04skipB\x0e\n" +
+	"\x04skip\x18\v \x01(\v2\x18.flotilla.v1.RecordPlaceR\x04skip\x12\x12\n" +
+	"\x04rack\x18\f \x01(\tR\x04rackB\x0e\n" +
 	"\f_max_wait_ms\"Y\n" +
 	"\vRecordPlace\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
@@ -2606,7 +2922,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x0flost_deliveries\x18\x15 \x01(\x05R\x0elostDeliveriesB\x06\n" +
 	"\x04_keyB\b\n" +
 	"\x06_valueB\x0f\n" +
-	"\r_timestamp_msJ\x04\b\x05\x10\x11\"\xc4\x01\n" +
+	"\r_timestamp_msJ\x04\b\x05\x10\x11\"\xe8\x01\n" +
 	"\n" +
 	"PollNotice\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.flotilla.v1.PollNoticeKindR\x04kind\x12\x14\n" +
@@ -2615,7 +2931,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x1f\n" +
 	"\vnext_offset\x18\x05 \x01(\x03R\n" +
 	"nextOffset\x12\x18\n" +
-	"\amessage\x18\x06 \x01(\tR\amessage\"@\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\x12\"\n" +
+	"\rheld_until_ms\x18\a \x01(\x03R\vheldUntilMs\"@\n" +
 	"\x10HeartbeatRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\"\x13\n" +
@@ -2634,10 +2951,24 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\"\x17\n" +
-	"\x15CommitOffsetsResponse\"B\n" +
+	"\x15CommitOffsetsResponse\"V\n" +
+	"\x11GetOffsetsRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
+	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\"H\n" +
+	"\x12GetOffsetsResponse\x122\n" +
+	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\"\x9e\x01\n" +
+	"\x14DeleteOffsetsRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
+	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x03 \x03(\x05R\n" +
+	"partitions\x12#\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\"K\n" +
+	"\x15DeleteOffsetsResponse\x122\n" +
+	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\"B\n" +
 	"\x0fGetGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x19\n" +
-	"\bwith_lag\x18\x02 \x01(\bR\awithLag\"\x99\x02\n" +
+	"\bwith_lag\x18\x02 \x01(\bR\awithLag\"\xa1\x03\n" +
 	"\x10GetGroupResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\amembers\x18\x02 \x03(\v2\x18.flotilla.v1.GroupMemberR\amembers\x12;\n" +
@@ -2647,7 +2978,10 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\vlast_change\x18\x04 \x01(\tR\n" +
 	"lastChange\x12-\n" +
 	"\x13last_change_time_ms\x18\x05 \x01(\x03R\x10lastChangeTimeMs\x12.\n" +
-	"\x13coordinator_node_id\x18\x06 \x01(\x05R\x11coordinatorNodeId\"\xdf\x01\n" +
+	"\x13coordinator_node_id\x18\x06 \x01(\x05R\x11coordinatorNodeId\x122\n" +
+	"\x13last_change_took_ms\x18\a \x01(\x03H\x00R\x10lastChangeTookMs\x88\x01\x01\x12:\n" +
+	"\x19partitions_changing_hands\x18\b \x01(\x05R\x17partitionsChangingHandsB\x16\n" +
+	"\x14_last_change_took_ms\"\xf3\x01\n" +
 	"\vGroupMember\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x18\n" +
@@ -2657,7 +2991,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"partitions\x18\x05 \x01(\x05R\n" +
 	"partitions\x12\"\n" +
 	"\rbusy_since_ms\x18\x06 \x01(\x03R\vbusySinceMs\x12&\n" +
-	"\x0fsession_left_ms\x18\a \x01(\x03R\rsessionLeftMs\"\x9e\x02\n" +
+	"\x0fsession_left_ms\x18\a \x01(\x03R\rsessionLeftMs\x12\x12\n" +
+	"\x04rack\x18\b \x01(\tR\x04rack\"\xb5\x03\n" +
 	"\x0eGroupPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1b\n" +
@@ -2666,10 +3001,15 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x0ecommit_time_ms\x18\x05 \x01(\x03R\fcommitTimeMs\x12$\n" +
 	"\vlag_records\x18\x06 \x01(\x03H\x01R\n" +
 	"lagRecords\x88\x01\x01\x12\x1a\n" +
-	"\x06lag_ms\x18\a \x01(\x03H\x02R\x05lagMs\x88\x01\x01B\t\n" +
+	"\x06lag_ms\x18\a \x01(\x03H\x02R\x05lagMs\x88\x01\x01\x12(\n" +
+	"\rstandstill_ms\x18\b \x01(\x03H\x03R\fstandstillMs\x88\x01\x01\x12'\n" +
+	"\x0flost_deliveries\x18\t \x01(\x05R\x0elostDeliveries\x120\n" +
+	"\x14not_receivable_bytes\x18\n" +
+	" \x01(\x03R\x12notReceivableBytesB\t\n" +
 	"\a_offsetB\x0e\n" +
 	"\f_lag_recordsB\t\n" +
-	"\a_lag_ms\"p\n" +
+	"\a_lag_msB\x10\n" +
+	"\x0e_standstill_ms\"p\n" +
 	"\x11ListGroupsRequest\x12\x1f\n" +
 	"\vname_prefix\x18\x01 \x01(\tR\n" +
 	"namePrefix\x12\x1b\n" +
@@ -2707,7 +3047,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13DeleteGroupResponse\"\xaa\x02\n" +
+	"\x13DeleteGroupResponse\"\xbe\x02\n" +
 	"\x10JoinGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -2717,7 +3057,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"session_ms\x18\x05 \x01(\x05R\tsessionMs\x120\n" +
 	"\x05start\x18\x06 \x01(\v2\x1a.flotilla.v1.StartPositionR\x05start\x12#\n" +
 	"\vmax_wait_ms\x18\a \x01(\x05H\x00R\tmaxWaitMs\x88\x01\x01\x12.\n" +
-	"\x04held\x18\b \x03(\v2\x1a.flotilla.v1.HeldPartitionR\x04heldB\x0e\n" +
+	"\x04held\x18\b \x03(\v2\x1a.flotilla.v1.HeldPartitionR\x04held\x12\x12\n" +
+	"\x04rack\x18\t \x01(\tR\x04rackB\x0e\n" +
 	"\f_max_wait_ms\"p\n" +
 	"\rHeldPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
@@ -2743,7 +3084,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\aresumed\x18\x05 \x03(\v2\x1a.flotilla.v1.HeldPartitionR\aresumed\x12.\n" +
 	"\x05seeks\x18\x06 \x03(\v2\x18.flotilla.v1.GroupOffsetR\x05seeks\x12,\n" +
 	"\x12credit_bytes_total\x18\a \x01(\x03R\x10creditBytesTotal\x12\x14\n" +
-	"\x05leave\x18\b \x01(\bR\x05leave\"\xe3\x02\n" +
+	"\x05leave\x18\b \x01(\bR\x05leave\"\xf7\x02\n" +
 	"\fConsumeStart\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -2754,7 +3095,9 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x05begin\x18\x06 \x01(\v2\x1a.flotilla.v1.StartPositionR\x05begin\x12&\n" +
 	"\fcredit_bytes\x18\a \x01(\x03H\x00R\vcreditBytes\x88\x01\x01\x12;\n" +
 	"\x0faccepted_codecs\x18\b \x03(\x0e2\x12.flotilla.v1.CodecR\x0eacceptedCodecs\x12*\n" +
-	"\x11receive_bytes_max\x18\t \x01(\x05R\x0freceiveBytesMaxB\x0f\n" +
+	"\x11receive_bytes_max\x18\t \x01(\x05R\x0freceiveBytesMax\x12\x12\n" +
+	"\x04rack\x18\n" +
+	" \x01(\tR\x04rackB\x0f\n" +
 	"\r_credit_bytes\"\xe5\x03\n" +
 	"\x0fConsumeResponse\x12<\n" +
 	"\bassigned\x18\x01 \x01(\v2\x1e.flotilla.v1.AssignedPartitionH\x00R\bassigned\x12:\n" +
@@ -2775,7 +3118,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x1fPOLL_NOTICE_KIND_NOT_RECEIVABLE\x10\x02\x12\x1c\n" +
 	"\x18POLL_NOTICE_KIND_LOG_CUT\x10\x03\x12%\n" +
 	"!POLL_NOTICE_KIND_NOTHING_ASSIGNED\x10\x04\x12\"\n" +
-	"\x1ePOLL_NOTICE_KIND_TOPIC_MISSING\x10\x052\x93\x06\n" +
+	"\x1ePOLL_NOTICE_KIND_TOPIC_MISSING\x10\x052\xba\a\n" +
 	"\fGroupService\x12;\n" +
 	"\x04Poll\x12\x18.flotilla.v1.PollRequest\x1a\x19.flotilla.v1.PollResponse\x12H\n" +
 	"\aConsume\x12\x1b.flotilla.v1.ConsumeRequest\x1a\x1c.flotilla.v1.ConsumeResponse(\x010\x01\x12J\n" +
@@ -2783,7 +3126,10 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\tHeartbeat\x12\x1d.flotilla.v1.HeartbeatRequest\x1a\x1e.flotilla.v1.HeartbeatResponse\x12M\n" +
 	"\n" +
 	"LeaveGroup\x12\x1e.flotilla.v1.LeaveGroupRequest\x1a\x1f.flotilla.v1.LeaveGroupResponse\x12V\n" +
-	"\rCommitOffsets\x12!.flotilla.v1.CommitOffsetsRequest\x1a\".flotilla.v1.CommitOffsetsResponse\x12G\n" +
+	"\rCommitOffsets\x12!.flotilla.v1.CommitOffsetsRequest\x1a\".flotilla.v1.CommitOffsetsResponse\x12M\n" +
+	"\n" +
+	"GetOffsets\x12\x1e.flotilla.v1.GetOffsetsRequest\x1a\x1f.flotilla.v1.GetOffsetsResponse\x12V\n" +
+	"\rDeleteOffsets\x12!.flotilla.v1.DeleteOffsetsRequest\x1a\".flotilla.v1.DeleteOffsetsResponse\x12G\n" +
 	"\bGetGroup\x12\x1c.flotilla.v1.GetGroupRequest\x1a\x1d.flotilla.v1.GetGroupResponse\x12M\n" +
 	"\n" +
 	"ListGroups\x12\x1e.flotilla.v1.ListGroupsRequest\x1a\x1f.flotilla.v1.ListGroupsResponse\x12S\n" +
@@ -2805,7 +3151,7 @@ func file_flotilla_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_flotilla_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_flotilla_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_flotilla_v1_group_proto_goTypes = []any{
 	(PollNoticeKind)(0),           // 0: flotilla.v1.PollNoticeKind
 	(*PollRequest)(nil),           // 1: flotilla.v1.PollRequest
@@ -2820,101 +3166,113 @@ var file_flotilla_v1_group_proto_goTypes = []any{
 	(*CommitOffsetsRequest)(nil),  // 10: flotilla.v1.CommitOffsetsRequest
 	(*GroupOffset)(nil),           // 11: flotilla.v1.GroupOffset
 	(*CommitOffsetsResponse)(nil), // 12: flotilla.v1.CommitOffsetsResponse
-	(*GetGroupRequest)(nil),       // 13: flotilla.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),      // 14: flotilla.v1.GetGroupResponse
-	(*GroupMember)(nil),           // 15: flotilla.v1.GroupMember
-	(*GroupPartition)(nil),        // 16: flotilla.v1.GroupPartition
-	(*ListGroupsRequest)(nil),     // 17: flotilla.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),    // 18: flotilla.v1.ListGroupsResponse
-	(*GroupSummary)(nil),          // 19: flotilla.v1.GroupSummary
-	(*ResetOffsetsRequest)(nil),   // 20: flotilla.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),  // 21: flotilla.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),          // 22: flotilla.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),    // 23: flotilla.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),   // 24: flotilla.v1.DeleteGroupResponse
-	(*JoinGroupRequest)(nil),      // 25: flotilla.v1.JoinGroupRequest
-	(*HeldPartition)(nil),         // 26: flotilla.v1.HeldPartition
-	(*JoinGroupResponse)(nil),     // 27: flotilla.v1.JoinGroupResponse
-	(*AssignedPartition)(nil),     // 28: flotilla.v1.AssignedPartition
-	(*ConsumeRequest)(nil),        // 29: flotilla.v1.ConsumeRequest
-	(*ConsumeStart)(nil),          // 30: flotilla.v1.ConsumeStart
-	(*ConsumeResponse)(nil),       // 31: flotilla.v1.ConsumeResponse
-	(*ConsumeCommitted)(nil),      // 32: flotilla.v1.ConsumeCommitted
-	(*StartPosition)(nil),         // 33: flotilla.v1.StartPosition
-	(*Header)(nil),                // 34: flotilla.v1.Header
-	(*TopicRef)(nil),              // 35: flotilla.v1.TopicRef
-	(Codec)(0),                    // 36: flotilla.v1.Codec
-	(*FetchedPartition)(nil),      // 37: flotilla.v1.FetchedPartition
-	(*CaughtUp)(nil),              // 38: flotilla.v1.CaughtUp
-	(*Heartbeat)(nil),             // 39: flotilla.v1.Heartbeat
-	(*Error)(nil),                 // 40: flotilla.v1.Error
+	(*GetOffsetsRequest)(nil),     // 13: flotilla.v1.GetOffsetsRequest
+	(*GetOffsetsResponse)(nil),    // 14: flotilla.v1.GetOffsetsResponse
+	(*DeleteOffsetsRequest)(nil),  // 15: flotilla.v1.DeleteOffsetsRequest
+	(*DeleteOffsetsResponse)(nil), // 16: flotilla.v1.DeleteOffsetsResponse
+	(*GetGroupRequest)(nil),       // 17: flotilla.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),      // 18: flotilla.v1.GetGroupResponse
+	(*GroupMember)(nil),           // 19: flotilla.v1.GroupMember
+	(*GroupPartition)(nil),        // 20: flotilla.v1.GroupPartition
+	(*ListGroupsRequest)(nil),     // 21: flotilla.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),    // 22: flotilla.v1.ListGroupsResponse
+	(*GroupSummary)(nil),          // 23: flotilla.v1.GroupSummary
+	(*ResetOffsetsRequest)(nil),   // 24: flotilla.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),  // 25: flotilla.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),          // 26: flotilla.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),    // 27: flotilla.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),   // 28: flotilla.v1.DeleteGroupResponse
+	(*JoinGroupRequest)(nil),      // 29: flotilla.v1.JoinGroupRequest
+	(*HeldPartition)(nil),         // 30: flotilla.v1.HeldPartition
+	(*JoinGroupResponse)(nil),     // 31: flotilla.v1.JoinGroupResponse
+	(*AssignedPartition)(nil),     // 32: flotilla.v1.AssignedPartition
+	(*ConsumeRequest)(nil),        // 33: flotilla.v1.ConsumeRequest
+	(*ConsumeStart)(nil),          // 34: flotilla.v1.ConsumeStart
+	(*ConsumeResponse)(nil),       // 35: flotilla.v1.ConsumeResponse
+	(*ConsumeCommitted)(nil),      // 36: flotilla.v1.ConsumeCommitted
+	(*StartPosition)(nil),         // 37: flotilla.v1.StartPosition
+	(*Header)(nil),                // 38: flotilla.v1.Header
+	(*TopicRef)(nil),              // 39: flotilla.v1.TopicRef
+	(Codec)(0),                    // 40: flotilla.v1.Codec
+	(*FetchedPartition)(nil),      // 41: flotilla.v1.FetchedPartition
+	(*CaughtUp)(nil),              // 42: flotilla.v1.CaughtUp
+	(*Heartbeat)(nil),             // 43: flotilla.v1.Heartbeat
+	(*Error)(nil),                 // 44: flotilla.v1.Error
 }
 var file_flotilla_v1_group_proto_depIdxs = []int32{
-	33, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
+	37, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
 	2,  // 1: flotilla.v1.PollRequest.skip:type_name -> flotilla.v1.RecordPlace
 	4,  // 2: flotilla.v1.PollResponse.records:type_name -> flotilla.v1.PolledRecord
 	5,  // 3: flotilla.v1.PollResponse.notices:type_name -> flotilla.v1.PollNotice
-	34, // 4: flotilla.v1.PolledRecord.headers:type_name -> flotilla.v1.Header
+	38, // 4: flotilla.v1.PolledRecord.headers:type_name -> flotilla.v1.Header
 	0,  // 5: flotilla.v1.PollNotice.kind:type_name -> flotilla.v1.PollNoticeKind
 	11, // 6: flotilla.v1.CommitOffsetsRequest.offsets:type_name -> flotilla.v1.GroupOffset
-	35, // 7: flotilla.v1.GroupOffset.topic:type_name -> flotilla.v1.TopicRef
-	15, // 8: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
-	16, // 9: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
-	35, // 10: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
-	19, // 11: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
-	35, // 12: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	33, // 13: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
-	22, // 14: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
-	35, // 15: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
-	33, // 16: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
-	26, // 17: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
-	35, // 18: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
-	28, // 19: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
-	5,  // 20: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
-	35, // 21: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
-	30, // 22: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
-	11, // 23: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
-	26, // 24: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
-	26, // 25: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
-	26, // 26: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
-	11, // 27: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
-	33, // 28: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
-	36, // 29: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
-	28, // 30: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
-	28, // 31: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
-	28, // 32: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
-	37, // 33: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
-	32, // 34: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
-	5,  // 35: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
-	38, // 36: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
-	39, // 37: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	11, // 38: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
-	40, // 39: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
-	1,  // 40: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
-	29, // 41: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
-	25, // 42: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
-	6,  // 43: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
-	8,  // 44: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
-	10, // 45: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
-	13, // 46: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
-	17, // 47: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
-	20, // 48: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
-	23, // 49: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
-	3,  // 50: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
-	31, // 51: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
-	27, // 52: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
-	7,  // 53: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
-	9,  // 54: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
-	12, // 55: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
-	14, // 56: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
-	18, // 57: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
-	21, // 58: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
-	24, // 59: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
-	50, // [50:60] is the sub-list for method output_type
-	40, // [40:50] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	39, // 7: flotilla.v1.GroupOffset.topic:type_name -> flotilla.v1.TopicRef
+	39, // 8: flotilla.v1.GetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	11, // 9: flotilla.v1.GetOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
+	39, // 10: flotilla.v1.DeleteOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	11, // 11: flotilla.v1.DeleteOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
+	19, // 12: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
+	20, // 13: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
+	39, // 14: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
+	23, // 15: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
+	39, // 16: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	37, // 17: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
+	26, // 18: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
+	39, // 19: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
+	37, // 20: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
+	30, // 21: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
+	39, // 22: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
+	32, // 23: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
+	5,  // 24: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
+	39, // 25: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
+	34, // 26: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
+	11, // 27: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
+	30, // 28: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
+	30, // 29: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
+	30, // 30: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
+	11, // 31: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
+	37, // 32: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
+	40, // 33: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
+	32, // 34: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
+	32, // 35: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
+	32, // 36: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
+	41, // 37: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
+	36, // 38: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
+	5,  // 39: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
+	42, // 40: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
+	43, // 41: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	11, // 42: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
+	44, // 43: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
+	1,  // 44: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
+	33, // 45: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
+	29, // 46: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
+	6,  // 47: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
+	8,  // 48: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
+	10, // 49: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
+	13, // 50: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
+	15, // 51: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
+	17, // 52: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
+	21, // 53: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
+	24, // 54: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
+	27, // 55: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
+	3,  // 56: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
+	35, // 57: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
+	31, // 58: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
+	7,  // 59: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
+	9,  // 60: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
+	12, // 61: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
+	14, // 62: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
+	16, // 63: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
+	18, // 64: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
+	22, // 65: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
+	25, // 66: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
+	28, // 67: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
+	56, // [56:68] is the sub-list for method output_type
+	44, // [44:56] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_group_proto_init() }
@@ -2928,11 +3286,12 @@ func file_flotilla_v1_group_proto_init() {
 	file_flotilla_v1_records_proto_init()
 	file_flotilla_v1_group_proto_msgTypes[0].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[3].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[15].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[21].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[24].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[29].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[30].OneofWrappers = []any{
+	file_flotilla_v1_group_proto_msgTypes[17].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[19].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[25].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[28].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[33].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[34].OneofWrappers = []any{
 		(*ConsumeResponse_Assigned)(nil),
 		(*ConsumeResponse_Revoked)(nil),
 		(*ConsumeResponse_Lost)(nil),
@@ -2948,7 +3307,7 @@ func file_flotilla_v1_group_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_group_proto_rawDesc), len(file_flotilla_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   32,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

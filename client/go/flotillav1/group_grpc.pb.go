@@ -26,6 +26,8 @@ const (
 	GroupService_Heartbeat_FullMethodName     = "/flotilla.v1.GroupService/Heartbeat"
 	GroupService_LeaveGroup_FullMethodName    = "/flotilla.v1.GroupService/LeaveGroup"
 	GroupService_CommitOffsets_FullMethodName = "/flotilla.v1.GroupService/CommitOffsets"
+	GroupService_GetOffsets_FullMethodName    = "/flotilla.v1.GroupService/GetOffsets"
+	GroupService_DeleteOffsets_FullMethodName = "/flotilla.v1.GroupService/DeleteOffsets"
 	GroupService_GetGroup_FullMethodName      = "/flotilla.v1.GroupService/GetGroup"
 	GroupService_ListGroups_FullMethodName    = "/flotilla.v1.GroupService/ListGroups"
 	GroupService_ResetOffsets_FullMethodName  = "/flotilla.v1.GroupService/ResetOffsets"
@@ -101,6 +103,17 @@ type GroupServiceClient interface {
 	// member's any more, or was reset since; metadata: topic, partition), MEMBER_REPLACED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
 	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe.
 	CommitOffsets(ctx context.Context, in *CommitOffsetsRequest, opts ...grpc.CallOption) (*CommitOffsetsResponse, error)
+	// Returns a group's places: where a program goes on that keeps its offsets here. A group that does not exist has none.
+	//
+	// Errors: TOPIC_NOT_FOUND, UNSUPPORTED (the cluster's feature level is below 4; GetGroup tells the places there), INVALID_ARGUMENT.
+	// Retry: safe, it only reads.
+	GetOffsets(ctx context.Context, in *GetOffsetsRequest, opts ...grpc.CallOption) (*GetOffsetsResponse, error)
+	// Forgets a group's places in a topic that none of its members asks for, so that no lag is told for it any more. A member that asks
+	// for the topic later begins at its `start`.
+	//
+	// Errors: CONSUMER_GROUP_NOT_FOUND, CONSUMER_GROUP_ACTIVE (a member asks for the topic), TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
+	// UNSUPPORTED (the cluster's feature level is below 4), INVALID_ARGUMENT. Retry: safe; then the answer lists nothing.
+	DeleteOffsets(ctx context.Context, in *DeleteOffsetsRequest, opts ...grpc.CallOption) (*DeleteOffsetsResponse, error)
 	// Tells how far a group is: its members, and for each partition the place, who has it, and what waits.
 	//
 	// Errors: CONSUMER_GROUP_NOT_FOUND, COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe, it only reads.
@@ -187,6 +200,26 @@ func (c *groupServiceClient) CommitOffsets(ctx context.Context, in *CommitOffset
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CommitOffsetsResponse)
 	err := c.cc.Invoke(ctx, GroupService_CommitOffsets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) GetOffsets(ctx context.Context, in *GetOffsetsRequest, opts ...grpc.CallOption) (*GetOffsetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetOffsetsResponse)
+	err := c.cc.Invoke(ctx, GroupService_GetOffsets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) DeleteOffsets(ctx context.Context, in *DeleteOffsetsRequest, opts ...grpc.CallOption) (*DeleteOffsetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteOffsetsResponse)
+	err := c.cc.Invoke(ctx, GroupService_DeleteOffsets_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -302,6 +335,17 @@ type GroupServiceServer interface {
 	// member's any more, or was reset since; metadata: topic, partition), MEMBER_REPLACED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
 	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe.
 	CommitOffsets(context.Context, *CommitOffsetsRequest) (*CommitOffsetsResponse, error)
+	// Returns a group's places: where a program goes on that keeps its offsets here. A group that does not exist has none.
+	//
+	// Errors: TOPIC_NOT_FOUND, UNSUPPORTED (the cluster's feature level is below 4; GetGroup tells the places there), INVALID_ARGUMENT.
+	// Retry: safe, it only reads.
+	GetOffsets(context.Context, *GetOffsetsRequest) (*GetOffsetsResponse, error)
+	// Forgets a group's places in a topic that none of its members asks for, so that no lag is told for it any more. A member that asks
+	// for the topic later begins at its `start`.
+	//
+	// Errors: CONSUMER_GROUP_NOT_FOUND, CONSUMER_GROUP_ACTIVE (a member asks for the topic), TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
+	// UNSUPPORTED (the cluster's feature level is below 4), INVALID_ARGUMENT. Retry: safe; then the answer lists nothing.
+	DeleteOffsets(context.Context, *DeleteOffsetsRequest) (*DeleteOffsetsResponse, error)
 	// Tells how far a group is: its members, and for each partition the place, who has it, and what waits.
 	//
 	// Errors: CONSUMER_GROUP_NOT_FOUND, COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe, it only reads.
@@ -348,6 +392,12 @@ func (UnimplementedGroupServiceServer) LeaveGroup(context.Context, *LeaveGroupRe
 }
 func (UnimplementedGroupServiceServer) CommitOffsets(context.Context, *CommitOffsetsRequest) (*CommitOffsetsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CommitOffsets not implemented")
+}
+func (UnimplementedGroupServiceServer) GetOffsets(context.Context, *GetOffsetsRequest) (*GetOffsetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetOffsets not implemented")
+}
+func (UnimplementedGroupServiceServer) DeleteOffsets(context.Context, *DeleteOffsetsRequest) (*DeleteOffsetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteOffsets not implemented")
 }
 func (UnimplementedGroupServiceServer) GetGroup(context.Context, *GetGroupRequest) (*GetGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetGroup not implemented")
@@ -479,6 +529,42 @@ func _GroupService_CommitOffsets_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _GroupService_GetOffsets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetOffsetsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).GetOffsets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_GetOffsets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).GetOffsets(ctx, req.(*GetOffsetsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _GroupService_DeleteOffsets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteOffsetsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).DeleteOffsets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_DeleteOffsets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).DeleteOffsets(ctx, req.(*DeleteOffsetsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _GroupService_GetGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetGroupRequest)
 	if err := dec(in); err != nil {
@@ -577,6 +663,14 @@ var GroupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CommitOffsets",
 			Handler:    _GroupService_CommitOffsets_Handler,
+		},
+		{
+			MethodName: "GetOffsets",
+			Handler:    _GroupService_GetOffsets_Handler,
+		},
+		{
+			MethodName: "DeleteOffsets",
+			Handler:    _GroupService_DeleteOffsets_Handler,
 		},
 		{
 			MethodName: "GetGroup",

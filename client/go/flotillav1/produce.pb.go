@@ -238,8 +238,12 @@ type ProduceRequest struct {
 	// for items with a producer id and without a partition, see ProduceService. Default: as many as the topic
 	// has. Errors: INVALID_ARGUMENT.
 	PartitionCount int32 `protobuf:"varint,4,opt,name=partition_count,json=partitionCount,proto3" json:"partition_count,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Appends only for the holder of a lock (coordination.proto). A partition asks the coordinator about a token that is new to
+	// it, and from then on refuses smaller ones. A duplicate is recognised before this is looked at. Needs feature level 4.
+	// Absent: no condition. Errors: LOCK_FENCED, which uses up no sequence and does not end the producer; UNSUPPORTED.
+	Fence         *Fence `protobuf:"bytes,32,opt,name=fence,proto3" json:"fence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProduceRequest) Reset() {
@@ -300,6 +304,68 @@ func (x *ProduceRequest) GetPartitionCount() int32 {
 	return 0
 }
 
+func (x *ProduceRequest) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+// Says under which lock a write is made.
+type Fence struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The path of the lock or the election. Required.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The token of the grant, from 1. Required.
+	Token         int64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fence) Reset() {
+	*x = Fence{}
+	mi := &file_flotilla_v1_produce_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fence) ProtoMessage() {}
+
+func (x *Fence) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_produce_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fence.ProtoReflect.Descriptor instead.
+func (*Fence) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Fence) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Fence) GetToken() int64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 // One batch, and where it goes.
 type ProduceItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -331,7 +397,7 @@ type ProduceItem struct {
 
 func (x *ProduceItem) Reset() {
 	*x = ProduceItem{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[3]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +409,7 @@ func (x *ProduceItem) String() string {
 func (*ProduceItem) ProtoMessage() {}
 
 func (x *ProduceItem) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[3]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +422,7 @@ func (x *ProduceItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceItem.ProtoReflect.Descriptor instead.
 func (*ProduceItem) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ProduceItem) GetPartition() int32 {
@@ -411,7 +477,7 @@ type ProduceResponse struct {
 
 func (x *ProduceResponse) Reset() {
 	*x = ProduceResponse{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[4]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -423,7 +489,7 @@ func (x *ProduceResponse) String() string {
 func (*ProduceResponse) ProtoMessage() {}
 
 func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[4]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -436,7 +502,7 @@ func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceResponse.ProtoReflect.Descriptor instead.
 func (*ProduceResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{4}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ProduceResponse) GetResults() []*ProduceResult {
@@ -475,7 +541,7 @@ type ProduceResult struct {
 
 func (x *ProduceResult) Reset() {
 	*x = ProduceResult{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +553,7 @@ func (x *ProduceResult) String() string {
 func (*ProduceResult) ProtoMessage() {}
 
 func (x *ProduceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +566,7 @@ func (x *ProduceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceResult.ProtoReflect.Descriptor instead.
 func (*ProduceResult) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{5}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ProduceResult) GetError() *Error {
@@ -541,7 +607,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +619,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +632,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{6}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Placement) GetPartition() int32 {
@@ -631,7 +697,7 @@ type ProduceStreamRequest struct {
 
 func (x *ProduceStreamRequest) Reset() {
 	*x = ProduceStreamRequest{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +709,7 @@ func (x *ProduceStreamRequest) String() string {
 func (*ProduceStreamRequest) ProtoMessage() {}
 
 func (x *ProduceStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +722,7 @@ func (x *ProduceStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceStreamRequest.ProtoReflect.Descriptor instead.
 func (*ProduceStreamRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{7}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ProduceStreamRequest) GetCorrelationId() int64 {
@@ -692,7 +758,7 @@ type ProduceStreamResponse struct {
 
 func (x *ProduceStreamResponse) Reset() {
 	*x = ProduceStreamResponse{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +770,7 @@ func (x *ProduceStreamResponse) String() string {
 func (*ProduceStreamResponse) ProtoMessage() {}
 
 func (x *ProduceStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +783,7 @@ func (x *ProduceStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceStreamResponse.ProtoReflect.Descriptor instead.
 func (*ProduceStreamResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{8}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProduceStreamResponse) GetCorrelationId() int64 {
@@ -802,12 +868,16 @@ const file_flotilla_v1_produce_proto_rawDesc = "" +
 	"\vproducer_id\x18\x01 \x01(\x03R\n" +
 	"producerId\x12%\n" +
 	"\x0eproducer_epoch\x18\x02 \x01(\x05R\rproducerEpoch\x12'\n" +
-	"\x0fpartition_count\x18\x03 \x01(\x05R\x0epartitionCount\"\xc3\x01\n" +
+	"\x0fpartition_count\x18\x03 \x01(\x05R\x0epartitionCount\"\xed\x01\n" +
 	"\x0eProduceRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12.\n" +
 	"\x05items\x18\x02 \x03(\v2\x18.flotilla.v1.ProduceItemR\x05items\x12%\n" +
 	"\x04acks\x18\x03 \x01(\x0e2\x11.flotilla.v1.AcksR\x04acks\x12'\n" +
-	"\x0fpartition_count\x18\x04 \x01(\x05R\x0epartitionCountJ\x04\b \x10@\"\xc1\x02\n" +
+	"\x0fpartition_count\x18\x04 \x01(\x05R\x0epartitionCount\x12(\n" +
+	"\x05fence\x18  \x01(\v2\x12.flotilla.v1.FenceR\x05fenceJ\x04\b!\x10@\"1\n" +
+	"\x05Fence\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x03R\x05token\"\xc1\x02\n" +
 	"\vProduceItem\x12!\n" +
 	"\tpartition\x18\x01 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12.\n" +
 	"\x05batch\x18\x02 \x01(\v2\x18.flotilla.v1.RecordBatchR\x05batch\x125\n" +
@@ -870,52 +940,54 @@ func file_flotilla_v1_produce_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_produce_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_flotilla_v1_produce_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_flotilla_v1_produce_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_flotilla_v1_produce_proto_goTypes = []any{
 	(Acks)(0),                     // 0: flotilla.v1.Acks
 	(*InitProducerRequest)(nil),   // 1: flotilla.v1.InitProducerRequest
 	(*InitProducerResponse)(nil),  // 2: flotilla.v1.InitProducerResponse
 	(*ProduceRequest)(nil),        // 3: flotilla.v1.ProduceRequest
-	(*ProduceItem)(nil),           // 4: flotilla.v1.ProduceItem
-	(*ProduceResponse)(nil),       // 5: flotilla.v1.ProduceResponse
-	(*ProduceResult)(nil),         // 6: flotilla.v1.ProduceResult
-	(*Placement)(nil),             // 7: flotilla.v1.Placement
-	(*ProduceStreamRequest)(nil),  // 8: flotilla.v1.ProduceStreamRequest
-	(*ProduceStreamResponse)(nil), // 9: flotilla.v1.ProduceStreamResponse
-	(*TopicRef)(nil),              // 10: flotilla.v1.TopicRef
-	(*RecordBatch)(nil),           // 11: flotilla.v1.RecordBatch
-	(*LeaderHint)(nil),            // 12: flotilla.v1.LeaderHint
-	(*Error)(nil),                 // 13: flotilla.v1.Error
-	(*StoredRecord)(nil),          // 14: flotilla.v1.StoredRecord
-	(*Heartbeat)(nil),             // 15: flotilla.v1.Heartbeat
+	(*Fence)(nil),                 // 4: flotilla.v1.Fence
+	(*ProduceItem)(nil),           // 5: flotilla.v1.ProduceItem
+	(*ProduceResponse)(nil),       // 6: flotilla.v1.ProduceResponse
+	(*ProduceResult)(nil),         // 7: flotilla.v1.ProduceResult
+	(*Placement)(nil),             // 8: flotilla.v1.Placement
+	(*ProduceStreamRequest)(nil),  // 9: flotilla.v1.ProduceStreamRequest
+	(*ProduceStreamResponse)(nil), // 10: flotilla.v1.ProduceStreamResponse
+	(*TopicRef)(nil),              // 11: flotilla.v1.TopicRef
+	(*RecordBatch)(nil),           // 12: flotilla.v1.RecordBatch
+	(*LeaderHint)(nil),            // 13: flotilla.v1.LeaderHint
+	(*Error)(nil),                 // 14: flotilla.v1.Error
+	(*StoredRecord)(nil),          // 15: flotilla.v1.StoredRecord
+	(*Heartbeat)(nil),             // 16: flotilla.v1.Heartbeat
 }
 var file_flotilla_v1_produce_proto_depIdxs = []int32{
-	10, // 0: flotilla.v1.InitProducerRequest.topic:type_name -> flotilla.v1.TopicRef
-	10, // 1: flotilla.v1.ProduceRequest.topic:type_name -> flotilla.v1.TopicRef
-	4,  // 2: flotilla.v1.ProduceRequest.items:type_name -> flotilla.v1.ProduceItem
+	11, // 0: flotilla.v1.InitProducerRequest.topic:type_name -> flotilla.v1.TopicRef
+	11, // 1: flotilla.v1.ProduceRequest.topic:type_name -> flotilla.v1.TopicRef
+	5,  // 2: flotilla.v1.ProduceRequest.items:type_name -> flotilla.v1.ProduceItem
 	0,  // 3: flotilla.v1.ProduceRequest.acks:type_name -> flotilla.v1.Acks
-	11, // 4: flotilla.v1.ProduceItem.batch:type_name -> flotilla.v1.RecordBatch
-	6,  // 5: flotilla.v1.ProduceResponse.results:type_name -> flotilla.v1.ProduceResult
-	12, // 6: flotilla.v1.ProduceResponse.leaders:type_name -> flotilla.v1.LeaderHint
-	13, // 7: flotilla.v1.ProduceResult.error:type_name -> flotilla.v1.Error
-	7,  // 8: flotilla.v1.ProduceResult.placements:type_name -> flotilla.v1.Placement
-	13, // 9: flotilla.v1.Placement.error:type_name -> flotilla.v1.Error
-	14, // 10: flotilla.v1.Placement.current:type_name -> flotilla.v1.StoredRecord
-	3,  // 11: flotilla.v1.ProduceStreamRequest.request:type_name -> flotilla.v1.ProduceRequest
-	5,  // 12: flotilla.v1.ProduceStreamResponse.response:type_name -> flotilla.v1.ProduceResponse
-	13, // 13: flotilla.v1.ProduceStreamResponse.error:type_name -> flotilla.v1.Error
-	15, // 14: flotilla.v1.ProduceStreamResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	1,  // 15: flotilla.v1.ProduceService.InitProducer:input_type -> flotilla.v1.InitProducerRequest
-	3,  // 16: flotilla.v1.ProduceService.Produce:input_type -> flotilla.v1.ProduceRequest
-	8,  // 17: flotilla.v1.ProduceService.ProduceStream:input_type -> flotilla.v1.ProduceStreamRequest
-	2,  // 18: flotilla.v1.ProduceService.InitProducer:output_type -> flotilla.v1.InitProducerResponse
-	5,  // 19: flotilla.v1.ProduceService.Produce:output_type -> flotilla.v1.ProduceResponse
-	9,  // 20: flotilla.v1.ProduceService.ProduceStream:output_type -> flotilla.v1.ProduceStreamResponse
-	18, // [18:21] is the sub-list for method output_type
-	15, // [15:18] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	4,  // 4: flotilla.v1.ProduceRequest.fence:type_name -> flotilla.v1.Fence
+	12, // 5: flotilla.v1.ProduceItem.batch:type_name -> flotilla.v1.RecordBatch
+	7,  // 6: flotilla.v1.ProduceResponse.results:type_name -> flotilla.v1.ProduceResult
+	13, // 7: flotilla.v1.ProduceResponse.leaders:type_name -> flotilla.v1.LeaderHint
+	14, // 8: flotilla.v1.ProduceResult.error:type_name -> flotilla.v1.Error
+	8,  // 9: flotilla.v1.ProduceResult.placements:type_name -> flotilla.v1.Placement
+	14, // 10: flotilla.v1.Placement.error:type_name -> flotilla.v1.Error
+	15, // 11: flotilla.v1.Placement.current:type_name -> flotilla.v1.StoredRecord
+	3,  // 12: flotilla.v1.ProduceStreamRequest.request:type_name -> flotilla.v1.ProduceRequest
+	6,  // 13: flotilla.v1.ProduceStreamResponse.response:type_name -> flotilla.v1.ProduceResponse
+	14, // 14: flotilla.v1.ProduceStreamResponse.error:type_name -> flotilla.v1.Error
+	16, // 15: flotilla.v1.ProduceStreamResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	1,  // 16: flotilla.v1.ProduceService.InitProducer:input_type -> flotilla.v1.InitProducerRequest
+	3,  // 17: flotilla.v1.ProduceService.Produce:input_type -> flotilla.v1.ProduceRequest
+	9,  // 18: flotilla.v1.ProduceService.ProduceStream:input_type -> flotilla.v1.ProduceStreamRequest
+	2,  // 19: flotilla.v1.ProduceService.InitProducer:output_type -> flotilla.v1.InitProducerResponse
+	6,  // 20: flotilla.v1.ProduceService.Produce:output_type -> flotilla.v1.ProduceResponse
+	10, // 21: flotilla.v1.ProduceService.ProduceStream:output_type -> flotilla.v1.ProduceStreamResponse
+	19, // [19:22] is the sub-list for method output_type
+	16, // [16:19] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_produce_proto_init() }
@@ -926,9 +998,9 @@ func file_flotilla_v1_produce_proto_init() {
 	file_flotilla_v1_common_proto_init()
 	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_records_proto_init()
-	file_flotilla_v1_produce_proto_msgTypes[3].OneofWrappers = []any{}
-	file_flotilla_v1_produce_proto_msgTypes[6].OneofWrappers = []any{}
-	file_flotilla_v1_produce_proto_msgTypes[8].OneofWrappers = []any{
+	file_flotilla_v1_produce_proto_msgTypes[4].OneofWrappers = []any{}
+	file_flotilla_v1_produce_proto_msgTypes[7].OneofWrappers = []any{}
+	file_flotilla_v1_produce_proto_msgTypes[9].OneofWrappers = []any{
 		(*ProduceStreamResponse_Response)(nil),
 		(*ProduceStreamResponse_Error)(nil),
 		(*ProduceStreamResponse_Heartbeat)(nil),
@@ -939,7 +1011,7 @@ func file_flotilla_v1_produce_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_produce_proto_rawDesc), len(file_flotilla_v1_produce_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
