@@ -16,6 +16,8 @@ export interface ConnectOptions {
   key?: string | Buffer;
   /** The name that brokers' certificates carry. Default: "flotilla.internal", as `flotilla cert` makes them. */
   tlsName?: string;
+  /** Sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none. */
+  apiKey?: string;
   /** How long a call may take with all its attempts, milliseconds. Default: 30,000. */
   timeoutMs?: number;
 }
@@ -88,6 +90,17 @@ function credentialsOf(options: ConnectOptions): grpc.ChannelCredentials {
   }
 }
 
+// What every call carries.
+function metadataOf(options: ConnectOptions): grpc.Metadata {
+  const metadata = new grpc.Metadata();
+  const secret = (options.apiKey ?? process.env["FLOTILLA_API_KEY"] ?? "").trim();
+  if (secret === "") return metadata;
+  if (options.ca === undefined) throw invalid("an API key (apiKey or FLOTILLA_API_KEY) is not sent without TLS; give ca");
+  if (!/^[!-~]+$/.test(secret)) throw invalid("the API key has a space or a character that is not ASCII; copy it again");
+  metadata.set("authorization", `Bearer ${secret}`);
+  return metadata;
+}
+
 function errorOf(failure: grpc.ServiceError, address: string): FlotillaError {
   const trailer = failure.metadata?.get("flotilla-error-bin")[0];
   if (Buffer.isBuffer(trailer)) return fromBroker(decode<BrokerError>(typeNamed("Error"), trailer));
@@ -123,6 +136,7 @@ export class Brokers {
   readonly work = new Set<Work>();
   private readonly addresses: string[];
   private readonly channels: grpc.Client[];
+  private readonly metadata: grpc.Metadata;
   private at: number;
   private closed = false;
 
@@ -130,6 +144,7 @@ export class Brokers {
     this.timeoutMs = options.timeoutMs ?? 30_000;
     this.addresses = parseAddresses(addresses);
     const credentials = credentialsOf(options);
+    this.metadata = metadataOf(options);
     const tlsName = options.tlsName ?? "flotilla.internal";
     this.channels = this.addresses.map(
       (address) =>
@@ -174,13 +189,13 @@ export class Brokers {
         const again = error.reason !== "NOT_INITIALIZED" && (error.retry === "SAFE" || (error.retry === "IF_IDEMPOTENT" && how.repeatable));
         // A little random, lest all clients of a broker that failed come back in the same moment.
         const pause = Math.max(error.retryAfterMs, Math.min(1000, 25 * 2 ** failures) * (0.5 + Math.random() / 2));
+        if (error.retry !== "NEVER" && !how.signal?.aborted && this.at === at) this.at = (at + 1) % this.channels.length;
         if (!again || this.closed || how.signal?.aborted || performance.now() + pause >= until) {
           const last = this.withWhatWasSaid(error, said);
           Error.captureStackTrace(last); // of who asked, not of gRPC's callback
           throw last;
         }
         if (error.reason !== "TIMED_OUT") said = error;
-        if (this.at === at) this.at = (at + 1) % this.channels.length;
         await sleep(pause, undefined, how.signal ? { signal: how.signal } : {}).catch(() => undefined);
       }
     }
@@ -190,7 +205,7 @@ export class Brokers {
   async *stream(method: Method, requests: AsyncIterable<Buffer>, signal?: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
     if (this.closed) throw closedError();
     const at = this.at;
-    const call = this.channels[at]!.makeBidiStreamRequest(method.path, same, same);
+    const call = this.channels[at]!.makeBidiStreamRequest(method.path, same, same, this.metadata.clone());
     const cancel = (): void => call.cancel();
     signal?.addEventListener("abort", cancel);
     if (signal?.aborted) cancel();
@@ -218,7 +233,8 @@ export class Brokers {
     return new Promise((resolve, reject) => {
       if (this.closed) return reject(closedError());
       const deadline = Date.now() + Math.max(1, timeoutMs);
-      const call = this.channels[at]!.makeUnaryRequest(method.path, same, same, request, { deadline }, (failure, answer) => {
+      const metadata = this.metadata.clone();
+      const call = this.channels[at]!.makeUnaryRequest(method.path, same, same, request, metadata, { deadline }, (failure, answer) => {
         signal?.removeEventListener("abort", cancel);
         if (failure) reject(errorOf(failure, this.addresses[at]!));
         else resolve(answer!);

@@ -22,6 +22,7 @@ const HINTS: { [reason: string]: string } = {
   NOT_INITIALIZED: "run: flotilla cluster init",
   NO_LEADER: "run: flotilla cluster health",
   TOPIC_NOT_FOUND: "create it with client.admin.createTopic or: flotilla topic create NAME",
+  UNAUTHENTICATED: "connect with apiKey, or with cert and key",
   UNREACHABLE: "name running brokers as HOST:PORT; the port for clients is 9650",
 };
 

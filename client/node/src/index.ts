@@ -7,13 +7,16 @@ import { Brokers, type ConnectOptions } from "./brokers";
 import { makeCalls } from "./calls";
 import { type ConsumeOptions, Consumer } from "./consumer";
 import type * as messages from "./generated";
+import { type ElectOptions, type HeldLock, hold, type LockOptions } from "./lock";
 import { Producer, type ProducerOptions } from "./producer";
 
 export type { ConnectOptions } from "./brokers";
 export type { CallOptions, Input } from "./calls";
 export type { ConsumedRecord, ConsumeOptions, Consumer } from "./consumer";
 export { FlotillaError, type Retry } from "./errors";
+export type { ElectOptions, HeldLock, LockOptions } from "./lock";
 export type { HeadersInput, Producer, ProducerOptions, RecordInput, RecordPlace } from "./producer";
+export { inTrace } from "./tracing";
 export type { Client, messages };
 
 /** Connects when it is first used, and keeps no program from ending. Addresses: "a:9650,b:9650", or a list; one that is up is enough. */
@@ -38,6 +41,17 @@ class Client {
   /** Topics: names, or beginnings of names followed by "*". */
   consume(topics: string | readonly string[], options: ConsumeOptions): Consumer {
     return new Consumer(this.brokers, typeof topics === "string" ? [topics] : topics, options);
+  }
+
+  /** Waits for the lock with this path, such as "/billing/nightly", and holds it until `work` has ended. */
+  lock<T>(name: string, work: (lock: HeldLock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+    const fields = { mode: options.shared ? "LOCK_MODE_SHARED" : undefined, permits: options.permits };
+    return hold(this.brokers, { name, call: "lock", fields }, options, work);
+  }
+
+  /** As `lock`, and those who observe the election see `value`: the leader's address, for example. */
+  elect<T>(name: string, value: string | Uint8Array, work: (lock: HeldLock) => T | Promise<T>, options: ElectOptions = {}): Promise<T> {
+    return hold(this.brokers, { name, call: "campaign", fields: { value } }, options, work);
   }
 
   /** Waits until everything that was sent is answered, and all loops have left their groups. */

@@ -1,0 +1,152 @@
+// Locks and elections. Each has a session of its own, which is renewed while its work goes on.
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Attempts, Brokers } from "./brokers";
+import { decode, encode, methodNamed, show } from "./codec";
+import { FlotillaError, invalid } from "./errors";
+import type { LockResponse, OpenSessionResponse } from "./generated";
+
+export interface ElectOptions {
+  /** How long the lock outlives a holder that died, milliseconds. 5,000 to 60,000. Default: 10,000. */
+  ttlMs?: number;
+  /** How long to wait in the queue before failing with LOCK_HELD, milliseconds. 0 tries once. Default: no limit. */
+  waitMs?: number;
+  /** Who this is, for `flotilla lock describe`. Default: this process's address. */
+  owner?: string;
+  /** Ends the wait. It does not release a lock that is held: only the end of the work does. */
+  signal?: AbortSignal;
+}
+
+export interface LockOptions extends ElectOptions {
+  /** Holds the lock together with others who say the same. */
+  shared?: boolean;
+  /** Makes it a semaphore for so many holders, who have no token. */
+  permits?: number;
+}
+
+/** Hand it to a producer as `fence`. */
+export interface HeldLock {
+  readonly name: string;
+  /** Larger than the tokens of all earlier holders. 0 for a semaphore. */
+  readonly token: bigint;
+  /** Aborted when the lock is lost: stop the work then. */
+  readonly lost: AbortSignal;
+  /** False for good once the lock is lost or released. Goes by this process's clock, so it is right in a busy loop, too. */
+  readonly held: boolean;
+}
+
+interface Claim {
+  name: string;
+  call: "lock" | "campaign";
+  fields: object;
+}
+
+// Calls are short, so that a frozen node is left long before the shortest TTL is over.
+const CALL_MS = 1_000;
+const PAUSE_MS = 50;
+const OPEN_ATTEMPT_MS = 5_000;
+const RELEASE_MS = 5_000;
+// Of the TTL, from the sending of a renewal. The rest is for clocks that drift, and for the holder to stop.
+const VALID_SHARE = 0.9;
+
+/** @internal */
+export async function hold<T>(brokers: Brokers, claim: Claim, options: ElectOptions, work: (lock: HeldLock) => T | Promise<T>): Promise<T> {
+  if (typeof claim.name !== "string") throw invalid(`the name is ${show(claim.name)}; it has to be a path such as "/billing/nightly"`);
+  if (typeof work !== "function") throw invalid(`the work is ${show(work)}; it has to be a function, and options come after it`);
+  const end = performance.now() + (options.waitMs ?? Infinity);
+  // A waiter whose session ends has lost nothing but its place, so it queues again.
+  for (let patienceMs = brokers.timeoutMs; ; patienceMs = brokers.timeoutMs + end - performance.now()) {
+    const session = new Session(brokers, claim.name.startsWith("/") ? claim.name : `/${claim.name}`);
+    await session.open(options, patienceMs);
+    try {
+      if (await session.queue(claim, end, options.signal)) return await work(session);
+    } finally {
+      await session.close();
+    }
+  }
+}
+
+class Session implements HeldLock {
+  token = 0n;
+  // Private to the language: whoever knows the id can act for the session, so it stays out of logs.
+  #id = "";
+  readonly #brokers: Brokers;
+  private ttlMs = 0;
+  private renewedAt = performance.now();
+  private readonly losing = new AbortController();
+  private readonly closing = new AbortController();
+  readonly lost = this.losing.signal;
+
+  constructor(
+    brokers: Brokers,
+    readonly name: string,
+  ) {
+    this.#brokers = brokers;
+  }
+
+  get held(): boolean {
+    return !this.lost.aborted && !this.closing.signal.aborted && this.validMs() > 0;
+  }
+
+  async open({ ttlMs, owner, signal }: ElectOptions, timeoutMs: number): Promise<void> {
+    const how = { timeoutMs, attemptMs: OPEN_ATTEMPT_MS, signal };
+    const answer = await this.call<OpenSessionResponse>("openSession", { path: this.name, ttlMs, owner }, how);
+    this.#id = answer.session;
+    this.ttlMs = answer.ttlMs;
+    void this.keep();
+  }
+
+  /** False: the session has ended. */
+  async queue(claim: Claim, end: number, signal: AbortSignal | undefined): Promise<boolean> {
+    while (this.held) {
+      const maxWaitMs = Math.ceil(Math.max(0, Math.min(CALL_MS, end - performance.now())));
+      const request = { ...claim.fields, name: this.name, session: this.#id, maxWaitMs, tryOnce: !maxWaitMs, keepPlace: maxWaitMs > 0 };
+      try {
+        this.token = (await this.call<LockResponse>(claim.call, request, { timeoutMs: 3 * CALL_MS, signal })).token;
+        return this.held;
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || signal?.aborted) throw error;
+        if (error.reason === "SESSION_NOT_FOUND") break;
+        if (error.reason === "LOCK_HELD" && performance.now() < end) continue;
+        if (error.retry === "NEVER" || performance.now() > end + this.#brokers.timeoutMs) throw error;
+        await sleep(Math.max(PAUSE_MS, error.retryAfterMs));
+      }
+    }
+    return false;
+  }
+
+  async close(): Promise<void> {
+    this.closing.abort();
+    await this.call("closeSession", { path: this.name, session: this.#id }, { timeoutMs: RELEASE_MS, attemptMs: CALL_MS }).catch((error) =>
+      process.emitWarning(`${this.name} is free only after its TTL: ${error.message}`, "FlotillaWarning"),
+    );
+  }
+
+  private async keep(): Promise<void> {
+    const { signal } = this.closing;
+    let due = this.renewedAt + this.ttlMs / 3;
+    while (this.held) {
+      try {
+        await sleep(Math.max(0, Math.min(due - performance.now(), this.validMs())), undefined, { signal });
+        if (!this.held) break;
+        const sentAt = performance.now();
+        await this.call("keepAlive", { path: this.name, session: this.#id }, { timeoutMs: Math.min(CALL_MS, this.validMs()), signal });
+        if (this.held) this.renewedAt = sentAt; // an answer that comes late revives nothing
+        due = sentAt + this.ttlMs / 3;
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || error.reason === "SESSION_NOT_FOUND" || error.reason === "CLOSED") break;
+        due = performance.now() + Math.max(PAUSE_MS, error.retryAfterMs);
+      }
+    }
+    if (!signal.aborted) this.losing.abort(new FlotillaError("SESSION_NOT_FOUND", `the lock ${this.name} is lost`));
+  }
+
+  private validMs(): number {
+    return this.renewedAt + VALID_SHARE * this.ttlMs - performance.now();
+  }
+
+  private call<T>(name: string, request: object, how: Omit<Attempts, "repeatable">): Promise<T> {
+    const method = methodNamed(name);
+    const read = (answer: Buffer): T => decode<T>(method.response, answer);
+    return this.#brokers.call(method, encode(method.request, request), { ...how, repeatable: true }, read);
+  }
+}
