@@ -1,0 +1,67 @@
+package flotilla.client;
+
+import flotilla.v1.Header;
+import flotilla.v1.PolledRecord;
+import java.time.Instant;
+import java.util.List;
+
+/** A record that was read, and where it is from. */
+public final class ConsumedRecord {
+  private final PolledRecord polled;
+
+  ConsumedRecord(PolledRecord polled) {
+    this.polled = polled;
+  }
+
+  public String topic() {
+    return polled.getTopic();
+  }
+
+  public int partition() {
+    return polled.getPartition();
+  }
+
+  public long offset() {
+    return polled.getOffset();
+  }
+
+  /** A copy of the key. Null: the record has none. */
+  public byte[] key() {
+    return polled.hasKey() ? polled.getKey().toByteArray() : null;
+  }
+
+  /** The key, read as UTF-8. Null: the record has none. */
+  public String keyText() {
+    return polled.hasKey() ? polled.getKey().toStringUtf8() : null;
+  }
+
+  /** A copy of the value. Null: the key was deleted. */
+  public byte[] value() {
+    return polled.hasValue() ? polled.getValue().toByteArray() : null;
+  }
+
+  /** The value, read as UTF-8. Null: the key was deleted. */
+  public String valueText() {
+    return polled.hasValue() ? polled.getValue().toStringUtf8() : null;
+  }
+
+  public List<Header> headers() {
+    return polled.getHeadersList();
+  }
+
+  /** When it happened, or when it was appended if the producer did not say. */
+  public Instant timestamp() {
+    return Instant.ofEpochMilli(polled.hasTimestampMs() ? polled.getTimestampMs() : polled.getAppendTimestampMs());
+  }
+
+  /** How often members went away with this record in hand. That finds a record that kills its workers. */
+  public int lostDeliveries() {
+    return polled.getLostDeliveries();
+  }
+
+  /** The record's place: "orders/3@17". */
+  @Override
+  public String toString() {
+    return topic() + "/" + partition() + "@" + offset();
+  }
+}

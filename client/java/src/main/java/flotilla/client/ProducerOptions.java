@@ -1,0 +1,43 @@
+package flotilla.client;
+
+import flotilla.v1.Fence;
+import java.time.Duration;
+
+/** Options of {@link Flotilla#producer}. */
+public final class ProducerOptions {
+  Duration linger = Duration.ofMillis(2);
+  int batchBytes = 1 << 20;
+  long bufferBytes = 32 << 20;
+  Duration deliveryTimeout = Duration.ofMinutes(2);
+  Fence fence;
+
+  /** How long a record waits for others while there are too few for a batch. Default: 2 ms. */
+  public ProducerOptions linger(Duration time) {
+    linger = time;
+    return this;
+  }
+
+  /** The size of a full batch. Default: 1 MiB. More than 8 MiB is taken as 8 MiB. */
+  public ProducerOptions batchBytes(int bytes) {
+    batchBytes = bytes;
+    return this;
+  }
+
+  /** Memory for records that are not written yet; {@code send} waits while it is used up. Default: 32 MiB. */
+  public ProducerOptions bufferBytes(long bytes) {
+    bufferBytes = bytes;
+    return this;
+  }
+
+  /** After so long without success a record has failed. Default: 2 minutes. */
+  public ProducerOptions deliveryTimeout(Duration time) {
+    deliveryTimeout = time;
+    return this;
+  }
+
+  /** Writes under this lock: the records of earlier holders fail with LOCK_FENCED once the producer is made. */
+  public ProducerOptions fence(HeldLock lock) {
+    fence = lock.fence();
+    return this;
+  }
+}

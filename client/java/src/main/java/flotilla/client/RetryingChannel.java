@@ -1,0 +1,145 @@
+package flotilla.client;
+
+import com.google.protobuf.Descriptors.FieldDescriptor;
+import com.google.protobuf.Message;
+import flotilla.v1.ProduceRequest;
+import io.grpc.CallOptions;
+import io.grpc.Channel;
+import io.grpc.ClientCall;
+import io.grpc.Context;
+import io.grpc.Deadline;
+import io.grpc.ForwardingClientCall.SimpleForwardingClientCall;
+import io.grpc.ForwardingClientCallListener.SimpleForwardingClientCallListener;
+import io.grpc.ManagedChannel;
+import io.grpc.Metadata;
+import io.grpc.MethodDescriptor;
+import io.grpc.Status;
+import java.time.Duration;
+import java.util.UUID;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
+
+/** What generated stubs stand on. Unary calls are repeated as the catalogue of errors allows; streams are not. */
+final class RetryingChannel extends Channel {
+  private static final Executor CALLERS = Executors.newCachedThreadPool(work -> Brokers.daemon("call", work));
+
+  private final Brokers brokers;
+
+  RetryingChannel(Brokers brokers) {
+    this.brokers = brokers;
+  }
+
+  @Override
+  public String authority() {
+    return brokers.channel().authority();
+  }
+
+  @Override
+  public <Q, A> ClientCall<Q, A> newCall(MethodDescriptor<Q, A> method, CallOptions options) {
+    boolean unary = method.getType() == MethodDescriptor.MethodType.UNARY;
+    return unary ? new Unary<>(method, options) : new Stream<>(brokers.channel(), method, options);
+  }
+
+  /** With a request id, done twice is done once. */
+  @SuppressWarnings("unchecked") // a message's builder builds the same type
+  private static <Q> Q withRequestId(Q request) {
+    if (request instanceof Message message) {
+      FieldDescriptor field = message.getDescriptorForType().findFieldByName("request_id");
+      if (field != null && !message.hasField(field)) {
+        return (Q) message.toBuilder().setField(field, UUID.randomUUID().toString()).build();
+      }
+    }
+    return request;
+  }
+
+  private static boolean isRepeatable(Object request) {
+    return !(request instanceof ProduceRequest produce)
+        || produce.getItemsList().stream().allMatch(item -> item.getBatch().getProducerId() != 0);
+  }
+
+  /** After a stream has lost its node, the next one is opened at another node. */
+  private final class Stream<Q, A> extends SimpleForwardingClientCall<Q, A> {
+    private final ManagedChannel channel;
+
+    Stream(ManagedChannel channel, MethodDescriptor<Q, A> method, CallOptions options) {
+      super(channel.newCall(method, options));
+      this.channel = channel;
+    }
+
+    @Override
+    public void start(Listener<A> listener, Metadata headers) {
+      super.start(new SimpleForwardingClientCallListener<A>(listener) {
+        @Override
+        public void onClose(Status status, Metadata trailers) {
+          if (status.getCode() == Status.Code.UNAVAILABLE) {
+            brokers.moveOnFrom(channel);
+          }
+          super.onClose(status, trailers);
+        }
+      }, headers);
+    }
+  }
+
+  private final class Unary<Q, A> extends ClientCall<Q, A> {
+    private final MethodDescriptor<Q, A> method;
+    private final CallOptions options;
+    private final Context.CancellableContext context = Context.current().withCancellation();
+    private Listener<A> listener;
+    private Q request;
+
+    Unary(MethodDescriptor<Q, A> method, CallOptions options) {
+      this.method = method;
+      this.options = options;
+    }
+
+    @Override
+    public void start(Listener<A> given, Metadata headers) {
+      listener = given;
+    }
+
+    @Override
+    public void request(int count) {
+      // There is one answer, and stubs always ask for it.
+    }
+
+    @Override
+    public void sendMessage(Q message) {
+      request = withRequestId(message);
+    }
+
+    @Override
+    public void halfClose() {
+      CALLERS.execute(context.wrap(this::run));
+    }
+
+    @Override
+    public void cancel(String message, Throwable cause) {
+      context.cancel(cause);
+    }
+
+    private void run() {
+      // A blocking stub wakes up only for what comes through its own executor.
+      Executor executor = options.getExecutor() == null ? CALLERS : options.getExecutor();
+      try {
+        A answer = brokers.call(method, request, attempts());
+        executor.execute(() -> {
+          listener.onMessage(answer);
+          listener.onClose(Status.OK, new Metadata());
+        });
+      } catch (RuntimeException failure) {
+        executor.execute(() -> listener.onClose(FlotillaException.from(failure).toStatus(), new Metadata()));
+      } finally {
+        context.close();
+      }
+    }
+
+    /** A caller who sets a deadline may want a long poll, so then a single attempt may take all of the time. */
+    private Brokers.Attempts attempts() {
+      Deadline end = options.getDeadline();
+      Duration total = end == null ? brokers.timeout : Duration.ofNanos(end.timeRemaining(TimeUnit.NANOSECONDS));
+      boolean repeatable = isRepeatable(request);
+      return new Brokers.Attempts(total, repeatable && end == null ? Brokers.ATTEMPT : total, repeatable);
+    }
+  }
+}
