@@ -1,30 +1,30 @@
-# The client packages as their users have them, against real nodes. Those that need more than Debian's packages have the label `clients`;
-# they are left out where their tools are missing.
+# The client packages as their users have them. What needs more than Debian's packages has the label `clients`, and is reported as skipped
+# where its tools are missing.
 if(NOT TARGET flotillad OR NOT TARGET flotilla_cli)
   return()
 endif()
-flotilla_python_test(
-  client_python_test
-  SCRIPT python/client_test.py
-  LABEL cluster
-  LOCK cluster
-  TIMEOUT 180
-  ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>)
-# Makes the wheel: needs python3-pip, python3-setuptools and python3-wheel, and no network.
-flotilla_python_test(client_python_package_test SCRIPT python/package_test.py LABEL clients)
-add_subdirectory(go)
+flotilla_binary(flotilla_cpp_driver SOURCES cpp/driver.cc LIBRARIES flotilla_client)
 
-find_program(FLOTILLA_NODE node)
-find_program(FLOTILLA_NPM npm)
-if(FLOTILLA_NODE AND FLOTILLA_NPM)
-  add_test(
-    NAME clients_node_test
-    COMMAND ${FLOTILLA_NODE} --test client_test.mjs
-    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/node)
-  set_tests_properties(
-    clients_node_test
-    PROPERTIES LABELS clients
-               TIMEOUT 600
-               RESOURCE_LOCK cluster
-               ENVIRONMENT "FLOTILLAD=$<TARGET_FILE:flotillad>;FLOTILLA=$<TARGET_FILE:flotilla_cli>")
-endif()
+set(programs FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>
+             FLOTILLA_CPP_DRIVER=$<TARGET_FILE:flotilla_cpp_driver> FLOTILLA_DRIVERS=${CMAKE_CURRENT_BINARY_DIR}/drivers)
+function(flotilla_client_test name)
+  flotilla_python_test(${name} ${ARGN} ENVIRONMENT ${programs})
+  set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77)
+endfunction()
+
+# The default set.
+flotilla_client_test(client_python_test SCRIPT python/client_test.py LABEL cluster LOCK cluster TIMEOUT 180)
+flotilla_client_test(client_conformance_test SCRIPT conformance_test.py ARGUMENTS python,cpp FaultsTest WireTest
+                     LABEL cluster LOCK cluster TIMEOUT 240)
+flotilla_client_test(client_protos_test SCRIPT protos_test.py)
+flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
+
+# The set `clients`. The lock also keeps two tests from installing one package at the same time.
+flotilla_client_test(client_python_package_test SCRIPT python/package_test.py LABEL clients)
+foreach(language python cpp pip asyncio go java node)
+  flotilla_client_test(clients_conformance_${language} SCRIPT conformance_test.py ARGUMENTS ${language}
+                       LABEL clients LOCK cluster TIMEOUT 900)
+endforeach()
+foreach(check go_test node_test javac_lint eslint)
+  flotilla_client_test(clients_${check} SCRIPT checks.py ARGUMENTS ${check} LABEL clients LOCK cluster TIMEOUT 900)
+endforeach()

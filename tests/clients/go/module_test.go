@@ -25,7 +25,7 @@ func TestSourcesAreFormattedAndVetted(t *testing.T) {
 	if unformatted := run(t, ".", "gofmt", "-l", ".", module); unformatted != "" {
 		t.Errorf("gofmt -w has something to do:\n%s", unformatted)
 	}
-	run(t, ".", "go", "vet", ".")
+	run(t, ".", "go", "vet", "./...")
 	run(t, module, "go", "vet", ".")
 }
 

@@ -1,0 +1,69 @@
+"""Runs one tool of one language on its package: checks.py NAME. Exit status 77: the tool is missing."""
+
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+
+from drivers import BUILT, HERE, ROOT, SKIPPED, TOOLS, installed, missing
+
+
+def run(folder, *command):
+    if subprocess.run(command, cwd=folder).returncode:
+        sys.exit(f"{command[0]} has failed")
+
+
+def mypy(scratch):
+    shutil.copytree(ROOT / "client/python", scratch, dirs_exist_ok=True, ignore=shutil.ignore_patterns(*BUILT, "v1"))
+    outs = [f"--{kind}_out={scratch}" for kind in ("pyi", "grpc_python")]
+    plugin = f"--plugin=protoc-gen-grpc_python={shutil.which('grpc_python_plugin')}"
+    run(scratch, "protoc", f"-I{ROOT / 'proto'}", plugin, *outs, *ROOT.glob("proto/flotilla/v1/*.proto"))
+    (scratch / "flotilla/v1/__init__.py").touch()
+    os.environ.pop("PYTHONPATH", None)
+    run(scratch, "mypy", "--package", "flotilla")
+
+
+def go_test(_):
+    """With gofmt and go vet."""
+    run(HERE / "go", "go", "test", "-count=1", "-v", ".")
+
+
+def node_test(_):
+    """With tsc."""
+    run(HERE / "node", "node", "--test", "client_test.mjs")
+
+
+def javac_lint(scratch):
+    sources = [*ROOT.glob("client/java/src/**/*.java"), *HERE.glob("java/src/**/*.java")]
+    checks = ["-Xlint:all", "-Xdoclint:all,-missing", "-Werror"]
+    run(scratch, "javac", *checks, "-d", ".", "-cp", installed("java") / "jars/dependency/*", *sources)
+
+
+def eslint(scratch):
+    shutil.copytree(ROOT / "client/node/src", scratch / "src", ignore=shutil.ignore_patterns(*BUILT))
+    shutil.copy(HERE / "node/eslint.config.mjs", scratch)
+    (scratch / "package.json").write_text("{}")
+    packages = ["eslint@9", "@eslint/js@9", "typescript-eslint@8", "typescript@5.9"]
+    run(scratch, "npm", "install", "--no-audit", "--prefer-offline", "--ignore-scripts", *packages)
+    run(scratch, "node_modules/.bin/eslint", "--max-warnings=0", "src")
+
+
+CHECKS = {
+    "mypy": (mypy, ["mypy"]),
+    "go_test": (go_test, TOOLS["go"]),
+    "node_test": (node_test, TOOLS["node"]),
+    "javac_lint": (javac_lint, TOOLS["java"]),
+    "eslint": (eslint, TOOLS["node"]),
+}
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2 or sys.argv[1] not in CHECKS:
+        sys.exit(f"name one of: {', '.join(CHECKS)}")
+    check, tools = CHECKS[sys.argv[1]]
+    if lacking := missing(tools):
+        print(f"skipped {sys.argv[1]}: {', '.join(lacking)} is not installed")
+        sys.exit(SKIPPED)
+    with tempfile.TemporaryDirectory(prefix="flotilla_check_") as directory:
+        check(pathlib.Path(directory))

@@ -1,0 +1,175 @@
+import flotilla.client.ConnectOptions;
+import flotilla.client.ConsumeOptions;
+import flotilla.client.Flotilla;
+import flotilla.client.FlotillaException;
+import flotilla.client.HeldLock;
+import flotilla.client.LockOptions;
+import flotilla.client.Producer;
+import flotilla.client.ProducerOptions;
+import flotilla.v1.CreateTopicRequest;
+import flotilla.v1.TopicRef;
+import java.time.Duration;
+import java.util.List;
+import java.util.Random;
+import java.util.Scanner;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.IntConsumer;
+import java.util.stream.IntStream;
+
+/** The driver for Java. The README of tests/clients has its commands. */
+public record Driver(Flotilla client, String topic, List<String> arguments) {
+  private static final Scanner INPUT = new Scanner(System.in);
+  private static final Duration SESSION = Duration.ofSeconds(5);
+
+  public static void main(String[] words) throws InterruptedException {
+    var options = new ConnectOptions().ca(System.getenv("FLOTILLA_CA"));
+    if (System.getenv("FLOTILLA_CERT") != null) {
+      options.certificate(System.getenv("FLOTILLA_CERT"), System.getenv("FLOTILLA_KEY"));
+    }
+    if (System.getenv("DRIVER_API_KEY") != null) {
+      options.apiKey(System.getenv("DRIVER_API_KEY"));
+    }
+    var driver = new Driver(Flotilla.connect(words[1], options), words[2], List.of(words).subList(3, words.length));
+    switch (words[0]) {
+      case "produce" -> driver.produce();
+      case "consume" -> driver.consume();
+      case "send" -> driver.send();
+      case "create" -> driver.create();
+      case "pour" -> driver.pour();
+      case "relay" -> driver.relay();
+      case "lock" -> driver.lock();
+      case "elect" -> driver.elect();
+      case "bench" -> driver.bench();
+      default -> throw new IllegalArgumentException(words[0]);
+    }
+  }
+
+  private int number(int at) {
+    return Integer.parseInt(arguments.get(at));
+  }
+
+  private static void tell(Runnable wait) {
+    try {
+      wait.run();
+      System.out.println("written");
+    } catch (RuntimeException failure) {
+      System.out.println(FlotillaException.from(failure).reason());
+    }
+  }
+
+  private static void together(int count, IntConsumer work) {
+    IntStream.range(0, count)
+        .mapToObj(task -> CompletableFuture.runAsync(() -> work.accept(task), body -> new Thread(body).start()))
+        .toList().forEach(CompletableFuture::join);
+  }
+
+  private static void half(Producer producer, String name, int task, int first) {
+    for (int i = first; i < first + 10; ++i) {
+      var written = producer.send(String.valueOf(task), name + "/" + task + "/" + i);
+      if (i % 5 == 4) {
+        written.join();
+      }
+    }
+  }
+
+  private void produce() {
+    try (var producer = client.producer(topic, new ProducerOptions().batchBytes(500))) {
+      while (INPUT.hasNextLine()) {
+        String name = INPUT.nextLine();
+        together(100, task -> half(producer, name, task, 0));
+        System.out.println("half");
+        INPUT.nextLine();
+        together(100, task -> half(producer, name, task, 10));
+        System.out.println("done");
+      }
+    }
+  }
+
+  private void consume() throws InterruptedException {
+    for (var record : client.consume(List.of(topic), topic, new ConsumeOptions().session(SESSION))) {
+      System.out.println(record.valueText());
+      if (arguments.contains(record.valueText())) {
+        break;
+      }
+      if (record.valueText().equals("slow")) {
+        Thread.sleep(8000);
+      }
+    }
+  }
+
+  private void send() {
+    try (var producer = client.producer(topic)) {
+      arguments.stream().map(size -> producer.send(null, new byte[Integer.parseInt(size)]))
+          .toList().forEach(written -> tell(written::join));
+    } catch (FlotillaException failure) {
+      System.err.println(failure); // close tells of refused records once more
+    }
+  }
+
+  private void create() {
+    var request = CreateTopicRequest.newBuilder().setTopic(TopicRef.newBuilder().setName(topic));
+    tell(() -> client.admin().createTopic(request.setReplicationFactor(1).build()));
+  }
+
+  private void pour() {
+    var producer = client.producer(topic);
+    producer.send(null, "first").join();
+    System.out.println("ready");
+    INPUT.hasNextLine();
+    for (int i = 0; i < number(0); ++i) {
+      producer.send(null, new byte[number(1)]);
+      System.out.println("taken");
+    }
+  }
+
+  private void relay() {
+    try (client) {
+      var producer = client.producer(topic + ".out");
+      for (var record : client.consume(topic, topic)) {
+        if (record.valueText().equals("last")) {
+          break;
+        }
+        producer.send(record.key(), record.value());
+      }
+    }
+  }
+
+  private void writeUnder(HeldLock lock) {
+    lock.lost().thenRun(() -> System.out.println("lost"));
+    try (lock; var producer = client.producer(topic, new ProducerOptions().fence(lock))) {
+      System.out.println(lock.token());
+      while (INPUT.hasNextLine()) {
+        tell(producer.send(null, INPUT.nextLine())::join);
+      }
+    }
+  }
+
+  private void lock() {
+    var options = new LockOptions().ttl(SESSION);
+    if (!arguments.isEmpty()) {
+      options.waitMax(Duration.ofMillis(number(0)));
+    }
+    writeUnder(client.lock(topic + "/lock", options));
+  }
+
+  private void elect() {
+    writeUnder(client.elect("/" + topic + "/lock", "here", new LockOptions().ttl(SESSION).owner("driver")));
+  }
+
+  private void bench() {
+    byte[] value = new byte[1024];
+    new Random().nextBytes(value);
+    try (var producer = client.producer(topic)) {
+      long end = System.nanoTime() + Duration.ofSeconds(number(0)).toNanos();
+      together(number(1), task -> {
+        for (long begin = System.nanoTime(); begin < end; begin = System.nanoTime()) {
+          for (int i = 0; i < 99; ++i) {
+            producer.send(null, value);
+          }
+          producer.send(null, value).join();
+          System.out.println((System.nanoTime() - begin) / 1000);
+        }
+      });
+    }
+  }
+}

@@ -1,0 +1,90 @@
+"""A broker on loopback that takes records, stores none, and notes what it was sent."""
+
+import concurrent.futures
+import queue
+import threading
+import time
+
+import grpc
+
+from flotilla.v1 import admin_pb2, admin_pb2_grpc, produce_pb2, produce_pb2_grpc
+
+
+class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer):
+    """`refusals`: the error with which a batch is answered the first time, by its sequence."""
+
+    def __init__(self, credentials=None, refusals=None, delay_s=0.0):
+        self.calls = []  # (name, the value of `authorization`)
+        self.arrivals = []  # (sequence, time, request)
+        self.written = []  # sequences
+        self.refused_at = None
+        self.unanswered_most = 0
+        self._refusals = dict(refusals or {})
+        self._delay_s = delay_s
+        self._server = grpc.server(concurrent.futures.ThreadPoolExecutor(8))
+        produce_pb2_grpc.add_ProduceServiceServicer_to_server(self, self._server)
+        admin_pb2_grpc.add_AdminServiceServicer_to_server(self, self._server)
+        if credentials is None:
+            port = self._server.add_insecure_port("127.0.0.1:0")
+        else:
+            port = self._server.add_secure_port("127.0.0.1:0", credentials)
+        self.address = f"127.0.0.1:{port}"
+
+    def __enter__(self):
+        self._server.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
+    def stop(self):
+        self._server.stop(None).wait()
+
+    def GetConfig(self, request, context):
+        self._note("GetConfig", context)
+        return admin_pb2.GetConfigResponse()
+
+    def InitProducer(self, request, context):
+        self._note("InitProducer", context)
+        return produce_pb2.InitProducerResponse(producer_id=2**53 + 1, partition_count=1)
+
+    def Produce(self, request, context):
+        self._note("Produce", context)
+        self._arrive(request)
+        return self._answer(request)
+
+    def ProduceStream(self, requests, context):
+        self._note("ProduceStream", context)
+        waiting = queue.SimpleQueue()
+        threading.Thread(target=self._read, args=[requests, waiting], daemon=True).start()
+        for one in iter(waiting.get, None):
+            response = self._answer(one.request)
+            self.unanswered_most = max(self.unanswered_most, 1 + waiting.qsize())
+            yield produce_pb2.ProduceStreamResponse(heartbeat={})
+            yield produce_pb2.ProduceStreamResponse(correlation_id=one.correlation_id, response=response)
+            if response.results[0].HasField("error"):
+                return
+
+    def _read(self, requests, waiting):
+        try:
+            for one in requests:
+                self._arrive(one.request)
+                waiting.put(one)
+        except grpc.RpcError:
+            pass  # the client has cancelled the stream
+        waiting.put(None)
+
+    def _note(self, name, context):
+        self.calls.append((name, dict(context.invocation_metadata()).get("authorization")))
+
+    def _arrive(self, request):
+        self.arrivals.append((request.items[0].batch.base_sequence, time.monotonic(), request))
+
+    def _answer(self, request):
+        time.sleep(self._delay_s)
+        sequence = request.items[0].batch.base_sequence
+        if sequence in self._refusals:
+            self.refused_at = time.monotonic()
+            return produce_pb2.ProduceResponse(results=[{"error": self._refusals.pop(sequence)}])
+        self.written.append(sequence)
+        return produce_pb2.ProduceResponse(results=[{"placements": [{"base_offset": sequence}]}], partition_count=1)
