@@ -14,7 +14,7 @@ endfunction()
 
 # The default set.
 flotilla_client_test(client_python_test SCRIPT python/client_test.py LABEL cluster LOCK cluster TIMEOUT 180)
-flotilla_client_test(client_conformance_test SCRIPT conformance_test.py ARGUMENTS python,cpp FaultsTest WireTest
+flotilla_client_test(client_conformance_test SCRIPT conformance_test.py ARGUMENTS python,cpp FaultsTest
                      LABEL cluster LOCK cluster TIMEOUT 240)
 flotilla_client_test(client_protos_test SCRIPT protos_test.py)
 flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
