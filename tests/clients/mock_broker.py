@@ -13,7 +13,7 @@ from flotilla.v1 import admin_pb2, admin_pb2_grpc, produce_pb2, produce_pb2_grpc
 class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer):
     """`refusals`: the error with which a batch is answered the first time, by its sequence."""
 
-    def __init__(self, credentials=None, refusals=None, delay_s=0.0):
+    def __init__(self, credentials=None, refusals=None, delay_s=0.0, host="127.0.0.1", port=0):
         self.calls = []  # (name, the value of `authorization`)
         self.arrivals = []  # (sequence, time, request)
         self.written = []  # sequences
@@ -25,10 +25,10 @@ class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminSe
         produce_pb2_grpc.add_ProduceServiceServicer_to_server(self, self._server)
         admin_pb2_grpc.add_AdminServiceServicer_to_server(self, self._server)
         if credentials is None:
-            port = self._server.add_insecure_port("127.0.0.1:0")
+            port = self._server.add_insecure_port(f"{host}:{port}")
         else:
-            port = self._server.add_secure_port("127.0.0.1:0", credentials)
-        self.address = f"127.0.0.1:{port}"
+            port = self._server.add_secure_port(f"{host}:{port}", credentials)
+        self.address = f"{host}:{port}"
 
     def __enter__(self):
         self._server.start()
