@@ -28,15 +28,18 @@ flotilla_library(
     calls/topic_calls.cc
     data/append_lane.cc
     data/dispatcher.cc
+    data/fence_gate.cc
     data/fetch_session.cc
     data/forward_session.cc
     data/partition_reads.cc
     data/produce_session.cc
     data/subscription.cc
+    groups/backlogs.cc
     groups/coordinators.cc
     groups/group_calls.cc
     groups/group_keeper.cc
     groups/group_lag.cc
+    groups/group_offsets.cc
     groups/group_places.cc
     groups/group_rules.cc
     groups/group_stream.cc
@@ -46,14 +49,25 @@ flotilla_library(
     life/cluster_clock.cc
     life/cluster_life.cc
     life/disk_fitness.cc
+    life/disk_room.cc
     life/disk_watch.cc
     life/leader_table.cc
     life/leader_waits.cc
+    life/log_figures.cc
     life/log_sizes.cc
     life/member.cc
     life/membership_calls.cc
     life/replica_mover.cc
     life/replicas.cc
+    paths/fence_calls.cc
+    paths/key_watches.cc
+    paths/lead_proofs.cc
+    paths/local_copies.cc
+    paths/lock_waits.cc
+    paths/path_calls.cc
+    paths/path_desk.cc
+    paths/path_stream.cc
+    paths/relay.cc
   HEADERS messages
-  PUBLIC flotilla_coordinator flotilla_metadata flotilla_partition flotilla_errors flotilla_messages
+  PUBLIC flotilla_coordinator flotilla_metadata flotilla_partition flotilla_paths flotilla_errors flotilla_messages
   PRIVATE flotilla_partitioner)
