@@ -1,6 +1,20 @@
 # Three real nodes on loopback and clients on generated code. A program per file; one at a time, because each is a cluster.
 flotilla_python_test(cluster_history_test SCRIPT history_test.py)
 
+# flotilla_cluster_test(NAME SCRIPT LABEL [variable=value...])
+function(flotilla_cluster_test name script label)
+  flotilla_python_test(
+    ${name}
+    SCRIPT ${script}
+    LABEL ${label}
+    LOCK cluster
+    TIMEOUT 600
+    ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>
+                FLOTILLA_CLOCK_SHIFT=$<TARGET_FILE:flotilla_clock_shift>
+                FLOTILLA_SLOW_DISK_LIBRARY=$<TARGET_FILE:flotilla_slow_disk>
+                FLOTILLA_CLUSTER_EVIDENCE=${CMAKE_CURRENT_BINARY_DIR} ${ARGN})
+endfunction()
+
 if(TARGET flotillad AND TARGET flotilla_cli)
   # A wall clock that is wrong, for one node.
   add_library(flotilla_clock_shift MODULE clock_shift.cc)
@@ -10,15 +24,12 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   target_link_libraries(flotilla_slow_disk PRIVATE ${CMAKE_DL_LIBS})
   foreach(test produce producers consume topics bad_input failures disk life nodes moves recovery metadata_recovery upheaval groups growth
                consumers keys retention tls)
-    flotilla_python_test(
-      cluster_${test}_test
-      SCRIPT ${test}_test.py
-      LABEL cluster
-      LOCK cluster
-      TIMEOUT 600
-      ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>
-                  FLOTILLA_CLOCK_SHIFT=$<TARGET_FILE:flotilla_clock_shift>
-                  FLOTILLA_SLOW_DISK_LIBRARY=$<TARGET_FILE:flotilla_slow_disk>
-                  FLOTILLA_CLUSTER_EVIDENCE=${CMAKE_CURRENT_BINARY_DIR})
+    file(STRINGS ${test}_test.py long_scenes REGEX "@long_scene")
+    if(long_scenes AND NOT FLOTILLA_SANITIZE)
+      flotilla_cluster_test(cluster_${test}_test ${test}_test.py cluster FLOTILLA_SCENES=short)
+      flotilla_cluster_test(cluster_${test}_long_test ${test}_test.py scenes FLOTILLA_SCENES=long)
+    else()
+      flotilla_cluster_test(cluster_${test}_test ${test}_test.py cluster)
+    endif()
   endforeach()
 endif()

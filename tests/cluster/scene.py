@@ -1,4 +1,5 @@
 """What the scenes share: one healthy cluster per class, a topic of its own per test, evidence when a test failed."""
+import os
 import re
 import unittest
 
@@ -73,5 +74,20 @@ class _Result(unittest.TextTestResult):
             cluster.keep_evidence(test.id())
 
 
+def long_scene(test):
+    """Moves a test, or a class of tests, from the default set to the set `scenes`."""
+    test.length = "long"
+    return test
+
+
+class _Loader(unittest.TestLoader):
+    """FLOTILLA_SCENES=short or long loads only those scenes."""
+
+    def getTestCaseNames(self, case):
+        wanted = os.environ.get("FLOTILLA_SCENES")
+        usual = getattr(case, "length", "short")
+        return [name for name in super().getTestCaseNames(case) if wanted in (None, getattr(getattr(case, name), "length", usual))]
+
+
 def main():
-    unittest.main(testRunner=unittest.TextTestRunner(resultclass=_Result, verbosity=2))
+    unittest.main(testLoader=_Loader(), testRunner=unittest.TextTestRunner(resultclass=_Result, verbosity=2))

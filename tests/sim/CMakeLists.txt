@@ -46,9 +46,8 @@ flotilla_test(sim_machine_test SOURCES machine_test.cc LIBRARIES flotilla_sim)
 flotilla_test(sim_simulation_test SOURCES simulation_test.cc LIBRARIES flotilla_sim)
 flotilla_binary(flotilla-sim SOURCES flotilla_sim.cc LIBRARIES flotilla_sim flotilla_sim_campaign)
 
-# The default set's share: a good minute of the first seeds. The longer run is the set `sim`.
-add_test(NAME sim.FirstSeeds COMMAND flotilla-sim --seeds 1..4000 --minutes 1.2 --jobs 2)
-set_tests_properties(sim.FirstSeeds PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
+# The default set's share: the first seeds. The longer run is the set `sim`.
+flotilla_background_test(sim.FirstSeeds flotilla-sim --seeds 1..4000 --minutes 3 --jobs 1)
 set(FLOTILLA_SIM_MINUTES 30 CACHE STRING "How long the simulation runs under ctest in the set 'sim'")
 set(FLOTILLA_SIM_FROM 1 CACHE STRING "The seed it begins with")
 math(EXPR timeout "${FLOTILLA_SIM_MINUTES} * 60 + 600")
