@@ -50,6 +50,16 @@ Error Silent(const std::string& address) {
   return Error(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kSafe, address + ": no answer about the group");
 }
 
+// Before the partitions are subscribed to: a subscription stays at its node, which would pass on all records from their leaders.
+void LearnLeaders(Client& client, const std::vector<GroupPlace>& places) {
+  const MonotonicTime until = client.clock().Now() + kRefreshTimeout;
+  for (const GroupPlace& place : places) {
+    if (place.partition < client.view().PartitionCount(place.topic).value_or(0)) continue;
+    const Duration left = until - client.clock().Now();
+    if (left <= Duration::zero() || !client.RefreshTopic(place.topic, left).ok()) return;  // without it any node serves
+  }
+}
+
 }  // namespace
 
 class GroupConsumerCore::JoinCall final : public StreamEvents, public std::enable_shared_from_this<JoinCall> {
@@ -222,6 +232,7 @@ void GroupConsumerCore::Tell(std::unique_lock<std::mutex>& lock) {
   };
   tell(options_.on_lost, news.changes.lost);
   tell(options_.on_revoked, news.changes.revoked);
+  LearnLeaders(client_, news.changes.assigned);
   tell(options_.on_assigned, news.changes.assigned);
   for (const GroupNotice& notice : news.notices) {
     if (options_.on_notice) options_.on_notice(notice);
@@ -387,10 +398,6 @@ void GroupConsumerCore::Read(const GroupPlaces::Changes& changes) {
                              .start = StartAt::Offset(place.position),
                              .records_max = place.careful > 0 ? 1 : options_.records_max});
     if (place.paused) reader_->Pause(partition, true);
-    if (client_.view().PartitionCount(partition.topic)) continue;
-    client_.Post([&client = client_, topic = partition.topic] {
-      const Error ignored = client.RefreshTopic(topic, kRefreshTimeout);  // without it any node serves
-    });
   }
 }
 

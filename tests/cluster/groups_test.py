@@ -1,15 +1,18 @@
 """Consumer groups: many workers share a topic, and whoever dies, everything is handled."""
+import json
 import queue
+import re
 import subprocess
 import threading
 import time
+import urllib.request
 
 import grpc
 
 from brokers import error_of
 from calls import TIMEOUT_S, reason_name
-from flotilla.v1 import admin_pb2, common_pb2, group_pb2, group_pb2_grpc
-from nodes import cli, wait_until
+from flotilla.v1 import admin_pb2, cluster_pb2, common_pb2, group_pb2, group_pb2_grpc
+from nodes import Cluster, cli, wait_until
 from scene import ClusterTest, main
 from workers import SESSION_MS, Reader, Streamer, Worker, times_handled
 
@@ -20,6 +23,11 @@ def held_of(row):
 
 def place_of(row, offset):
     return group_pb2.GroupOffset(topic=row.topic, partition=row.partition, epoch=row.epoch, offset=offset)
+
+
+def records_sent_by(node):
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}/metrics", timeout=TIMEOUT_S) as answer:
+        return float(re.search(r"^flotilla_fetched_records_total (\S+)$", answer.read().decode(), re.M)[1])
 
 
 class Stream:
@@ -70,6 +78,14 @@ class Stream:
 
 
 class GroupsTest(ClusterTest):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(cls.NODES)
+        for node in cls.cluster.nodes:
+            config = node.config_file.read_text()
+            node.config_file.write_text(config.replace("node:\n", f"node:\n  rack: rack-{node.number}\n", 1))
+        cls.cluster.__enter__()
+
     def setUp(self):
         super().setUp()
         self.cluster.heal()
@@ -158,6 +174,30 @@ class GroupsTest(ClusterTest):
         self.groups.LeaveGroup(group_pb2.LeaveGroupRequest(group=self.group, member="one"), timeout=TIMEOUT_S)
         self.assertEqual([r.offset for r in self.poll(member="two", start=latest).records], list(range(10, 20)))
 
+    def test_a_group_that_begins_at_the_end_misses_nothing_of_a_topic_that_comes_later(self):
+        latest = common_pb2.StartPosition(point=common_pb2.START_POINT_LATEST)
+        request = group_pb2.PollRequest(
+            group=self.group, topics=[self.topic + "*"], member="one", start=latest, max_wait_ms=0
+        )
+        request.done = self.groups.Poll(request, timeout=TIMEOUT_S).token
+        self.create_topic()
+        self.write(10)
+        request.max_wait_ms = 5000
+        self.assertEqual([r.offset for r in self.groups.Poll(request, timeout=TIMEOUT_S).records], list(range(10)))
+
+    def test_answers_are_full_when_records_grow(self):
+        self.create_topic()
+        self.write(20)
+        done = self.poll(max_records=5).token
+        self.write(20)
+        done = self.poll(done, max_records=15).token
+        for _ in range(4):
+            self.assert_written(self.client.write(self.topic, *[b"x" * 5000] * 5))
+        for first, count in ((20, 10), (30, 25), (55, 5)):
+            answer = self.poll(done, max_records=count)
+            self.assertEqual([r.offset for r in answer.records], list(range(first, first + count)))
+            done = answer.token
+
     def test_a_waiting_call_is_answered_when_a_record_comes(self):
         self.create_topic()
         done = self.poll(max_wait_ms=0).token
@@ -188,6 +228,11 @@ class GroupsTest(ClusterTest):
         self.assert_written(self.client.write(self.topic, b"small"))
         answer = self.poll(receive_bytes_max=100_000)
         self.assertEqual([(n.kind, n.offset) for n in answer.notices], [(group_pb2.POLL_NOTICE_KIND_NOT_RECEIVABLE, 0)])
+        self.assertRegex(self.flotilla("group", "describe", self.group).stderr, r"/0: the record at offset 0 has 200")
+        began = time.monotonic()
+        answer = self.poll(answer.token, receive_bytes_max=100_000)
+        self.assertEqual([n.kind for n in answer.notices], [group_pb2.POLL_NOTICE_KIND_NOT_RECEIVABLE])
+        self.assertGreater(time.monotonic() - began, 0.3, "a worker that ignores the notice does not spin")
         place = group_pb2.RecordPlace(topic=self.topic, partition=0, offset=0)
         answer = self.poll(answer.token, receive_bytes_max=100_000, skip=place)
         self.assertEqual([r.value for r in answer.records], [b"small"])
@@ -197,6 +242,7 @@ class GroupsTest(ClusterTest):
         self.assertEqual(self.refused(self.poll, member=""), "INVALID_ARGUMENT")
         self.assertEqual(self.refused(self.poll, done=b"nonsense"), "INVALID_ARGUMENT")
         self.assertEqual(self.refused(self.poll, session_ms=10), "INVALID_ARGUMENT")
+        self.assertEqual(self.refused(self.poll, rack="rack-1\n"), "INVALID_ARGUMENT")
         request = group_pb2.PollRequest(group=self.group, topics=["there-is-no-such-topic"], member="one")
         self.assertEqual(self.refused(self.groups.Poll, request, timeout=TIMEOUT_S), "TOPIC_NOT_FOUND")
         look = group_pb2.GetGroupRequest(group="there-is-no-such-group")
@@ -238,6 +284,40 @@ class GroupsTest(ClusterTest):
         for worker in workers:
             worker.stop()
         self.failed(workers)
+
+    def test_who_gets_nothing_is_told_who_has_it_and_until_when(self):
+        self.create_topic()
+        began_ms = time.time() * 1000
+        self.poll(max_wait_ms=0)
+        (notice,) = self.poll(member="two", max_wait_ms=0).notices
+        self.assertIn('"one"', notice.message)
+        self.assertTrue(began_ms - 10 <= notice.held_until_ms - 60_000 <= time.time() * 1000 + 10, notice)
+
+    def test_members_get_the_partitions_of_their_racks_and_keep_them_when_a_node_dies(self):
+        self.create_topic(partitions=6)
+        kinds = {"rack-1": Worker, "rack-2": Reader, "rack-3": Streamer}
+        members = [kind(self.nodes, self.group, self.topic, rack=rack) for rack, kind in kinds.items()]
+        for member in members:
+            self.addCleanup(member.stop)
+
+        def settled():
+            group = self.describe()
+            return len(group.members) == 3 and group.HasField("last_change_took_ms") and group
+
+        before = wait_until("all partitions have arrived", settled)
+        request = cluster_pb2.GetMetadataRequest(topics=[{"name": self.topic}])
+        metadata = self.client.cluster.GetMetadata(request, timeout=TIMEOUT_S)
+        racks = {node.node_id: node.rack for node in metadata.nodes} | {m.member: m.rack for m in before.members}
+        led_in = [racks[p.replicas[0].node_id] for p in metadata.topics[0].partitions]
+        self.assertEqual([racks[p.member] for p in before.partitions], led_in)
+        self.assertRegex(self.flotilla("group", "describe", self.group).stderr, r"joined; that took \d")
+        self.cluster.node_with_id(before.coordinator_node_id).kill()
+        self.cluster.heal()
+        self.write(10, partitions=6)
+        self.wait_until_handled(members, 60)
+        after = self.describe()
+        self.assertEqual([p.member for p in after.partitions], [p.member for p in before.partitions])
+        self.assertEqual(after.last_change_time_ms, before.last_change_time_ms)
 
     def test_two_processes_with_one_instance(self):
         self.create_topic(partitions=2)
@@ -457,6 +537,38 @@ class GroupsTest(ClusterTest):
         self.flotilla("group", "skip", self.group, f"{self.topic}/0", "--yes", code=1)  # it is at the end
         self.flotilla("group", "delete", self.group, "--yes")
         self.flotilla("group", "describe", self.group, code=4)
+
+    def test_the_program_reads_each_partition_from_its_leader(self):
+        self.create_topic(partitions=3)
+        self.write(10, partitions=3)
+        leaders = {self.cluster.leader_of(self.topic, partition) for partition in range(3)}
+        before = {node: records_sent_by(node) for node in leaders}
+        self.flotilla("consume", self.topic, "--group", self.group, "--rack", "rack-1", "--until-end")
+        wait_until("each leader has sent records", lambda: all(records_sent_by(n) > before[n] for n in leaders))
+
+    def test_places_are_told_and_forgotten(self):
+        def places():
+            request = group_pb2.GetOffsetsRequest(group=self.group, topic={"name": self.topic})
+            return [(p.partition, p.offset) for p in self.groups.GetOffsets(request, timeout=TIMEOUT_S).offsets]
+
+        self.create_topic(partitions=2)
+        self.write(10, partitions=2)
+        self.assertEqual(places(), [])
+        self.commit("a", *self.join("a", max_wait_ms=5000, session_ms=60_000), offset=4)
+        self.assertIn("records that wait: 12, the oldest for ", self.flotilla("group", "lag", self.group).stderr)
+        self.assertTrue(all(0 < p.standstill_ms <= p.lag_ms for p in self.describe().partitions))
+        forget = ["group", "delete-offsets", self.group, "--yes"]
+        self.assertIn('member "a"', self.flotilla(*forget, self.topic, code=5).stderr)
+        self.groups.LeaveGroup(group_pb2.LeaveGroupRequest(group=self.group, member="a"), timeout=TIMEOUT_S)
+        self.flotilla(*forget, self.topic, "--dry-run")
+        self.flotilla(*forget, f"{self.topic}/2", code=4)
+        self.assertEqual(places(), [(0, 4), (1, 4)])
+        self.flotilla(*forget, "--topic", f"{self.topic}/0")
+        self.flotilla("group", "reset", self.group, "--to", "latest")
+        self.assertEqual(places(), [(1, 10)])
+        read = self.flotilla("-o", "json", "perf", "consume", self.topic, "--group", self.group)
+        self.assertEqual(json.loads(read.stdout)["records"], 10)
+        self.assertEqual(places(), [(0, 10), (1, 10)])
 
     def test_a_group_with_members_is_reset_only_by_force(self):
         self.create_topic()
