@@ -26,6 +26,12 @@ std::vector<uint32_t> LoadsOf(const std::vector<uint32_t>& owners, uint32_t memb
   return loads;
 }
 
+size_t MovesOf(const AssignmentQuestion& question, const std::vector<uint32_t>& owners) {
+  size_t moves = 0;
+  for (size_t i = 0; i < owners.size(); ++i) moves += owners[i] != question.partitions[i].holder ? 1 : 0;
+  return moves;
+}
+
 TEST(AssignmentTest, SharesAreEvenAndWhoeverStaysKeepsWhatHeHas) {
   const std::vector<uint32_t> all = Members(2);
   AssignmentQuestion question{.members = 2, .partitions = {}};
@@ -40,6 +46,49 @@ TEST(AssignmentTest, SharesAreEvenAndWhoeverStaysKeepsWhatHeHas) {
   const std::vector<uint32_t> after = Assign(grown);
   EXPECT_THAT(LoadsOf(after, 3), ElementsAre(2, 2, 2));
   for (size_t i = 0; i < after.size(); ++i) EXPECT_TRUE(after[i] == owners[i] || after[i] == 2);
+}
+
+TEST(AssignmentTest, OnlyWhatANewcomerGetsChangesHands) {
+  const std::vector<uint32_t> all = Members(4);
+  AssignmentQuestion question{.members = 4, .partitions = {}};
+  for (uint32_t i = 0; i < 60; ++i) question.partitions.push_back({.holder = i / 20, .eligible = &all});
+  const std::vector<uint32_t> owners = Assign(question);
+  EXPECT_THAT(LoadsOf(owners, 4), Each(15));
+  EXPECT_EQ(MovesOf(question, owners), 15U);
+}
+
+TEST(AssignmentTest, MembersThatComeOneByOneEndWithThePartitionsOfTheirRacks) {
+  std::vector<uint32_t> all;
+  AssignmentQuestion question{.members = 0, .partitions = {}, .moves_for_racks = true};
+  for (uint32_t i = 0; i < 60; ++i) question.partitions.push_back({.eligible = &all, .rack = 1 + i % 3});
+  for (const Rack rack : {1U, 1U, 2U, 3U, 2U, 3U}) {
+    all.push_back(question.members++);
+    question.member_racks.push_back(rack);
+    const std::vector<uint32_t> owners = Assign(question);
+    EXPECT_THAT(LoadsOf(owners, question.members), Each(60 / question.members)) << "even shares come first";
+    for (size_t i = 0; i < owners.size(); ++i) question.partitions[i].holder = owners[i];
+    EXPECT_EQ(Assign(question), owners);
+  }
+  for (const AssignedPartition& partition : question.partitions) EXPECT_EQ(question.member_racks[partition.holder], partition.rack);
+}
+
+TEST(AssignmentTest, RacksAloneMovePartitionsOnlyWhenAskedTo) {
+  const std::vector<uint32_t> all = Members(2);
+  AssignmentQuestion question{.members = 2,
+                              .partitions = {{.holder = 0, .eligible = &all, .rack = 2}, {.holder = 1, .eligible = &all, .rack = 1}},
+                              .member_racks = {1, 2}};
+  EXPECT_THAT(Assign(question), ElementsAre(0, 1));
+  question.moves_for_racks = true;
+  EXPECT_THAT(Assign(question), ElementsAre(1, 0));
+}
+
+TEST(AssignmentTest, TheOddPartitionGoesToItsRack) {
+  const std::vector<uint32_t> all = Members(2);
+  EXPECT_THAT(Assign({.members = 2,
+                      .partitions = {{.holder = 0, .eligible = &all, .rack = 1}},
+                      .member_racks = {kNoRack, 1},
+                      .moves_for_racks = true}),
+              ElementsAre(1));
 }
 
 TEST(AssignmentTest, NobodyGetsWhatHeDidNotAskFor) {
@@ -62,11 +111,12 @@ TEST(AssignmentTest, LargeGroupsWithUnequalTopicsAreEvenAndStable) {
         if (random.OneIn(3)) eligible.push_back(member);
       }
     }
-    AssignmentQuestion question{.members = members, .partitions = {}};
+    AssignmentQuestion question{.members = members, .partitions = {}, .moves_for_racks = true};
+    for (uint32_t member = 0; round % 2 == 1 && member < members; ++member) question.member_racks.push_back(member % 4);
     for (uint64_t i = random.Between(1, 5000); i > 0; --i) {
       const std::vector<uint32_t>& eligible = topics[random.Below(topics.size())];
       const uint32_t holder = random.OneIn(4) ? kNobody : static_cast<uint32_t>(random.Below(members));
-      question.partitions.push_back({.holder = holder, .eligible = &eligible});
+      question.partitions.push_back({.holder = holder, .eligible = &eligible, .rack = static_cast<Rack>(i % 4)});
     }
     const std::vector<uint32_t> owners = Assign(question);
     for (size_t i = 0; i < owners.size(); ++i) {
@@ -75,11 +125,9 @@ TEST(AssignmentTest, LargeGroupsWithUnequalTopicsAreEvenAndStable) {
       ASSERT_TRUE(eligible.empty() || std::binary_search(eligible.begin(), eligible.end(), owners[i]));
       question.partitions[i].holder = owners[i];
     }
-    // Asked again, hardly anything changes its place.
-    const std::vector<uint32_t> again = Assign(question);
-    size_t moved = 0;
-    for (size_t i = 0; i < owners.size(); ++i) moved += again[i] != owners[i] ? 1 : 0;
-    EXPECT_LE(moved, owners.size() / 10) << "round " << round;
+    // The next coordinator moves nothing.
+    question.moves_for_racks = false;
+    EXPECT_EQ(MovesOf(question, Assign(question)), 0U) << "round " << round;
   }
 }
 

@@ -59,6 +59,8 @@ TEST_F(GroupTableTest, WhoeverReadsTheLogKnowsTheSame) {
 }
 
 TEST_F(GroupTableTest, ADeletedGroupStaysDeletedAndItsNameCanBeUsedAgain) {
+  Commit("older", 1);  // keeps the log from being cut behind the deletion
+  Write();
   Commit("a", 7);
   Write();
   table_.Delete("a");

@@ -17,7 +17,18 @@ constexpr Duration kSession = std::chrono::seconds(60);
 
 class GroupTest : public testing::Test {
  protected:
-  GroupTest() { shapes_["orders"] = {.id = topic_, .partitions = 4}; }
+  GroupTest() {
+    shapes_["orders"] = {.id = topic_, .partitions = 4};
+    group_.See(Cluster(kRacksLevel));
+  }
+
+  ClusterView Cluster(uint32_t level) {
+    return {.feature_level = level, .rack_of = [this](const PartitionId& id) { return led_in_.at(id.partition); }};
+  }
+  // Both call until each has what it should.
+  void Settle(const std::string& one, const std::string& other) {
+    for (const std::string& member : {one, other, one, other}) Join(member, ReadableBy(member), "instance of " + member);
+  }
 
   PartitionId Place(uint32_t partition) const { return {topic_, partition}; }
 
@@ -44,10 +55,14 @@ class GroupTest : public testing::Test {
   using Reads = std::map<PartitionId, Epoch>;
   Reads Join(const std::string& member, const Reads& reads = {}, const std::string& instance = "") {
     EXPECT_TRUE(group_.Follow(shapes_, now_).ok());
-    const Status status =
-        group_.Join({.from = {.member = member, .instance = instance, .address = "10.0.0.2", .topics = {"orders"}, .session = kSession},
-                     .reads = reads},
-                    now_);
+    const Status status = group_.Join({.from = {.member = member,
+                                                .instance = instance,
+                                                .address = "10.0.0.2",
+                                                .topics = {"orders"},
+                                                .session = kSession,
+                                                .rack = rack_of_[member]},
+                                       .reads = reads},
+                                      now_);
     EXPECT_TRUE(status.ok()) << status;
     return ReadableBy(member);
   }
@@ -82,6 +97,8 @@ class GroupTest : public testing::Test {
   Random random_{1};
   const Uuid topic_ = Uuid::Random(random_);
   TopicShapes shapes_;
+  std::vector<std::string> led_in_ = {"east", "west", "east", "west"};
+  std::map<std::string, std::string> rack_of_;  // by member
   Now now_{.monotonic = MonotonicTime(std::chrono::hours(1)), .wall_ms = 1'700'000'000'000};
   Group group_{"billing", Random(2)};
 };
@@ -202,7 +219,54 @@ TEST_F(GroupTest, ATopicThatWasMadeAgainBeginsAnew) {
   shapes_["orders"] = {.id = Uuid::Random(random_), .partitions = 1};
   const Result<PollTurn> turn = Call("a", first);
   ASSERT_THAT(turn->partitions, SizeIs(1));
-  EXPECT_EQ(turn->partitions.front().next, std::nullopt);
+  EXPECT_EQ(turn->partitions.front().next, Offset{0}) << "also for a group that begins at the end";
+}
+
+TEST_F(GroupTest, ATopicThatIsMadeAfterTheGroupAskedForItIsReadFromItsBeginning) {
+  const auto begins_at = [this](const std::string& name) {
+    shapes_[name] = {.id = Uuid::Random(random_), .partitions = 1};
+    EXPECT_TRUE(group_.Follow(shapes_, now_).ok());
+    return group_.partitions().at({shapes_[name].id, 0}).next;
+  };
+  EXPECT_EQ(begins_at("orders-before"), std::nullopt);
+  ASSERT_TRUE(group_.Join({.from = {.member = "a", .topics = {"orders*"}, .session = kSession}}, now_).ok());
+  EXPECT_EQ(begins_at("orders-meanwhile"), Offset{0});
+  group_.Leave("a", {}, now_);
+  EXPECT_EQ(begins_at("orders-while-nobody-is-there"), Offset{0});
+  EXPECT_EQ(begins_at("what-the-next-member-asks-for"), std::nullopt);
+}
+
+TEST_F(GroupTest, WhereItsPlacesWereForgottenAGroupBeginsAsTheNextMemberSays) {
+  group_.Leave("a", Poll("a", {}, 10), now_);
+  group_.ForgetPlaces("orders", {Place(1)}, now_);
+  const Result<PollTurn> turn = Call("b");
+  ASSERT_THAT(turn->partitions, SizeIs(4));
+  EXPECT_EQ(turn->partitions[0].next, Offset{10});
+  EXPECT_EQ(turn->partitions[1].next, std::nullopt);
+  group_.Leave("b", {}, now_);
+  group_.ForgetPlaces("orders", {Place(0), Place(1), Place(2), Place(3)}, now_);
+  EXPECT_EQ(Call("c")->partitions.at(0).next, std::nullopt);
+}
+
+TEST_F(GroupTest, ALateTokenMovesNoPlaceBack) {
+  const PollToken late = Poll("a", {}, 10);
+  Pass(kSession + std::chrono::seconds(1));
+  Poll("b", Poll("b", {}, 25));
+  Poll("a", late);
+  EXPECT_EQ(NextOf(0), 25U);
+}
+
+TEST_F(GroupTest, MembersMayAskForNoMoreThanCanBeWritten) {
+  const std::vector<std::string> topics(limits::kTopicsPerMemberMax, std::string(249, 't'));
+  const auto join = [&](size_t number) {
+    return group_.Join({.from = {.member = std::to_string(number), .topics = topics, .session = kSession}}, now_);
+  };
+  size_t joined = 0;
+  while (join(joined).ok()) ++joined;
+  EXPECT_EQ(join(joined).reason(), Reason::kLimitExceeded);
+  EXPECT_THAT(std::string(join(joined).message()), testing::HasSubstr("2116500 bytes of topic names"));
+  EXPECT_TRUE(join(0).ok()) << "who is in goes on";
+  EXPECT_LT(group_.TakeChange(true).ByteSizeLong(), limits::kRecordBytesMax);
 }
 
 TEST_F(GroupTest, PlacesAreKeptForThirtyDaysAfterTheLastCommit) {
@@ -314,6 +378,48 @@ TEST_F(GroupTest, BelowTheirFeatureLevelThereAreNoEpochs) {
   now_.epochs = false;
   group_.ResetTo(Place(1), Offset{2}, now_);
   EXPECT_FALSE(Commit("a", 1, 9, reads.at(Place(1))));
+}
+
+// --- Changes of hands
+
+TEST_F(GroupTest, AChangeLastsUntilTheLastPartitionHasArrived) {
+  Join("a");
+  Join("b");
+  Pass(std::chrono::milliseconds(300));
+  Join("a", ReadableBy("a"));
+  EXPECT_EQ(group_.ChangingHands(), 2U);
+  EXPECT_EQ(group_.row().settled_at_ms(), 0);
+  Pass(std::chrono::milliseconds(20));
+  Join("b");
+  Pass(std::chrono::seconds(5));
+  Join("b", ReadableBy("b"));
+  EXPECT_EQ(group_.row().change(), "member \"b\" joined");
+  EXPECT_EQ(group_.row().settled_at_ms() - group_.row().changed_at_ms(), 320);
+}
+
+TEST_F(GroupTest, MembersGetWhatIsLedInTheirRacksAndKeepItWhenLeadersMove) {
+  rack_of_ = {{"a", "east"}, {"b", "west"}, {"b-again", "west"}};
+  Settle("a", "b");
+  EXPECT_THAT(HeldBy("a"), ElementsAre(0, 2));
+  EXPECT_THAT(HeldBy("b"), ElementsAre(1, 3));
+  led_in_ = {"west", "east", "west", "east"};
+  Join("b-again", {}, "instance of b");
+  EXPECT_EQ(group_.ChangingHands(), 0U) << "an instance started again";
+  Group elsewhere("billing", Random(3));
+  ASSERT_TRUE(elsewhere.Apply(group_.TakeChange(true)).ok());
+  elsewhere.See(Cluster(kRacksLevel));
+  ASSERT_TRUE(elsewhere.Follow(shapes_, now_).ok());
+  EXPECT_EQ(elsewhere.ChangingHands(), 0U) << "the coordinator moved";
+}
+
+TEST_F(GroupTest, BelowTheirFeatureLevelRacksAndDurationsAreNotWritten) {
+  group_.See(Cluster(kRacksLevel - 1));
+  rack_of_ = {{"a", "east"}};
+  Settle("a", "b");
+  const internal::v1::GroupChange written = group_.TakeChange(true);
+  EXPECT_EQ(written.members(0).rack(), "");
+  EXPECT_FALSE(written.row().has_settled_at_ms());
+  EXPECT_THAT(written.row().last_asked(), IsEmpty());
 }
 
 TEST(WantsTest, NamesAndBeginnings) {
