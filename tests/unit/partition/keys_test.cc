@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <limits>
 #include <map>
 #include <optional>
 #include <string>
@@ -319,6 +320,122 @@ TEST(KeysTest, AReplicaThatWasAwayForSeveralCleaningsHasTheSame) {
   EXPECT_EQ(scene.Lookup("gone"), "none");
   EXPECT_EQ(scene.Lookup("stays"), "1:stays=1");
   EXPECT_THAT(scene.Scan("").size(), 2u);
+}
+
+// --- Keys that expire
+
+constexpr uint64_t kSecond = 20;  // ticks
+
+PartitionCluster::Options Expiring(int64_t retention_ms, int64_t retention_bytes = -1) {
+  PartitionCluster::Options options = Keeping();
+  options.config.retention_ms = retention_ms;
+  options.config.retention_bytes = retention_bytes;
+  options.keep_entries_for_followers = 0;
+  return options;
+}
+
+uint64_t LogBytes(Scene& scene) { return *scene.cluster.node(1).store->ApproximateBytes(kGroup); }
+
+TEST(ExpiringKeysTest, AKeyGoesWhenItsNewestRecordIsOldAndItsRoomIsFree) {
+  Scene scene(3, Expiring(10'000));
+  scene.Put("old", std::string(50'000, 'x'));
+  scene.Put("renewed", "1");
+  scene.cluster.Ticks(8 * kSecond);
+  scene.Put("renewed", "2");
+  EXPECT_EQ(scene.Scan("").size(), 2u);
+  scene.cluster.Ticks(7 * kSecond);
+  EXPECT_THAT(scene.Scan(""), ElementsAre("2:renewed=2"));
+  for (const uint64_t id : {1u, 2u, 3u}) EXPECT_EQ(scene.cluster.partition(id).log_start(), Offset{1});
+  EXPECT_THAT(scene.ReadFrom(1), ElementsAre("2:renewed=2"));
+  EXPECT_LT(LogBytes(scene), 5000u);
+  EXPECT_EQ(scene.PutIf("old", "anew", {}), "OK at 3");
+}
+
+TEST(ExpiringKeysTest, AppendTimesCountAfterARestartWhetherRecordsWereCleanedOrNot) {
+  for (const size_t clean_bytes : {size_t{1}, limits::kMiB}) {
+    PartitionCluster::Options options = Expiring(20'000);
+    options.partition = {.clean_bytes = clean_bytes};
+    Scene scene(1, options);
+    for (const char* key : {"a", "b", "c"}) {
+      scene.Put(key, "1");
+      scene.cluster.Ticks(6 * kSecond);
+    }
+    scene.cluster.Restart(1);
+    scene.cluster.Ticks(12 * kSecond);
+    EXPECT_THAT(scene.Scan(""), ElementsAre("2:c=1"));
+    EXPECT_GT(scene.cluster.partition(1).retention().outlook().next_expiry_ms, scene.cluster.clock.wall_ms);
+  }
+}
+
+TEST(ExpiringKeysTest, AClockInDoubtLetsNoKeyGoEarly) {
+  Scene scene(1, Expiring(10'000));
+  scene.cluster.witness.doubtful_until_ms = std::numeric_limits<int64_t>::max();
+  scene.Put("a", "1");
+  scene.cluster.clock.wall_ms += 1'000'000'000;
+  scene.cluster.Ticks(9 * kSecond);
+  EXPECT_EQ(scene.Lookup("a"), "0:a=1");
+  scene.cluster.Ticks(3 * kSecond);
+  EXPECT_EQ(scene.Lookup("a"), "none");
+}
+
+TEST(ExpiringKeysTest, AReplicaThatWasFilledAnewTakesNoYoungKeyForOld) {
+  Scene scene(3, Expiring(60'000));
+  scene.Put("old", "1");
+  scene.cluster.Ticks(kSecond);
+  scene.cluster.Isolate(3);
+  scene.cluster.Ticks(50 * kSecond);
+  scene.Put("young", "1");
+  scene.Clean();
+  scene.cluster.Ticks(kSecond);
+  scene.cluster.Heal();
+  scene.HandOverTo(3);
+  ASSERT_EQ(scene.leader(), 3u);
+  scene.cluster.Ticks(20 * kSecond);
+  EXPECT_THAT(scene.Scan(""), ElementsAre("1:young=1"));
+}
+
+TEST(ExpiringKeysTest, TheSizeLimitCountsOnlyTheNewestRecords) {
+  Scene scene(1, Expiring(-1, 10'000));
+  const std::string value(1000, 'x');
+  scene.Put("quiet", "1");
+  for (int i = 0; i < 50; ++i) scene.Put("busy", value);
+  scene.cluster.Ticks(20 * kSecond);
+  EXPECT_EQ(scene.Lookup("quiet"), "0:quiet=1");
+  for (int i = 10; i < 60; ++i) {
+    scene.Put("k" + std::to_string(i), value);
+    scene.cluster.Ticks(1);
+  }
+  scene.cluster.Ticks(20 * kSecond);
+  EXPECT_EQ(scene.Scan("").size(), 10u);
+  EXPECT_EQ(scene.Scan("k5").size(), 10u);
+  EXPECT_LT(LogBytes(scene), 13'000u);
+}
+
+// --- Full disks
+
+TEST(KeysOnAFullDiskTest, DeletionsAndCleaningGoOn) {
+  Scene scene(1);
+  scene.Put("a", std::string(50'000, 'x'));
+  scene.cluster.disks.refused = {Need::kRecords};
+  const std::string mixed = EncodeSet({{.key = "a"}, {.key = "b", .value = "1"}});
+  EXPECT_EQ(scene.Answered(1, scene.cluster.Produce(1, mixed)), "DISK_FULL");
+  EXPECT_EQ(scene.Delete("a"), 1u);
+  scene.Clean();
+  scene.cluster.Ticks(5);
+  EXPECT_LT(LogBytes(scene), 5000u);
+}
+
+TEST(KeysOnAFullDiskTest, ACleaningWithoutRoomSaysSoAndIsTriedAgain) {
+  Scene scene(1);
+  scene.cluster.disks.refused = {Need::kUpkeep};
+  scene.Put("a", "1");
+  scene.cluster.Ticks(kSecond);
+  const Cleaner& cleaner = *scene.cluster.partition(1).cleaner();
+  EXPECT_EQ(cleaner.obstacle().reason(), Reason::kDiskFull);
+  scene.cluster.disks.refused = {};
+  scene.Clean();
+  EXPECT_TRUE(cleaner.obstacle().ok());
+  EXPECT_EQ(cleaner.counters().cleanings, 1u);
 }
 
 // --- Anything may happen

@@ -55,7 +55,8 @@ void PartitionCluster::Boot(uint64_t id) {
                                                             .executor = node.executor,
                                                             .readers = node.readers,
                                                             .clock = clock,
-                                                            .witness = &witness},
+                                                            .witness = &witness,
+                                                            .disks = &disks},
                                                options_.partition, options_.config);
   if (node.store->Groups().empty()) return;
   const Status opened = node.host->OpenGroup(kGroup, node.partition->machine());

@@ -58,6 +58,12 @@ class ManualWitness final : public ClockWitness {
   int64_t DoubtfulUntilMs() const override { return doubtful_until_ms; }
 };
 
+class ManualDisks final : public DiskGate {
+ public:
+  std::set<Need> refused;
+  Status Admit(GroupId, Need need) override { return refused.contains(need) ? Status(Reason::kDiskFull, "no room") : Status(); }
+};
+
 // Remembers every answer, and the order.
 class Sinks final : public ProduceSink, public FetchSink, public TrimSink {
  public:
@@ -115,6 +121,7 @@ class PartitionCluster final : private raft::Transport, private raft::GroupSink 
   uint64_t size() const { return nodes_.size(); }
   ManualClock clock;
   ManualWitness witness;
+  ManualDisks disks;
 
   // --- life and death
   // The process is gone at once; what was not synced is lost.
