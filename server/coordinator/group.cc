@@ -427,8 +427,14 @@ void Group::ResetTo(const PartitionId& id, Offset offset, Now now) {
   Partition& partition = partitions_[id];
   partition.mark = random_.Next();
   RaiseEpoch(&partition, now);
+  partition.read_since_ms = 0;
   partition.careful_until = {};
   Move(id, &partition, offset, now);
+}
+
+void Group::NoteReadSince(const PartitionId& id, int64_t since_ms) {
+  const auto at = partitions_.find(id);
+  if (at != partitions_.end() && std::exchange(at->second.read_since_ms, since_ms) != since_ms) changed_partitions_.insert(id);
 }
 
 void Group::NoteNotReceivable(const PartitionId& id, size_t bytes, Now now) {

@@ -142,6 +142,7 @@ class Group {
     Offset careful_until;
     uint32_t lost_deliveries = 0;
     Epoch epoch = 0;
+    int64_t read_since_ms = 0;  // in a topic that keeps keys; 0: not told yet
     // The size of the next record, if a member could not receive it, and when that was.
     size_t not_receivable_bytes = 0;
     MonotonicTime not_receivable_at;
@@ -185,6 +186,8 @@ class Group {
   void ResetTo(const PartitionId& id, Offset offset, Now now);
   // The place takes account of this unsafe recovery of the partition.
   void AcceptRecovery(const PartitionId& id, uint64_t recovery);
+  // Since when the group reads the partition, by its log's time; 0: it begins anew.
+  void NoteReadSince(const PartitionId& id, int64_t since_ms);
   // The topic is gone.
   void ForgetTopic(const Uuid& topic);
   // Forgets the places in these partitions of a topic that no member asks for.

@@ -63,6 +63,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     row.set_careful_until(partition.careful_until.value());
     row.set_lost_deliveries(partition.lost_deliveries);
     row.set_epoch(partition.epoch);
+    row.set_read_since_ms(partition.read_since_ms);
   }
   for (const std::string& id : changed_gone_) {
     const auto found = gone_.find(id);
@@ -108,6 +109,7 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
     partition.careful_until = Offset{row.careful_until()};
     partition.lost_deliveries = row.lost_deliveries();
     partition.epoch = row.epoch();
+    partition.read_since_ms = row.read_since_ms();
   }
   for (const internal::v1::GoneMember& row : change.gone()) {
     gone_[row.member()] = {.replaced_by = row.replaced_by(), .until_ms = row.until_ms()};

@@ -10,7 +10,7 @@ import grpc
 from brokers import error_of
 from calls import TIMEOUT_S, failing, text_of
 from flotilla.v1 import admin_pb2, consume_pb2, produce_pb2, records_pb2
-from nodes import cli, wait_until
+from nodes import cli
 from scene import ClusterTest, main
 
 
