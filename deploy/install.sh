@@ -55,6 +55,7 @@ files() {
   echo "644 $MADE/flotilla.yaml.5 /usr/share/man/man5/flotilla.yaml.5"
   echo "644 $ROOT/deploy/flotilla.yaml $SHARE/flotilla.yaml"
   echo "644 $ROOT/deploy/RUNBOOK.md $SHARE/RUNBOOK.md"
+  echo "644 $ROOT/deploy/ACCESS.md $SHARE/ACCESS.md"
   echo "644 $ROOT/deploy/sysctl.d/60-flotilla.conf $SHARE/60-flotilla.conf"
   local file
   for file in README.md node1.yaml node2.yaml node3.yaml; do

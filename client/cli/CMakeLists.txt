@@ -4,8 +4,10 @@ find_package(nlohmann_json REQUIRED)
 
 flotilla_library(
   flotilla_cli_program
-  SOURCES admin_text.cc
+  SOURCES acl_commands.cc
+          admin_text.cc
           ailments.cc
+          auth_commands.cc
           balance_command.cc
           call_command.cc
           cert_commands.cc
@@ -39,6 +41,7 @@ flotilla_library(
           profiles.cc
           program.cc
           quorum_command.cc
+          quota_commands.cc
           record_text.cc
           reflection.cc
           retention_text.cc
@@ -50,6 +53,7 @@ flotilla_library(
           topic_commands.cc
           unsafe_recover_command.cc
           upgrade_command.cc
+          user_commands.cc
           version_command.cc
           watch.cc
   HEADERS messages

@@ -5,6 +5,7 @@
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/node_text.h"
+#include "client/cli/security_calls.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
 #include "client/cli/text.h"
@@ -39,12 +40,25 @@ client::Error Found(Session& session, const v1::InitClusterRequest& request, v1:
   }
 }
 
+// Of a cluster that was founded just now, over TLS. Empty: there is none.
+std::string FirstAdministratorsKey(Session& session) {
+  if (session.options.tls.ca_file.empty()) return "";
+  const client::Result<std::string> key = MakeFirstAdministrator(session);
+  if (!key.ok()) session.Say("no administrator was made; flotilla user create NAME --admin --key makes one: " + key.error().ToString());
+  return key.ok() ? *key : "";
+}
+
 int Init(Session& session, const v1::InitClusterRequest& request) {
   v1::InitClusterResponse response;
   // Not through whatever broker answers: the nodes that are named become the cluster, and the first one speaks for them.
   const client::Error error = Found(session, request, &response);
   if (!error.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(error);
-  if (session.json()) return session.PrintJson(response), kExitOk;
+  const std::string key = request.validate_only() || response.already_initialized() ? "" : FirstAdministratorsKey(session);
+  if (session.json() && key.empty()) return session.PrintJson(response), kExitOk;
+  if (session.json()) {
+    session.out() << R"({"admin_api_key":")" << key << "\"," << ToJson(response, false).substr(1) << "\n";
+    return kExitOk;
+  }
   if (request.validate_only()) {
     session.Say("all seeds answer, and none is in a cluster");
   } else {
@@ -52,6 +66,9 @@ int Init(Session& session, const v1::InitClusterRequest& request) {
     session.out() << response.cluster_id() << "\n";
   }
   if (response.nodes_size() > 0) PrintNodes(session, response.nodes());
+  if (key.empty()) return kExitOk;
+  session.Say("\nthe API key of the user admin is shown this once; keep it. flotilla auth enable brings permissions into force");
+  session.out() << key << "\n";
   return kExitOk;
 }
 

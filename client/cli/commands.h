@@ -32,6 +32,10 @@ void AddPerfCommands(CLI::App& app, Session& session);
 void AddCallCommand(CLI::App& app, Session& session);
 void AddCertCommands(CLI::App& app, Session& session);
 void AddProfileCommands(CLI::App& app, Session& session);
+void AddUserCommands(CLI::App& app, Session& session);
+void AddAclCommands(CLI::App& app, Session& session);
+void AddAuthCommands(CLI::App& app, Session& session);
+void AddQuotaCommands(CLI::App& app, Session& session);
 void AddVersionCommand(CLI::App& app, Session& session);
 void AddCompletionCommand(CLI::App& app, Session& session);
 

@@ -17,10 +17,10 @@ namespace {
 
 using AddCommands = void (*)(CLI::App&, Session&);
 // In the order in which help shows them.
-constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,    AddTopicCommands,     AddPartitionCommands,
-                                     AddGroupCommands,   AddProduceCommand,  AddConsumeCommand,    AddKeyCommands,
-                                     AddLockCommands,    AddKvCommands,      AddPerfCommands,      AddCallCommand,
-                                     AddCertCommands,    AddProfileCommands, AddCompletionCommand, AddVersionCommand};
+constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,   AddTopicCommands, AddPartitionCommands, AddGroupCommands,
+                                     AddProduceCommand,  AddConsumeCommand, AddKeyCommands,   AddLockCommands,      AddKvCommands,
+                                     AddPerfCommands,    AddCallCommand,    AddCertCommands,  AddProfileCommands,   AddUserCommands,
+                                     AddAclCommands,     AddAuthCommands,   AddQuotaCommands, AddCompletionCommand, AddVersionCommand};
 
 void AddGlobalOptions(CLI::App& app, GlobalOptions& options) {
   app.add_option("-b,--brokers", options.brokers, "Brokers to start from, HOST[:PORT],...; one that is dead does no harm")

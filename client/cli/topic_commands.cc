@@ -7,6 +7,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/pages.h"
 #include "client/cli/retention_text.h"
+#include "client/cli/security_calls.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
 #include "client/cli/text.h"
@@ -136,6 +137,7 @@ int Describe(Session& session, const TopicOptions& options) {
   config_request.mutable_resource()->mutable_topic()->set_name(options.topic);
   v1::GetConfigResponse config;
   if (client::Error error = session.Call(TopicMethod("GetConfig"), config_request, &config); !error.ok()) return session.Fail(error);
+  const v1::GetTopicUsageResponse usage = AskTopicUsage(session, options.topic);
   if (session.json()) {
     session.out() << "{\"topic\":" << ToJson(topic.topic(), false) << ",\"partitions\":[";
     for (int i = 0; i < partitions.partitions_size(); ++i) {
@@ -143,7 +145,7 @@ int Describe(Session& session, const TopicOptions& options) {
     }
     session.out() << "],\"config\":[";
     for (int i = 0; i < config.entries_size(); ++i) session.out() << (i == 0 ? "" : ",") << ToJson(config.entries(i), false);
-    session.out() << "]}" << std::endl;
+    session.out() << "]" << (usage.recorded_since_ms() == 0 ? "" : ",\"usage\":" + ToJson(usage, false)) << "}" << std::endl;
     return kExitOk;
   }
   PrintTopics(session, {&topic.topic()});
@@ -160,6 +162,7 @@ int Describe(Session& session, const TopicOptions& options) {
   table.Print(session.out());
   session.out() << KeptText(partitions, SystemClock().WallMillis()) << "\n\n";
   PrintConfig(session, config.entries());
+  PrintTopicUsage(session, usage);
   return kExitOk;
 }
 

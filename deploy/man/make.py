@@ -19,7 +19,7 @@ SIGHUP|read the configuration again: keys marked [reload] change, a wrong file c
 """
 EXIT_DAEMON = """
 0|stopped as asked; verify: all is well
-1|did not start, or its storage failed; verify, dump-log, recover-metadata: the directory cannot be read, or a node runs in it
+1|did not start, or its storage failed; verify, dump-log, recover-metadata, reset-admin: the directory cannot be read, or a node runs in it
 5|recover-metadata: nothing was done
 64|wrong arguments
 65|verify, dump-log, recover-metadata: something is damaged
@@ -119,7 +119,8 @@ def daemon_page(program):
     help_ = Help(said_by(program, "--help"))
     out = header("flotillad", 8, "one node of a Flotilla cluster")
     out += [".SH SYNOPSIS", ".B flotillad", roff("--config FILE"), ".br", ".B flotillad", roff("verify DIRECTORY"), ".br", ".B flotillad",
-            roff("dump-log DIRECTORY [--group G]"), ".br", ".B flotillad", roff("recover-metadata DIRECTORY [--i-accept-data-loss]")]
+            roff("dump-log DIRECTORY [--group G]"), ".br", ".B flotillad", roff("recover-metadata DIRECTORY [--i-accept-data-loss]"),
+            ".br", ".B flotillad", roff("reset-admin DIRECTORY")]
     out += [".SH DESCRIPTION", "Runs in the foreground, in the way that systemd's Type=notify expects: ready when its ports are "
             "open and what is on its disk is read. It does not wait for other nodes."]
     out += [".SH OPTIONS", *help_.options(), ".SH COMMANDS", "For a node that is stopped. verify and dump-log change nothing in its directory; recover-metadata does only when told so."]

@@ -2,6 +2,13 @@
 flotilla_library(
   flotilla_broker
   SOURCES
+    access/audit_calls.cc
+    access/audit_writer.cc
+    access/login_calls.cc
+    access/other_nodes.cc
+    access/quota_reports.cc
+    access/security_calls.cc
+    access/warden.cc
     broker.cc
     calls/call_board.cc
     calls/cluster_calls.cc
@@ -70,4 +77,4 @@ flotilla_library(
     paths/relay.cc
   HEADERS messages
   PUBLIC flotilla_coordinator flotilla_metadata flotilla_partition flotilla_paths flotilla_errors flotilla_messages
-  PRIVATE flotilla_partitioner)
+  PRIVATE flotilla_partitioner flotilla_security)

@@ -10,6 +10,7 @@
 #include "server/errors/refusal.h"
 #include "server/metadata/membership.h"
 #include "server/metadata/records.h"
+#include "server/security/gate.h"
 
 namespace flotilla::broker {
 namespace {
@@ -86,6 +87,10 @@ Broker::Broker(BrokerOptions options, const BrokerSurroundings& around, Random r
     : options_(std::move(options)),
       around_(around),
       random_(random),
+      gate_(std::make_unique<security::Gate>(security::Gate::Options{.image = [this] { return metadata(); },
+                                                                     .encrypts = options_.access.encrypts,
+                                                                     .demands_identity = options_.access.demands_identity},
+                                             around.clock)),
       life_(options_, around_,
             {.become_member = [this](bool campaign) { BecomeMember(campaign); },
              .identity = [this] { return Identity(); },
@@ -114,7 +119,7 @@ Status Broker::Start() {
 void Broker::BecomeMember(bool campaign) {
   CHECK(member_ == nullptr);
   ShowIdentity();  // peers are greeted with it as soon as there are any
-  member_ = std::make_unique<Member>(options_, around_, life_.state(),
+  member_ = std::make_unique<Member>(options_, around_, *gate_, life_.state(),
                                      Member::Callbacks{.identity = [this] { return Identity(); },
                                                        .on_unknown =
                                                            [this](const Status& status) {
@@ -147,10 +152,10 @@ void Broker::Tick() {
     ProposeFounding();
   }
   life_.Tick();
+  gate_->Tick();
   if (Status health = around_.store.health(); !health.ok() && halted_.ok()) halted_ = health;
   // Counting costs by replica; news that somebody waits for is shown at once.
-  const bool known = member_ != nullptr && member_->image().cluster.has_value();
-  const bool news = known != shown_known_ || !halted_.ok();
+  const bool news = KnowsMetadata() != shown_known_ || !halted_.ok();
   if (news || ++ticks_ % kViewTicks == 0) UpdateViews();
 }
 
@@ -169,10 +174,12 @@ void Broker::ProposeFounding() {
   });
 }
 
+bool Broker::KnowsMetadata() const { return member_ != nullptr && member_->image().cluster && gate_->CheckKnown(member_->image()).ok(); }
+
 void Broker::UpdateViews() {
   BrokerState view;
   view.member = member_ != nullptr;
-  view.metadata_known = member_ != nullptr && member_->image().cluster.has_value();
+  view.metadata_known = KnowsMetadata();
   view.stopping = stopping_;
   view.status = member_ != nullptr ? member_->Describe() : life_.Describe();
   view.halted = halted_;
@@ -200,7 +207,9 @@ void Broker::BeginShutdown() {
   UpdateViews();
 }
 
-bool Broker::ReadyToStop() const { return member_ == nullptr || (member_->leads_nothing() && member_->counters().calls == 0); }
+bool Broker::ReadyToStop() const {
+  return member_ == nullptr || (member_->leads_nothing() && !member_->audits() && member_->counters().calls == 0);
+}
 
 BrokerState Broker::state() const {
   const MutexLock lock(mutex_);
@@ -218,6 +227,8 @@ metadata::Shared<metadata::Image> Broker::metadata() const {
   const MutexLock lock(mutex_);
   return shown_member_ == nullptr ? nullptr : shown_member_->feed().Current();
 }
+
+std::unique_ptr<security::Visit> Broker::BeginVisit(security::Visitor visitor) { return gate_->Begin(std::move(visitor)); }
 
 Status Broker::Available() const {
   if (stopping_) return ShuttingDown();
@@ -304,12 +315,12 @@ std::unique_ptr<ConsumeStream> Broker::Consume(const v1::ConsumeRequest& first, 
   return member_->Consume(first, caller, sink);
 }
 
-std::unique_ptr<EventStream> Broker::WatchMetadata(const v1::WatchMetadataRequest& request, const Caller& /*caller*/, WatchSink& sink) {
+std::unique_ptr<EventStream> Broker::WatchMetadata(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink) {
   if (Status status = Available(); !status.ok()) {
     sink.OnEnd(status);
     return std::make_unique<NoStream>();
   }
-  return member_->Watch(request, sink);
+  return member_->Watch(request, caller, sink);
 }
 
 std::unique_ptr<ByteStream> Broker::OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {

@@ -55,10 +55,12 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   BrokerState state() const;
   // As of the last tick; nothing before the node is in a cluster.
   std::optional<MemberCounters> counters() const;
+  const security::Gate& gate() const { return *gate_; }
 
   // --- ClientApi
   raft::Executor& executor() override { return around_.executor; }
   metadata::Shared<metadata::Image> metadata() const override;
+  std::unique_ptr<security::Visit> BeginVisit(security::Visitor visitor) override;
   Status Available() const override;
   void SyncMetadata(const Caller& caller, std::function<void(const Status&)> done) override;
   uint64_t Call(std::string_view method, const std::string& request, const Caller& caller, CallDone done) override;
@@ -92,12 +94,14 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   std::string AddressOf(const metadata::Node& node, LogIndex version) const;
   v1::GetServerInfoResponse ServerInfo() const;
   v1::GetHealthResponse HealthAlone() const;
+  bool KnowsMetadata() const;
   void UpdateViews();
   void ShowIdentity();
 
   const BrokerOptions options_;
   const BrokerSurroundings around_;
   Random random_;
+  const std::unique_ptr<security::Gate> gate_;
   ClusterLife life_;
   std::unique_ptr<Member> member_;
   Status halted_;

@@ -5,10 +5,14 @@
 
 #include "storage/base/clock.h"
 
+namespace flotilla::security {
+class Visit;
+}
+
 namespace flotilla::broker {
 
 struct Caller {
-  // As the edge authenticated it. Empty: nobody in particular.
+  // The user, as the first node found it: security::kNobody for a client that is none. Empty: the node itself.
   std::string principal;
   // Where the call came from, for logs.
   std::string address;
@@ -16,6 +20,10 @@ struct Caller {
   MonotonicTime deadline;
   // The client would rather be told where the leader is than be forwarded: NOT_LEADER with its address.
   bool require_leader = false;
+  // The consumer group for which it reads, for the audit log.
+  std::string group = {};
+  // Of a stream, which it outlives: says when records have to wait. Null: never.
+  security::Visit* visit = nullptr;
 };
 
 }  // namespace flotilla::broker

@@ -16,8 +16,20 @@
 #include "server/paths/limits.h"
 #include "storage/base/clock.h"
 #include "storage/log/log_store.h"
+#include "storage/tls/digests.h"
 
 namespace flotilla::broker {
+
+struct AccessOptions {
+  // As in security::Gate::Options.
+  bool encrypts = false;
+  bool demands_identity = false;
+  // Bytes that nobody can guess.
+  std::function<std::string(size_t count)> secrets = tls::SecretBytes;
+  // What `flotillad reset-admin` left: a serialized AdminReset, or nothing. And whom to tell when the cluster has it.
+  std::string admin_reset = {};
+  std::function<void()> on_admin_reset = [] {};
+};
 
 struct BrokerOptions {
   // Its UUID is the one written with the data.
@@ -37,6 +49,7 @@ struct BrokerOptions {
   partition::PartitionOptions partition;
   StreamOptions streams;
   paths::Slack path_log;
+  AccessOptions access;
   // Connections of clients that the node has room for, to tell them.
   size_t connections_max = 0;
   // What people should know of this node now: "INSECURE: ...".
@@ -56,6 +69,8 @@ struct BrokerSurroundings {
   NodeFile& file;
   PeerNetwork& network;
   const Clock& clock;
+  // Derives keys from passwords. Null: `readers` does.
+  raft::Executor* passwords = nullptr;
 };
 
 }  // namespace flotilla::broker

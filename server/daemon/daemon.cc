@@ -12,6 +12,7 @@
 
 #include "raft/node/thread_executor.h"
 #include "server/broker/broker.h"
+#include "server/daemon/admin_reset.h"
 #include "server/daemon/descriptors.h"
 #include "server/daemon/last_failure.h"
 #include "server/daemon/liveness.h"
@@ -103,13 +104,14 @@ class RunningNode final : public Daemon {
   const config::Config config_;
   const std::string version_;
   const SystemClock clock_;
-  const rpc::client::AllowAll access_;
   LateSink sink_;
   raft::ThreadExecutor executor_{"shard"};
   raft::ThreadExecutor readers_{"readers"};
   raft::ThreadExecutor workers_{"workers"};
+  raft::ThreadExecutor passwords_{"passwords"};
   std::unique_ptr<storage::RocksStore> store_;
   std::optional<FailureNote> failure_note_;  // once the directory is open
+  std::string admin_reset_;
   size_t connections_max_ = 0;
   std::unique_ptr<NodeSecurity> security_;  // before all that connects
   std::unique_ptr<NodeStateFile> file_;
@@ -144,6 +146,7 @@ Status RunningNode::Open(const std::function<void(const std::string&)>& progress
   executor_.Start();
   readers_.Start();
   workers_.Start();
+  passwords_.Start();
   FLOTILLA_RETURN_IF_ERROR(StartBroker());
   progress("starting: opening the ports");
   return StartServers();
@@ -164,6 +167,9 @@ Status RunningNode::OpenStore() {
   if (!store.ok()) return store.status();
   store_ = *std::move(store);
   failure_note_.emplace(options.directory);
+  Result<std::string> admin_reset = ReadAdminReset(options.directory);
+  if (!admin_reset.ok()) return admin_reset.status();
+  admin_reset_ = *std::move(admin_reset);
   step.Done("directory=" + options.directory + " node_uuid=" + store_->identity().node_uuid +
             " groups=" + std::to_string(store_->Groups().size()));
   if (const std::optional<Failure>& last = failure_note_->last()) {
@@ -196,6 +202,10 @@ broker::BrokerOptions RunningNode::BrokerOptionsOf() const {
                   .slow_for = config_.storage.slow_for,
                   .well_for = config_.storage.well_for,
                   .reserve_bytes = config_.storage.disk_reserve_bytes};
+  options.access = {.encrypts = config_.tls.mode != config::TlsMode::kOff,
+                    .demands_identity = security_->client_port().identity_demanded,
+                    .admin_reset = admin_reset_,
+                    .on_admin_reset = [this] { ForgetAdminReset(config_.node.data_dir); }};
   options.disk_space = [this] { return Disk(); };
   return options;
 }
@@ -213,11 +223,15 @@ Status RunningNode::StartBroker() {
   network_ = std::make_unique<rpc::GrpcPeerNetwork>(
       rpc::PeerNetworkOptions{.identity = [this] { return broker_->Identity(); }, .security = security_->to_peers(), .seed = Seed()},
       executor_, sink_);
-  broker_ = std::make_unique<broker::Broker>(
-      BrokerOptionsOf(),
-      broker::BrokerSurroundings{
-          .executor = executor_, .readers = readers_, .store = *store_, .file = *file_, .network = *network_, .clock = clock_},
-      Random(Seed()));
+  broker_ = std::make_unique<broker::Broker>(BrokerOptionsOf(),
+                                             broker::BrokerSurroundings{.executor = executor_,
+                                                                        .readers = readers_,
+                                                                        .store = *store_,
+                                                                        .file = *file_,
+                                                                        .network = *network_,
+                                                                        .clock = clock_,
+                                                                        .passwords = &passwords_},
+                                             Random(Seed()));
   sink_.Set(*broker_);
   FLOTILLA_RETURN_IF_ERROR(OnExecutor([this] { return broker_->Start(); }));
   ticker_ = std::make_unique<Ticker>(executor_, config_.raft.tick, [this] { broker_->Tick(); });
@@ -238,12 +252,13 @@ Status RunningNode::StartServers() {
       rpc::client::ClientServer::Start({.listen_address = ToString(config_.listen.client),
                                         .credentials = client_port.plain,
                                         .tls = client_port.tls,
+                                        .check = client_port.check,
                                         .inflight_bytes_max = config_.limits.inflight_bytes,
                                         .streams_max = config_.limits.max_streams,
                                         .connections_max = connections_max_,
                                         .heartbeat_after = config_.grpc.stream_heartbeat,
                                         .seed = Seed()},
-                                       *broker_, workers_, access_, clock_);
+                                       *broker_, workers_, clock_);
   if (!clients.ok()) return clients.status();
   client_server_ = *std::move(clients);
   metrics_ = std::make_unique<NodeMetrics>(*broker_, *store_, *client_server_, *peer_server_, version_, failure_note_->last());
@@ -302,6 +317,7 @@ void RunningNode::Stop(Duration grace, const std::function<bool()>& hurry) {
   if (peer_server_ != nullptr) peer_server_->Stop();
   if (network_ != nullptr) network_->Stop();
   if (ticker_ != nullptr) ticker_->Stop();
+  passwords_.Stop();
   workers_.Stop();
   readers_.Stop();
   executor_.Stop();

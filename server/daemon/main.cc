@@ -18,6 +18,7 @@
 
 #include "server/config/load.h"
 #include "server/config/print.h"
+#include "server/daemon/admin_reset.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/free_memory.h"
 #include "server/daemon/library_settings.h"
@@ -50,6 +51,7 @@ struct Arguments {
   bool dev = false;
   std::string dev_directory;
   std::string verify;
+  std::string reset_admin;
   DumpOptions dump;
   MetadataRecoveryOptions recovery;
 };
@@ -302,6 +304,10 @@ int Main(int argc, char** argv) {
   recover.add_option("DIRECTORY", arguments.recovery.directory, "Its node.data_dir")->required();
   recover.add_flag("--i-accept-data-loss", arguments.recovery.accept_data_loss,
                    "Do it: this node is the only voter from then on, and what the metadata decided without it is lost");
+  CLI::App& reset = *app.add_subcommand("reset-admin",
+                                        "When nobody can administer the cluster: print a new API key for the user admin, which holds once "
+                                        "this stopped node is started again");
+  reset.add_option("DIRECTORY", arguments.reset_admin, "Its node.data_dir")->required();
   app.require_subcommand(0, 1);
   try {
     app.parse(argc, argv);
@@ -314,10 +320,11 @@ int Main(int argc, char** argv) {
   }
 
   const Talk talk{.out = std::cout, .err = std::cerr, .err_is_terminal = isatty(STDERR_FILENO) != 0};
-  if (verify.parsed() || dump.parsed() || recover.parsed()) {
+  if (verify.parsed() || dump.parsed() || recover.parsed() || reset.parsed()) {
     google::InitGoogleLogging("flotillad");
     FLAGS_logtostderr = true;
     FLAGS_minloglevel = google::GLOG_ERROR;
+    if (reset.parsed()) return ResetAdmin(arguments.reset_admin, talk);
     if (recover.parsed()) return RecoverMetadata(arguments.recovery, talk);
     return verify.parsed() ? VerifyDirectory(arguments.verify, talk) : DumpLog(arguments.dump, talk);
   }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "server/broker/calls/health.h"
+#include "server/security/gate.h"
 
 namespace flotilla {
 namespace {
@@ -88,6 +89,28 @@ void NodeMetrics::Collect(http::MetricWriter& writer) {
   CollectStore(writer);
   CollectConnections(writer);
   CollectClients(writer);
+  CollectUsers(writer);
+}
+
+void NodeMetrics::CollectUsers(http::MetricWriter& writer) const {
+  const security::AuditQueue::Totals audit = broker_.gate().audit().totals();
+  for (const auto& [mode, count] : {std::pair{"on", audit.refused}, std::pair{"trial", audit.would_refuse}}) {
+    writer.Counter("flotilla_access_refusals_total", "Calls without the identity or the grant that they need.", {{"mode", mode}},
+                   Number(count));
+  }
+  writer.Counter("flotilla_audit_events_lost_total", "Events that were dropped while the audit log could not be written.", {},
+                 Number(audit.lost));
+  for (const auto& [user, totals] : broker_.gate().quotas().totals()) {
+    for (const auto& [direction, rate] : {std::pair{"in", security::kBytesIn}, std::pair{"out", security::kBytesOut}}) {
+      writer.Counter("flotilla_user_bytes_total", "Bytes that count for a user's quota.", {{"user", user}, {"direction", direction}},
+                     Number(totals.taken.at(rate)));
+    }
+    const http::Labels labels = {{"user", user}};
+    writer.Counter("flotilla_user_calls_total", "Calls that count for a user's quota.", labels, Number(totals.taken[security::kCalls]));
+    writer.Counter("flotilla_user_throttled_seconds_total", "For how long a quota has slowed a user's calls.", labels,
+                   std::chrono::duration<double>(totals.slowed).count());
+    writer.Counter("flotilla_user_quota_refusals_total", "Calls of a user that a quota has refused.", labels, Number(totals.refused));
+  }
 }
 
 void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {

@@ -35,6 +35,7 @@ class NodeMetrics final : public http::MetricSource, public http::ReadinessSourc
  private:
   void CollectBroker(http::MetricWriter& writer) const;
   static void CollectGroups(const broker::GroupLags& lags, http::MetricWriter& writer);
+  void CollectUsers(http::MetricWriter& writer) const;
   void CollectStore(http::MetricWriter& writer) const;
   void CollectConnections(http::MetricWriter& writer) const;
   void CollectClients(http::MetricWriter& writer) const;

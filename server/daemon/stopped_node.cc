@@ -1,5 +1,9 @@
 #include "server/daemon/stopped_node.h"
 
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <chrono>
 #include <ostream>
 #include <string_view>
@@ -136,7 +140,9 @@ void ShowMetadata(const storage::Entry& entry, const Talk& talk) {
     talk.out << "    " << batch.status() << '\n';
     return;
   }
-  for (const metadata::Record& record : batch->records()) {
+  for (metadata::Record record : batch->records()) {
+    // Dumps are sent around, and tokens can be made with these keys.
+    if (record.subject_changed().has_password()) record.mutable_subject_changed()->mutable_password()->Clear();
     talk.out << "    " << metadata::RecordName(record) << ' ' << record.ShortDebugString() << '\n';
   }
 }
@@ -174,6 +180,15 @@ void ShowEntry(const storage::EntryHeader& header, const Talk& talk) {
 int Fail(const Status& status, const Talk& talk) {
   talk.err << "flotillad: " << status << std::endl;
   return status.reason() == Reason::kDataLoss ? kExitDamaged : kExitFailed;
+}
+
+Status CheckOwner(const std::string& directory, const std::string& command) {
+  struct stat status {};
+  if (::stat(directory.c_str(), &status) != 0 || status.st_uid == ::geteuid()) return {};
+  const passwd* const user = ::getpwuid(status.st_uid);
+  const std::string owner = user != nullptr ? user->pw_name : "#" + std::to_string(status.st_uid);
+  return Status(Reason::kDirectoryUnusable, directory + " belongs to " + owner + ", and so has to what is written there; run this as " +
+                                                owner + ": runuser -u " + owner + " -- flotillad " + command + " ...");
 }
 
 int VerifyDirectory(const std::string& directory, const Talk& talk) {

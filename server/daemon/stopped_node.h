@@ -22,6 +22,9 @@ struct Talk {
 // Says why it cannot be done; the exit code for it.
 int Fail(const Status& status, const Talk& talk);
 
+// For a command that writes: what is written has to belong to whom the node runs as, or it could not open it afterwards.
+Status CheckOwner(const std::string& directory, const std::string& command);
+
 // Reads everything and checks every checksum. 0: all is well; 65: damage, each in a line; 1: it cannot be read at all (a node runs in
 // it, it is no data directory).
 int VerifyDirectory(const std::string& directory, const Talk& talk);

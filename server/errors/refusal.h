@@ -73,6 +73,13 @@ enum class Refusal : uint8_t {
   kConsumerGroupNotFound,  // consumer_group
   kConsumerGroupActive,    // consumer_group, members
   kMemberReplaced,         // consumer_group, member, address
+  // Users, grants and quotas.
+  kUserExists,  // user
+  kUserNotFound,
+  kGrantNotFound,
+  kApiKeyNotFound,  // user
+  kNoAdministrator,
+  kQuotaExceeded,  // quota, limit
   // Locks and small keys.
   kSessionNotFound,   // path
   kLockHeld,          // name, owner

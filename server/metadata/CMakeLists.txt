@@ -18,7 +18,8 @@ target_compile_options(flotilla_metadata_record_proto PRIVATE -w -g0)
 
 flotilla_library(
   flotilla_metadata
-  SOURCES balance.cc
+  SOURCES access.cc
+          balance.cc
           change_feed.cc
           cluster_model.cc
           config_schema.cc

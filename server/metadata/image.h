@@ -24,6 +24,11 @@
 #include "storage/base/ids.h"
 #include "storage/base/status.h"
 
+namespace flotilla::internal::v1 {
+class AccessSettings;
+class Subject;
+}  // namespace flotilla::internal::v1
+
 namespace flotilla::metadata {
 
 template <typename T>
@@ -39,6 +44,8 @@ inline constexpr std::string_view kDeletedNamespace = "deleted";
 // In the system's: what the coordinators of consumer groups keep. A group belongs to a partition by the hash of its name.
 inline constexpr std::string_view kCoordinatorsTopic = "coordinators";
 inline constexpr uint32_t kCoordinatorPartitions = 8;
+// Also there: who changed what, who was refused, and who used which topic.
+inline constexpr std::string_view kAuditTopic = "audit";
 
 struct Cluster {
   Uuid id;
@@ -295,6 +302,9 @@ struct Image {
   PersistentMap<uint64_t, RaisedProducer> raised_producers;
   PersistentMap<uint64_t, uint64_t> raised_order;
   uint64_t next_raise = 0;
+  // Users and roles by name, and whether permissions are in force (null: never said). server/security reads them.
+  PersistentMap<std::string, Shared<internal::v1::Subject>> subjects;
+  Shared<internal::v1::AccessSettings> access;
 
   // Null, or nothing, when there is none. Pointers live as long as the image.
   const Node* FindNode(NodeId id) const;

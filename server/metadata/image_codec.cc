@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/metadata/access.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/replay.h"
@@ -218,6 +219,8 @@ void ForEachRecord(const Image& image, Emit emit) {
   });
   image.requests.ForEach([&](uint64_t, const Shared<RememberedRequest>& request) { emit(RecordOf(*request)); });
   image.raised_producers.ForEach([&](uint64_t, const RaisedProducer& producer) { emit(RecordOf(producer)); });
+  if (image.access != nullptr) emit(metadata::RecordOf(*image.access));
+  image.subjects.ForEach([&](const std::string&, const Shared<record::Subject>& subject) { emit(metadata::RecordOf(*subject)); });
   emit(CountersOf(image));
 }
 

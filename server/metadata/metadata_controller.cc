@@ -38,6 +38,7 @@ struct DecideRequest {
   Result<Decision> operator()(const UndeleteTopic& request) const { return DecideUndeletion(request, image, context); }
   Result<Decision> operator()(const CancelBalance& request) const { return DecideBalanceCancellation(request, image, context); }
   Result<Decision> operator()(const SetReplicationFactor& request) const { return DecideReplicationFactor(request, image, context); }
+  Result<Decision> operator()(const ChangeAccess& request) const { return DecideAccessChange(request, image, context); }
   Result<Decision> operator()(const BeginAnew& request) const { return DecideNewBeginning(request, image, context); }
 };
 

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "raft/node/raft_host.h"
+#include "server/metadata/access.h"
 #include "server/metadata/balance.h"
 #include "server/metadata/founding.h"
 #include "server/metadata/liveness.h"
@@ -47,9 +48,10 @@
 
 namespace flotilla::metadata {
 
-using Request = std::variant<Founding, RegisterNode, RaiseFeatureLevel, CreateTopic, DeleteTopic, AddPartitions, ChangeConfig, PreferLeader,
-                             InitProducer, ReserveProducerIds, ChangeNodeMode, RemoveNode, MoveReplica, RebuildReplica, CancelMove,
-                             SettleReplicas, ChooseSurvivor, StartBalance, CancelBalance, SetReplicationFactor, BeginAnew, UndeleteTopic>;
+using Request =
+    std::variant<Founding, RegisterNode, RaiseFeatureLevel, CreateTopic, DeleteTopic, AddPartitions, ChangeConfig, PreferLeader,
+                 InitProducer, ReserveProducerIds, ChangeNodeMode, RemoveNode, MoveReplica, RebuildReplica, CancelMove, SettleReplicas,
+                 ChooseSurvivor, StartBalance, CancelBalance, SetReplicationFactor, BeginAnew, UndeleteTopic, ChangeAccess>;
 
 // The one place where a request finds its decider. Pure.
 Result<Decision> Decide(const Request& request, const Image& image, const Context& context);

@@ -94,6 +94,9 @@ Status ImageBuilder::Apply(const Record& record) {
     case Record::kPartitionBegunAnew: return Add(record.partition_begun_anew());
     case Record::kMetadataRecovered: return Add(record.metadata_recovered());
     case Record::kBalancingChanged: return Add(record.balancing_changed());
+    case Record::kSubjectChanged: return Add(record.subject_changed());
+    case Record::kSubjectRemoved: return Add(record.subject_removed());
+    case Record::kAccessSettingsChanged: return Add(record.access_settings_changed());
     case Record::RECORD_NOT_SET: break;
   }
   return DoesNotFit("a record of a kind that this program does not know");

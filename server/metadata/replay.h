@@ -66,6 +66,10 @@ class ImageBuilder {
   Status Add(const record::PartitionBegunAnew& record);
   Status Add(const record::MetadataRecovered& record);
   Status Add(const record::BalancingChanged& record);
+  // In access.cc.
+  Status Add(const record::Subject& record);
+  Status Add(const record::SubjectRemoved& record);
+  Status Add(const record::AccessSettings& record);
 
   // Another name, perhaps in another namespace, which has to be free.
   Status Rename(Topic* topic, TopicName name);

@@ -50,7 +50,7 @@ class WatchedCredentials final : public grpc::ServerCredentials {
   ~WatchedCredentials() override { grpc_server_credentials_release(core_); }
 
   void SetAuthMetadataProcessor(const std::shared_ptr<grpc::AuthMetadataProcessor>& /*processor*/) override {
-    LOG(FATAL) << "who may do what is decided in server/rpc/client/access.h";
+    LOG(FATAL) << "who may do what is decided in server/security";
   }
 
  private:

@@ -22,6 +22,9 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   # A disk that is slow for as long as the test wants it, for one node.
   add_library(flotilla_slow_disk MODULE slow_disk.cc)
   target_link_libraries(flotilla_slow_disk PRIVATE ${CMAKE_DL_LIBS})
+  flotilla_cluster_test(cluster_access_test access_test.py cluster)
+  flotilla_cluster_test(cluster_access_calls_test access_calls_test.py cluster)
+  flotilla_cluster_test(cluster_access_life_test access_life_test.py scenes)
   foreach(test produce producers consume topics bad_input failures disk life nodes moves recovery metadata_recovery upheaval groups growth
                consumers keys retention tls)
     file(STRINGS ${test}_test.py long_scenes REGEX "@long_scene")

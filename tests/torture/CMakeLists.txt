@@ -19,6 +19,15 @@ if(TARGET flotillad)
     TIMEOUT ${timeout}
     ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA_CLOCK_SHIFT=$<TARGET_FILE:flotilla_clock_shift>)
 
+  flotilla_python_test(
+    torture_with_auth
+    SCRIPT torture.py
+    ARGUMENTS --auth --rounds 100000 --minutes 5 ${seed}
+    LABEL torture
+    LOCK cluster
+    TIMEOUT 900
+    ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>)
+
   # The default set's share, a minute: always the same faults, and none that only root can do.
   flotilla_python_test(
     torture_first_rounds

@@ -32,6 +32,7 @@ from final_read import read_from_every_replica
 from ledger import Anomaly
 from nemesis import ANYWHERE, DISK_RESERVE_BYTES, WITH_CLOCKS, WITH_MACHINES, Nemesis
 from nodes import Cluster, Place, wait_until
+from secured import Secured
 from season import Season, show
 from summary import Round, Summary
 
@@ -83,6 +84,10 @@ class Torture:
         directory = self._directory / f"cluster{self._lives}"
         directory.mkdir()
         settings = {"storage": {"disk_reserve": f"{DISK_RESERVE_BYTES >> 20}MiB", "well_for": "3s"}, "tls": {"insecure": "true"}}
+        secured = Secured(directory / "certificates") if self._options.auth else None
+        if secured:
+            settings["tls"] = secured.settings
+            os.environ.update(secured.by_certificate("root"))
         count = self._options.nodes + 1  # one to replace others with
         places = [Place()] * count
         if not self._why_no_machines:
@@ -95,6 +100,8 @@ class Torture:
         self._cluster.start()
         # Seeds that were asked before they listened count as silent for a moment.
         wait_until("the cluster is founded", self._cluster.init)
+        if secured:
+            secured.enable(self._cluster)
         self._nemesis.wait_until_healthy()
 
     def _begin_season(self):
@@ -190,6 +197,7 @@ def options_of(arguments):
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     parser.add_argument("--minutes", type=float, default=1e6, help="no new round after that")
+    parser.add_argument("--auth", action="store_true", help="over TLS, with permissions in force")
     parser.add_argument("--nodes", type=int, default=3, choices=(3, 5))
     parser.add_argument(
         "--fault", help="only these faults, separated by commas: " + ", ".join({**ANYWHERE, **WITH_CLOCKS, **WITH_MACHINES})

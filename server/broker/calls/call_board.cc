@@ -7,6 +7,7 @@
 
 #include "server/broker/limits.h"
 #include "server/errors/error_codec.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -206,6 +207,7 @@ void CallBoard::Serve(uint64_t id) {
   // Handlers may end the call before they return.
   const Method& method = *call.method;
   const std::string request = call.request;
+  if (Status status = around_.warden.CheckCall(call.caller.principal, method.name, request); !status.ok()) return Refused(id, status);
   if (!method.serve(id, request)) {
     Finish(id, Status(Reason::kCorruptMessage, "the request of " + std::string(method.name) + " does not decode"));
   }
@@ -369,6 +371,11 @@ void CallBoard::Tick() {
 const Caller* CallBoard::CallerOf(uint64_t id) const {
   const auto found = calls_.find(id);
   return found == calls_.end() ? nullptr : &found->second.caller;
+}
+
+std::string CallBoard::PrincipalOf(uint64_t id) const {
+  const Caller* caller = CallerOf(id);
+  return caller == nullptr ? std::string(security::kNobody) : caller->principal;
 }
 
 bool CallBoard::Forwarded(uint64_t id) const {

@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "flotilla/internal/v1/forward.pb.h"
+#include "server/broker/access/warden.h"
 #include "server/broker/client_api.h"
 #include "server/broker/life/leader_waits.h"
 #include "server/broker/peer_network.h"
@@ -54,6 +55,7 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
     LeaderWaits& waits;
     PeerNetwork& network;
     raft::RaftHost& host;
+    const Warden& warden;
   };
   explicit CallBoard(const Surroundings& around);
   ~CallBoard() override;
@@ -82,6 +84,8 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
 
   // --- for handlers; ids of calls that are over are ignored
   const Caller* CallerOf(uint64_t id) const;
+  // For what lists may show. Of a call that is over: nobody.
+  std::string PrincipalOf(uint64_t id) const;
   raft::Tick DeadlineOf(uint64_t id) const;
   // It came from another node.
   bool Forwarded(uint64_t id) const;

@@ -9,6 +9,7 @@
 #include "server/broker/calls/paging.h"
 #include "server/broker/limits.h"
 #include "server/metadata/move_plan.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -121,7 +122,8 @@ void ClusterCalls::AnswerMetadata(uint64_t id, const v1::GetMetadataRequest& req
     image.topic_names.ForEachFrom({std::string(metadata::kDefaultNamespace), page->after},
                                   [&](const metadata::TopicName& name, const Uuid& topic) {
                                     if (name.topic_namespace != metadata::kDefaultNamespace) return false;
-                                    if (name.name > page->after) topics.push_back(image.FindTopic(topic));
+                                    const bool seen = security::Sees(image, member_.board.PrincipalOf(id), *image.FindTopic(topic));
+                                    if (seen && name.name > page->after) topics.push_back(image.FindTopic(topic));
                                     return topics.size() <= page->size;
                                   });
   }

@@ -393,7 +393,7 @@ void KeyCalls::EndLookup(uint64_t id, Call call) {
     if (bytes > kAnswerBytesMax && response.results_size() != 0) break;
     *response.add_results() = *std::move(result);
   }
-  member_.board.Answer(id, response);
+  AnswerCounted(id, call, response);
 }
 
 void KeyCalls::EndScan(uint64_t id, Call call) {
@@ -430,6 +430,12 @@ void KeyCalls::EndScan(uint64_t id, Call call) {
     return BeginScan(id);
   }
   if (upto) response.set_next_page_token(TokenAfterKey(*upto));
+  AnswerCounted(id, call, response);
+}
+
+void KeyCalls::AnswerCounted(uint64_t id, const Call& call, const google::protobuf::MessageLite& response) {
+  const std::shared_ptr<Usage> usage = call.one_partition ? nullptr : member_.warden.Use(call.caller, call.topic);
+  if (usage != nullptr) usage->read_bytes += response.ByteSizeLong();
   member_.board.Answer(id, response);
 }
 

@@ -72,6 +72,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
   void End(uint64_t id);
   void EndLookup(uint64_t id, Call call);
   void EndScan(uint64_t id, Call call);
+  void AnswerCounted(uint64_t id, const Call& call, const google::protobuf::MessageLite& response);
 
   const MemberContext member_;
   LeaderWaits& waits_;

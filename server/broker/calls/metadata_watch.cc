@@ -6,13 +6,15 @@
 #include "server/broker/calls/describe.h"
 #include "server/broker/limits.h"
 #include "server/errors/refusal.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 
-MetadataWatch::MetadataWatch(const Surroundings& around, const v1::WatchMetadataRequest& request, WatchSink& sink,
+MetadataWatch::MetadataWatch(const Surroundings& around, const v1::WatchMetadataRequest& request, std::string principal, WatchSink& sink,
                              std::function<void()> on_gone)
     : around_(around),
       topics_(request.topics().begin(), request.topics().end()),
+      principal_(std::move(principal)),
       sink_(sink),
       on_gone_(std::move(on_gone)),
       seen_(static_cast<uint64_t>(std::max<int64_t>(request.after_version(), 0))),
@@ -61,8 +63,9 @@ void MetadataWatch::Pump() {
   const metadata::FeedUpdate update = around_.metadata.feed().After(seen_);
   const metadata::Image& image = *update.image;
   const NodeId controller = around_.controller();
-  const bool anew = !began_ && (seen_.value() == 0 || update.reset || behind);
-  if (began_ && !update.reset && update.changes.empty() && moved_.empty() && controller == controller_) return;
+  const bool anew = (!began_ && (seen_.value() == 0 || update.reset || behind)) || SeesOthers(image);
+  judged_by_ = update.image;
+  if (began_ && !anew && !update.reset && update.changes.empty() && moved_.empty() && controller == controller_) return;
   v1::WatchMetadataResponse event;
   if (anew || update.reset) {
     event = Everything(image);
@@ -129,8 +132,14 @@ void MetadataWatch::AddLeaders(const metadata::Image& image, v1::WatchMetadataRe
   }
 }
 
+bool MetadataWatch::SeesOthers(const metadata::Image& image) const {
+  // What it could see before it came back is not known.
+  if (judged_by_ == nullptr) return !principal_.empty() && security::InUse(image);
+  return !security::SameGrants(*judged_by_, image, principal_);
+}
+
 bool MetadataWatch::Wants(const metadata::Topic& topic) const {
-  if (topic.shelved) return false;
+  if (topic.shelved || !security::Sees(*around_.metadata.image(), principal_, topic)) return false;
   if (topics_.empty()) return topic.topic_namespace == metadata::kDefaultNamespace;
   return std::any_of(topics_.begin(), topics_.end(), [&topic](const v1::TopicRef& wanted) {
     if (!wanted.topic_id().empty()) return wanted.topic_id() == topic.id.ToString();

@@ -24,7 +24,8 @@ class MetadataWatch final : public EventStream {
     std::function<NodeId()> controller;
     StreamOptions options;
   };
-  MetadataWatch(const Surroundings& around, const v1::WatchMetadataRequest& request, WatchSink& sink, std::function<void()> on_gone);
+  MetadataWatch(const Surroundings& around, const v1::WatchMetadataRequest& request, std::string principal, WatchSink& sink,
+                std::function<void()> on_gone);
   ~MetadataWatch() override;
 
   void Ready() override;
@@ -38,13 +39,17 @@ class MetadataWatch final : public EventStream {
   v1::WatchMetadataResponse Everything(const metadata::Image& image);
   void AddChanges(const metadata::Difference& difference, const metadata::Image& image, v1::WatchMetadataResponse* event);
   void AddLeaders(const metadata::Image& image, v1::WatchMetadataResponse* event);
+  // Whether the client may see other topics by now.
+  bool SeesOthers(const metadata::Image& image) const;
   bool Wants(const metadata::Topic& topic) const;
 
   const Surroundings around_;
   const std::vector<v1::TopicRef> topics_;
+  const std::string principal_;
   WatchSink& sink_;
   const std::function<void()> on_gone_;
   LogIndex seen_;
+  metadata::Shared<metadata::Image> judged_by_;  // the image of the last message
   bool began_ = false;
   NodeId controller_;
   std::set<GroupId> moved_;  // groups whose leader changed since the last message

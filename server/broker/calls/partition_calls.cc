@@ -8,6 +8,7 @@
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/paging.h"
 #include "server/broker/limits.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -82,6 +83,7 @@ void PartitionCalls::List(uint64_t id, const v1::ListPartitionsRequest& request)
   };
   std::vector<Row> rows;
   const auto consider = [&](const metadata::Topic& topic) {
+    if (!security::Sees(image, member_.board.PrincipalOf(id), topic)) return;
     for (const auto& partition : topic.partitions) {
       if (SortKeyOf(topic, partition->number) <= page->after) continue;
       if (node.value() != 0 && !partition->ReplicaOn(node).valid()) continue;

@@ -11,6 +11,7 @@
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
 #include "server/metadata/config_schema.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -301,7 +302,7 @@ void TopicCalls::List(uint64_t id, const v1::ListTopicsRequest& request) {
   const metadata::TopicName from{std::string(metadata::kDefaultNamespace), std::max(page->after, prefix)};
   image.topic_names.ForEachFrom(from, [&](const metadata::TopicName& name, const Uuid& topic) {
     if (name.topic_namespace != metadata::kDefaultNamespace || name.name.compare(0, prefix.size(), prefix) != 0) return false;
-    if (name.name <= page->after) return true;
+    if (name.name <= page->after || !security::Sees(image, member_.board.PrincipalOf(id), *image.FindTopic(topic))) return true;
     if (static_cast<size_t>(response.topics_size()) == page->size) {
       response.set_next_page_token(TokenAfter(response.topics().rbegin()->topic().name()));
       return false;
@@ -319,6 +320,7 @@ void TopicCalls::ListDeleted(uint64_t id, const v1::ListTopicsRequest& request) 
   std::map<std::string, const metadata::Topic*> topics;  // by what pages go by
   for (const metadata::Topic* topic : metadata::ShelvedTopics(member_.image())) {
     if (!topic->shelved->name.starts_with(request.name_prefix())) continue;
+    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic)) continue;
     char age[24];
     std::snprintf(age, sizeof age, "%020lld", static_cast<long long>(std::numeric_limits<int64_t>::max() - topic->shelved->at_ms));
     topics.emplace(age + topic->name, topic);

@@ -150,7 +150,10 @@ void AppendLane::Finish(Item* item, AttemptAnswer answer) {
   item->answer.epoch = answer.epoch;
   item->answer.status = answer.status;
   if (auto* result = std::get_if<partition::ProduceResult>(&answer.result)) item->answer.result = *result;
-  const bool lost = !answer.status.ok() && RefusalOf(answer.status) == Refusal::kNone && item->maybe_applied;
+  // Only a refusal by the partition itself tells what became of an earlier attempt.
+  const Refusal refusal = RefusalOf(answer.status);
+  const bool unseen = refusal == Refusal::kNone || refusal == Refusal::kPermissionDenied || refusal == Refusal::kUnauthenticated;
+  const bool lost = !answer.status.ok() && unseen && item->maybe_applied;
   if (lost || partition::IsWithoutLeader(answer.status) || IsUnlinked(item->call, answer.status)) item->answer.status = GivenUp(*item);
 }
 

@@ -33,6 +33,13 @@ Status Lost(bool append) {
                 : Status(Reason::kNoLeader, "the connection to the leader broke before it answered; try again shortly");
 }
 
+void CountUsage(size_t append_bytes, const AttemptAnswer& answer, Usage* usage) {
+  usage->written_bytes += append_bytes;
+  const auto* read = std::get_if<partition::FetchResult>(&answer.result);
+  if (read == nullptr) return;
+  for (const partition::FetchedBatch& batch : read->batches) usage->read_bytes += batch.records.size();
+}
+
 }  // namespace
 
 std::optional<Term> TermLed(Replicas& replicas, GroupId group) {
@@ -43,6 +50,13 @@ std::optional<Term> TermLed(Replicas& replicas, GroupId group) {
 
 Dispatcher::Dispatcher(const Surroundings& around, Random chains)
     : around_(around), next_chain_(chains.Next()), fences_([this](GroupId group) { return TermLed(around_.replicas, group); }) {}
+
+Status CheckAttempt(const Warden& warden, std::string_view principal, const Attempt& attempt) {
+  // Where a log begins and ends is asked for by calls that were checked as a whole.
+  if (std::holds_alternative<ForwardLocate>(attempt.operation)) return {};
+  const bool appends = std::holds_alternative<ForwardAppend>(attempt.operation);
+  return warden.CheckTopic(principal, appends ? security::Action::kWrite : security::Action::kRead, attempt.partition.topic);
+}
 
 Dispatcher::~Dispatcher() {
   around_.replicas.ForEachOpen([this](GroupId, partition::Partition& partition) {
@@ -61,6 +75,14 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   row.append = append != nullptr;
   row.repeatable = append == nullptr || append->producer.producer_id != 0;
   if (row.append) row.begin = around_.time.clock().Now();
+  if (attempt.caller != nullptr && !std::holds_alternative<ForwardLocate>(attempt.operation)) {
+    if (Status status = CheckAttempt(around_.warden, attempt.caller->principal, attempt); !status.ok()) {
+      Answer(ticket, {.status = status});
+      return ticket;
+    }
+    row.usage = around_.warden.Use(*attempt.caller, attempt.partition.topic);
+    if (row.append) row.append_bytes = append->batch.records.size();
+  }
   partition::Partition* here = around_.replicas.Find(attempt.group);
   if (here != nullptr && here->MayServe().ok()) {
     ++counters_.local;
@@ -259,6 +281,7 @@ void Dispatcher::Flush() {
       const Duration took = around_.time.clock().Now() - row.begin;
       (row.remote.value() == 0 ? stage_times_.replicate : stage_times_.forward).Add(took);
     }
+    if (row.usage != nullptr && answer.status.ok()) CountUsage(row.append_bytes, answer, row.usage.get());
     row.sink->OnAttempt(row.token, std::move(answer));
   }
 }

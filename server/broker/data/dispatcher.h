@@ -15,6 +15,7 @@
 #include <utility>
 #include <variant>
 
+#include "server/broker/access/warden.h"
 #include "server/broker/caller.h"
 #include "server/broker/data/fence_gate.h"
 #include "server/broker/data/stage_times.h"
@@ -35,12 +36,15 @@ struct Attempt {
   GroupId group;
   // Gives up then; of a fetch this is not the time it may wait for records.
   raft::Tick deadline = raft::kNever;
-  // On whose behalf, when it goes to another node. May be null.
+  // On whose behalf. Null: the node's own, or another node's.
   const Caller* caller = nullptr;
   // Only here: NO_LEADER when this node does not lead.
   bool require_leader = false;
   std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation;
 };
+
+// As Warden::CheckTopic, for what the attempt does.
+Status CheckAttempt(const Warden& warden, std::string_view principal, const Attempt& attempt);
 
 struct AttemptAnswer {
   // OK, what the leader says, NO_LEADER when nobody is known to lead: nothing was done. OUTCOME_UNKNOWN of an append whose
@@ -73,6 +77,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
     Replicas& replicas;
     LeaderTable& leaders;
     PeerNetwork& network;
+    Warden& warden;
   };
   // References outlive this. `chains`: of names for chains, which no other dispatcher of the cluster may choose.
   Dispatcher(const Surroundings& around, Random chains);
@@ -110,7 +115,9 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
     Term epoch;                 // in which `remote` led when it was asked
     bool repeatable = false;    // does no harm twice: a read, or an append that is deduplicated
     raft::Tick give_up = raft::kNever;
-    MonotonicTime begin{};  // of an append
+    MonotonicTime begin{};         // of an append
+    std::shared_ptr<Usage> usage;  // null: it is not counted
+    size_t append_bytes = 0;
   };
   using Rows = std::unordered_map<uint64_t, Row>;
 

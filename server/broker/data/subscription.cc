@@ -569,8 +569,8 @@ void Subscription::Tick() {
     return End(SlowConsumer(stall));
   }
   if (scarce && !has_credit()) PutBack();
-  // What it may not read at one moment it may at another.
-  if (!idle_.empty()) Pump();
+  // What it may not read or send at one moment it may at another.
+  if (!idle_.empty() || !ready_.empty()) Pump();
   if (busy_ || ended_) return;
   if (!started_ || now - quiet_since_ < around_.time.Ticks(around_.options.heartbeat)) return;
   v1::SubscribeResponse heartbeat;

@@ -115,7 +115,8 @@ class Subscription final : public EventStream, private ReadSink {
   void Pump();
   bool NextEvent(SubscribeEvent* event);
   v1::CaughtUp CaughtUpOf(const Cursor& cursor) const;
-  bool has_credit() const { return !credit_ || sent_bytes_ < *credit_; }
+  // Of the client, and of its user's quota.
+  bool has_credit() const { return (!credit_ || sent_bytes_ < *credit_) && (caller_.visit == nullptr || !caller_.visit->HeldBack()); }
 
   void OnRead(uint64_t token, ReadAnswer answer) override;
 

@@ -10,6 +10,7 @@
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
 #include "server/metadata/topics.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 
@@ -346,7 +347,8 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
     } else {
       for (const auto& [partition, place] : group->partitions()) {
         const metadata::Topic* in_use = member_.image().FindTopic(partition.topic);
-        if (place.next && in_use != nullptr && !in_use->shelved) places.push_back({.partition = partition, .start = start});
+        const bool seen = in_use != nullptr && security::Sees(member_.image(), member_.board.PrincipalOf(id), *in_use);
+        if (place.next && seen && !in_use->shelved) places.push_back({.partition = partition, .start = start});
       }
     }
     LookUp(id, places, false, [this, id, request, &keeper](const std::map<PartitionId, ReadAnswer>& found) {
@@ -404,7 +406,7 @@ void GroupCalls::LookUp(uint64_t id, const std::vector<Spot>& places, bool fetch
                         .max_wait = Duration::zero(),
                         .deadline = member_.time.In(kLookupTimeout)};
     if (fetch) {
-      member_.reads.Fetch(call, *caller, token, *this);
+      member_.reads.Fetch(call, Caller{}, token, *this);  // the node looks at a time; the client gets no record
     } else {
       member_.reads.Locate(call, *caller, token, *this);
     }
@@ -457,11 +459,12 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
   if (const int64_t settled = group->row().settled_at_ms()) response.set_last_change_took_ms(settled - group->row().changed_at_ms());
   response.set_partitions_changing_hands(static_cast<int32_t>(group->ChangingHands()));
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
+  const std::string principal = member_.board.PrincipalOf(id);
   std::map<std::string, int32_t> held;
   std::vector<Spot> places;
   for (const auto& [partition, place] : group->partitions()) {
     const metadata::Topic* topic = member_.image().FindTopic(partition.topic);
-    if (topic == nullptr || topic->shelved) continue;
+    if (topic == nullptr || topic->shelved || !security::Sees(member_.image(), principal, *topic)) continue;
     v1::GroupPartition& row = *response.add_partitions();
     *row.mutable_topic() = RefOf(*topic);
     row.set_partition(static_cast<int32_t>(partition.partition));
@@ -485,7 +488,9 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
     row.set_member(name);
     row.set_instance(member.row.instance());
     row.set_address(member.row.address());
-    *row.mutable_topics() = member.row.topics();
+    for (const std::string& topic : member.row.topics()) {
+      if (security::Sees(member_.image(), principal, security::Kind::kTopic, topic)) row.add_topics(topic);
+    }
     row.set_partitions(held[name]);
     row.set_busy_since_ms(member.busy_since_ms);
     row.set_session_left_ms(SessionLeftMillis(member, now));
@@ -533,6 +538,7 @@ void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest
     const auto& [name, entry] = *at;
     if (name.compare(0, prefix.size(), prefix) != 0 || static_cast<uint32_t>(response.groups_size()) == request.count()) break;
     if (name == request.after() || (entry->members().empty() && entry->partitions().empty())) continue;
+    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kGroup, name)) continue;
     v1::GroupSummary& summary = *response.add_groups();
     summary.set_group(name);
     summary.set_members(static_cast<int32_t>(entry->members().size()));

@@ -6,6 +6,7 @@
 #include "server/broker/calls/describe.h"
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_rules.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -58,6 +59,7 @@ void GroupCalls::TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, 
   for (const auto& [partition, place] : group->partitions()) {
     const metadata::Topic* topic = TopicInUse(member_.image(), partition.topic);
     if (topic == nullptr || !place.next || (only && *only != topic->id)) continue;
+    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic)) continue;
     *response.add_offsets() = OffsetOf(*topic, partition.partition, *place.next);
   }
   std::stable_sort(response.mutable_offsets()->begin(), response.mutable_offsets()->end(),

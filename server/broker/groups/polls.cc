@@ -109,6 +109,7 @@ void Polls::Turn(uint64_t id, const v1::PollRequest& request, bool synced) {
   Poll& poll = polls_[id];
   poll.request = request;
   poll.caller = client;
+  poll.caller.group = request.group();
   poll.caller.require_leader = false;  // that was about the coordinator
   poll.keeper = keeper_group;
   poll.turn = *std::move(turn);
@@ -173,7 +174,7 @@ void Polls::Read(uint64_t id) {
                                 [](const v1::PollNotice& notice) { return notice.kind() != v1::POLL_NOTICE_KIND_TOPIC_MISSING; });
   if (news || group->IsUnsettled(poll.request.member())) poll.until = 0;
   std::vector<PollRead>& reads = poll.reads;
-  reads = ReadsOf(&poll, *group);
+  if (!poll.request.paused()) reads = ReadsOf(&poll, *group);
   if (reads.empty()) {
     poll.stage = Stage::kWaiting;
     if (poll.until <= member_.time.now()) End(id);

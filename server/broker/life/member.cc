@@ -11,6 +11,8 @@
 #include "server/broker/limits.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/replay.h"
+#include "server/security/gate.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -60,10 +62,11 @@ ReplicaId MetadataReplicaOf(const internal::v1::NodeState& state, const storage:
 
 }  // namespace
 
-Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, const internal::v1::NodeState& state, Callbacks callbacks,
-               Random random)
+Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, security::Gate& gate, const internal::v1::NodeState& state,
+               Callbacks callbacks, Random random)
     : options_(options),
       around_(around),
+      gate_(gate),
       state_(state),
       callbacks_(std::move(callbacks)),
       self_(state.node_id()),
@@ -72,6 +75,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
       random_(random),
       host_(HostOptionsOf(options, state), around.executor, around.readers, around.store, around.network, random_.Fork()),
       machine_(options.description.features, options.metadata_snapshot_bytes),
+      warden_(machine_, gate, around.clock),
       metadata_log_(host_),
       controller_({.self = MetadataReplicaOf(state, around.store),
                    .liveness = {},
@@ -96,7 +100,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
                    .time = time_,
                    .replicas = replicas_,
                    .leaders = leaders_,
-                   .network = around.network},
+                   .network = around.network,
+                   .warden = warden_},
                   Random(random)),  // a copy of what began `random_`: nobody else's draws move
       reads_({.executor = around.executor,
               .time = time_,
@@ -111,7 +116,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
               .leaders = leaders_,
               .waits = waits_,
               .network = around.network,
-              .host = host_}),
+              .host = host_,
+              .warden = warden_}),
       decisions_(around.executor, controller_),
       fetches_({.executor = around.executor, .time = time_, .metadata = machine_, .reads = reads_}, fetch_totals_),
       descriptions_(Context()),
@@ -143,6 +149,9 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, c
       log_watch_(Context()),
       services_{&clock_watch_,    &topic_calls_, &partition_calls_, &cluster_calls_,    &consume_calls_, &key_calls_,
                 &producer_calls_, &group_calls_, &path_calls_,      &membership_calls_, &disk_room_,     &log_watch_},
+      audit_writer_(MakeAuditWriter(ContextOfAccess())),
+      access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
+                       MakeAuditCalls(ContextOfAccess())},
       disk_(options.disk, around.store, around.clock, options.disk_space),
       balancer_(self_, {}),
       followed_(machine_.image()) {
@@ -172,7 +181,16 @@ MemberContext Member::Context() {
           .network = around_.network,
           .board = board_,
           .sizes = sizes_,
-          .mover = mover_};
+          .mover = mover_,
+          .warden = warden_};
+}
+
+AccessContext Member::ContextOfAccess() {
+  return {.member = Context(),
+          .decisions = decisions_,
+          .gate = gate_,
+          .options = options_.access,
+          .passwords = around_.passwords != nullptr ? *around_.passwords : around_.readers};
 }
 
 Status Member::Open(bool campaign) {
@@ -254,10 +272,12 @@ std::unique_ptr<EventStream> Member::Subscribe(const v1::SubscribeRequest& reque
 
 std::unique_ptr<ConsumeStream> Member::Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink) {
   const uint64_t number = next_subscription_++;
-  const auto open_reader = [this, number, &caller](std::optional<int64_t> credit, SubscribeSink& records) {
+  Caller in_group = caller;
+  in_group.group = first.start().group();
+  const auto open_reader = [this, number, &in_group](std::optional<int64_t> credit, SubscribeSink& records) {
     const std::string id = SubscriptionId(self_, state_.boot(), number);
     auto reader =
-        std::make_unique<Subscription>(AroundSubscriptions(), id, credit, caller, records, [this, id] { subscriptions_.erase(id); });
+        std::make_unique<Subscription>(AroundSubscriptions(), id, credit, in_group, records, [this, id] { subscriptions_.erase(id); });
     subscriptions_.emplace(id, reader.get());
     if (stopping_) reader->End(Status(Reason::kShuttingDown, "this node is about to stop; ask another one"));
     return reader;
@@ -270,24 +290,28 @@ std::unique_ptr<ConsumeStream> Member::Consume(const v1::ConsumeRequest& first, 
   return stream;
 }
 
-std::unique_ptr<EventStream> Member::Watch(const v1::WatchMetadataRequest& request, WatchSink& sink) {
+std::unique_ptr<EventStream> Member::Watch(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink) {
   const uint64_t number = next_watch_++;
   auto watch = std::make_unique<MetadataWatch>(MetadataWatch::Surroundings{.time = time_,
                                                                            .metadata = machine_,
                                                                            .leaders = leaders_,
                                                                            .controller = [this] { return controller(); },
                                                                            .options = options_.streams},
-                                               request, sink, [this, number] { watches_.erase(number); });
+                                               request, caller.principal, sink, [this, number] { watches_.erase(number); });
   watches_.emplace(number, watch.get());
   if (stopping_) watch->End(Status(Reason::kShuttingDown, "this node is about to stop; ask another one"));
   return watch;
 }
 
 std::unique_ptr<ForwardSession> Member::OpenForward(ForwardSink& sink) {
-  return std::make_unique<ForwardSessionImpl>(
-      ForwardSessionImpl::Surroundings{
-          .self = self_, .time = time_, .metadata = machine_, .leaders = leaders_, .replicas = replicas_, .dispatcher = dispatcher_},
-      sink);
+  return std::make_unique<ForwardSessionImpl>(ForwardSessionImpl::Surroundings{.self = self_,
+                                                                               .time = time_,
+                                                                               .metadata = machine_,
+                                                                               .leaders = leaders_,
+                                                                               .replicas = replicas_,
+                                                                               .dispatcher = dispatcher_,
+                                                                               .warden = warden_},
+                                              sink);
 }
 
 // --- The metadata
@@ -338,6 +362,7 @@ void Member::Confirm() {
     if (!synced.ok()) return;
     FollowImage();
     replicas_.Confirm();
+    gate_.Confirm();
     board_.Confirm();
   });
 }
@@ -423,6 +448,8 @@ void Member::Tick() {
   const MonotonicTime posted = around_.clock.Now();
   around_.executor.Post([this, posted] { dispatcher_.stage_times().queue.Add(around_.clock.Now() - posted); });
   for (CallService* service : services_) service->Tick();
+  for (const auto& service : access_services_) service->Tick();
+  audit_writer_->Tick();
   if (host_.now() % kStreamTicks == 0) {
     for (const auto& [id, subscription] : subscriptions_) subscription->Tick();
     for (const auto& [number, stream] : group_streams_) stream->Tick();
@@ -468,6 +495,10 @@ void Member::ShowReluctance(bool reluctant) {
 
 std::vector<std::string> Member::Warnings() const {
   std::vector<std::string> warnings = options_.warnings();
+  if (security::ModeOf(image()) == security::Mode::kOn) {
+    std::erase_if(warnings, [](const std::string& warning) { return warning.starts_with("INSECURE: it demands no certificate"); });
+  }
+  if (std::optional<std::string> warning = audit_writer_->Warning()) warnings.push_back(*std::move(warning));
   for (std::string& warning : disk_.fitness().Warnings()) warnings.push_back(std::move(warning));
   if (std::optional<std::string> stalled = log_watch_.Warning()) warnings.push_back(*std::move(stalled));
   return warnings;
@@ -514,6 +545,7 @@ void Member::LeaveMetadata() {
 void Member::BeginShutdown() {
   if (std::exchange(stopping_, true)) return;
   membership_calls_.SetStopping();
+  audit_writer_->Hurry();
   const Status stopping(Reason::kShuttingDown, "this node is about to stop; ask another one");
   for (const auto& [id, subscription] : subscriptions_) subscription->End(stopping);
   for (const auto& [number, watch] : watches_) watch->End(stopping);

@@ -2,12 +2,14 @@
 // and there until the process ends. Executor only.
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "server/broker/access/services.h"
 #include "server/broker/calls/call_board.h"
 #include "server/broker/calls/cluster_calls.h"
 #include "server/broker/calls/consume_calls.h"
@@ -94,8 +96,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
     // Group 0 took this replica out of service, or the node was removed from the cluster: it has to stop.
     std::function<void(const Status&)> on_halt;
   };
-  Member(const BrokerOptions& options, const BrokerSurroundings& around, const internal::v1::NodeState& state, Callbacks callbacks,
-         Random random);
+  Member(const BrokerOptions& options, const BrokerSurroundings& around, security::Gate& gate, const internal::v1::NodeState& state,
+         Callbacks callbacks, Random random);
   ~Member() override;
 
   // Opens group 0, or makes it: `campaign` on the founder that made the plan.
@@ -118,7 +120,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::unique_ptr<ProduceSession> OpenProduce(ProduceSink& sink);
   std::unique_ptr<EventStream> Subscribe(const v1::SubscribeRequest& request, const Caller& caller, SubscribeSink& sink);
   std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink);
-  std::unique_ptr<EventStream> Watch(const v1::WatchMetadataRequest& request, WatchSink& sink);
+  std::unique_ptr<EventStream> Watch(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink);
   std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {
     return path_calls_.OpenStream(method, request, sink);
   }
@@ -138,12 +140,14 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   // --- the end: streams end with SHUTTING_DOWN, and others take over what is led here.
   void BeginShutdown();
   bool leads_nothing() const;
+  bool audits() const { return audit_writer_->busy(); }
 
   MemberCounters counters() const;
   std::string Describe() const;
 
  private:
   MemberContext Context();
+  AccessContext ContextOfAccess();
   Subscription::Surroundings AroundSubscriptions();
   Backlog backlog() const;
   uint64_t CountUnderReplicated() const;
@@ -170,6 +174,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
 
   const BrokerOptions& options_;
   const BrokerSurroundings around_;
+  security::Gate& gate_;
   const internal::v1::NodeState state_;
   const Callbacks callbacks_;
   const NodeId self_;
@@ -178,6 +183,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   Random random_;
   raft::RaftHost host_;
   metadata::MetadataMachine machine_;
+  Warden warden_;
   metadata::HostMetadataLog metadata_log_;
   metadata::MetadataController controller_;
   LeaderTable leaders_;
@@ -211,6 +217,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   DiskRoom disk_room_;
   LogWatch log_watch_;
   const std::vector<CallService*> services_;
+  const std::unique_ptr<AuditWriter> audit_writer_;
+  const std::array<std::unique_ptr<CallService>, 4> access_services_;
   DiskWatch disk_;
   metadata::LeaderBalancer balancer_;
   std::vector<DiskForecast> forecasts_;

@@ -54,6 +54,10 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.keeps_keys = metadata::KeepsKeys(topic);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.shelved = topic.shelved.has_value();
+  if (topic.topic_namespace == metadata::kSystemNamespace && topic.name == metadata::kAuditTopic) {
+    config.retention_ms = number("retention_ms");
+    return config;  // not vital: strangers could fill a disk's reserve with their refusals
+  }
   config.vital = topic.topic_namespace != metadata::kDefaultNamespace;
   if (config.vital) return config;  // the cluster trims its own topics
   config.retention_ms = number("retention_ms");

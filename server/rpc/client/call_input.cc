@@ -1,12 +1,15 @@
 #include "server/rpc/client/call_input.h"
 
 #include <google/protobuf/message_lite.h>
+#include <grpc/grpc_security_constants.h>
 #include <grpcpp/security/auth_context.h>
 #include <grpcpp/support/proto_buffer_reader.h>
 
+#include <algorithm>
 #include <chrono>
-#include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "server/errors/refusal.h"
 #include "server/rpc/client/produce_split.h"
@@ -16,6 +19,13 @@ namespace flotilla::rpc::client {
 namespace {
 
 constexpr char kRequireLeader[] = "flotilla-require-leader";
+constexpr char kAuthorization[] = "authorization";
+constexpr char kThrottleTrailer[] = "flotilla-throttle-ms";
+constexpr std::pair<const char*, const char*> kCertificateParts[] = {{"cn:", GRPC_X509_CN_PROPERTY_NAME},
+                                                                     {"subject:", GRPC_X509_SUBJECT_PROPERTY_NAME},
+                                                                     {"dns:", GRPC_PEER_DNS_PROPERTY_NAME},
+                                                                     {"uri:", GRPC_PEER_URI_PROPERTY_NAME},
+                                                                     {"email:", GRPC_PEER_EMAIL_PROPERTY_NAME}};
 
 MonotonicTime DeadlineOf(const Edge& edge, const grpc::CallbackServerContext& context) {
   const MonotonicTime now = edge.clock.Now();
@@ -40,10 +50,31 @@ Result<T> Counted(Edge& edge, Result<T> result) {
 
 }  // namespace
 
-broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context) {
+std::unique_ptr<security::Visit> BeginVisit(const Edge& edge, const MethodCounters& counters, const grpc::CallbackServerContext& context) {
+  security::Visitor visitor{.method = counters.method(), .address = context.peer()};
+  const std::shared_ptr<const grpc::AuthContext> shown = context.auth_context();
+  const std::vector<grpc::string_ref> transport = shown->FindPropertyValues(GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
+  visitor.encrypted = !transport.empty() && transport.front() == GRPC_SSL_TRANSPORT_SECURITY_TYPE;
+  if (!visitor.encrypted) return edge.api.BeginVisit(std::move(visitor));
+  if (const auto found = context.client_metadata().find(kAuthorization); found != context.client_metadata().end()) {
+    visitor.authorization.assign(found->second.data(), found->second.size());
+  }
+  for (const auto& [part, property] : kCertificateParts) {
+    for (const grpc::string_ref& name : shown->FindPropertyValues(property))
+      visitor.certificate.push_back(part + std::string(name.data(), name.size()));
+  }
+  if (edge.options.check) visitor.check_certificate = [&edge, shown] { return edge.options.check(*shown); };
+  return edge.api.BeginVisit(std::move(visitor));
+}
+
+void TellSlowed(const security::Visit& visit, grpc::CallbackServerContext* context) {
+  const auto slowed = std::chrono::ceil<std::chrono::milliseconds>(visit.slowed());
+  if (slowed.count() > 0) context->AddTrailingMetadata(kThrottleTrailer, std::to_string(slowed.count()));
+}
+
+broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::Visit& visit) {
   broker::Caller caller;
-  const auto identity = context.auth_context()->GetPeerIdentity();
-  if (!identity.empty()) caller.principal.assign(identity[0].data(), identity[0].size());
+  caller.principal = visit.user();
   caller.address = context.peer();
   caller.deadline = DeadlineOf(edge, context);
   const auto found = context.client_metadata().find(kRequireLeader);
@@ -75,12 +106,22 @@ Result<RawStreamRequest> ReadStreamRequest(Edge& edge, const grpc::ByteBuffer& r
   return Counted(edge, ReadProduceStreamRequest(in, received.Length()));
 }
 
+Status AuthoriseProduce(Edge& edge, const RawProduce& request, security::Visit& visit) {
+  if (!request.refusal.ok()) return request.refusal;
+  const security::NamedTopic topic{.name = request.topic.name, .id = request.topic.topic_id};
+  FLOTILLA_RETURN_IF_ERROR(edge.Judged(visit.AuthoriseTopic(security::Action::kWrite, topic)));
+  // A condition on a key that fails is answered with the key's record.
+  const bool reads = std::any_of(request.items.begin(), request.items.end(),
+                                 [](const RawItem& item) { return item.expected_key_offset || item.expected_key_absent; });
+  return reads ? edge.Judged(visit.AuthoriseTopic(security::Action::kRead, topic)) : Status();
+}
+
 bool NeedsNewerMetadata(const Edge& edge, const RawProduce& request) {
   const metadata::Shared<metadata::Image> image = edge.api.metadata();
   return image != nullptr && request.refusal.ok() && NamesWhatIsNotThere(request, *image);
 }
 
-Result<broker::ProduceCommand> Prepare(Edge& edge, RawProduce request, std::string_view principal) {
+Result<broker::ProduceCommand> Prepare(Edge& edge, RawProduce request) {
   thread_local ProduceSplitter splitter(edge.NextSeed());
   if (!request.refusal.ok()) return request.refusal;
   const metadata::Shared<metadata::Image> image = edge.api.metadata();
@@ -88,22 +129,7 @@ Result<broker::ProduceCommand> Prepare(Edge& edge, RawProduce request, std::stri
     edge.Rejected(Rejection::kNotInitialized);
     return Refuse(Refusal::kNotInitialized, "this node is in no cluster yet; call ClusterService.InitCluster once, or wait");
   }
-  const std::string resource = ResourceOf(edge, request.topic.name, request.topic.topic_id);
-  FLOTILLA_RETURN_IF_ERROR(edge.Authorise({.principal = principal, .action = Action::kWrite, .resource = resource}));
   return splitter.Split(std::move(request), *image);
-}
-
-std::string ResourceOf(const Edge& edge, std::string_view name, std::string_view topic_id) {
-  if (!name.empty()) return std::string(name);
-  const std::optional<Uuid> id = Uuid::FromText(topic_id);
-  const metadata::Shared<metadata::Image> image = edge.api.metadata();
-  const metadata::Topic* topic = id && image != nullptr ? image->FindTopic(*id) : nullptr;
-  return topic != nullptr ? topic->name : std::string(topic_id);
-}
-
-Status AuthoriseRead(Edge& edge, std::string_view principal, const v1::TopicRef& topic) {
-  const std::string resource = ResourceOf(edge, topic.name(), topic.topic_id());
-  return edge.Authorise({.principal = principal, .action = Action::kRead, .resource = resource});
 }
 
 }  // namespace flotilla::rpc::client

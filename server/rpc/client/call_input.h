@@ -5,9 +5,8 @@
 #include <grpcpp/support/byte_buffer.h>
 #include <grpcpp/support/server_callback.h>
 
-#include <string_view>
+#include <memory>
 
-#include "flotilla/v1/common.pb.h"
 #include "server/rpc/client/edge.h"
 #include "server/rpc/client/produce_codec.h"
 
@@ -17,22 +16,24 @@ class MessageLite;
 
 namespace flotilla::rpc::client {
 
+// Who makes the call, by its connection and its metadata.
+std::unique_ptr<security::Visit> BeginVisit(const Edge& edge, const MethodCounters& counters, const grpc::CallbackServerContext& context);
+// Before the call ends: the trailer that says for how long a quota has slowed it, if one has.
+void TellSlowed(const security::Visit& visit, grpc::CallbackServerContext* context);
+
 // The deadline is the call's own, or `options.default_deadline` from now.
-broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context);
+broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::Visit& visit);
 
 // LIMIT_EXCEEDED, CORRUPT_MESSAGE.
 Status Parse(Edge& edge, const grpc::ByteBuffer& received, google::protobuf::MessageLite* request);
 
 Result<RawProduce> ReadProduce(Edge& edge, const grpc::ByteBuffer& received);
 Result<RawStreamRequest> ReadStreamRequest(Edge& edge, const grpc::ByteBuffer& received);
+// Before anything is looked up for it, so that a refusal does not tell whether the topic exists. As Visit::AuthoriseTopic.
+Status AuthoriseProduce(Edge& edge, const RawProduce& request, security::Visit& visit);
 // Whether to wait for newer metadata (ClientApi::SyncMetadata) before it is prepared.
 bool NeedsNewerMetadata(const Edge& edge, const RawProduce& request);
-// Checks and splits it. NOT_INITIALIZED, PERMISSION_DENIED, and what ProduceSplitter says. This thread's work per record.
-Result<broker::ProduceCommand> Prepare(Edge& edge, RawProduce request, std::string_view principal);
-
-// How a topic is called towards Access: by its name, when it is known.
-std::string ResourceOf(const Edge& edge, std::string_view name, std::string_view topic_id);
-// PERMISSION_DENIED: to read it.
-Status AuthoriseRead(Edge& edge, std::string_view principal, const v1::TopicRef& topic);
+// Checks and splits it. NOT_INITIALIZED, and what ProduceSplitter says. This thread's work per record.
+Result<broker::ProduceCommand> Prepare(Edge& edge, RawProduce request);
 
 }  // namespace flotilla::rpc::client

@@ -18,6 +18,7 @@
 #include "flotilla/v1/coordination.pb.h"
 #include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/produce.pb.h"
+#include "flotilla/v1/security.pb.h"
 #include "grpc/health/v1/health.pb.h"
 #include "grpc/reflection/v1/reflection.pb.h"
 #include "grpc/reflection/v1alpha/reflection.pb.h"
@@ -34,8 +35,9 @@ std::vector<const google::protobuf::ServiceDescriptor*> AllServices() {
   std::vector<const google::protobuf::ServiceDescriptor*> services;
   for (const google::protobuf::Descriptor* message :
        {v1::ProduceRequest::descriptor(), v1::FetchRequest::descriptor(), v1::PollRequest::descriptor(), v1::LockRequest::descriptor(),
-        v1::CreateTopicRequest::descriptor(), v1::InitClusterRequest::descriptor(), grpc::health::v1::HealthCheckRequest::descriptor(),
-        grpc::reflection::v1::ServerReflectionRequest::descriptor(), grpc::reflection::v1alpha::ServerReflectionRequest::descriptor()}) {
+        v1::LoginRequest::descriptor(), v1::CreateTopicRequest::descriptor(), v1::InitClusterRequest::descriptor(),
+        grpc::health::v1::HealthCheckRequest::descriptor(), grpc::reflection::v1::ServerReflectionRequest::descriptor(),
+        grpc::reflection::v1alpha::ServerReflectionRequest::descriptor()}) {
     const google::protobuf::FileDescriptor* file = message->file();
     for (int i = 0; i < file->service_count(); ++i) services.push_back(file->service(i));
   }
@@ -46,9 +48,8 @@ int Millis(Duration duration) { return static_cast<int>(std::chrono::duration_ca
 
 class ClientServerImpl final : public ClientServer {
  public:
-  ClientServerImpl(const ClientServerOptions& options, broker::ClientApi& api, raft::Executor& workers, const Access& access,
-                   const Clock& clock)
-      : edge_(options, api, workers, access, clock) {
+  ClientServerImpl(const ClientServerOptions& options, broker::ClientApi& api, raft::Executor& workers, const Clock& clock)
+      : edge_(options, api, workers, clock) {
     for (const auto* service : AllServices()) {
       edge_.services.insert(service->full_name());
       services_.push_back(std::make_unique<DescribedService>(*service, edge_));
@@ -191,8 +192,8 @@ void ClientServerImpl::Stop(Duration grace) {
 }  // namespace
 
 Result<std::unique_ptr<ClientServer>> ClientServer::Start(const ClientServerOptions& options, broker::ClientApi& api,
-                                                          raft::Executor& workers, const Access& access, const Clock& clock) {
-  auto server = std::make_unique<ClientServerImpl>(options, api, workers, access, clock);
+                                                          raft::Executor& workers, const Clock& clock) {
+  auto server = std::make_unique<ClientServerImpl>(options, api, workers, clock);
   FLOTILLA_RETURN_IF_ERROR(server->Listen());
   LOG(INFO) << "event=client_port_open address=" << options.listen_address << " port=" << server->port();
   return std::unique_ptr<ClientServer>(std::move(server));

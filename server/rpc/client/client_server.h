@@ -1,6 +1,6 @@
 // The port for clients: all services of flotilla.v1, grpc.health.v1 and server reflection, on a broker::ClientApi.
 //
-//   auto server = ClientServer::Start({.listen_address = "0.0.0.0:9650", .credentials = credentials}, api, workers, access, clock);
+//   auto server = ClientServer::Start({.listen_address = "0.0.0.0:9650", .credentials = credentials}, api, workers, clock);
 //   if (!server.ok()) return server.status();
 //   ...
 //   (*server)->BeginShutdown();                        // while the broker hands its leaderships over
@@ -15,9 +15,9 @@
 
 #include "raft/node/executor.h"
 #include "server/broker/client_api.h"
-#include "server/rpc/client/access.h"
 #include "server/rpc/client/counters.h"
 #include "server/rpc/client/limits.h"
+#include "server/rpc/credentials.h"
 #include "server/rpc/guard/connections.h"
 #include "storage/base/clock.h"
 #include "storage/base/status.h"
@@ -36,6 +36,8 @@ struct ClientServerOptions {
   std::shared_ptr<grpc::ServerCredentials> credentials;
   // Of those that speak TLS. Null: there are none.
   std::shared_ptr<grpc::ServerCredentials> tls = nullptr;
+  // Of their certificates, with every call and while it is open. Null: the handshake is enough.
+  CertificateCheck check = nullptr;
   size_t inflight_bytes_max = limits::kInflightBytesMax;
   size_t answer_bytes_max = limits::kAnswerBytesMax;
   size_t incomplete_bytes_max = limits::kIncompleteBytesMax;
@@ -66,7 +68,7 @@ class ClientServer {
   // References outlive the server; the api's executor and `workers` (any number of threads) run until Stop has returned.
   // INVALID_ARGUMENT: the address cannot be listened on; the text says why it may be.
   static Result<std::unique_ptr<ClientServer>> Start(const ClientServerOptions& options, broker::ClientApi& api, raft::Executor& workers,
-                                                     const Access& access, const Clock& clock);
+                                                     const Clock& clock);
   // Stops at once, if it was not stopped.
   virtual ~ClientServer() = default;
 

@@ -79,10 +79,9 @@ Status Edge::EnterStream() {
       .With("limit", options.streams_max);
 }
 
-Status Edge::Authorise(const AccessRequest& request) {
-  Status status = access.Authorise(request);
-  if (!status.ok()) Rejected(Rejection::kNotAllowed);
-  return status;
+Status Edge::Judged(Status verdict) {
+  if (!verdict.ok()) Rejected(Rejection::kNotAllowed);
+  return verdict;
 }
 
 ClientCounters Edge::ReadCounters() const {

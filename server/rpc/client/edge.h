@@ -17,7 +17,6 @@
 #include "raft/node/executor.h"
 #include "server/broker/client_api.h"
 #include "server/partition/fetch_parts.h"
-#include "server/rpc/client/access.h"
 #include "server/rpc/client/client_server.h"
 #include "server/rpc/client/client_waits.h"
 #include "server/rpc/client/counters.h"
@@ -40,13 +39,11 @@ class LongCall {
 
 class Edge {
  public:
-  Edge(const ClientServerOptions& client_options, broker::ClientApi& client_api, raft::Executor& sending_workers, const Access& who_may,
-       const Clock& time)
+  Edge(const ClientServerOptions& client_options, broker::ClientApi& client_api, raft::Executor& sending_workers, const Clock& time)
       : options(client_options),
         api(client_api),
         executor(client_api.executor()),
         workers(sending_workers),
-        access(who_may),
         clock(time),
         connections(client_options.connection_limits),
         incomplete(std::make_shared<IncompleteRequests>(client_options.incomplete_bytes_max, connections, time)),
@@ -56,7 +53,6 @@ class Edge {
   broker::ClientApi& api;
   raft::Executor& executor;
   raft::Executor& workers;
-  const Access& access;
   const Clock& clock;
 
   // What was made before the server started is there for all calls: gRPC promises it.
@@ -87,8 +83,8 @@ class Edge {
   // TOO_MANY_STREAMS, or give it back with LeaveStream.
   Status EnterStream();
   void LeaveStream() { streams_.fetch_sub(1, std::memory_order_relaxed); }
-  // PERMISSION_DENIED.
-  Status Authorise(const AccessRequest& request);
+  // Counts what a security::Visit refuses, and hands it on.
+  Status Judged(Status verdict);
   void Rejected(Rejection why) { rejected_[static_cast<size_t>(why)].fetch_add(1, std::memory_order_relaxed); }
   // For a thread's own generator.
   uint64_t NextSeed() { return next_seed_.fetch_add(0x9E3779B97F4A7C15ULL, std::memory_order_relaxed); }

@@ -34,6 +34,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   // The thread that received the call.
   void Start() {
     Status status = edge_.CheckCall();
+    if (status.ok()) status = edge_.Judged(visit_->Admit());
     if (status.ok()) status = edge_.EnterStream();
     in_streams_ = status.ok();
     if (!status.ok()) return OnNoRequest(status);
@@ -41,6 +42,10 @@ class EventStreamCall : public OneRequest, public LongCall {
   }
 
   void LookAfter(MonotonicTime now) override {
+    if (const Status still = end_ ? Status() : edge_.Judged(visit_->Recheck()); !still.ok()) {
+      stream_.reset();
+      End(still);
+    }
     if (!end_ || finished_ || now - ended_at_ < edge_.options.end_grace) return;
     context_->TryCancel();  // it does not even take the end
   }
@@ -51,13 +56,19 @@ class EventStreamCall : public OneRequest, public LongCall {
 
  protected:
   EventStreamCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context)
-      : OneRequest(edge, *context), caller_(CallerOf(edge, *context)), counters_(counters), context_(context) {}
+      : OneRequest(edge, *context),
+        visit_(BeginVisit(edge, counters, *context)),
+        caller_(CallerOf(edge, *context, *visit_)),
+        counters_(counters),
+        context_(context) {
+    caller_.visit = visit_.get();
+  }
   ~EventStreamCall() override {
     edge_.Detach(*this);
     if (in_streams_) edge_.LeaveStream();
   }
 
-  // gRPC's thread: parses and authorises.
+  // gRPC's thread: parses.
   virtual Status Accept(const grpc::ByteBuffer& request) = 0;
   virtual std::unique_ptr<broker::EventStream> Open() = 0;
   // A worker. Nothing: there is nothing to write of this event. What cannot be encoded ends the stream.
@@ -83,13 +94,17 @@ class EventStreamCall : public OneRequest, public LongCall {
   // Executor. Nothing more is read or written.
   bool ending() const { return end_.has_value(); }
 
-  const broker::Caller caller_;
+  const std::unique_ptr<security::Visit> visit_;
+  broker::Caller caller_;
   std::unique_ptr<broker::EventStream> stream_;
 
  private:
   void OnRequest(const grpc::ByteBuffer& request) final {
     counters_.Received(request.Length());
-    edge_.executor.Post([this, status = Accept(request)] { Begin(status); });
+    Status status = Accept(request);
+    if (status.ok()) status = edge_.Judged(visit_->Authorise(ToBytes(request).view()));
+    if (status.ok()) status = edge_.Judged(visit_->Pace(request.Length()).status());  // its records wait, and it does not
+    edge_.executor.Post([this, status] { Begin(status); });
   }
   void OnNoRequest(const Status& why) final {
     edge_.executor.Post([this, why] { Begin(why); });
@@ -112,6 +127,7 @@ class EventStreamCall : public OneRequest, public LongCall {
     }
     if (!encoded->has_value()) return WhenWritten(true);
     response_ = **std::move(encoded);
+    visit_->Sent(response_.Length());
     counters_.Sent(response_.Length());
     StartWrite(&response_);
   }
@@ -130,6 +146,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   }
   void FinishNow() {
     if (std::exchange(finished_, true)) return;
+    TellSlowed(*visit_, context_);
     grpc::Status sent = ToGrpcStatus(*end_, context_);
     counters_.Ended(sent.error_code());
     Finish(std::move(sent));  // gRPC calls WhenDone, which posts: this lives until the executor comes back to it
@@ -239,9 +256,6 @@ class SubscribeCall final : public RecordStreamCall<v1::SubscribeResponse, Encod
  private:
   Status Accept(const grpc::ByteBuffer& request) override {
     FLOTILLA_RETURN_IF_ERROR(Parse(edge_, request, &request_));
-    for (const v1::SubscribeTopic& topic : request_.topics()) {
-      FLOTILLA_RETURN_IF_ERROR(AuthoriseRead(edge_, caller_.principal, topic.topic()));
-    }
     reader_ = ReaderOf(request_.accepted_codecs(), request_.receive_bytes_max());
     return {};
   }
@@ -269,12 +283,7 @@ class ConsumeCall final : public RecordStreamCall<v1::ConsumeResponse, EncodeCon
  private:
   bool HasFurther() const override { return true; }
   Status Accept(const grpc::ByteBuffer& request) override {
-    FLOTILLA_RETURN_IF_ERROR(
-        edge_.Authorise({.principal = caller_.principal, .action = Action::kCall, .resource = "/flotilla.v1.GroupService/Consume"}));
     FLOTILLA_RETURN_IF_ERROR(Parse(edge_, request, &first_));
-    for (const std::string& topic : first_.start().topics()) {
-      FLOTILLA_RETURN_IF_ERROR(edge_.Authorise({.principal = caller_.principal, .action = Action::kRead, .resource = topic}));
-    }
     reader_ = ReaderOf(first_.start().accepted_codecs(), first_.start().receive_bytes_max());
     return {};
   }
@@ -322,10 +331,7 @@ class WatchCall final : public EventStreamCall, public broker::WatchSink {
   void OnEnd(const Status& status) override { End(status); }
 
  private:
-  Status Accept(const grpc::ByteBuffer& request) override {
-    FLOTILLA_RETURN_IF_ERROR(edge_.Authorise({.principal = caller_.principal, .action = Action::kWatch, .resource = "metadata"}));
-    return Parse(edge_, request, &request_);
-  }
+  Status Accept(const grpc::ByteBuffer& request) override { return Parse(edge_, request, &request_); }
   std::unique_ptr<broker::EventStream> Open() override { return edge_.api.WatchMetadata(request_, caller_, *this); }
   Result<std::optional<grpc::ByteBuffer>> Encode() override {
     return std::optional(ToByteBuffer(flotilla::Bytes(event_.SerializeAsString())));
@@ -352,7 +358,7 @@ class PlainStreamCall : public EventStreamCall, public broker::ByteSink {
   Status Accept(const grpc::ByteBuffer& request) final {
     FLOTILLA_RETURN_IF_ERROR(CheckRequestBytes(request.Length()));
     request_ = ToBytes(request).view();
-    return edge_.Authorise({.principal = caller_.principal, .action = Action::kCall, .resource = method_});
+    return {};
   }
   std::unique_ptr<broker::EventStream> Open() final { return edge_.api.OpenStream(method_, std::exchange(request_, {}), *this); }
   Result<std::optional<grpc::ByteBuffer>> Encode() final { return std::optional(ToByteBuffer(flotilla::Bytes(std::move(event_)))); }

@@ -11,7 +11,8 @@
 namespace flotilla::rpc::client {
 namespace {
 
-constexpr char kMethod[] = "/flotilla.v1.ClusterService/GetServerInfo";
+// It takes no identity, and is answered on the broker's executor.
+constexpr char kMethod[] = "/grpc.health.v1.Health/Check";
 // So long a call waits, also for the connection.
 constexpr auto kPatience = std::chrono::seconds(5);
 

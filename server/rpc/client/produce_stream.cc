@@ -21,6 +21,13 @@ namespace {
 // It costs some system calls.
 constexpr int kLooksPerUpload = 6;
 
+// Sequences of a whole topic have gaps in each partition. So a partition that took a later batch of the producer would not miss this one,
+// and would refuse it for good when it comes again.
+bool MustNotBeOvertaken(const RawProduce& request, const Status& refusal) {
+  const auto by_topic = [](const RawItem& item) { return !item.partition && item.batch && item.batch->producer_id != 0; };
+  return ToError(refusal).retry() == v1::RETRY_SAFE && std::any_of(request.items.begin(), request.items.end(), by_topic);
+}
+
 // One ProduceStream: reads one request at a time, keeps the unanswered ones within limits, and writes one answer at a time.
 //
 // Requests are read and prepared by gRPC's threads and submitted on the executor, in the order in which they came. Answers come
@@ -33,7 +40,8 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
         counters_(counters),
         requests_(requests),
         context_(context),
-        caller_(CallerOf(edge, *context)),
+        visit_(BeginVisit(edge, counters, *context)),
+        caller_(CallerOf(edge, *context, *visit_)),
         mark_(edge, context->peer()) {
     has_deadline_ = context->deadline() != std::chrono::system_clock::time_point::max();
     const MutexLock lock(mutex_);
@@ -43,6 +51,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   // The thread that received the call.
   void Begin() {
     Status status = edge_.CheckCall();
+    if (status.ok()) status = edge_.Judged(visit_->Admit());
     if (status.ok()) status = edge_.EnterStream();
     in_streams_ = status.ok();
     if (!status.ok()) return EndReading(status);
@@ -80,6 +89,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
     int64_t correlation_id = 0;
     size_t bytes = 0;
     MonotonicTime received_at;
+    Duration pause{};  // behind it, for a quota
   };
   struct Answer {
     std::optional<Request> request;  // nothing: a heartbeat
@@ -106,6 +116,13 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
     if (const Status status = edge_.CheckOpen(); !status.ok()) EndReading(status);
   }
 
+  // Whether it is allowed, and how long the stream pauses behind it.
+  Status Judge(const RawProduce& raw, Request* request);
+  // Executor.
+  void Slow(Duration pause) {
+    visit_->After(pause, [this] { EndPause(); });
+  }
+  void EndPause();
   // False: nothing more is read.
   bool TakeRequest();
   // Executor. A request that names what is not there waits for newer metadata; meanwhile nothing is read, to keep the order.
@@ -141,12 +158,19 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
 
   bool HasRoom() const FLOTILLA_REQUIRES(mutex_) {
     const bool crowded = edge_.stream_requests.load(std::memory_order_relaxed) >= edge_.options.stream_requests_max;
-    return unanswered_ < (crowded ? limits::kStreamInflightRequestsPromised : limits::kStreamInflightRequestsMax) &&
+    return !slowed_ && unanswered_ < (crowded ? limits::kStreamInflightRequestsPromised : limits::kStreamInflightRequestsMax) &&
            unanswered_bytes_ < limits::kStreamInflightBytesMax;
+  }
+  // True: reading had paused, and the caller has to Read.
+  bool Resumes() FLOTILLA_REQUIRES(mutex_) {
+    if (end_ || !paused_ || !HasRoom()) return false;
+    paused_ = false;
+    StopHoldingBack();
+    return true;
   }
   // The status to finish with, once.
   std::optional<Status> TakeEnd() FLOTILLA_REQUIRES(mutex_) {
-    if (!end_ || writing_ || synchronising_ || finished_ || (!cancelled_ && unanswered_ > 0)) return std::nullopt;
+    if (!end_ || writing_ || synchronising_ || resuming_ || finished_ || (!cancelled_ && unanswered_ > 0)) return std::nullopt;
     finished_ = true;
     return end_;
   }
@@ -155,6 +179,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   MethodCounters& counters_;
   MethodCounters& requests_;
   grpc::CallbackServerContext* const context_;
+  const std::unique_ptr<security::Visit> visit_;
   const broker::Caller caller_;
   bool has_deadline_ = false;
   bool in_streams_ = false;
@@ -181,6 +206,8 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   size_t unanswered_ FLOTILLA_GUARDED_BY(mutex_) = 0;        // taken, and not written yet
   size_t unanswered_bytes_ FLOTILLA_GUARDED_BY(mutex_) = 0;  // taken from the edge's room
   bool paused_ FLOTILLA_GUARDED_BY(mutex_) = false;          // nobody reads until there is room
+  bool slowed_ FLOTILLA_GUARDED_BY(mutex_) = false;          // by a quota: there is no room
+  bool resuming_ FLOTILLA_GUARDED_BY(mutex_) = false;        // the executor begins a read, which must not follow the end
   bool synchronising_ FLOTILLA_GUARDED_BY(mutex_) = false;   // nobody reads until there is newer metadata
   std::optional<Status> end_ FLOTILLA_GUARDED_BY(mutex_);
   bool cancelled_ FLOTILLA_GUARDED_BY(mutex_) = false;
@@ -188,6 +215,31 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
 
   CallMark mark_;
 };
+
+Status ProduceStream::Judge(const RawProduce& raw, Request* request) {
+  FLOTILLA_RETURN_IF_ERROR(AuthoriseProduce(edge_, raw, *visit_));
+  const Result<Duration> pause = visit_->Pace(request->bytes);
+  if (!pause.ok()) return edge_.Judged(pause.status());
+  request->pause = *pause;
+  return {};
+}
+
+void ProduceStream::EndPause() {
+  {
+    const MutexLock lock(mutex_);
+    slowed_ = false;
+    if (!Resumes()) return;
+    resuming_ = true;
+  }
+  Read();
+  std::optional<Status> end;
+  {
+    const MutexLock lock(mutex_);
+    resuming_ = false;
+    end = TakeEnd();
+  }
+  if (end) FinishWith(*end);
+}
 
 bool ProduceStream::TakeRequest() {
   Request request{.bytes = received_.Length(), .received_at = edge_.clock.Now()};
@@ -203,19 +255,24 @@ bool ProduceStream::TakeRequest() {
   // Without room at the node the request is answered with OVERLOADED; it counts for this stream all the same.
   Status refusal = edge_.TakeBytes(request.bytes);
   if (!refusal.ok()) request.bytes = 0;
+  if (refusal.ok()) refusal = Judge(raw->request, &request);
   {
     const MutexLock lock(mutex_);
     if (end_) {  // since this was read
       edge_.ReturnBytes(request.bytes);
       return false;
     }
+    slowed_ = request.pause > Duration::zero();
     ++unanswered_;
     unanswered_bytes_ += request.bytes;
     edge_.stream_requests.fetch_add(1, std::memory_order_relaxed);
   }
+  if (request.pause > Duration::zero()) edge_.executor.Post([this, pause = request.pause] { Slow(pause); });
   if (!refusal.ok()) {
     Refuse(request, refusal);
-    return true;
+    if (!MustNotBeOvertaken(raw->request, refusal)) return true;
+    EndReading(refusal);
+    return false;
   }
   if (!NeedsNewerMetadata(edge_, raw->request)) {
     Deliver(request, std::move(raw->request));
@@ -263,7 +320,7 @@ void ProduceStream::TakeSynchronised(const Status& status) {
 }
 
 void ProduceStream::Deliver(const Request& request, RawProduce raw) {
-  Result<broker::ProduceCommand> command = Prepare(edge_, std::move(raw), caller_.principal);
+  Result<broker::ProduceCommand> command = Prepare(edge_, std::move(raw));
   if (!command.ok()) return Refuse(request, command.status());
   edge_.executor.Post([this, request, prepared = *std::move(command)]() mutable { Submit(request, std::move(prepared)); });
 }
@@ -333,6 +390,7 @@ void ProduceStream::WriteNext() {
   if (!answer.request && !answer.message.has_heartbeat()) return;
   if (answer.request) {
     answer.message.set_correlation_id(answer.request->correlation_id);
+    answer.message.set_throttle_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(answer.request->pause).count()));
     requests_.Ended(answer.message.has_error() ? answer.message.error().code() : 0);
     requests_.Took(edge_.clock.Now() - answer.request->received_at);
   }
@@ -365,11 +423,7 @@ void ProduceStream::WhenWritten(bool ok) {
     }
     more = !outbox_.empty();
     writing_ = more;
-    read = !end_ && paused_ && HasRoom();
-    if (read) {
-      paused_ = false;
-      StopHoldingBack();
-    }
+    read = Resumes();
     end = TakeEnd();
   }
   edge_.ReturnBytes(answered_bytes);
@@ -413,6 +467,7 @@ void ProduceStream::LookForHalfARequest(MonotonicTime now) {
 }
 
 void ProduceStream::LookAfter(MonotonicTime now) {
+  if (const Status still = visit_->Recheck(); !still.ok()) EndReading(still);
   LookForHalfARequest(now);
   {
     const MutexLock lock(mutex_);

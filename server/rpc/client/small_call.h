@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "server/rpc/byte_buffer.h"
+#include "server/rpc/client/call_input.h"
 #include "server/rpc/client/reactors.h"
 #include "server/rpc/grpc_status.h"
 #include "server/rpc/ordered_reactor.h"
@@ -50,6 +51,9 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   void LookAfter(MonotonicTime now) final {
     const Duration patience = end_ ? edge_.options.end_grace : edge_.options.answer_max;
     if (writing_ && now - wrote_at_ >= patience) return context_->TryCancel();  // it does not take its answer
+    if (!end_) {
+      if (const Status still = visit_->Recheck(); !still.ok()) return End(still);
+    }
     Look();
   }
   void EndForShutdown() final {
@@ -65,7 +69,12 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   };
 
   SmallCall(Kind kind, Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context)
-      : edge_(edge), kind_(kind), counters_(counters), context_(context), mark_(edge, context->peer()) {}
+      : edge_(edge),
+        kind_(kind),
+        counters_(counters),
+        context_(context),
+        visit_(BeginVisit(edge, counters, *context)),
+        mark_(edge, context->peer()) {}
   ~SmallCall() override {
     edge_.Detach(*this);
     if (in_streams_) edge_.LeaveStream();
@@ -112,6 +121,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   Status Admit() {
     if (kind_ == Kind::kCheck) return edge_.CheckCalls();
     FLOTILLA_RETURN_IF_ERROR(edge_.CheckCall());
+    FLOTILLA_RETURN_IF_ERROR(edge_.Judged(visit_->Admit()));
     FLOTILLA_RETURN_IF_ERROR(edge_.EnterStream());
     in_streams_ = true;
     return {};
@@ -161,6 +171,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   const Kind kind_;
   MethodCounters& counters_;
   grpc::CallbackServerContext* const context_;
+  const std::unique_ptr<security::Visit> visit_;
   CallMark mark_;
   ClientWaits::Row upload_{[this] { WaitedTooLong(); }};
   grpc::ByteBuffer request_;

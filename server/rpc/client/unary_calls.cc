@@ -27,6 +27,7 @@ class UnaryCall : public OneRequest {
   // The thread that received the call.
   void Start() {
     Status status = edge_.CheckCall();
+    if (status.ok()) status = edge_.Judged(visit_->Admit());
     if (status.ok()) status = MayReceive();
     if (!status.ok()) return Send(status);
     Receive();
@@ -45,7 +46,11 @@ class UnaryCall : public OneRequest {
 
  protected:
   UnaryCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context)
-      : OneRequest(edge, *context), counters_(counters), context_(context), began_(edge.clock.Now()) {}
+      : OneRequest(edge, *context),
+        counters_(counters),
+        visit_(BeginVisit(edge, counters, *context)),
+        context_(context),
+        began_(edge.clock.Now()) {}
   ~UnaryCall() override = default;
 
   // --- The thread that received it
@@ -82,7 +87,14 @@ class UnaryCall : public OneRequest {
     edge_.workers.Post([this] { SendAnswer(); });
   }
 
+  // In Take: the call begins so much later, or not at all.
+  Status Pause(const Result<Duration>& pause) {
+    if (pause.ok()) pause_ = *pause;
+    return edge_.Judged(pause.status());
+  }
+
   MethodCounters& counters_;
+  const std::unique_ptr<security::Visit> visit_;
 
   grpc::CallbackServerContext& context() { return *context_; }
 
@@ -98,6 +110,7 @@ class UnaryCall : public OneRequest {
   void OnNoRequest(const Status& why) final { Send(why); }
 
   void BeginUnlessGone() {
+    if (pause_ > Duration::zero() && !gone_) return visit_->After(std::exchange(pause_, {}), [this] { BeginUnlessGone(); });
     begun_ = true;
     if (gone_) return Cancelled();
     Begin();
@@ -111,9 +124,13 @@ class UnaryCall : public OneRequest {
     Send(Gone());
   }
   void SendAnswer() {
+    if (const Status status = edge_.Judged(visit_->Recheck()); !status.ok()) return Send(status);  // it may have waited for long
     Result<grpc::ByteBuffer> encoded = Encode();
     if (!encoded.ok()) return Send(encoded.status());
     response_ = *std::move(encoded);
+    visit_->Sent(response_.Length());
+    visit_->Ended({});
+    TellSlowed(*visit_, context_);
     counters_.Sent(response_.Length());
     counters_.Ended(grpc::StatusCode::OK);
     counters_.Took(edge_.clock.Now() - began_);
@@ -135,6 +152,7 @@ class UnaryCall : public OneRequest {
     grpc_call_unref(call);
   }
   void Send(const Status& status) {
+    visit_->Ended(status);
     grpc::Status sent = ToGrpcStatus(status, context_);
     counters_.Ended(sent.error_code());
     counters_.Took(edge_.clock.Now() - began_);
@@ -144,6 +162,7 @@ class UnaryCall : public OneRequest {
   grpc::CallbackServerContext* const context_;
   grpc::ByteBuffer response_;
   MonotonicTime began_;
+  Duration pause_{};
   bool answering_ = false;  // set before the last operation, read after it
   ClientWaits::Row answer_wait_{[this] { CutAnswerOff(); }};
   Mutex mutex_;
@@ -167,10 +186,10 @@ class PlainCall final : public UnaryCall {
       edge_.Rejected(Rejection::kTooLarge);
       return status;
     }
-    caller_ = CallerOf(edge_, context());
-    FLOTILLA_RETURN_IF_ERROR(edge_.Authorise({.principal = caller_.principal, .action = Action::kCall, .resource = counters_.method()}));
+    caller_ = CallerOf(edge_, context(), *visit_);
     request_ = std::string(ToBytes(request).view());
-    return {};
+    FLOTILLA_RETURN_IF_ERROR(edge_.Judged(visit_->Authorise(request_)));
+    return Pause(visit_->PaceCall(&request_));
   }
 
  private:
@@ -201,15 +220,15 @@ class FetchCall final : public UnaryCall {
 
   Status Take(const grpc::ByteBuffer& request) override {
     FLOTILLA_RETURN_IF_ERROR(Parse(edge_, request, &request_));
-    caller_ = CallerOf(edge_, context());
+    caller_ = CallerOf(edge_, context(), *visit_);
     reader_ = ReaderOf(request_.accepted_codecs(), request_.receive_bytes_max());
     if (request_.max_bytes() >= 0) {
       const auto wanted = request_.max_bytes() == 0 ? broker::limits::kFetchBytesDefault : static_cast<size_t>(request_.max_bytes());
       max_bytes_ = edge_.FetchBytesMax(std::min(wanted, broker::limits::kFetchBytesMax));
       request_.set_max_bytes(static_cast<int32_t>(max_bytes_));
     }
-    SetAsideWhatIsDenied();
-    return {};
+    if (static_cast<size_t>(request_.partitions_size()) <= broker::limits::kRequestItemsMax) SetAsideWhatIsDenied();  // else it is refused
+    return Pause(visit_->Pace(request.Length()));
   }
 
  private:
@@ -223,7 +242,8 @@ class FetchCall final : public UnaryCall {
     google::protobuf::RepeatedPtrField<v1::FetchPartition> allowed;
     for (int i = 0; i < request_.partitions_size(); ++i) {
       v1::FetchPartition& wanted = *request_.mutable_partitions(i);
-      Status status = AuthoriseRead(edge_, caller_.principal, wanted.topic());
+      Status status =
+          edge_.Judged(visit_->AuthoriseTopic(security::Action::kRead, {.name = wanted.topic().name(), .id = wanted.topic().topic_id()}));
       if (status.ok()) {
         allowed.Add(std::move(wanted));
         continue;
@@ -329,8 +349,10 @@ class ProduceCall final : public UnaryCall, public broker::ProduceSink {
     taken_bytes_ = request.Length();
     Result<RawProduce> raw = ReadProduce(edge_, request);
     if (!raw.ok()) return raw.status();
-    caller_ = CallerOf(edge_, context());
+    caller_ = CallerOf(edge_, context(), *visit_);
     raw_ = *std::move(raw);
+    FLOTILLA_RETURN_IF_ERROR(AuthoriseProduce(edge_, raw_, *visit_));
+    FLOTILLA_RETURN_IF_ERROR(Pause(visit_->Pace(taken_bytes_)));
     waits_for_metadata_ = NeedsNewerMetadata(edge_, raw_);
     return waits_for_metadata_ ? Status() : PrepareNow();
   }
@@ -359,7 +381,7 @@ class ProduceCall final : public UnaryCall, public broker::ProduceSink {
     Submit();
   }
   Status PrepareNow() {
-    Result<broker::ProduceCommand> command = Prepare(edge_, std::move(raw_), caller_.principal);
+    Result<broker::ProduceCommand> command = Prepare(edge_, std::move(raw_));
     if (!command.ok()) return command.status();
     command_ = *std::move(command);
     command_.alone = true;

@@ -7,7 +7,7 @@ flotilla_library(
   PRIVATE flotilla_errors flotilla_messages flotilla_peer_codec)
 
 # GCC 12 warns of what std::string does in this file when headers are precompiled.
-set_source_files_properties(peer_server.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
+set_source_files_properties(peer_server.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
 flotilla_library(
   flotilla_peer_rpc
   SOURCES

@@ -4,6 +4,7 @@ flotilla_library(flotilla_broker_sim
     batches.cc
     connections.cc
     end_check.cc
+    gatekeepers.cc
     group_workers.cc
     ledger.cc
     machine.cc
@@ -46,5 +47,7 @@ add_test(NAME sim.BrokerTables COMMAND flotilla-broker-sim --seeds 20000001..200
 set_tests_properties(sim.BrokerTables PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
 add_test(NAME sim.BrokerRetention COMMAND flotilla-broker-sim --seeds 30000001..30000100 --jobs 2)
 set_tests_properties(sim.BrokerRetention PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
+add_test(NAME sim.BrokerPermissions COMMAND flotilla-broker-sim --seeds 50000001..50000050 --jobs 2)
+set_tests_properties(sim.BrokerPermissions PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
 add_test(NAME sim.BrokerLong COMMAND flotilla-broker-sim --from ${FLOTILLA_SIM_FROM} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2 --coverage)
 set_tests_properties(sim.BrokerLong PROPERTIES LABELS sim TIMEOUT ${timeout} PROCESSORS 2)

@@ -20,8 +20,8 @@ namespace {
 // How much longer than the call's deadline a client waits for its answer.
 constexpr Time kClientGrace = 500 * kMillisecond;
 
-Caller CallerOf(Place client, Machine& machine, Time timeout) {
-  return {.principal = "",
+Caller CallerOf(Place client, Machine& machine, Time timeout, const char* user = kSimulatedUser) {
+  return {.principal = user,
           .address = "client-" + std::to_string(client.value()),
           .deadline = machine.clock().Now() + std::chrono::microseconds(timeout)};
 }
@@ -59,18 +59,18 @@ std::shared_ptr<Connections::Pending> Connections::Begin(Place /*client*/, Machi
 }
 
 void Connections::Call(Place client, Machine& machine, std::string_view method, std::string request, Time timeout,
-                       std::function<void(CallOutcome)> done) {
+                       std::function<void(CallOutcome)> done, const char* user) {
   const std::shared_ptr<Pending> pending = Begin(client, machine, timeout);
   pending->broken = [done] { done({.broken = true, .error = {}, .response = {}}); };
   const auto lost = [pending, &environment = environment_] {
     environment.events.After(environment.wires.NoticeDelay(), [pending] { pending->Break(); });
   };
   const uint64_t stream = environment_.wires.NextStream();
-  const auto arrived = [this, client, &machine, pending, lost, stream, timeout, done, method = std::string(method),
+  const auto arrived = [this, client, &machine, pending, lost, stream, timeout, done, user, method = std::string(method),
                         request = std::move(request)] {
     if (!machine.serving()) return lost();
-    machine.Post([this, client, &machine, pending, lost, stream, timeout, done, method, request] {
-      machine.broker().Call(method, request, CallerOf(client, machine, timeout),
+    machine.Post([this, client, &machine, pending, lost, stream, timeout, done, user, method, request] {
+      machine.broker().Call(method, request, CallerOf(client, machine, timeout, user),
                             [this, client, &machine, pending, lost, stream, done](const Result<std::string>& answer) {
                               if (machine.DiesHere("crash before an answer to a client")) return;
                               CallOutcome outcome;
@@ -234,7 +234,7 @@ class Connections::ProducePort final : public Session, public flotilla::broker::
       waiting_.pop_front();
       google::protobuf::io::ArrayInputStream in(next.bytes.data(), static_cast<int>(next.bytes.size()));
       Result<RawProduce> raw = rpc::client::ReadProduceRequest(in, next.bytes.size());
-      const Caller caller{.principal = "", .address = "client-" + std::to_string(client_.value()), .deadline = next.deadline};
+      const Caller caller{.principal = kSimulatedUser, .address = "client-" + std::to_string(client_.value()), .deadline = next.deadline};
       if (!raw.ok()) {
         Refuse(next.correlation_id, raw.status());
         continue;

@@ -25,6 +25,9 @@
 
 namespace flotilla::sim::broker {
 
+// Who all clients are, unless they say otherwise.
+inline constexpr char kSimulatedUser[] = "app";
+
 // What a client hears of a call.
 struct CallOutcome {
   bool broken = false;             // no answer: it may have been done or not
@@ -77,7 +80,7 @@ class Connections {
   Connections& operator=(const Connections&) = delete;
 
   void Call(Place client, Machine& machine, std::string_view method, std::string request, Time timeout,
-            std::function<void(CallOutcome)> done);
+            std::function<void(CallOutcome)> done, const char* user = kSimulatedUser);
   void Fetch(Place client, Machine& machine, const v1::FetchRequest& request, Time timeout, std::function<void(FetchOutcome)> done);
 
   // Streams. Listeners live until the stream is closed or has ended.

@@ -81,6 +81,7 @@ flotilla::broker::BrokerOptions Machine::Options() {
   options.metadata_snapshot_bytes = swarm.metadata_snapshot_bytes;
   options.keep_entries_for_followers = swarm.keep_entries_for_followers;
   options.streams = swarm.streams;
+  options.access.encrypts = swarm.permissions;
   options.disk = swarm.disk;
   options.disk_space = [this] { return flotilla::broker::DiskSpace{.total_bytes = kDiskBytes, .free_bytes = disk().free_bytes()}; };
   return options;

@@ -182,6 +182,7 @@ Swarm MakeSwarm(uint64_t seed) {
     swarm.operations.resize = static_cast<Time>(2 + seed % 5) * kSecond;
   }
   if (seed >= Swarm::kSeedsWithRetention) MakeRetention(random, &swarm);
+  swarm.permissions = seed >= Swarm::kSeedsWithPermissions && swarm.lost_disks == 0 && !swarm.upgrades;
   return swarm;
 }
 

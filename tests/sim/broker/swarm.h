@@ -125,6 +125,10 @@ struct Swarm {
   size_t value_bytes_max = 64;
 
   Time ElectionTime() const { return tick * static_cast<Time>(2 * core.election_ticks); }
+  // From this seed on permissions come into force, unless the metadata may be lost or is of an older level.
+  static constexpr uint64_t kSeedsWithPermissions = 50'000'000;
+  bool permissions = false;
+
   std::string Describe() const;
 };
 

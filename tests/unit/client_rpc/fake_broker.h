@@ -50,6 +50,22 @@ class EventLog {
   std::map<std::string, int> counts_;
 };
 
+// Everybody may do everything, but with the topic "secret" and the method DeleteTopic.
+class SomeAreSecret final : public security::Visit {
+ public:
+  explicit SomeAreSecret(std::string_view method) : method_(method) {}
+  Status Authorise(std::string_view request) override {
+    return Unless(method_.ends_with("/DeleteTopic") || request.find("secret") != std::string_view::npos);
+  }
+  Status AuthoriseTopic(security::Action, const security::NamedTopic& topic) override { return Unless(topic.name == "secret"); }
+
+ private:
+  static Status Unless(bool secret) {
+    return secret ? Refuse(Refusal::kPermissionDenied, "you may not").With("resource", "secret") : Status();
+  }
+  const std::string_view method_;
+};
+
 class FakeBroker final : public broker::ClientApi {
  public:
   FakeBroker() : executor_("broker") { executor_.Start(); }
@@ -100,6 +116,9 @@ class FakeBroker final : public broker::ClientApi {
     image_ = nullptr;
   }
 
+  std::unique_ptr<security::Visit> BeginVisit(security::Visitor visitor) override {
+    return std::make_unique<SomeAreSecret>(visitor.method);
+  }
   raft::Executor& executor() override { return executor_; }
   metadata::Shared<metadata::Image> metadata() const override {
     const MutexLock lock(mutex_);

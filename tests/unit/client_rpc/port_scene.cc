@@ -2,16 +2,7 @@
 
 #include <grpcpp/generic/generic_stub.h>
 
-#include "server/errors/refusal.h"
-
 namespace flotilla::rpc::client {
-
-Status SomeAreSecret::Authorise(const AccessRequest& request) const {
-  const bool secret = request.resource == "secret" || request.resource == "/flotilla.v1.AdminService/DeleteTopic";
-  if (!secret) return {};
-  return Refuse(Refusal::kPermissionDenied, "you may not use " + std::string(request.resource))
-      .With("resource", std::string(request.resource));
-}
 
 grpc::Status PortScene::CallRaw(const std::string& method, const std::string& request, std::string* response) {
   context_ = std::make_unique<grpc::ClientContext>();

@@ -21,12 +21,6 @@
 
 namespace flotilla::rpc::client {
 
-// Everybody may do everything, but with the topic "secret" and the method DeleteTopic.
-class SomeAreSecret final : public Access {
- public:
-  Status Authorise(const AccessRequest& request) const override;
-};
-
 class PortScene : public ::testing::Test {
  protected:
   PortScene() : workers_("workers") {
@@ -43,7 +37,7 @@ class PortScene : public ::testing::Test {
 
   // With `options_`.
   void Start() {
-    Result<std::unique_ptr<ClientServer>> server = ClientServer::Start(options_, broker_, workers_, access_, clock_);
+    Result<std::unique_ptr<ClientServer>> server = ClientServer::Start(options_, broker_, workers_, clock_);
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
     grpc::ChannelArguments arguments;
@@ -85,7 +79,6 @@ class PortScene : public ::testing::Test {
   static v1::ErrorReason ReasonIn(const grpc::ClientContext& context) { return Trailer(context).reason(); }
 
   FakeBroker broker_;
-  SomeAreSecret access_;
   SystemClock clock_;
   raft::ThreadExecutor workers_;
   ClientServerOptions options_;

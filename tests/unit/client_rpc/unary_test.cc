@@ -354,7 +354,7 @@ TEST_F(ServerTest, ATakenPortIsAnErrorThatNamesIt) {
   Start();
   ClientServerOptions second = options_;
   second.listen_address = "127.0.0.1:" + std::to_string(server_->port());
-  const auto server = ClientServer::Start(second, broker_, workers_, access_, clock_);
+  const auto server = ClientServer::Start(second, broker_, workers_, clock_);
   ASSERT_FALSE(server.ok());
   EXPECT_EQ(server.status().reason(), Reason::kInvalidArgument);
   EXPECT_THAT(std::string(server.status().message()), HasSubstr(second.listen_address));

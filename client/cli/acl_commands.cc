@@ -1,0 +1,143 @@
+// `acl`: who may do what.
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <sstream>
+
+#include "client/cli/commands.h"
+#include "client/cli/pages.h"
+#include "client/cli/security_calls.h"
+#include "client/cli/table.h"
+#include "client/cli/text.h"
+
+namespace flotilla::cli {
+namespace {
+
+using Grants = google::protobuf::RepeatedPtrField<v1::Grant>;
+
+struct AclOptions {
+  std::string subject;
+  std::string actions;
+  std::vector<std::string> resources;
+  bool deny = false;
+  bool force = false;
+};
+
+// "read" of ACTION_READ, "topic" of RESOURCE_KIND_TOPIC.
+std::string AclWord(const std::string& value) { return CLI::detail::to_lower(value.substr(value.rfind('_') + 1)); }
+
+// 0: the enum has no value that is called so.
+int AclNumber(const google::protobuf::EnumDescriptor& values, const std::string& word) {
+  for (int i = 1; i < values.value_count(); ++i) {
+    if (AclWord(values.value(i)->name()) == CLI::detail::to_lower(word)) return values.value(i)->number();
+  }
+  return 0;
+}
+
+// Each action on each resource. Returns what is wrong, or nothing.
+std::string ParseGrants(const AclOptions& options, Grants* grants) {
+  std::string actions = options.actions;
+  std::replace_if(
+      actions.begin(), actions.end(), [](char c) { return c == ',' || c == ';'; }, ' ');
+  for (const std::string& resource : options.resources) {
+    const size_t colon = resource.find(':');
+    v1::Grant grant;
+    grant.set_deny(options.deny);
+    grant.set_kind(static_cast<v1::ResourceKind>(AclNumber(*v1::ResourceKind_descriptor(), resource.substr(0, colon))));
+    if (colon != std::string::npos) grant.set_name(resource.substr(colon + 1));
+    if (grant.kind() == v1::RESOURCE_KIND_UNSPECIFIED || grant.name().empty() != (grant.kind() == v1::RESOURCE_KIND_CLUSTER)) {
+      return "'" + Excerpt(resource) + "' is no resource; write cluster, topic:NAME, group:NAME, user:NAME or path:NAME";
+    }
+    grant.set_prefix(grant.name().ends_with('*'));
+    if (grant.prefix()) grant.mutable_name()->pop_back();
+    if (grant.name().find('*') != std::string::npos)
+      return "'" + Excerpt(resource) + "' has a * before its end; only prefixes can be granted";
+    std::istringstream words(actions);
+    for (std::string word; words >> word;) {
+      grant.set_action(static_cast<v1::Action>(AclNumber(*v1::Action_descriptor(), word)));
+      if (grant.action() == v1::ACTION_UNSPECIFIED) {
+        return "'" + Excerpt(word) + "' is no action; use read, write, describe, create, delete, alter or admin";
+      }
+      *grants->Add() = grant;
+    }
+  }
+  return grants->empty() ? "no action is named" : "";
+}
+
+template <typename Request>
+int ChangeGrants(Session& session, const AclOptions& options, const std::string& method, Request request, const std::string& done) {
+  if (const std::string wrong = ParseGrants(options, request.mutable_grants()); !wrong.empty()) return session.FailUsage(wrong);
+  request.set_subject(options.subject);
+  return TellChange(session, ChangeSecurity(session, method, request), done);
+}
+
+int AddGrants(Session& session, const AclOptions& options) {
+  v1::AddGrantsRequest request;
+  request.set_force(options.force);
+  return ChangeGrants(session, options, "AddGrants", request, options.deny ? "denied" : "granted");
+}
+
+int ListGrants(Session& session, const std::string& subject) {
+  v1::ListGrantsRequest request;
+  request.set_subject(subject);
+  v1::ListGrantsResponse all;
+  if (const client::Error error = CallAllPages(session, SecurityMethod("ListGrants"), request, &all); !error.ok())
+    return session.Fail(error);
+  if (session.json()) return session.PrintJson(all), kExitOk;
+  Table table({"SUBJECT", "EFFECT", "ACTION", "RESOURCE"});
+  for (const v1::SubjectGrants& row : all.subjects()) {
+    for (const v1::Grant& grant : row.grants()) {
+      const std::string name = Excerpt(grant.name(), grant.name().size()) + (grant.prefix() ? "*" : "");
+      table.Add({row.subject(), grant.deny() ? "deny" : "allow", AclWord(v1::Action_Name(grant.action())),
+                 AclWord(v1::ResourceKind_Name(grant.kind())) + (name.empty() ? "" : ":" + name)});
+    }
+  }
+  table.Print(session.out());
+  return kExitOk;
+}
+
+int CheckAccess(Session& session, const AclOptions& options) {
+  Grants wanted;
+  if (const std::string wrong = ParseGrants(options, &wanted); !wrong.empty()) return session.FailUsage(wrong);
+  bool allowed = true;
+  for (const v1::Grant& grant : wanted) {
+    v1::CheckAccessRequest request;
+    request.set_user(options.subject);
+    *request.mutable_wanted() = grant;
+    v1::CheckAccessResponse response;
+    if (const client::Error error = session.Call(SecurityMethod("CheckAccess"), request, &response); !error.ok())
+      return session.Fail(error);
+    session.out() << (session.json() ? ToJson(response, false) : response.explanation()) << "\n";
+    allowed &= response.allowed();
+  }
+  return allowed ? kExitOk : kExitDenied;
+}
+
+}  // namespace
+
+void AddAclCommands(CLI::App& app, Session& session) {
+  CLI::App& acl = *app.add_subcommand("acl", "Who may do what, once auth is enabled")->require_subcommand(1);
+  auto options = std::make_shared<AclOptions>();
+  CLI::App& grant = AddVerb(acl, "grant", "Allow actions on resources, or deny them", session,
+                            [&session, options] { return AddGrants(session, *options); });
+  CLI::App& revoke = AddVerb(acl, "revoke", "Take back what acl grant did with the same words", session, [&session, options] {
+    return ChangeGrants(session, *options, "RemoveGrants", v1::RemoveGrantsRequest(), "revoked");
+  });
+  AddVerb(acl, "list", "The grants", session, [&session, options] {
+    return ListGrants(session, options->subject);
+  }).add_option("SUBJECT", options->subject, "Only those that hold for this user or role");
+  CLI::App& check = AddVerb(acl, "check", "Whether a user may do something, and why; exit code 6 if not", session,
+                            [&session, options] { return CheckAccess(session, *options); });
+
+  check.add_option("USER", options->subject, "The user")->required();
+  for (CLI::App* verb : {&grant, &revoke}) {
+    verb->add_option("SUBJECT", options->subject, "A user, role:NAME, or '*' for every user")->required();
+    verb->add_flag("--deny", options->deny, "A denial, which wins over all that allows");
+  }
+  for (CLI::App* verb : {&grant, &revoke, &check}) {
+    verb->add_option("ACTIONS", options->actions, "read, write, describe, create, delete, alter, admin; several with commas")->required();
+    verb->add_option("RESOURCE", options->resources, "cluster, or topic:, group:, user: or path: with NAME, 'PREFIX*' or '*'")->required();
+  }
+  grant.add_flag("--force", options->force, "Also if no administrator is left");
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,185 @@
+// `user`: who there is, and their passwords, keys and roles.
+#include <CLI/CLI.hpp>
+
+#include "client/cli/commands.h"
+#include "client/cli/pages.h"
+#include "client/cli/secrets.h"
+#include "client/cli/security_calls.h"
+#include "client/cli/table.h"
+#include "client/cli/text.h"
+
+namespace flotilla::cli {
+namespace {
+
+struct UserOptions {
+  std::string name;
+  std::string key_id;
+  bool key = false;
+  bool admin = false;
+  bool ask_password = false;
+  bool no_password = false;
+  std::string password_file;
+  std::vector<std::string> new_roles;
+  std::vector<std::string> old_roles;
+};
+
+// Empty: none is wanted.
+client::Result<std::string> NewPassword(Session& session, const UserOptions& options) {
+  if (!options.password_file.empty()) return ReadSecretFile(session, options.password_file);
+  if (!options.ask_password) return std::string();
+  std::string password = session.AskSecret("New password of " + Excerpt(options.name) + ": ");
+  if (!password.empty() && password == session.AskSecret("Once more: ")) return password;
+  return client::Error(client::ErrorCode::kInvalidArgument, "INVALID_ARGUMENT", client::Retry::kNever,
+                       password.empty() ? "no password was typed; without a terminal use --new-password-file" : "the two passwords differ");
+}
+
+client::Error MakeAdministrator(Session& session, const std::string& name) {
+  v1::AddGrantsRequest request;
+  request.set_subject(name);
+  v1::Grant& everything = *request.add_grants();
+  everything.set_action(v1::ACTION_ADMIN);
+  everything.set_kind(v1::RESOURCE_KIND_CLUSTER);
+  return ChangeSecurity(session, "AddGrants", request);
+}
+
+client::Error MakeApiKey(Session& session, const std::string& name, v1::CreateApiKeyResponse* key) {
+  v1::CreateApiKeyRequest request;
+  request.set_user(name);
+  return session.Call(SecurityMethod("CreateApiKey"), request, key, {.idempotent = false});
+}
+
+int AddApiKey(Session& session, const std::string& name) {
+  v1::CreateApiKeyResponse key;
+  if (const client::Error error = MakeApiKey(session, name, &key); !error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(key), kExitOk;
+  session.Say("the API key " + key.key_id() + " of " + name + " is shown this once; use it with --api-key-file or FLOTILLA_API_KEY");
+  session.out() << key.key() << "\n";
+  return kExitOk;
+}
+
+int CreateUser(Session& session, const UserOptions& options) {
+  if (options.key && session.options.tls.ca_file.empty()) return session.FailUsage("API keys travel over TLS only; connect with --ca");
+  const client::Result<std::string> password = NewPassword(session, options);
+  if (!password.ok()) return session.Fail(password.error());
+  v1::CreateUserRequest request;
+  request.set_user(options.name);
+  request.set_password(*password);
+  for (const std::string& role : options.new_roles) request.add_roles(CLI::detail::trim_copy(role));
+  if (const client::Error error = ChangeSecurity(session, "CreateUser", request); !error.ok()) return session.Fail(error);
+  session.Say("created user " + options.name);
+  if (const client::Error error = options.admin ? MakeAdministrator(session, options.name) : client::Error(); !error.ok()) {
+    return session.Fail(error);
+  }
+  if (options.key) return AddApiKey(session, options.name);
+  return TellChange(session, {}, password->empty() ? "it is known by a certificate with its name" : "it logs in with --user");
+}
+
+int AlterUser(Session& session, const UserOptions& options) {
+  const client::Result<std::string> password = NewPassword(session, options);
+  if (!password.ok()) return session.Fail(password.error());
+  v1::UpdateUserRequest request;
+  if (options.no_password || !password->empty()) request.set_password(*password);
+  for (const std::string& role : options.new_roles) request.add_new_roles(CLI::detail::trim_copy(role));
+  for (const std::string& role : options.old_roles) request.add_old_roles(CLI::detail::trim_copy(role));
+  if (request.ByteSizeLong() == 0)
+    return session.FailUsage("nothing to change; give --password, --no-password, --add-role or --remove-role");
+  request.set_user(options.name);
+  return TellChange(session, ChangeSecurity(session, "UpdateUser", request), "changed");
+}
+
+// A password must not leave this machine in plain text, even to be refused.
+int UnlessPasswordInPlainText(Session& session, const UserOptions& options, int (*command)(Session&, const UserOptions&)) {
+  const bool password = options.ask_password || !options.password_file.empty();
+  if (password && session.options.tls.ca_file.empty()) return session.FailUsage("passwords travel over TLS only; connect with --ca");
+  return command(session, options);
+}
+
+int DeleteUser(Session& session, const std::string& name) {
+  if (!session.Confirm("This deletes user " + Excerpt(name) + " with its keys and grants, and ends its streams.", name)) return kExitUsage;
+  v1::DeleteUserRequest request;
+  request.set_user(name);
+  return TellChange(session, ChangeSecurity(session, "DeleteUser", request), "deleted");
+}
+
+int DeleteApiKey(Session& session, const UserOptions& options) {
+  v1::DeleteApiKeyRequest request;
+  request.set_user(options.name);
+  // A whole key stands for its id, and stays out of the audit log.
+  request.set_key_id(options.key_id.starts_with("flk_") ? options.key_id.substr(4, 8) : options.key_id);
+  return TellChange(session, ChangeSecurity(session, "DeleteApiKey", request), "deleted");
+}
+
+int ListUsers(Session& session) {
+  v1::ListUsersResponse all;
+  if (const client::Error error = CallAllPages(session, SecurityMethod("ListUsers"), v1::ListUsersRequest(), &all); !error.ok()) {
+    return session.Fail(error);
+  }
+  if (session.json()) return session.PrintJson(all), kExitOk;
+  Table table({"USER", "ROLES", "PASSWORD", "KEYS", "CREATED"});
+  for (const v1::User& user : all.users()) {
+    std::vector<std::string> keys;
+    for (const v1::ApiKey& key : user.keys()) keys.push_back(key.key_id());
+    table.Add({user.name(), CLI::detail::join(user.roles()), user.password_set() ? "yes" : "", CLI::detail::join(keys),
+               TimeText(user.create_time_ms())});
+  }
+  table.Print(session.out());
+  return kExitOk;
+}
+
+}  // namespace
+
+int TellChange(Session& session, const client::Error& error, const std::string& done) {
+  if (!error.ok()) return session.Fail(error);
+  if (session.json()) session.out() << "{}\n";
+  else session.Say(done);
+  return kExitOk;
+}
+
+CLI::App& AddVerb(CLI::App& noun, const std::string& name, const std::string& help, Session& session, const std::function<int()>& action) {
+  return *noun.add_subcommand(name, help)->callback([&session, action] { session.action = action; });
+}
+
+client::Result<std::string> MakeFirstAdministrator(Session& session) {
+  v1::CreateUserRequest request;
+  request.set_user("admin");
+  v1::CreateApiKeyResponse key;
+  client::Error error = ChangeSecurity(session, "CreateUser", request);
+  if (error.ok()) error = MakeAdministrator(session, request.user());
+  if (error.ok()) error = MakeApiKey(session, request.user(), &key);
+  if (!error.ok()) return error;
+  return key.key();
+}
+
+void AddUserCommands(CLI::App& app, Session& session) {
+  CLI::App& user = *app.add_subcommand("user", "Users, with their passwords, API keys and roles")->require_subcommand(1);
+  auto options = std::make_shared<UserOptions>();
+  CLI::App& create = AddVerb(user, "create", "Make a user; a certificate with its name is its own", session,
+                             [&session, options] { return UnlessPasswordInPlainText(session, *options, CreateUser); });
+  AddVerb(user, "list", "The users that you may see", session, [&session] { return ListUsers(session); });
+  CLI::App& alter = AddVerb(user, "alter", "Change a user's password or roles", session,
+                            [&session, options] { return UnlessPasswordInPlainText(session, *options, AlterUser); });
+  CLI::App& remove = AddVerb(user, "delete", "Delete a user", session, [&session, options] { return DeleteUser(session, options->name); });
+  CLI::App& add_key = AddVerb(user, "add-key", "Make one more API key, and print it", session,
+                              [&session, options] { return AddApiKey(session, options->name); });
+  CLI::App& delete_key =
+      AddVerb(user, "delete-key", "End an API key", session, [&session, options] { return DeleteApiKey(session, *options); });
+
+  for (CLI::App* verb : {&create, &alter, &remove, &add_key, &delete_key}) verb->add_option("NAME", options->name, "The user")->required();
+  for (CLI::App* verb : {&create, &alter}) {
+    verb->add_flag("--password", options->ask_password, "Ask for a new password");
+    verb->add_option("--new-password-file", options->password_file, "Read it from a file, or from -")
+        ->type_name("FILE")
+        ->excludes("--password");
+  }
+  create.add_flag("--key", options->key, "Make an API key, and print it");
+  create.add_flag("--admin", options->admin, "It may do everything");
+  alter.add_flag("--no-password", options->no_password, "Take its password away")->excludes("--password", "--new-password-file");
+  for (CLI::Option* roles : {create.add_option("--role", options->new_roles, "Its roles; flotilla acl grant role:NAME makes one"),
+                             alter.add_option("--add-role", options->new_roles, "Roles that it gets"),
+                             alter.add_option("--remove-role", options->old_roles, "Roles that it loses")}) {
+    roles->delimiter(',')->type_name("LIST")->allow_extra_args(false);
+  }
+  delete_key.add_option("KEY", options->key_id, "The key's id, as user list shows it")->required();
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,172 @@
+// Both calls read a partition of system/audit piece by piece, so that other work gets its turns between.
+#include <algorithm>
+#include <charconv>
+#include <map>
+#include <tuple>
+#include <utility>
+
+#include "flotilla/v1/records.pb.h"
+#include "flotilla/v1/security.pb.h"
+#include "server/broker/access/other_nodes.h"
+#include "server/broker/access/services.h"
+#include "server/broker/calls/describe.h"
+#include "server/broker/calls/paging.h"
+#include "server/security/limits.h"
+
+namespace flotilla::broker {
+namespace {
+
+constexpr std::string_view kGetRecentUsage = "/flotilla.internal.v1.AccessService/GetRecentUsage";
+constexpr size_t kPieceBytes = 256 * flotilla::limits::kKiB;
+constexpr int64_t kUsageMs = 30 * security::limits::kDayMs;
+constexpr size_t kUsagesToldMax = 1000;
+
+class AuditCalls final : public CallService, private ReadSink {
+ public:
+  explicit AuditCalls(const AccessContext& context) : member_(context.member) {
+    CallBoard& board = member_.board;
+    board.Register<v1::ListAuditEventsRequest>("/flotilla.v1.SecurityService/ListAuditEvents",
+                                               {.serve = [this](uint64_t id, const auto& r) { List(id, r); }});
+    board.Register<v1::GetTopicUsageRequest>("/flotilla.v1.SecurityService/GetTopicUsage",
+                                             {.serve = [this](uint64_t id, const auto& r) { GetUsage(id, r); }, .look = Look::kCopy});
+    board.Register<v1::TopicRef>(kGetRecentUsage, {.serve = [this](uint64_t id, const auto& r) { GetRecentUsage(id, r); }});
+  }
+
+ private:
+  struct Sum {
+    Uuid topic;
+    std::map<std::tuple<std::string, std::string, std::string>, v1::TopicUsage> rows = {};
+
+    void Add(const v1::TopicUsage& usage) {
+      const auto [at, first] = rows.try_emplace({usage.user(), usage.group(), usage.address()}, usage);
+      if (first) return;
+      at->second.set_read_size_bytes(at->second.read_size_bytes() + usage.read_size_bytes());
+      at->second.set_written_size_bytes(at->second.written_size_bytes() + usage.written_size_bytes());
+      at->second.set_last_time_ms(std::max(at->second.last_time_ms(), usage.last_time_ms()));
+    }
+  };
+  using Records = std::vector<v1::Record>;
+
+  const metadata::Topic* audit() const { return member_.image().FindTopic(metadata::kSystemNamespace, metadata::kAuditTopic); }
+
+  void Read(uint64_t id, uint32_t partition, const partition::StartPosition& start) {
+    const ReadCall call{.partition = {.topic = audit()->id, .partition = partition},
+                        .start = start,
+                        .max_bytes = kPieceBytes,
+                        .deadline = std::min(member_.board.DeadlineOf(id), member_.time.now() + 3 * member_.election_ticks)};
+    member_.reads.Fetch(call, Caller{}, id, *this);
+  }
+
+  void OnRead(uint64_t id, ReadAnswer answer) override {
+    const Result<Records> records = answer.status.ok() ? RecordsOf(&answer.result) : answer.status;
+    if (!records.ok() || member_.board.CallerOf(id) == nullptr) {
+      page_sizes_.erase(id);
+      sums_.erase(id);
+      return member_.board.Fail(id, records.status());
+    }
+    if (sums_.contains(id)) AddUp(id, *records, answer.result);
+    else AnswerPage(id, *records, answer.result);
+  }
+
+  // From the read's start_offset on.
+  Result<Records> RecordsOf(partition::FetchResult* read) {
+    Records records;
+    for (partition::FetchedBatch& batch : read->batches) {
+      if (batch.header.codec != partition::Codec::kNone) FLOTILLA_RETURN_IF_ERROR(partition::DecompressBatch(&batch, decompressor_));
+      v1::RecordSet set;
+      if (!set.ParseFromArray(batch.records.view().data(), static_cast<int>(batch.records.size()))) {
+        return Status(Reason::kDataLoss, "the audit log does not decode at offset " + std::to_string(batch.base_offset.value()));
+      }
+      for (int i = 0; i < set.records_size(); ++i) {
+        if (read->start_offset <= batch.base_offset + static_cast<uint64_t>(i)) records.push_back(std::move(*set.mutable_records(i)));
+      }
+    }
+    return records;
+  }
+
+  // --- Events
+
+  void List(uint64_t id, const v1::ListAuditEventsRequest& request) {
+    const Result<Page> page = PageOf(request.page_size(), request.page_token());
+    if (!page.ok()) return member_.board.Fail(id, page.status());
+    partition::StartPosition start = partition::AtTime{std::max<int64_t>(request.since_ms(), 0)};
+    if (!page->after.empty()) {
+      uint64_t next = 0;
+      if (std::from_chars(page->after.data(), page->after.data() + page->after.size(), next).ec != std::errc()) {
+        return member_.board.Fail(id, Status(Reason::kInvalidArgument, "the page_token is of another list").With("field", "page_token"));
+      }
+      start = Offset{next};
+    }
+    if (audit() == nullptr) return member_.board.Answer(id, v1::ListAuditEventsResponse());
+    page_sizes_[id] = page->size;
+    Read(id, kAuditEvents, start);
+  }
+
+  void AnswerPage(uint64_t id, const Records& records, const partition::FetchResult& read) {
+    const size_t count = std::min(records.size(), page_sizes_.extract(id).mapped());
+    v1::ListAuditEventsResponse response;
+    for (size_t i = 0; i < count; ++i) response.add_events()->ParseFromString(records[i].value());
+    const Offset next = read.start_offset + count;
+    if (next < read.high_watermark) response.set_next_page_token(TokenAfter(std::to_string(next.value())));
+    member_.board.Answer(id, response);
+  }
+
+  // --- Usage: the hours that are in the log, and what the nodes have counted since
+
+  void GetUsage(uint64_t id, const v1::GetTopicUsageRequest& request) {
+    const Result<const metadata::Topic*> topic = FindTopic(request.topic(), member_.image());
+    if (!topic.ok()) return member_.board.Fail(id, topic.status());
+    const bool entitled = member_.warden.CheckTopic(member_.board.PrincipalOf(id), security::Action::kDelete, (*topic)->id).ok();
+    if (audit() == nullptr || !entitled) return member_.board.Answer(id, v1::GetTopicUsageResponse());
+    sums_[id] = {.topic = (*topic)->id};
+    Read(id, kAuditUsage, partition::AtTime{std::max<int64_t>(member_.time.clock().WallMillis() - kUsageMs, 0)});
+  }
+
+  void AddUp(uint64_t id, const Records& records, const partition::FetchResult& read) {
+    Sum& sum = sums_.at(id);
+    v1::TopicUsage usage;
+    for (const v1::Record& record : records) {
+      if (record.key() == sum.topic.bytes() && usage.ParseFromString(record.value())) sum.Add(usage);
+    }
+    if (read.next_offset < read.high_watermark) return Read(id, kAuditUsage, read.next_offset);
+    v1::TopicRef topic;
+    topic.set_topic_id(sum.topic.ToString());
+    AskOtherNodes(member_, kGetRecentUsage, topic, [this, id](const std::vector<std::string>& recent) { AnswerUsage(id, recent); });
+  }
+
+  void AnswerUsage(uint64_t id, const std::vector<std::string>& recent) {
+    Sum sum = std::move(sums_.extract(id).mapped());
+    for (const v1::TopicUsage& usage : member_.warden.UsageOf(sum.topic)) sum.Add(usage);
+    v1::GetTopicUsageResponse of_others;
+    for (const std::string& bytes : recent) of_others.MergeFromString(bytes);
+    for (const v1::TopicUsage& usage : of_others.usages()) sum.Add(usage);
+    std::multimap<int64_t, const v1::TopicUsage*, std::greater<>> latest;
+    for (const auto& [key, usage] : sum.rows) latest.emplace(usage.last_time_ms(), &usage);
+    v1::GetTopicUsageResponse response;
+    for (const auto& [time_ms, usage] : latest) {
+      if (static_cast<size_t>(response.usages_size()) < kUsagesToldMax) *response.add_usages() = *usage;
+    }
+    response.set_recorded_since_ms(audit()->created_at_ms);
+    member_.board.Answer(id, response);
+  }
+
+  void GetRecentUsage(uint64_t id, const v1::TopicRef& topic) {
+    v1::GetTopicUsageResponse response;
+    for (v1::TopicUsage& usage : member_.warden.UsageOf(Uuid::FromText(topic.topic_id()).value_or(Uuid()))) {
+      *response.add_usages() = std::move(usage);
+    }
+    member_.board.Answer(id, response);
+  }
+
+  const MemberContext member_;
+  partition::Decompressor decompressor_;
+  // By call.
+  std::map<uint64_t, size_t> page_sizes_;
+  std::map<uint64_t, Sum> sums_;
+};
+
+}  // namespace
+
+std::unique_ptr<CallService> MakeAuditCalls(const AccessContext& context) { return std::make_unique<AuditCalls>(context); }
+
+}  // namespace flotilla::broker

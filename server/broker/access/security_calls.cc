@@ -1,0 +1,230 @@
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "flotilla/internal/v1/access.pb.h"
+#include "flotilla/v1/security.pb.h"
+#include "server/broker/access/other_nodes.h"
+#include "server/broker/access/services.h"
+#include "server/broker/calls/paging.h"
+#include "server/broker/limits.h"
+#include "server/security/changes.h"
+#include "server/security/gate.h"
+#include "server/security/limits.h"
+
+namespace flotilla::broker {
+namespace {
+
+using security::Subject;
+
+constexpr std::string_view kResetAdmin = "/flotilla.internal.v1.AccessService/ResetAdmin";
+// A page ends behind the subject that takes it above this: every stub receives that much and one subject more.
+constexpr size_t kPageBytes = 2 * flotilla::limits::kMiB;
+
+class SecurityCalls final : public CallService {
+ public:
+  explicit SecurityCalls(const AccessContext& context) : context_(context), member_(context.member) {
+    AtLeader("/flotilla.v1.SecurityService/UpdateAuth", &SecurityCalls::UpdateAuth);
+    AtLeader("/flotilla.v1.SecurityService/CreateUser", &SecurityCalls::ChangeWithPassword<v1::CreateUserRequest>);
+    AtLeader("/flotilla.v1.SecurityService/UpdateUser", &SecurityCalls::ChangeWithPassword<v1::UpdateUserRequest>);
+    AtLeader("/flotilla.v1.SecurityService/DeleteUser", &SecurityCalls::Change<v1::DeleteUserRequest>);
+    AtLeader("/flotilla.v1.SecurityService/CreateApiKey", &SecurityCalls::CreateApiKey);
+    AtLeader("/flotilla.v1.SecurityService/DeleteApiKey", &SecurityCalls::Change<v1::DeleteApiKeyRequest>);
+    AtLeader("/flotilla.v1.SecurityService/AddGrants", &SecurityCalls::Change<v1::AddGrantsRequest>);
+    AtLeader("/flotilla.v1.SecurityService/RemoveGrants", &SecurityCalls::Change<v1::RemoveGrantsRequest>);
+    AtLeader("/flotilla.v1.SecurityService/SetQuota", &SecurityCalls::Change<v1::SetQuotaRequest>);
+    AtLeader(kResetAdmin, &SecurityCalls::ResetAdmin);
+    Here("/flotilla.v1.SecurityService/GetAuth", &SecurityCalls::GetAuth);
+    Here("/flotilla.v1.SecurityService/ListUsers", &SecurityCalls::List<v1::ListUsersRequest, v1::ListUsersResponse>);
+    Here("/flotilla.v1.SecurityService/ListGrants", &SecurityCalls::List<v1::ListGrantsRequest, v1::ListGrantsResponse>);
+    Here("/flotilla.v1.SecurityService/ListQuotas", &SecurityCalls::List<v1::ListQuotasRequest, v1::ListQuotasResponse>);
+    Here("/flotilla.v1.SecurityService/CheckAccess", &SecurityCalls::CheckAccess);
+    if (!context.options.admin_reset.empty()) reset_at_ = 0;
+  }
+
+  void Tick() override {
+    if (reset_at_ > member_.time.now()) return;
+    reset_at_ = raft::kNever;
+    const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + limits::kPeerCallTimeout};
+    member_.board.Begin(0, kResetAdmin, context_.options.admin_reset, self,
+                        [this](const Result<std::string>& answer) { OnAdminReset(answer.status()); });
+  }
+
+ private:
+  template <typename Request>
+  void AtLeader(std::string_view method, void (SecurityCalls::*serve)(uint64_t, const Request&)) {
+    member_.board.Register<Request>(method, {.place = Place::kMetadataLeader, .serve = std::bind_front(serve, this)});
+  }
+  template <typename Request>
+  void Here(std::string_view method, void (SecurityCalls::*serve)(uint64_t, const Request&)) {
+    member_.board.Register<Request>(method, {.serve = std::bind_front(serve, this), .repeatable = true, .look = Look::kMonotonic});
+  }
+
+  // --- Changes
+
+  void Submit(uint64_t id, const metadata::ChangeAccess& change, const std::string& response = {}) {
+    context_.decisions.Submit(change, [this, id, response](const metadata::Answer& answer) { Spread(id, answer, response); });
+  }
+
+  // What was granted works at any node right after the answer, and what was taken away at none.
+  void Spread(uint64_t id, const metadata::Answer& answer, const std::string& response) {
+    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+    v1::GetMetadataRequest has_it;
+    has_it.set_nodes_only(true);
+    has_it.set_min_version(static_cast<int64_t>(answer.version.value()));
+    AskOtherNodes(member_, "/flotilla.v1.ClusterService/GetMetadata", has_it,
+                  [this, id, response](const auto&) { member_.board.AnswerBytes(id, response); });
+  }
+
+  template <typename Request>
+  void Change(uint64_t id, const Request& request) {
+    Submit(id, security::ChangeOf(request));
+  }
+
+  template <typename Request>
+  void ChangeWithPassword(uint64_t id, const Request& request) {
+    if (request.password().empty()) return Submit(id, security::ChangeOf(request, std::nullopt));
+    if (Status status = security::CheckPassword(request.password()); !status.ok()) return member_.board.Fail(id, status);
+    if (deriving_ >= security::limits::kLoginsWaitingMax) {
+      return member_.board.Fail(id, Status(Reason::kOverloaded, "too many new passwords wait for their turn; ask again shortly"));
+    }
+    ++deriving_;
+    context_.passwords.Post([this, id, request, keys = security::NewPasswordKeys(context_.options.secrets)] {
+      Derived(id, security::ChangeOf(request, security::DeriveKeys(request.password(), keys)));
+    });
+  }
+  // Not on the executor.
+  void Derived(uint64_t id, const metadata::ChangeAccess& change) {
+    member_.executor.Post([this, id, change] {
+      --deriving_;
+      Submit(id, change);
+    });
+  }
+
+  void UpdateAuth(uint64_t id, const v1::UpdateAuthRequest& request) {
+    Submit(id, security::ChangeOf(request, member_.board.PrincipalOf(id)));
+  }
+
+  void CreateApiKey(uint64_t id, const v1::CreateApiKeyRequest& request) {
+    const security::NewKey key = security::MakeKey(request.user(), context_.options.secrets);
+    v1::CreateApiKeyResponse response;
+    response.set_key_id(key.kept.key_id());
+    response.set_key(key.text);
+    Submit(id, security::ChangeOf(request, key.kept), response.SerializeAsString());
+  }
+
+  void ResetAdmin(uint64_t id, const internal::v1::AdminReset& reset) {
+    security::HashedKey key;
+    key.set_key_id(reset.key_id());
+    key.set_hash(reset.hash());
+    Submit(id, security::AdminReset(key));
+  }
+
+  void OnAdminReset(const Status& status) {
+    if (!status.ok()) {
+      LOG_EVERY_N(WARNING, 60) << "event=admin_not_reset_yet reason=\"" << status << '"';
+      reset_at_ = member_.time.In(std::chrono::seconds(1));
+      return;
+    }
+    LOG(WARNING) << "event=admin_reset user=" << security::kFirstAdministrator;
+    context_.options.on_admin_reset();
+    v1::AuditEvent event;
+    event.set_kind(v1::AUDIT_KIND_CHANGE);
+    event.set_user(std::string(security::kNode));
+    event.set_call("flotillad/reset-admin");
+    event.set_outcome("OK");
+    context_.gate.audit().Add(std::move(event));
+  }
+
+  // --- Looks
+
+  void GetAuth(uint64_t id, const v1::GetAuthRequest& /*request*/) {
+    const metadata::record::AccessSettings& kept = security::SettingsOf(member_.image());
+    v1::GetAuthResponse response;
+    v1::AuthSettings& settings = *response.mutable_settings();
+    settings.set_mode(static_cast<v1::AuthMode>(kept.mode()));
+    settings.set_token_lifetime_ms(kept.token_lifetime_ms());
+    settings.set_audit_retention_ms(kept.audit_retention_ms());
+    *settings.mutable_certificate_rules() = kept.certificate_rules();
+    for (const std::string& name : security::Administrators(member_.image())) response.add_administrators(name);
+    member_.board.Answer(id, response);
+  }
+
+  void CheckAccess(uint64_t id, const v1::CheckAccessRequest& request) {
+    const Result<security::SubjectGrant> wanted = security::GrantOf(request.wanted());
+    if (!wanted.ok()) return member_.board.Fail(id, wanted.status());
+    if (security::FindUser(member_.image(), request.user()) == nullptr) return member_.board.Fail(id, security::NoSuchUser(request.user()));
+    const security::Need need = security::NeedOf(*wanted);
+    const security::Verdict verdict = security::Judge(member_.image(), request.user(), need);
+    v1::CheckAccessResponse response;
+    response.set_allowed(verdict.allowed);
+    response.set_explanation(security::Explain(request.user(), need, verdict));
+    member_.board.Answer(id, response);
+  }
+
+  template <typename Request, typename Response>
+  void List(uint64_t id, const Request& request) {
+    const Result<Page> page = PageOf(request.page_size(), request.page_token());
+    if (!page.ok()) return member_.board.Fail(id, page.status());
+    Response response;
+    size_t rows = 0;
+    size_t bytes = 0;
+    member_.image().subjects.ForEachFrom(page->after, [&](const std::string& name, const metadata::Shared<Subject>& subject) {
+      if (name == page->after || !AddRow(id, request, *subject, &response)) return true;
+      bytes += subject->ByteSizeLong();
+      if (++rows < page->size && bytes < kPageBytes) return true;
+      response.set_next_page_token(TokenAfter(name));
+      return false;
+    });
+    member_.board.Answer(id, response);
+  }
+
+  // False, here and below: the subject is not in this list.
+  bool AddRow(uint64_t id, const v1::ListUsersRequest& /*request*/, const Subject& subject, v1::ListUsersResponse* response) const {
+    if (!security::IsUser(subject.name())) return false;
+    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kUser, subject.name())) return false;
+    v1::User& user = *response->add_users();
+    user.set_name(subject.name());
+    for (const std::string& role : subject.roles()) user.add_roles(role.substr(security::kRolePrefix.size()));
+    user.set_password_set(subject.has_password());
+    for (const security::HashedKey& kept : subject.keys()) {
+      v1::ApiKey& key = *user.add_keys();
+      key.set_key_id(kept.key_id());
+      key.set_create_time_ms(kept.created_at_ms());
+    }
+    user.set_create_time_ms(subject.created_at_ms());
+    return true;
+  }
+
+  bool AddRow(uint64_t /*id*/, const v1::ListGrantsRequest& request, const Subject& subject, v1::ListGrantsResponse* response) const {
+    const Subject* user = security::FindUser(member_.image(), request.subject());
+    const bool inherited = user != nullptr && (subject.name() == security::kEverybody ||
+                                               std::count(user->roles().begin(), user->roles().end(), subject.name()) != 0);
+    if (subject.grants().empty() || !(request.subject().empty() || request.subject() == subject.name() || inherited)) return false;
+    v1::SubjectGrants& row = *response->add_subjects();
+    row.set_subject(subject.name());
+    for (const security::SubjectGrant& grant : subject.grants()) *row.add_grants() = security::DescribeGrant(grant);
+    return true;
+  }
+
+  static bool AddRow(uint64_t /*id*/, const v1::ListQuotasRequest& /*request*/, const Subject& subject, v1::ListQuotasResponse* response) {
+    if (subject.limits().empty()) return false;
+    v1::UserQuota& row = *response->add_quotas();
+    row.set_user(subject.name());
+    *row.mutable_quota() = security::DescribeQuota(subject);
+    return true;
+  }
+
+  const AccessContext context_;
+  const MemberContext member_;
+  size_t deriving_ = 0;  // new passwords
+  raft::Tick reset_at_ = raft::kNever;
+};
+
+}  // namespace
+
+std::unique_ptr<CallService> MakeSecurityCalls(const AccessContext& context) { return std::make_unique<SecurityCalls>(context); }
+
+}  // namespace flotilla::broker

@@ -1,0 +1,51 @@
+// The parts of a member that serve users, grants, quotas and the audit log. Each registers its calls with the board. Executor only.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "server/broker/access/warden.h"
+#include "server/broker/calls/decisions.h"
+#include "server/broker/life/member_context.h"
+#include "server/broker/options.h"
+
+namespace flotilla::broker {
+
+// References outlive the services.
+struct AccessContext {
+  MemberContext member;
+  Decisions& decisions;
+  security::Gate& gate;
+  const AccessOptions& options;
+  // Derives keys from passwords, which takes milliseconds.
+  raft::Executor& passwords;
+};
+
+// LoginService.
+std::unique_ptr<CallService> MakeLoginCalls(const AccessContext& context);
+// SecurityService, but for the audit log; and the key of `flotillad reset-admin`.
+std::unique_ptr<CallService> MakeSecurityCalls(const AccessContext& context);
+// Tells the other nodes what users with quotas got here, and hears the same.
+std::unique_ptr<CallService> MakeQuotaReports(const AccessContext& context);
+
+// The partitions of system/audit. The value of a record is a v1::AuditEvent in the first. In the second it is a v1::TopicUsage
+// of one node and one hour, and its key is the topic's id.
+inline constexpr uint32_t kAuditEvents = 0;
+inline constexpr uint32_t kAuditUsage = 1;
+
+// Makes the topic, and appends this node's events and usage.
+class AuditWriter : public CallService {
+ public:
+  // "AUDIT_UNWRITTEN: ...", while events have waited for long.
+  virtual std::optional<std::string> Warning() const = 0;
+  // The node is about to stop: what is summed up is written now.
+  virtual void Hurry() = 0;
+  // Something is on its way, and nothing says that it will not arrive.
+  virtual bool busy() const = 0;
+};
+std::unique_ptr<AuditWriter> MakeAuditWriter(const AccessContext& context);
+// ListAuditEvents and GetTopicUsage.
+std::unique_ptr<CallService> MakeAuditCalls(const AccessContext& context);
+
+}  // namespace flotilla::broker

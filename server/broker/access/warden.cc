@@ -1,0 +1,70 @@
+#include "server/broker/access/warden.h"
+
+#include "flotilla/v1/security.pb.h"
+#include "server/security/gate.h"
+#include "server/security/identity.h"
+#include "server/security/limits.h"
+#include "server/security/rules.h"
+
+namespace flotilla::broker {
+
+Status Warden::CheckCall(std::string_view principal, std::string_view method, std::string_view request) const {
+  const metadata::Image& image = *metadata_.image();
+  if (principal.empty() || security::ModeOf(image) != security::Mode::kOn) return {};
+  const security::Rule* rule = security::FindRule(method);
+  // Without a rule it is a step between nodes, of a call that had one.
+  if (rule == nullptr || (principal == security::kNode && rule->Has(security::kForNodes))) return {};
+  const Result<std::set<security::Need>> needs = security::NeedsOf(image, *rule, request);
+  if (!needs.ok()) return needs.status();
+  for (const security::Need& need : *needs) FLOTILLA_RETURN_IF_ERROR(gate_.Final(security::Permit(image, principal, need)));
+  return {};
+}
+
+Status Warden::CheckTopic(std::string_view principal, security::Action action, const Uuid& topic) const {
+  const metadata::Image& image = *metadata_.image();
+  if (principal.empty() || security::ModeOf(image) != security::Mode::kOn) return {};
+  const metadata::Topic* found = image.FindTopic(topic);
+  // Clients can name no others; the node reads and writes its own topics for them.
+  if (found == nullptr || found->topic_namespace != metadata::kDefaultNamespace) return {};
+  return gate_.Final(security::Permit(image, principal, {.action = action, .kind = security::Kind::kTopic, .name = found->name}));
+}
+
+std::shared_ptr<Usage> Warden::Use(const Caller& caller, const Uuid& topic) {
+  if (caller.principal.empty() || !security::InUse(*metadata_.image())) return nullptr;
+  KeyView key(topic, caller.principal, caller.group, security::HostOf(caller.address));
+  auto at = usage_.find(key);
+  if (at == usage_.end()) {
+    if (usage_.size() >= security::limits::kUsageRowsMax) key = {topic, security::kOthers, "", ""};
+    at = usage_.try_emplace(Key(key), std::make_shared<Usage>()).first;
+  }
+  at->second->last_time_ms = clock_.WallMillis();
+  return at->second;
+}
+
+std::vector<v1::TopicUsage> Warden::UsageOf(const Uuid& topic) const {
+  std::vector<v1::TopicUsage> rows;
+  for (auto at = usage_.lower_bound(Key(topic, "", "", "")); at != usage_.end() && std::get<0>(at->first) == topic; ++at) {
+    const auto& [id, user, group, host] = at->first;
+    v1::TopicUsage& row = rows.emplace_back();
+    row.set_user(user);
+    row.set_group(group);
+    row.set_address(host);
+    row.set_read_size_bytes(static_cast<int64_t>(at->second->read_bytes));
+    row.set_written_size_bytes(static_cast<int64_t>(at->second->written_bytes));
+    row.set_last_time_ms(at->second->last_time_ms);
+  }
+  return rows;
+}
+
+std::map<Uuid, std::vector<v1::TopicUsage>> Warden::TakeUsage() {
+  std::map<Uuid, std::vector<v1::TopicUsage>> topics;
+  for (const auto& [key, usage] : usage_) {
+    const Uuid& topic = std::get<0>(key);
+    if (!topics.contains(topic)) topics[topic] = UsageOf(topic);
+    *usage = {.last_time_ms = usage->last_time_ms};
+  }
+  std::erase_if(usage_, [](const auto& row) { return row.second.use_count() == 1; });
+  return topics;
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,63 @@
+// Permissions where the work is done: each call that a node serves, and each read and append, is held against that node's own image once
+// more, with the client's identity. What has no principal is the node's own work, and passes. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <vector>
+
+#include "server/broker/caller.h"
+#include "server/metadata/metadata_machine.h"
+#include "server/security/visit.h"
+
+namespace flotilla::security {
+class Gate;
+}
+namespace flotilla::v1 {
+class TopicUsage;
+}
+
+namespace flotilla::broker {
+
+// What one user did with one topic since the audit log was last told.
+struct Usage {
+  uint64_t read_bytes = 0;
+  uint64_t written_bytes = 0;
+  int64_t last_time_ms = 0;
+};
+
+class Warden {
+ public:
+  // References outlive this.
+  Warden(const metadata::MetadataMachine& metadata, const security::Gate& gate, const Clock& clock)
+      : metadata_(metadata), gate_(gate), clock_(clock) {}
+
+  // UNAUTHENTICATED, PERMISSION_DENIED; NO_LEADER instead while the image may be too old.
+  Status CheckCall(std::string_view principal, std::string_view method, std::string_view request) const;
+  Status CheckTopic(std::string_view principal, security::Action action, const Uuid& topic) const;
+
+  // Notes that the caller uses the topic now; bytes are added to the result. Null: nobody wants to know.
+  std::shared_ptr<Usage> Use(const Caller& caller, const Uuid& topic);
+  std::vector<v1::TopicUsage> UsageOf(const Uuid& topic) const;
+  // Of all topics; counting begins anew.
+  std::map<Uuid, std::vector<v1::TopicUsage>> TakeUsage();
+
+ private:
+  using Key = std::tuple<Uuid, std::string, std::string, std::string>;  // topic, user, group, host
+  using KeyView = std::tuple<Uuid, std::string_view, std::string_view, std::string_view>;
+  struct KeyOrder {
+    using is_transparent = void;
+    bool operator()(const KeyView& a, const KeyView& b) const { return a < b; }
+  };
+
+  const metadata::MetadataMachine& metadata_;
+  const security::Gate& gate_;
+  const Clock& clock_;
+  std::map<Key, std::shared_ptr<Usage>, KeyOrder> usage_;  // shared with attempts that are on their way
+};
+
+}  // namespace flotilla::broker

@@ -1,0 +1,40 @@
+// The changes of SecurityService as requests to the metadata. What they refuse stands in flotilla/v1/security.proto. Pure.
+//
+//   decisions.Submit(security::ChangeOf(request), ...);
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "flotilla/v1/security.pb.h"
+#include "server/metadata/access.h"
+#include "server/security/permission.h"
+#include "server/security/quotas.h"
+#include "server/security/secrets.h"
+
+namespace flotilla::security {
+
+// Whom `flotillad reset-admin` gives a key.
+inline constexpr std::string_view kFirstAdministrator = "admin";
+
+metadata::ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std::string& caller);
+// `password`: the keys of the request's password, unless that is empty.
+metadata::ChangeAccess ChangeOf(v1::CreateUserRequest request, const std::optional<PasswordKeys>& password);
+metadata::ChangeAccess ChangeOf(v1::UpdateUserRequest request, const std::optional<PasswordKeys>& password);
+metadata::ChangeAccess ChangeOf(const v1::DeleteUserRequest& request);
+metadata::ChangeAccess ChangeOf(const v1::CreateApiKeyRequest& request, const HashedKey& key);
+metadata::ChangeAccess ChangeOf(const v1::DeleteApiKeyRequest& request);
+metadata::ChangeAccess ChangeOf(const v1::AddGrantsRequest& request);
+metadata::ChangeAccess ChangeOf(const v1::RemoveGrantsRequest& request);
+metadata::ChangeAccess ChangeOf(const v1::SetQuotaRequest& request);
+// kFirstAdministrator begins anew, with this key alone. A grant that denies everything to everybody goes.
+metadata::ChangeAccess AdminReset(const HashedKey& key);
+
+// INVALID_ARGUMENT, LIMIT_EXCEEDED.
+Result<SubjectGrant> GrantOf(const v1::Grant& grant);
+v1::Grant DescribeGrant(const SubjectGrant& grant);
+v1::Quota DescribeQuota(const Subject& subject);
+Status NoSuchUser(std::string_view name);
+
+}  // namespace flotilla::security

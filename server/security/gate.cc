@@ -1,0 +1,316 @@
+#include "server/security/gate.h"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "flotilla/v1/group.pb.h"
+#include "server/errors/refusal.h"
+#include "server/security/identity.h"
+#include "server/security/limits.h"
+#include "server/security/permission.h"
+#include "server/security/rules.h"
+
+namespace flotilla::security {
+namespace {
+
+using metadata::Image;
+using metadata::Shared;
+
+// Needs that one ProduceStream remembers. Each of its requests is checked all the same.
+constexpr size_t kRememberedNeedsMax = 100;
+
+Status NotKnownYet() {
+  return Status(
+      Reason::kNoLeader,
+      "this node has not heard the leader of the metadata since it started, and does not know who may do what; ask again shortly");
+}
+Status NoUsersYet(const Visitor& visitor) {
+  // Who has a key may be of a cluster that this node is about to join, and is well served elsewhere.
+  return Refuse(visitor.authorization.empty() ? Refusal::kUnauthenticated : Refusal::kNotInitialized,
+                "this node is in no cluster yet, and knows no users; call with a certificate (flotilla cert client)");
+}
+Status TokenEnded() { return Refuse(Refusal::kUnauthenticated, "the token has ended; log in again"); }
+Status SecretInPlainText() {
+  return Refuse(Refusal::kUnauthenticated, "passwords, keys and tokens travel over TLS only, and this connection is in plain text");
+}
+
+std::string OutcomeOf(const Status& status) {
+  if (status.ok()) return "OK";
+  const Refusal refusal = RefusalOf(status);
+  return std::string(refusal == Refusal::kNone ? ReasonName(status.reason()) : RefusalName(refusal));
+}
+
+}  // namespace
+
+class Gate::OpenVisit final : public Visit {
+ public:
+  OpenVisit(Gate& gate, Visitor visitor) : gate_(gate), visitor_(std::move(visitor)), rule_(FindRule(visitor_.method)) {
+    const Shared<Image> image = gate_.options_.image();
+    Result<Identity> identity = image == nullptr ? Result<Identity>(NoUsersYet(visitor_)) : Identify(*image, visitor_);
+    if (identity.ok() && identity->token && identity->token->until_ms <= gate_.clock_.WallMillis()) identity = TokenEnded();
+    if (identity.ok() && identity->user == kNode && (rule_ == nullptr || !rule_->Has(kForNodes))) {
+      identity = Refuse(Refusal::kUnauthenticated, "a node's certificate serves to look at nodes and to drain them; call as a user");
+    }
+    stranger_ = identity.status();
+    if (identity.ok()) identity_ = *std::move(identity);
+    const MutexLock lock(mutex_);
+    if (image != nullptr) identified_as_of_ = image->version;
+  }
+  ~OpenVisit() override {
+    if (pause_) gate_.pauses_.erase(*pause_);
+    if (entered_) gate_.quotas_.Leave(identity_.user, visitor_.address);
+  }
+  OpenVisit(const OpenVisit&) = delete;
+  OpenVisit& operator=(const OpenVisit&) = delete;
+
+  std::string user() const override { return identity_.user; }
+
+  Status Admit() override {
+    if (rule_ == nullptr) return Refuse(Refusal::kUnsupported, "no rule says who may call " + Quoted(visitor_.method));
+    if (rule_->Has(kSecret) && !visitor_.encrypted) return SecretInPlainText();
+    if (visitor_.check_certificate) FLOTILLA_RETURN_IF_ERROR(visitor_.check_certificate());
+    if (rule_->Has(kOpen)) return {};
+    const Shared<Image> image = gate_.options_.image();
+    if (image == nullptr) return needs_identity() ? stranger_ : Status();
+    FLOTILLA_RETURN_IF_ERROR(Check(*image, {}));
+    if (rule_->Has(kIdentity) && !stranger_.ok()) return stranger_;
+    if (rule_->Has(kUnpaced) || (!InUse(*image) && !rule_->Has(kStream))) return {};
+    FLOTILLA_RETURN_IF_ERROR(gate_.quotas_.Enter(AllowanceOf(*image, identity_.user), visitor_.address));
+    entered_ = true;
+    return {};
+  }
+
+  Status Authorise(std::string_view request) override {
+    const Shared<Image> image = gate_.options_.image();
+    if (image == nullptr || rule_->Has(kOpen)) return {};
+    // A call that waits for records may still be open when permissions come into force.
+    if (ModeOf(*image) != Mode::kOff || rule_->Has(kStream) || rule_->Has(kOut)) {
+      Result<std::set<Need>> needs = NeedsOf(*image, *rule_, request);
+      if (!needs.ok()) return needs.status();
+      FLOTILLA_RETURN_IF_ERROR(Check(*image, {needs->begin(), needs->end()}));
+      const MutexLock lock(mutex_);
+      needs_ = *std::move(needs);
+    }
+    if (!rule_->Has(kChange)) return {};
+    RequestText told = TextOf(*rule_, request);
+    if (told.had_password && !visitor_.encrypted) return SecretInPlainText();
+    if (!told.validate_only) change_ = {.text = std::move(told.text), .audited = InUse(*image)};
+    return {};
+  }
+
+  Status AuthoriseTopic(Action action, const NamedTopic& topic) override {
+    const Shared<Image> image = gate_.options_.image();
+    if (image == nullptr || !InUse(*image)) return {};
+    const std::vector<Need> needs = NeedsOf(*image, action, topic);
+    FLOTILLA_RETURN_IF_ERROR(Check(*image, needs));
+    if (topic.name.size() + topic.id.size() > 2 * limits::kResourceBytesMax) return {};  // no topic is called so
+    const MutexLock lock(mutex_);
+    if (needs_.size() < kRememberedNeedsMax || !rule_->Has(kStream)) needs_.insert(needs.begin(), needs.end());
+    return {};
+  }
+
+  Status Recheck() override {
+    // What was written or changed is answered, whatever its caller has lost since.
+    if (rule_ == nullptr || (!rule_->Has(kStream) && !rule_->Has(kOut))) return {};
+    if (visitor_.check_certificate) FLOTILLA_RETURN_IF_ERROR(visitor_.check_certificate());
+    const Shared<Image> image = gate_.options_.image();
+    if (image == nullptr) return {};
+    std::vector<Need> needs;
+    {
+      const MutexLock lock(mutex_);
+      const bool news = std::exchange(rechecked_as_of_, image->version) != image->version;
+      // A trial has told of a unary call already.
+      if (news && (ModeOf(*image) == Mode::kOn || rule_->Has(kStream))) needs.assign(needs_.begin(), needs_.end());
+    }
+    return Check(*image, needs);
+  }
+
+  Result<Duration> Pace(size_t bytes) override {
+    const std::optional<Allowance> who = allowance();
+    if (!who) return Duration::zero();
+    const auto [wait, rate] = Wait(*who);
+    if (wait > limits::kPauseMax) return gate_.quotas_.TooFast(*who, rate, wait);
+    gate_.quotas_.Take(*who, kCalls, 1);
+    if (rule_->Has(kIn)) gate_.quotas_.Take(*who, kBytesIn, bytes);
+    Slowed(wait);
+    return wait;
+  }
+
+  Result<Duration> PaceCall(std::string* request) override {
+    const std::optional<Allowance> who = rule_->call == "GroupService/Poll" ? allowance() : std::nullopt;
+    const Duration wait = who ? std::min(Wait(*who).first, limits::kBurst) : Duration::zero();
+    if (wait == Duration::zero()) return Pace(request->size());
+    // A Poll is the member's heartbeat and commit, too. Fields at the end of a message replace earlier ones.
+    v1::PollRequest paused;
+    paused.set_paused(true);
+    paused.set_max_wait_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(wait).count()));
+    paused.AppendToString(request);
+    Slowed(wait);
+    return Duration::zero();
+  }
+
+  void Sent(size_t bytes) override {
+    if (!rule_->Has(kOut)) return;
+    if (const std::optional<Allowance> who = allowance()) gate_.quotas_.Take(*who, kBytesOut, bytes);
+  }
+
+  bool HeldBack() override {
+    const std::optional<Allowance> who = allowance();
+    const bool held = who && gate_.quotas_.Wait(*who, kBytesOut) > Duration::zero();
+    if (held_since_) Slowed(gate_.clock_.Now() - *held_since_);
+    held_since_ = held ? std::optional(gate_.clock_.Now()) : std::nullopt;
+    return held;
+  }
+
+  Duration slowed() const override { return Duration(slowed_); }
+
+  void After(Duration pause, const std::function<void()>& then) override {
+    CHECK(!pause_);
+    after_pause_ = then;
+    pause_ = gate_.pauses_.emplace(gate_.clock_.Now() + pause, this);
+  }
+  void EndPause() {
+    gate_.pauses_.erase(*std::exchange(pause_, std::nullopt));
+    std::exchange(after_pause_, nullptr)();
+  }
+
+  void Ended(const Status& status) override {
+    if (!change_ || (!change_->audited && !InUse(*gate_.options_.image()))) return;
+    Tell(v1::AUDIT_KIND_CHANGE, change_->text, status);
+  }
+
+ private:
+  struct Change {
+    std::string text;
+    bool audited = false;  // when it began
+  };
+
+  // Whether the caller still is who it was, and has all of `needs`, as the mode wants it.
+  Status Check(const Image& image, const std::vector<Need>& needs) {
+    Status refusal = StillIdentified(image);
+    if (!refusal.ok() && needs_identity()) return Refused(image, std::string(refusal.message()), refusal);
+    // Whoever has shown who it is may ask what is wrong with a cluster that has no leader.
+    if (!rule_->Has(kForNodes) || (!refusal.ok() && visitor_.certificate.empty())) FLOTILLA_RETURN_IF_ERROR(gate_.CheckKnown(image));
+    if (ModeOf(image) == Mode::kOff) return {};
+    const bool stranger = !refusal.ok();
+    std::string lacking(refusal.message());
+    for (const Need& need : needs) {
+      if (!refusal.ok() || identity_.user == kNode) break;
+      refusal = Permit(image, identity_.user, need);
+      if (!refusal.ok()) lacking = Describe(need);
+    }
+    if (refusal.ok()) return {};
+    if (ModeOf(image) == Mode::kOn) return Refused(image, lacking, refusal);
+    if (!stranger || !told_of_stranger_.exchange(true)) Tell(v1::AUDIT_KIND_WOULD_REFUSE, lacking, refusal);
+    return {};
+  }
+
+  bool needs_identity() const { return gate_.options_.demands_identity && visitor_.certificate.empty(); }
+
+  Status Refused(const Image& image, const std::string& lacking, const Status& refusal) {
+    if (InUse(image)) Tell(v1::AUDIT_KIND_REFUSED, lacking, refusal);
+    return visitor_.authorization.empty() && visitor_.certificate.empty() ? refusal : gate_.Final(refusal);
+  }
+
+  Status StillIdentified(const Image& image) {
+    if (!stranger_.ok()) return stranger_;
+    if (const std::optional<Token>& token = identity_.token) {
+      const int64_t now_ms = gate_.clock_.WallMillis();
+      if (token->until_ms <= now_ms && gate_.RenewedUntilMs(token->session) <= now_ms) return TokenEnded();
+    }
+    const MutexLock lock(mutex_);
+    if (identified_as_of_ == image.version) return {};
+    const Result<Identity> again = Identify(image, visitor_);
+    if (!again.ok()) return again.status();
+    if (again->user != identity_.user) return Refuse(Refusal::kUnauthenticated, "the certificate is another user's by now; call again");
+    identified_as_of_ = image.version;
+    return {};
+  }
+
+  void Tell(v1::AuditKind kind, const std::string& detail, const Status& outcome) {
+    v1::AuditEvent event;
+    event.set_kind(kind);
+    event.set_user(identity_.user);
+    event.set_address(std::string(HostOf(visitor_.address)));
+    event.set_call(std::string(rule_->call));
+    event.set_detail(detail);
+    event.set_outcome(OutcomeOf(outcome));
+    gate_.audit_.Add(std::move(event));
+  }
+
+  // Nothing: the call is not counted.
+  std::optional<Allowance> allowance() const {
+    const Shared<Image> image = rule_->Has(kUnpaced) ? nullptr : gate_.options_.image();
+    if (image == nullptr || !InUse(*image)) return std::nullopt;
+    return AllowanceOf(*image, identity_.user);
+  }
+  // The longest wait among the rates that this call counts for.
+  std::pair<Duration, Limit> Wait(const Allowance& who) {
+    const Limit bytes = rule_->Has(kIn) ? kBytesIn : kBytesOut;
+    const bool has_bytes = rule_->Has(kIn) || rule_->Has(kOut);
+    return std::max(std::pair(gate_.quotas_.Wait(who, kCalls), kCalls),
+                    std::pair(has_bytes ? gate_.quotas_.Wait(who, bytes) : Duration::zero(), bytes));
+  }
+  void Slowed(Duration pause) {
+    if (pause == Duration::zero()) return;
+    slowed_ += pause.count();
+    gate_.quotas_.NoteSlowed(identity_.user, pause);
+  }
+
+  Gate& gate_;
+  const Visitor visitor_;
+  const Rule* const rule_;
+  // As of the call's beginning.
+  Identity identity_{.user = std::string(kNobody)};
+  Status stranger_;  // why it is nobody
+  bool entered_ = false;
+  std::optional<Change> change_;
+  std::atomic<bool> told_of_stranger_{false};
+  std::atomic<Duration::rep> slowed_{0};
+  // Executor.
+  std::optional<Pauses::iterator> pause_;
+  std::function<void()> after_pause_;
+  std::optional<MonotonicTime> held_since_;
+
+  Mutex mutex_;
+  std::set<Need> needs_ FLOTILLA_GUARDED_BY(mutex_);  // that were met
+  LogIndex identified_as_of_ FLOTILLA_GUARDED_BY(mutex_);
+  LogIndex rechecked_as_of_ FLOTILLA_GUARDED_BY(mutex_);
+};
+
+Gate::Gate(Options options, const Clock& clock) : options_(std::move(options)), clock_(clock), quotas_(clock), audit_(clock) {}
+
+std::unique_ptr<Visit> Gate::Begin(Visitor visitor) { return std::make_unique<OpenVisit>(*this, std::move(visitor)); }
+
+Status Gate::CheckKnown(const Image& image) const {
+  return confirmed_ || !options_.encrypts || ModeOf(image) == Mode::kOn ? Status() : NotKnownYet();
+}
+
+Status Gate::Final(const Status& refusal) const { return refusal.ok() || confirmed_ ? refusal : NotKnownYet(); }
+
+void Gate::Renew(const Token& token) {
+  const MutexLock lock(mutex_);
+  if (renewals_.size() >= limits::kRenewalsMax && !renewals_.contains(token.session)) return;
+  int64_t& until_ms = renewals_[token.session];
+  until_ms = std::max(until_ms, token.until_ms);
+}
+
+int64_t Gate::RenewedUntilMs(const std::string& session) const {
+  const MutexLock lock(mutex_);
+  const auto found = renewals_.find(session);
+  return found == renewals_.end() ? 0 : found->second;
+}
+
+void Gate::Tick() {
+  const MonotonicTime now = clock_.Now();
+  while (!pauses_.empty() && pauses_.begin()->first <= now) pauses_.begin()->second->EndPause();
+  if (now < forget_renewals_at_) return;
+  forget_renewals_at_ = now + std::chrono::minutes(1);
+  const MutexLock lock(mutex_);
+  std::erase_if(renewals_, [now_ms = clock_.WallMillis()](const auto& renewal) { return renewal.second <= now_ms; });
+}
+
+}  // namespace flotilla::security

@@ -1,0 +1,91 @@
+#include "server/security/identity.h"
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <utility>
+
+#include "server/errors/refusal.h"
+#include "server/security/limits.h"
+#include "server/security/permission.h"
+#include "storage/tls/certificate.h"
+
+namespace flotilla::security {
+namespace {
+
+constexpr std::array<std::string_view, 5> kCertificateParts = {"cn:", "subject:", "dns:", "uri:", "email:"};
+
+Status Stranger(std::string why) { return Refuse(Refusal::kUnauthenticated, std::move(why)); }
+
+// The scheme is read in any case, and may be left out.
+std::string_view BearerIn(std::string_view authorization) {
+  constexpr std::string_view kScheme = "bearer ";
+  const std::string_view head = authorization.substr(0, kScheme.size());
+  const auto same = [](char wanted, char c) { return wanted == std::tolower(static_cast<unsigned char>(c)); };
+  if (std::equal(kScheme.begin(), kScheme.end(), head.begin(), head.end(), same)) authorization.remove_prefix(head.size());
+  while (authorization.starts_with(' ')) authorization.remove_prefix(1);
+  while (authorization.ends_with(' ')) authorization.remove_suffix(1);
+  return authorization;
+}
+
+Result<Identity> ByBearer(const metadata::Image& image, std::string_view bearer) {
+  const std::string_view name = UserIn(bearer);
+  if (name.empty()) {
+    return Stranger(
+        "the metadata `authorization` holds neither an API key (flk_...) nor a token (flt_...); send \"Bearer \" and all of it");
+  }
+  if (const Subject* user = FindUser(image, name)) {
+    if (IsKeyOf(bearer, *user)) return Identity{.user = user->name()};
+    if (std::optional<Token> token = TokenOf(bearer, *user)) return Identity{.user = user->name(), .token = std::move(token)};
+  }
+  return Stranger("this API key or token is not, or no longer, one of user " + Quoted(name) + "; get a new key, or log in again");
+}
+
+// What the rule's "*" stands for in the name. Empty: the rule does not fit.
+std::string_view Match(std::string_view rule, std::string_view name) {
+  const size_t star = rule.find('*');
+  if (name.size() < rule.size() || !name.starts_with(rule.substr(0, star)) || !name.ends_with(rule.substr(star + 1))) return {};
+  return name.substr(star, name.size() - rule.size() + 1);
+}
+
+Result<Identity> ByCertificate(const metadata::Image& image, const std::vector<std::string>& names) {
+  if (std::count(names.begin(), names.end(), "dns:" + std::string(tls::kNodeName)) != 0) return Identity{.user = std::string(kNode)};
+  for (const std::string& rule : SettingsOf(image).certificate_rules()) {
+    for (const std::string& name : names) {
+      if (const Subject* user = FindUser(image, Match(rule, name))) return Identity{.user = user->name()};
+    }
+  }
+  return Stranger("the certificate " + Quoted(names.front()) +
+                  " is that of no user; an administrator makes one with `flotilla user create`");
+}
+
+}  // namespace
+
+Result<Identity> Identify(const metadata::Image& image, const Visitor& visitor) {
+  if (!visitor.encrypted) return Stranger("users are known over TLS only, and this connection is in plain text; connect with --ca");
+  if (!visitor.authorization.empty()) return ByBearer(image, BearerIn(visitor.authorization));
+  if (!visitor.certificate.empty()) return ByCertificate(image, visitor.certificate);
+  return Stranger("the call does not say who makes it; use an API key, a password or a certificate");
+}
+
+Status CheckCertificateRule(std::string_view rule) {
+  const bool has_part =
+      std::any_of(kCertificateParts.begin(), kCertificateParts.end(), [rule](std::string_view part) { return rule.starts_with(part); });
+  if (has_part && std::count(rule.begin(), rule.end(), '*') == 1 && rule.size() <= limits::kResourceBytesMax) return {};
+  return Status(Reason::kInvalidArgument, "the certificate rule " + Quoted(rule) + " is not PART:PATTERN of at most " +
+                                              std::to_string(limits::kResourceBytesMax) +
+                                              " bytes; PART is cn, subject, dns, uri or email, and PATTERN has one * for the user's name")
+      .With("field", "certificate_rules");
+}
+
+std::string_view HostOf(std::string_view address) {
+  if (!address.starts_with("ipv4:") && !address.starts_with("ipv6:")) return address;
+  address.remove_prefix(address.find(':') + 1);
+  address = address.substr(0, address.rfind(':'));
+  for (const std::string_view bracket : {"[", "%5B"}) {
+    if (address.starts_with(bracket)) return address.substr(bracket.size(), address.size() - 2 * bracket.size());
+  }
+  return address;
+}
+
+}  // namespace flotilla::security

@@ -1,0 +1,65 @@
+// The limits of users, grants, quotas and the audit log, each with its reason.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+
+#include "storage/base/clock.h"
+#include "storage/base/limits.h"
+
+namespace flotilla::security::limits {
+
+// Every node keeps all subjects in memory, and a change of one looks at all for an administrator.
+inline constexpr size_t kSubjectsMax = 10'000;
+// A name travels in keys and tokens, and is a label of metrics.
+inline constexpr size_t kNameBytesMax = 128;
+// A decision goes through the grants of a user and of its roles one by one.
+inline constexpr size_t kGrantsMax = 500;
+inline constexpr size_t kRolesMax = 32;
+inline constexpr size_t kResourceBytesMax = 256;
+// Enough to replace the keys of several deployments one after the other.
+inline constexpr size_t kKeysMax = 16;
+inline constexpr size_t kCertificateRulesMax = 16;
+static_assert(kGrantsMax * (kResourceBytesMax + 32) + 32 * flotilla::limits::kKiB <= flotilla::limits::kSnapshotChunkBytes,
+              "a subject is one record");
+// Different resources in one request. No call takes as many.
+inline constexpr size_t kNeedsMax = 10'000;
+
+inline constexpr size_t kPasswordBytesMin = 8;
+inline constexpr size_t kPasswordBytesMax = 1'024;
+// Within what clients of Kafka's SCRAM accept (4,096 to 16,384); a login takes some milliseconds.
+inline constexpr uint32_t kPasswordIterations = 8'192;
+// Logins that wait for their turn at a node: a few seconds of work.
+inline constexpr size_t kLoginsWaitingMax = 512;
+// A wrong password is answered so late. A host that waits for so many such answers gets no password tried.
+inline constexpr Duration kFailedLoginPause = std::chrono::seconds(1);
+inline constexpr size_t kFailedLoginsPerHostMax = 8;
+// Renewed sessions that a node remembers: about 100 bytes each.
+inline constexpr size_t kRenewalsMax = 100'000;
+
+inline constexpr int64_t kDayMs = int64_t{24} * 60 * 60 * 1000;
+inline constexpr int64_t kTokenLifetimeMsMin = 1'000;
+inline constexpr int64_t kTokenLifetimeMsDefault = kDayMs / 24;
+inline constexpr int64_t kTokenLifetimeMsMax = 7 * kDayMs;
+
+// A user may be ahead of its rate by so much before it is slowed, and by so much more before it is refused.
+inline constexpr Duration kBurst = std::chrono::seconds(1);
+inline constexpr Duration kPauseMax = std::chrono::seconds(5);
+// Nodes tell each other so often what users got; the report of a node that fell silent counts for so long.
+inline constexpr Duration kQuotaReportEvery = std::chrono::seconds(1);
+inline constexpr Duration kQuotaReportKept = 3 * kQuotaReportEvery;
+// Users with metrics of their own; the others are summed up.
+inline constexpr size_t kUsersInMetricsMax = 100;
+
+inline constexpr int64_t kAuditRetentionMsDefault = 90 * kDayMs;
+inline constexpr int64_t kAuditRetentionMsMax = 36'500 * kDayMs;
+// Events that wait at a node while the log cannot be written, and what each says of its request: 40 MiB at most.
+inline constexpr size_t kAuditQueueMax = 10'000;
+inline constexpr size_t kAuditDetailBytesMax = 4 * flotilla::limits::kKiB;
+// Different refusals that a node tells apart in a minute: strangers cannot fill the disk through the audit log.
+inline constexpr size_t kRefusalKindsMax = 200;
+// Users, groups and hosts by topic that a node tells apart in an hour.
+inline constexpr size_t kUsageRowsMax = 20'000;
+
+}  // namespace flotilla::security::limits

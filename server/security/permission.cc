@@ -1,0 +1,172 @@
+#include "server/security/permission.h"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+
+#include "server/errors/refusal.h"
+#include "server/security/limits.h"
+
+namespace flotilla::security {
+namespace {
+
+using metadata::Image;
+
+constexpr std::array<std::string_view, 8> kActionNames = {"", "read", "write", "describe", "create", "delete", "alter", "admin"};
+constexpr std::array<std::string_view, 6> kKindNames = {"", "topic", "group", "cluster", "user", "path"};
+
+std::string NameOf(Action action) { return std::string(kActionNames.at(static_cast<size_t>(action))); }
+std::string NameOf(Kind kind) { return std::string(kKindNames.at(static_cast<size_t>(kind))); }
+
+// Every resource of the need is one of the grant's.
+bool Includes(const SubjectGrant& grant, const Need& need) {
+  return grant.prefix() ? need.name.starts_with(grant.name()) : need.extent == Extent::kOne && need.name == grant.name();
+}
+// Some resource is of both.
+bool Overlaps(const SubjectGrant& grant, const Need& need) {
+  return Includes(grant, need) || (need.extent != Extent::kOne && grant.name().starts_with(need.name));
+}
+
+bool Applies(const SubjectGrant& grant, const Need& need) {
+  const auto action = static_cast<Action>(grant.action());
+  const auto kind = static_cast<Kind>(grant.kind());
+  if (action == Action::kAdmin && kind == Kind::kCluster) return true;
+  if (kind != need.kind) return false;
+  const bool implied = need.action == Action::kDescribe && !grant.deny();
+  if (action != need.action && action != Action::kAdmin && !implied) return false;
+  // One denied resource spoils a need for all of them; one allowed resource meets a need for some.
+  const bool one_is_enough = grant.deny() != (need.extent == Extent::kSome);
+  return one_is_enough ? Overlaps(grant, need) : Includes(grant, need);
+}
+
+// A denial stays; the first grant that allows stays until one comes.
+void Consult(const Subject* subject, const Need& need, Verdict* verdict) {
+  if (subject == nullptr || (verdict->grant != nullptr && verdict->grant->deny())) return;
+  for (const SubjectGrant& grant : subject->grants()) {
+    if ((verdict->grant != nullptr && !grant.deny()) || !Applies(grant, need)) continue;
+    *verdict = {.allowed = !grant.deny(), .subject = subject, .grant = &grant};
+    if (grant.deny()) return;
+  }
+}
+
+std::string ResourceText(const Need& need) {
+  const std::string kind = NameOf(need.kind);
+  if (need.kind == Kind::kCluster) return "the cluster";
+  if (!need.topic_id.empty()) return "the topic with the id " + Quoted(need.topic_id);
+  if (need.extent == Extent::kOne) return kind + " " + Quoted(need.name);
+  const std::string which = need.extent == Extent::kAll ? "all " + kind + "s" : "any " + kind;
+  return need.name.empty() ? which : which + " beginning with " + Quoted(need.name);
+}
+
+const std::string& NameInGrants(const metadata::Topic& topic) { return topic.shelved ? topic.shelved->name : topic.name; }
+
+}  // namespace
+
+const metadata::record::AccessSettings& SettingsOf(const Image& image) {
+  static const metadata::record::AccessSettings kDefaults = [] {
+    metadata::record::AccessSettings settings;
+    settings.set_mode(static_cast<uint32_t>(Mode::kOff));
+    settings.set_token_lifetime_ms(limits::kTokenLifetimeMsDefault);
+    settings.set_audit_retention_ms(limits::kAuditRetentionMsDefault);
+    settings.add_certificate_rules("cn:*");
+    return settings;
+  }();
+  return image.access == nullptr ? kDefaults : *image.access;
+}
+
+Mode ModeOf(const Image& image) { return image.access == nullptr ? Mode::kOff : static_cast<Mode>(image.access->mode()); }
+
+bool InUse(const Image& image) { return !image.subjects.empty() || ModeOf(image) != Mode::kOff; }
+
+bool IsUser(std::string_view subject) { return subject != kEverybody && !subject.starts_with(kRolePrefix); }
+
+const Subject* FindSubject(const Image& image, std::string_view name) {
+  const metadata::Shared<Subject>* found = image.subjects.Find(name);
+  return found == nullptr ? nullptr : found->get();
+}
+
+const Subject* FindUser(const Image& image, std::string_view name) { return IsUser(name) ? FindSubject(image, name) : nullptr; }
+
+Verdict Judge(const Image& image, std::string_view user, const Need& need) {
+  const Subject* own = FindUser(image, user);
+  if (own == nullptr) return {};
+  Verdict verdict{.allowed =
+                      need.kind == Kind::kUser && need.action == Action::kDescribe && need.extent == Extent::kOne && need.name == user};
+  Consult(own, need, &verdict);
+  for (const std::string& role : own->roles()) Consult(FindSubject(image, role), need, &verdict);
+  Consult(FindSubject(image, kEverybody), need, &verdict);
+  return verdict;
+}
+
+Status Permit(const Image& image, std::string_view user, const Need& need) {
+  if (Judge(image, user, need).allowed) return {};
+  if (FindUser(image, user) == nullptr) {
+    return Refuse(Refusal::kUnauthenticated, "the caller is no user of this cluster; use an API key, a password or a user's certificate");
+  }
+  return Refuse(Refusal::kPermissionDenied,
+                "user " + Quoted(user) + " may not " + Describe(need) + "; `flotilla acl check` says why, `flotilla acl grant` allows it")
+      .With("principal", std::string(user))
+      .With("action", NameOf(need.action))
+      .With("resource", ResourceText(need));
+}
+
+bool Sees(const Image& image, std::string_view user, Kind kind, std::string_view name) {
+  if (user.empty() || ModeOf(image) != Mode::kOn) return true;
+  return Judge(image, user, {.action = Action::kDescribe, .kind = kind, .name = std::string(name)}).allowed;
+}
+
+bool Sees(const Image& image, std::string_view user, const metadata::Topic& topic) {
+  if (topic.topic_namespace == metadata::kSystemNamespace) return Sees(image, user, Kind::kCluster, "");
+  return Sees(image, user, Kind::kTopic, NameInGrants(topic));
+}
+
+bool SameGrants(const Image& a, const Image& b, std::string_view user) {
+  if (user.empty() || (ModeOf(a) != Mode::kOn && ModeOf(b) != Mode::kOn)) return true;
+  const auto same = [&a, &b](std::string_view subject) { return FindSubject(a, subject) == FindSubject(b, subject); };
+  const Subject* own = FindUser(a, user);
+  return ModeOf(a) == ModeOf(b) && same(user) && same(kEverybody) &&
+         (own == nullptr || std::all_of(own->roles().begin(), own->roles().end(), same));
+}
+
+std::vector<std::string> Administrators(const Image& image) {
+  std::vector<std::string> names;
+  image.subjects.ForEach([&](const std::string& name, const metadata::Shared<Subject>&) {
+    if (Judge(image, name, {.action = Action::kAdmin, .kind = Kind::kCluster}).allowed) names.push_back(name);
+  });
+  return names;
+}
+
+std::vector<Need> NeedsOf(const Image& image, Action action, const NamedTopic& topic) {
+  std::vector<Need> needs;
+  if (!topic.name.empty()) needs.push_back({.action = action, .kind = Kind::kTopic, .name = std::string(topic.name)});
+  const std::optional<Uuid> id = Uuid::FromText(topic.id);
+  const metadata::Topic* known = id ? image.FindTopic(*id) : nullptr;
+  if (known != nullptr && NameInGrants(*known) != topic.name) {
+    needs.push_back({.action = action, .kind = Kind::kTopic, .name = NameInGrants(*known), .topic_id = std::string(topic.id)});
+  }
+  // An id that this node does not know yet may be that of any topic.
+  if (needs.empty()) needs.push_back({.action = action, .kind = Kind::kTopic, .extent = Extent::kAll, .topic_id = std::string(topic.id)});
+  return needs;
+}
+
+Need NeedOf(const SubjectGrant& grant) {
+  return {.action = static_cast<Action>(grant.action()),
+          .kind = static_cast<Kind>(grant.kind()),
+          .name = grant.name(),
+          .extent = grant.prefix() ? Extent::kAll : Extent::kOne};
+}
+
+std::string Describe(const Need& need) {
+  return (need.action == Action::kAdmin ? "administer" : NameOf(need.action)) + " " + ResourceText(need);
+}
+
+std::string Explain(std::string_view user, const Need& need, const Verdict& verdict) {
+  const std::string head = "user " + Quoted(user) + (verdict.allowed ? " may " : " may not ") + Describe(need) + ": ";
+  if (verdict.grant == nullptr) {
+    return head + (verdict.allowed ? "every user may describe itself" : "no grant of the user, of its roles or of \"*\" allows it");
+  }
+  return head + "a grant " + (verdict.allowed ? "allows " : "forbids ") + Quoted(verdict.subject->name()) + " to " +
+         Describe(NeedOf(*verdict.grant));
+}
+
+}  // namespace flotilla::security

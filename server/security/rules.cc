@@ -1,0 +1,268 @@
+#include "server/security/rules.h"
+
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
+
+#include <algorithm>
+#include <memory>
+#include <unordered_map>
+#include <utility>
+
+#include "flotilla/v1/common.pb.h"
+#include "server/security/limits.h"
+
+namespace flotilla::security {
+namespace {
+
+using google::protobuf::FieldDescriptor;
+using google::protobuf::Message;
+
+constexpr Action kRead = Action::kRead;
+constexpr Action kWrite = Action::kWrite;
+constexpr Action kDescribe = Action::kDescribe;
+constexpr Action kCreate = Action::kCreate;
+constexpr Action kDelete = Action::kDelete;
+constexpr Action kAlter = Action::kAlter;
+constexpr Action kAdmin = Action::kAdmin;
+constexpr Absent kIfAny = Absent::kNothing;
+
+constexpr Term Cluster(Action action) { return {action}; }
+constexpr Term Topic(Action action, std::string_view field = "topic", Absent absent = Absent::kAll) {
+  return {action, Kind::kTopic, field, absent};
+}
+constexpr Term TopicsOfMember(std::string_view field) { return {kRead, Kind::kTopic, field, kIfAny, Form::kPattern}; }
+constexpr Term Group(Action action, std::string_view field = "group") { return {action, Kind::kGroup, field}; }
+constexpr Term User(Action action) { return {action, Kind::kUser, "user"}; }
+constexpr Term Path(Action action, std::string_view field, Absent absent = Absent::kAll, Form form = Form::kName) {
+  return {action, Kind::kPath, field, absent, form};
+}
+constexpr Term AdminIfAny(std::string_view field) { return {kAdmin, Kind::kCluster, field, kIfAny}; }
+// For calls whose answers or errors may name any topic.
+constexpr Term kAllTopics = Topic(kDescribe, "");
+constexpr Term kSession = Path(kWrite, "path", Absent::kAll, Form::kRoot);
+
+constexpr Rule kRules[] = {
+    {"Health/Check", kOpen | kUnpaced},
+    {"Health/Watch", kOpen | kUnpaced},
+    {"ServerReflection/ServerReflectionInfo", kUnpaced | kStream},
+
+    {"LoginService/Login", kOpen | kSecret | kUnpaced},
+    {"LoginService/GetIdentity", kIdentity | kUnpaced},
+
+    {"ProduceService/InitProducer", 0, {Topic(kWrite, "topic", Absent::kSome)}},
+    {"ProduceService/Produce", kIn, {Topic(kWrite)}},
+    {"ProduceService/ProduceStream", kIn | kStream, {Topic(kWrite, "request.topic")}},
+
+    {"ConsumeService/Fetch", kOut, {Topic(kRead, "partitions.topic")}},
+    {"ConsumeService/Subscribe", kOut | kStream, {Topic(kRead, "topics.topic")}},
+    {"ConsumeService/GrantCredit", kUnpaced, {Topic(kRead, "", Absent::kSome)}},
+    {"ConsumeService/ListOffsets", kUnpaced, {Topic(kDescribe, "items.topic")}},
+    {"ConsumeService/Lookup", kOut, {Topic(kRead)}},
+    {"ConsumeService/Scan", kOut, {Topic(kRead)}},
+
+    {"GroupService/Poll", kOut, {Group(kRead), TopicsOfMember("topics"), Topic(kRead, "skip.topic", kIfAny)}},
+    {"GroupService/Consume", kOut | kStream, {Group(kRead, "start.group"), TopicsOfMember("start.topics")}},
+    {"GroupService/JoinGroup", kUnpaced, {Group(kRead), TopicsOfMember("topics")}},
+    {"GroupService/Heartbeat", kUnpaced, {Group(kRead)}},
+    {"GroupService/LeaveGroup", kUnpaced, {Group(kRead)}},
+    {"GroupService/CommitOffsets", kUnpaced, {Group(kRead), Topic(kRead, "offsets.topic", kIfAny)}},
+    {"GroupService/GetGroup", 0, {Group(kDescribe)}},
+    {"GroupService/ListGroups"},
+    {"GroupService/GetOffsets", kUnpaced, {Group(kDescribe), Topic(kDescribe, "topic", kIfAny)}},
+    {"GroupService/DeleteOffsets", kChange, {Group(kAlter), Topic(kDescribe)}},
+    {"GroupService/ResetOffsets", kChange, {Group(kAlter), Topic(kDescribe, "topic", kIfAny)}},
+    {"GroupService/DeleteGroup", kChange, {Group(kDelete)}},
+
+    {"AdminService/CreateTopic", kChange, {Topic(kCreate)}},
+    {"AdminService/GetTopic", kUnpaced, {Topic(kDescribe)}},
+    {"AdminService/ListTopics"},
+    {"AdminService/DeleteTopic", kChange, {Topic(kDelete)}},
+    // Under a new name the records would be readable for others.
+    {"AdminService/UndeleteTopic", kChange, {Topic(kCreate), Topic(kRead), Topic(kCreate, "new_name", kIfAny)}},
+    {"AdminService/SetReplicationFactor", kChange, {Topic(kAlter)}},
+    {"AdminService/AddPartitions", kChange, {Topic(kAlter)}},
+    {"AdminService/ListPartitions", 0, {Topic(kDescribe, "topic", kIfAny)}},
+    {"AdminService/TrimPartition", kChange, {Topic(kDelete, "partition.topic")}},
+    {"AdminService/MovePartition", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic")}},
+    {"AdminService/RebuildReplica", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic")}},
+    {"AdminService/UnsafeRecoverPartition", kChange, {Cluster(kAdmin)}},
+    {"AdminService/CancelMove", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic")}},
+    {"AdminService/ListMoves", 0, {Cluster(kDescribe), kAllTopics}},
+    {"AdminService/GetConfig", kUnpaced, {Topic(kDescribe, "resource.topic", Absent::kCluster)}},
+    {"AdminService/UpdateConfig", kChange, {Topic(kAlter, "resource.topic", Absent::kCluster)}},
+
+    {"ClusterService/InitCluster", kChange, {Cluster(kAdmin)}},
+    {"ClusterService/GetServerInfo", kUnpaced | kForNodes},
+    {"ClusterService/ListNodes", kForNodes, {Cluster(kDescribe), kAllTopics}},
+    {"ClusterService/GetNode", kForNodes, {Cluster(kDescribe), kAllTopics}},
+    {"ClusterService/DrainNode", kChange | kForNodes, {Cluster(kAlter), kAllTopics}},
+    {"ClusterService/UndrainNode", kChange | kForNodes, {Cluster(kAlter), kAllTopics}},
+    {"ClusterService/CheckSafeToStop", kForNodes, {Cluster(kDescribe), kAllTopics}},
+    {"ClusterService/DecommissionNode", kChange, {Cluster(kAlter), kAllTopics}},
+    {"ClusterService/RecommissionNode", kChange, {Cluster(kAlter), kAllTopics}},
+    {"ClusterService/RemoveNode", kChange, {Cluster(kAlter), kAllTopics}},
+    {"ClusterService/StartBalance", kChange, {Cluster(kAlter), kAllTopics}},
+    {"ClusterService/GetBalance", 0, {Cluster(kDescribe)}},
+    {"ClusterService/CancelBalance", kChange, {Cluster(kAlter)}},
+    {"ClusterService/RaiseFeatureLevel", kChange, {Cluster(kAdmin)}},
+    {"ClusterService/GetHealth", kForNodes, {Cluster(kDescribe), kAllTopics}},
+    {"ClusterService/GetQuorum", 0, {Topic(kDescribe, "partition.topic", Absent::kCluster)}},
+    {"ClusterService/TransferLeadership", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic", kIfAny)}},
+    {"ClusterService/GetMetadata", kUnpaced, {Topic(kDescribe, "topics", kIfAny)}},
+    {"ClusterService/WatchMetadata", kUnpaced | kStream, {Topic(kDescribe, "topics", kIfAny)}},
+
+    {"CoordinationService/OpenSession", 0, {kSession}},
+    {"CoordinationService/KeepAlive", kUnpaced, {kSession}},
+    {"CoordinationService/KeepAliveStream", kUnpaced | kStream, {kSession}},
+    {"CoordinationService/CloseSession", kUnpaced, {kSession}},
+    {"CoordinationService/Lock", 0, {Path(kWrite, "name")}},
+    {"CoordinationService/Unlock", kUnpaced, {Path(kWrite, "name")}},
+    {"CoordinationService/ForceUnlock", kChange, {Path(kAdmin, "name")}},
+    {"CoordinationService/DescribeLock", 0, {Path(kRead, "name")}},
+    {"CoordinationService/ListLocks", 0, {Path(kRead, "prefix", Absent::kAll, Form::kPrefix)}},
+    {"CoordinationService/Campaign", 0, {Path(kWrite, "name")}},
+    {"CoordinationService/Resign", kUnpaced, {Path(kWrite, "name")}},
+    {"CoordinationService/ObserveLeader", kStream, {Path(kRead, "name")}},
+    {"CoordinationService/RaiseFence", 0, {Topic(kWrite)}},
+    {"CoordinationService/Put", kIn, {Path(kWrite, "key")}},
+    {"CoordinationService/Get", kOut, {Path(kRead, "key")}},
+    {"CoordinationService/Delete", 0, {Path(kWrite, "key")}},
+    {"CoordinationService/Range", kOut, {Path(kRead, "prefix", Absent::kAll, Form::kPrefix)}},
+    {"CoordinationService/Transact", kIn, {Path(kRead, "conditions.key", kIfAny), Path(kWrite, "writes.key", kIfAny)}},
+    {"CoordinationService/Watch", kOut | kStream, {Path(kRead, "key", kIfAny), Path(kRead, "prefix", kIfAny, Form::kPrefix)}},
+    // The same as nodes pass them on to the coordinator. A Put is a Transact there, and its expected revision a condition.
+    {"PathService/Acquire", 0, {Path(kWrite, "lock.name")}},
+    {"PathService/Unlock", 0, {Path(kWrite, "name")}},
+    {"PathService/ForceUnlock", 0, {Path(kAdmin, "name")}},
+    {"PathService/Get", 0, {Path(kRead, "key")}},
+    {"PathService/Range", 0, {Path(kRead, "prefix", Absent::kAll, Form::kPrefix)}},
+    {"PathService/Transact", 0, {Path(kWrite, "writes.key", kIfAny)}},
+
+    {"SecurityService/GetAuth", kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/UpdateAuth", kChange | kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/CreateUser", kChange | kUnpaced, {User(kCreate), AdminIfAny("roles")}},
+    {"SecurityService/UpdateUser", kChange | kUnpaced, {User(kAlter), AdminIfAny("new_roles"), AdminIfAny("old_roles")}},
+    {"SecurityService/DeleteUser", kChange | kUnpaced, {User(kDelete)}},
+    {"SecurityService/ListUsers", kUnpaced},
+    {"SecurityService/CreateApiKey", kChange | kSecret | kUnpaced, {User(kAlter)}},
+    {"SecurityService/DeleteApiKey", kChange | kUnpaced, {User(kAlter)}},
+    {"SecurityService/AddGrants", kChange | kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/RemoveGrants", kChange | kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/ListGrants", kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/CheckAccess", kUnpaced, {User(kDescribe)}},
+    {"SecurityService/SetQuota", kChange | kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/ListQuotas", kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/ListAuditEvents", kUnpaced, {Cluster(kAdmin)}},
+    {"SecurityService/GetTopicUsage", 0, {Topic(kDescribe)}},
+};
+
+// Null: the bytes do not decode.
+std::unique_ptr<Message> Decode(const Rule& rule, std::string_view bytes) {
+  const std::string type = std::string(rule.call.substr(rule.call.find('/') + 1)) + "Request";
+  const google::protobuf::DescriptorPool& pool = *google::protobuf::DescriptorPool::generated_pool();
+  const google::protobuf::Descriptor* descriptor = pool.FindMessageTypeByName("flotilla.v1." + type);
+  if (descriptor == nullptr) descriptor = pool.FindMessageTypeByName("flotilla.internal.v1." + type);
+  CHECK(descriptor != nullptr) << type;
+  std::unique_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()->GetPrototype(descriptor)->New());
+  return request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ? std::move(request) : nullptr;
+}
+
+// Gathers the needs of one term.
+class TermReader {
+ public:
+  TermReader(const metadata::Image& image, const Term& term, std::set<Need>* needs) : image_(image), term_(term), needs_(*needs) {}
+
+  void Read(const Message& request) {
+    if (!term_.field.empty()) Walk(request, term_.field);
+    if (found_ || term_.absent == Absent::kNothing) return;
+    if (term_.absent == Absent::kCluster) return Add({.action = term_.action, .kind = Kind::kCluster});
+    Add("", term_.absent == Absent::kAll ? Extent::kAll : Extent::kSome);
+  }
+
+ private:
+  void Walk(const Message& message, std::string_view way) {  // NOLINT(misc-no-recursion): as deep as the way is long
+    if (way.empty()) return AddTopic(dynamic_cast<const v1::TopicRef&>(message));
+    const std::string_view step = way.substr(0, way.find('.'));
+    const std::string_view rest = way.substr(std::min(way.size(), step.size() + 1));
+    const FieldDescriptor* field = message.GetDescriptor()->FindFieldByName(std::string(step));
+    CHECK(field != nullptr) << term_.field;
+    const google::protobuf::Reflection& fields = *message.GetReflection();
+    const bool text = field->cpp_type() == FieldDescriptor::CPPTYPE_STRING;
+    if (!field->is_repeated()) {
+      if (!fields.HasField(message, field)) return;
+      return text ? AddText(fields.GetString(message, field)) : Walk(fields.GetMessage(message, field), rest);
+    }
+    for (int i = 0; i < fields.FieldSize(message, field) && needs_.size() <= limits::kNeedsMax; ++i) {
+      if (text) AddText(fields.GetRepeatedString(message, field, i));
+      else Walk(fields.GetRepeatedMessage(message, field, i), rest);
+    }
+  }
+  void AddTopic(const v1::TopicRef& topic) {
+    const std::optional<Uuid> id = Uuid::FromText(topic.topic_id());
+    const metadata::Topic* known = id ? image_.FindTopic(*id) : nullptr;
+    const bool own = known != nullptr && known->topic_namespace == metadata::kSystemNamespace;
+    // A grant on a user's topic of the same name is none on the cluster's own.
+    if (own || topic.topic_namespace() == metadata::kSystemNamespace) Add({.action = term_.action, .kind = Kind::kCluster});
+    for (Need& need : NeedsOf(image_, term_.action, {.name = topic.name(), .id = topic.topic_id()})) Add(std::move(need));
+  }
+  void AddText(std::string_view text) {
+    if (term_.form == Form::kRoot) return Add(text.substr(0, text.find('/', 1)), Extent::kSome);
+    if (term_.form == Form::kPattern && text.ends_with('*')) return Add(text.substr(0, text.size() - 1), Extent::kAll);
+    Add(text, term_.form == Form::kPrefix ? Extent::kAll : Extent::kOne);
+  }
+  void Add(std::string_view name, Extent extent) {
+    if (term_.kind == Kind::kCluster) return Add({.action = term_.action, .kind = Kind::kCluster});
+    Add({.action = term_.action, .kind = term_.kind, .name = std::string(name), .extent = extent});
+  }
+  void Add(Need need) {
+    found_ = true;
+    needs_.insert(std::move(need));
+  }
+
+  const metadata::Image& image_;
+  const Term& term_;
+  std::set<Need>& needs_;
+  bool found_ = false;
+};
+
+}  // namespace
+
+const Rule* FindRule(std::string_view method) {
+  static const auto kByCall = [] {
+    std::unordered_map<std::string_view, const Rule*> rules;
+    for (const Rule& rule : kRules) rules.emplace(rule.call, &rule);
+    return rules;
+  }();
+  const auto found = kByCall.find(method.substr(method.rfind('.') + 1));
+  return found == kByCall.end() ? nullptr : found->second;
+}
+
+Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, std::string_view request) {
+  std::set<Need> needs;
+  if (rule.terms.front().action == Action{}) return needs;
+  const std::unique_ptr<Message> message = Decode(rule, request);
+  if (message == nullptr) return Status(Reason::kCorruptMessage, "the request of " + std::string(rule.call) + " does not decode");
+  for (const Term& term : rule.terms) {
+    if (term.action != Action{}) TermReader(image, term, &needs).Read(*message);
+  }
+  if (needs.size() <= limits::kNeedsMax) return needs;
+  return Status(Reason::kLimitExceeded, "the request names more than " + std::to_string(limits::kNeedsMax) + " resources; name fewer")
+      .With("limit", limits::kNeedsMax);
+}
+
+RequestText TextOf(const Rule& rule, std::string_view request) {
+  const std::unique_ptr<Message> message = Decode(rule, request);
+  if (message == nullptr) return {};
+  const google::protobuf::Reflection& fields = *message->GetReflection();
+  const FieldDescriptor* password = message->GetDescriptor()->FindFieldByName("password");
+  const FieldDescriptor* validate_only = message->GetDescriptor()->FindFieldByName("validate_only");
+  RequestText told{.text = {},
+                   .had_password = password != nullptr && !fields.GetString(*message, password).empty(),
+                   .validate_only = validate_only != nullptr && fields.GetBool(*message, validate_only)};
+  if (told.had_password) fields.SetString(message.get(), password, "(secret)");
+  message->DiscardUnknownFields();
+  told.text = message->ShortDebugString().substr(0, limits::kAuditDetailBytesMax);  // escaped, so it can be cut anywhere
+  return told;
+}
+
+}  // namespace flotilla::security

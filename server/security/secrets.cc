@@ -1,0 +1,100 @@
+#include "server/security/secrets.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "server/security/limits.h"
+#include "storage/tls/digests.h"
+
+namespace flotilla::security {
+namespace {
+
+constexpr std::string_view kKeyPrefix = "flk_";
+constexpr std::string_view kTokenPrefix = "flt_";
+constexpr std::string_view kDigits = "0123456789abcdef";
+constexpr size_t kKeyIdDigits = 8;
+constexpr size_t kKeySecretDigits = 48;
+constexpr size_t kSessionDigits = 32;
+constexpr size_t kTimeDigits = 16;
+constexpr size_t kSaltBytes = 16;
+constexpr size_t kTokenKeyBytes = 32;
+
+std::string Hex(std::string_view bytes) {
+  std::string text;
+  for (const char c : bytes) {
+    const auto byte = static_cast<unsigned char>(c);
+    text += kDigits[byte >> 4U];
+    text += kDigits[byte & 0x0FU];
+  }
+  return text;
+}
+
+std::string Hex(uint64_t number) {
+  std::string text(kTimeDigits, '0');
+  for (auto digit = text.rbegin(); digit != text.rend(); ++digit, number >>= 4U) *digit = kDigits[number & 0x0FU];
+  return text;
+}
+
+}  // namespace
+
+Status CheckPassword(std::string_view password) {
+  if (password.size() >= limits::kPasswordBytesMin && password.size() <= limits::kPasswordBytesMax) return {};
+  return Status(Reason::kInvalidArgument, "a password has " + std::to_string(limits::kPasswordBytesMin) + " to " +
+                                              std::to_string(limits::kPasswordBytesMax) + " bytes; choose another one")
+      .With("field", "password");
+}
+
+PasswordKeys NewPasswordKeys(const SecretSource& source) {
+  PasswordKeys keys;
+  keys.set_salt(source(kSaltBytes));
+  keys.set_iterations(limits::kPasswordIterations);
+  keys.set_token_key(source(kTokenKeyBytes));
+  return keys;
+}
+
+// RFC 5802, section 3.
+PasswordKeys DeriveKeys(std::string_view password, PasswordKeys keys) {
+  const std::string salted = tls::StretchPassword(password, keys.salt(), keys.iterations());
+  keys.set_stored_key(tls::Sha256(tls::HmacSha256(salted, "Client Key")));
+  keys.set_server_key(tls::HmacSha256(salted, "Server Key"));
+  return keys;
+}
+
+NewKey MakeKey(std::string_view user, const SecretSource& source) {
+  NewKey key;
+  key.kept.set_key_id(Hex(source(kKeyIdDigits / 2)));
+  key.text = std::string(kKeyPrefix) + key.kept.key_id() + Hex(source(kKeySecretDigits / 2)) + "_" + std::string(user);
+  key.kept.set_hash(tls::Sha256(key.text));
+  return key;
+}
+
+std::string NewSession(const SecretSource& source) { return Hex(source(kSessionDigits / 2)); }
+
+std::string SignToken(const Token& token, const metadata::record::Subject& user) {
+  const std::string head = std::string(kTokenPrefix) + token.session + Hex(static_cast<uint64_t>(token.until_ms));
+  return head + Hex(tls::HmacSha256(user.password().token_key(), head + user.name())) + "_" + user.name();
+}
+
+std::string_view UserIn(std::string_view bearer) {
+  if (!bearer.starts_with(kKeyPrefix) && !bearer.starts_with(kTokenPrefix)) return {};
+  const size_t separator = bearer.find('_', kKeyPrefix.size());
+  return separator == std::string_view::npos ? std::string_view() : bearer.substr(separator + 1);
+}
+
+bool IsKeyOf(std::string_view bearer, const metadata::record::Subject& user) {
+  if (!bearer.starts_with(kKeyPrefix)) return false;
+  const std::string hash = tls::Sha256(bearer);
+  return std::any_of(user.keys().begin(), user.keys().end(), [&hash](const HashedKey& key) { return tls::SameSecret(key.hash(), hash); });
+}
+
+std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user) {
+  constexpr size_t kTimeAt = kTokenPrefix.size() + kSessionDigits;
+  if (!user.has_password() || !bearer.starts_with(kTokenPrefix) || bearer.size() < kTimeAt + kTimeDigits) return std::nullopt;
+  Token token{.session = std::string(bearer.substr(kTokenPrefix.size(), kSessionDigits))};
+  // Digits that are none give another token than the one that came.
+  std::from_chars(bearer.data() + kTimeAt, bearer.data() + kTimeAt + kTimeDigits, token.until_ms, 16);
+  if (!tls::SameSecret(SignToken(token, user), bearer)) return std::nullopt;
+  return token;
+}
+
+}  // namespace flotilla::security

@@ -1,0 +1,53 @@
+// Passwords, API keys and tokens: how they are made, what is kept of them, and how they are checked. Pure.
+//
+//   key   = "flk_" id:8 secret:48 "_" user                     the numbers count hexadecimal digits
+//   token = "flt_" session:32 until_ms:16 signature:64 "_" user
+//
+// A token is stored nowhere. Its signature is made with a key of the user, so every node can check it.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/metadata/records.h"
+
+namespace flotilla::security {
+
+using metadata::record::HashedKey;
+using metadata::record::PasswordKeys;
+
+// Gives so many bytes that nobody can guess.
+using SecretSource = std::function<std::string(size_t count)>;
+
+// INVALID_ARGUMENT: too short or too long.
+Status CheckPassword(std::string_view password);
+// The random parts of a new password.
+PasswordKeys NewPasswordKeys(const SecretSource& source);
+// `keys` with the StoredKey and ServerKey of `password`. Slow.
+PasswordKeys DeriveKeys(std::string_view password, PasswordKeys keys);
+
+struct NewKey {
+  std::string text;
+  HashedKey kept;
+};
+NewKey MakeKey(std::string_view user, const SecretSource& source);
+
+struct Token {
+  std::string session;  // the same in all tokens that renew each other
+  int64_t until_ms = 0;
+};
+std::string NewSession(const SecretSource& source);
+// `user` has a password.
+std::string SignToken(const Token& token, const metadata::record::Subject& user);
+
+// Whom a key or token names; it is not checked. Empty: the text is neither.
+std::string_view UserIn(std::string_view bearer);
+bool IsKeyOf(std::string_view bearer, const metadata::record::Subject& user);
+// Nothing: it is no token that was signed for this user's present password. Time does not matter.
+std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user);
+
+}  // namespace flotilla::security

@@ -1,0 +1,92 @@
+#include "tests/sim/broker/gatekeepers.h"
+
+#include <utility>
+
+#include "flotilla/v1/admin.pb.h"
+#include "flotilla/v1/security.pb.h"
+#include "server/errors/refusal.h"
+
+namespace flotilla::sim::broker {
+namespace {
+
+constexpr char kGuest[] = "guest";
+enum Step : uint8_t { kMakeUser, kMakeGuest, kMakeAdministrator, kEnable };
+
+}  // namespace
+
+void Gatekeepers::Start() {
+  recurring_.Every("administer", 300 * kMillisecond, [this] { Administer(); });
+  recurring_.Every("trespass", kSecond, [this] { Trespass(AnyMachine()); });
+  recurring_.Always("knock", 50 * kMillisecond, [this] {
+    for (const auto& machine : world_.machines()) Knock(*machine);
+  });
+}
+
+void Gatekeepers::Stop() {
+  stopped_ = true;
+  recurring_.Stop();
+}
+
+void Gatekeepers::Administer() {
+  if (std::exchange(asking_, true)) return;
+  if (step_ == kMakeUser || step_ == kMakeGuest) {
+    v1::CreateUserRequest request;
+    request.set_user(step_ == kMakeUser ? kSimulatedUser : kGuest);
+    return Ask("CreateUser", request);
+  }
+  if (step_ == kEnable) {
+    v1::UpdateAuthRequest request;
+    request.mutable_settings()->set_mode(v1::AUTH_MODE_ON);
+    return Ask("UpdateAuth", request);
+  }
+  const bool first = step_ == kMakeAdministrator;
+  v1::AddGrantsRequest add;
+  add.set_subject(first ? kSimulatedUser : kGuest);
+  add.add_grants()->set_action(first ? v1::ACTION_ADMIN : v1::ACTION_DESCRIBE);
+  add.mutable_grants(0)->set_kind(v1::RESOURCE_KIND_CLUSTER);
+  if (step_ % 2 == 0) return Ask("AddGrants", add);
+  v1::RemoveGrantsRequest remove;
+  remove.set_subject(kGuest);
+  *remove.mutable_grants() = add.grants();
+  Ask("RemoveGrants", remove);
+}
+
+template <typename Request>
+void Gatekeepers::Ask(const std::string& method, Request request) {
+  request.set_request_id("gate-" + std::to_string(step_));
+  world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.SecurityService/" + method, request.SerializeAsString(), 4 * kSecond,
+                            [this, method](const CallOutcome& outcome) {
+                              asking_ = false;
+                              if (outcome.error && outcome.error->retry() == v1::RETRY_NEVER) {
+                                world_.verdict().Violated("a change of permissions is done once", method, ": ", outcome.ToString());
+                              }
+                              if (!outcome.ok() || step_++ != kEnable) return;
+                              world_.tally().Add("permissions in force");
+                              for (const auto& machine : world_.machines()) closed_from_.emplace(machine->place(), machine->life() + 1);
+                            });
+}
+
+void Gatekeepers::Knock(Machine& machine) {
+  if (!machine.serving() || machine.broker().metadata() == nullptr) return;
+  const Status answer = machine.broker().BeginVisit({.method = "ConsumeService/Fetch", .address = "stranger", .encrypted = true})->Admit();
+  if (RefusalOf(answer) == Refusal::kUnauthenticated) closed_from_[machine.place()] = machine.life();
+  const auto closed = closed_from_.find(machine.place());
+  if (!answer.ok() || closed == closed_from_.end() || machine.life() < closed->second) return;
+  world_.verdict().Violated("strangers stay out", "machine ", machine.place(), " lets one in, in its life ", machine.life());
+}
+
+void Gatekeepers::Trespass(Machine& machine) {
+  if (step_ <= kEnable || !machine.serving()) return;
+  v1::CreateTopicRequest request;
+  request.mutable_topic()->set_name("forbidden");
+  world_.connections().Call(
+      place_, machine, "/flotilla.v1.AdminService/CreateTopic", request.SerializeAsString(), 4 * kSecond,
+      [this](const CallOutcome& outcome) {
+        if (outcome.ok()) world_.verdict().Violated("the leader decides again", "the guest has made a topic");
+        if (outcome.error && outcome.error->reason() == v1::ERROR_REASON_PERMISSION_DENIED)
+          world_.tally().Add("guest refused by the leader");
+      },
+      kGuest);
+}
+
+}  // namespace flotilla::sim::broker
