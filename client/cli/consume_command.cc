@@ -23,6 +23,7 @@ struct ConsumeOptions {
   std::string from_time;
   std::optional<uint64_t> count;
   bool until_end = false;
+  bool skip_trimmed = false;
   std::string format = "%v\\n";
   bool json = false;
   std::string group;
@@ -110,7 +111,8 @@ int Consume(Session& session, const ConsumeOptions& options) {
                                                             .start = starts->others.value_or(client::StartAt()),
                                                             .resume = starts->places,
                                                             .until_end = options.until_end,
-                                                            .give_up_after = session.timeout()});
+                                                            .give_up_after = session.timeout(),
+                                                            .skip_trimmed = options.skip_trimmed});
   if (!consumer.ok()) return session.Fail(consumer.error());
   const bool as_json = options.json || session.json();
   uint64_t records = 0;
@@ -180,6 +182,7 @@ void AddConsumeCommand(CLI::App& app, Session& session) {
   command.add_option("-g,--group", options->group, "As a member of this group: others share the topic, and what was printed is committed")
       ->excludes(partitions);
   command.add_option("--rack", options->rack, "Where this member runs: it prefers partitions that are led in this rack")->needs("--group");
+  command.add_flag("--skip-trimmed", options->skip_trimmed, "Go on at the oldest record when the next ones are gone")->excludes("--group");
   command.callback([&session, options] { session.action = [&session, options] { return Consume(session, *options); }; });
 }
 

@@ -3,6 +3,7 @@
 #include <glog/logging.h>
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "server/partition/key_reads.h"
@@ -22,6 +23,8 @@ constexpr int64_t kUrgentPauseShare = 12;
 constexpr uint64_t kUrgentPace = 16 * limits::kKiB;
 // It is worth its cost when this part of the log is too much.
 constexpr uint64_t kWasteShare = 5;
+// Rows of keys and the framing of entries add about this part to what a cleaning writes.
+constexpr uint64_t kOverheadShare = 3;
 constexpr raft::Tick kHurryTicks = 60;  // 3 s
 
 // Takes entries one by one until enough is gathered.
@@ -150,6 +153,8 @@ Cleaner::~Cleaner() { Leave(); }
 
 void Cleaner::Leave() {
   has_turn_ = false;
+  survey_.reset();
+  fits_ = {};
   if (context_.around.cleaning != nullptr) context_.around.cleaning->Leave(this);
 }
 
@@ -212,6 +217,8 @@ void Cleaner::Look() {
     return;
   }
   if (const Status room = context_.MayWrite(Need::kUpkeep); !room.ok()) return Fail(room);
+  const std::optional<uint64_t> spare = context_.around.disks == nullptr ? std::nullopt : context_.around.disks->SpareBytes();
+  if (spare && fits_ != clean.running()->begin) survey_ = Survey{.next = clean.running()->next, .spare_bytes = *spare};
   Step();
 }
 
@@ -258,14 +265,16 @@ struct Cleaner::Job {
   }
 };
 
+Offset Cleaner::Next() const { return survey_ ? survey_->next : context_.machine.clean().running()->next; }
+
 void Cleaner::Step() {
   const CleanState& clean = context_.machine.clean();
   const Cleaning& running = *clean.running();
   GatherCall call{.group = context_.around.group,
-                  .from = running.next,
+                  .from = Next(),
                   .end = running.end,
                   .last = running.begin,
-                  .place = place_in_ == running.begin && place_of_ == running.next ? place_ : LogIndex{},
+                  .place = place_in_ == running.begin && place_of_ == Next() ? place_ : LogIndex{},
                   .log_start = context_.machine.log_start(),
                   .records_max = context_.options.clean_step_records,
                   .rows_void = context_.machine.keys()->is_void(),
@@ -275,7 +284,7 @@ void Cleaner::Step() {
   if (clean.last()) {
     call.kept_begin = clean.last()->begin;
     call.kept_ended_ms = clean.last()->ended_ms;
-    const Cleaning::Mark* mark = clean.last()->MarkFor(running.next);
+    const Cleaning::Mark* mark = clean.last()->MarkFor(Next());
     if (mark != nullptr) call.kept_mark = mark->index;
   }
   busy_ = true;
@@ -305,14 +314,14 @@ void Cleaner::OnGathered(Term term, const Status& status, const Gathered& gather
   place_in_ = clean.running()->begin;
   place_of_ = gathered.to;
   place_ = gathered.place;
-  if (gathered.to == clean.running()->next) {  // among much that is new it found nothing old
+  if (gathered.to == Next()) {  // among much that is new it found nothing old
     keys.EndLook(look);
     return Step();
   }
   const int64_t now_ms = context_.around.clock.WallMillis();
   KeptHeader header;
   header.pass = clean.running()->begin;
-  header.from = clean.running()->next;
+  header.from = Next();
   header.to = gathered.to;
   header.forgotten = gathered.trimmed;
   KeptWriter writer;
@@ -330,8 +339,26 @@ void Cleaner::OnGathered(Term term, const Status& status, const Gathered& gather
     writer.Add(record.record, record.origin, record.offset, record.deleted_since_ms);
   }
   keys.EndLook(look);
+  Bytes payload = std::move(writer).Finish(header);
+  if (survey_) return AddToSurvey(gathered.to, payload.size());
   counters_.records += gathered.looked;
-  Propose(storage::EntryKind::kData, std::move(writer).Finish(header));
+  Propose(storage::EntryKind::kData, std::move(payload));
+}
+
+void Cleaner::AddToSurvey(Offset to, size_t bytes) {
+  survey_->next = to;
+  survey_->bytes += bytes + bytes / kOverheadShare;
+  if (survey_->bytes > survey_->spare_bytes) {
+    return Fail(Status(Reason::kDiskFull, "a copy of the records that stay takes more than the " +
+                                              std::to_string(survey_->spare_bytes >> 20) +
+                                              " MiB that the disk can spare; delete keys, trim or delete topics, or enlarge the disk"));
+  }
+  const Cleaning& running = *context_.machine.clean().running();
+  if (to == running.end) {
+    survey_.reset();
+    fits_ = running.begin;
+  }
+  Step();
 }
 
 void Cleaner::Propose(storage::EntryKind kind, Bytes payload) {

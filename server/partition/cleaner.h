@@ -5,6 +5,9 @@
 // A cleaning begins when there is as much new as the last one has kept, so that a record is written about twice, however often the others
 // change. Where little is written time decides, the later the more there is to write: deletions are let go within a minute of their time in
 // a small partition.
+//
+// On a disk that is nearly full the steps are first made without writing, as a survey. A cleaning that cannot end would spend the room that
+// deletions need, and those are the only way to make it fit.
 #pragma once
 
 #include <algorithm>
@@ -76,12 +79,21 @@ class Cleaner final : private raft::ProposalSink {
   struct Job;   // on a reader
   struct Done;  // back on the executor
 
+  struct Survey {
+    Offset next;
+    uint64_t spare_bytes = 0;
+    uint64_t bytes = 0;  // that the steps up to `next` would write
+  };
+
   bool Due() const;
   bool Rested(int64_t pause_ms, uint64_t pace) const;
   void Look();
   void Leave();
   void Step();
   void OnGathered(Term term, const Status& status, const Gathered& gathered);
+  // Where the next step begins.
+  Offset Next() const;
+  void AddToSurvey(Offset to, size_t bytes);
   void Propose(storage::EntryKind kind, Bytes payload);
   void Rest();
   void Fail(const Status& why);
@@ -99,6 +111,8 @@ class Cleaner final : private raft::ProposalSink {
   LogIndex place_in_;
   Offset place_of_;
   LogIndex place_;
+  std::optional<Survey> survey_;
+  LogIndex fits_;  // the cleaning that a survey found room for
   raft::Tick hurry_until_ = 0;
   CleanCounters counters_;
   Status obstacle_;

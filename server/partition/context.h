@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "raft/node/executor.h"
@@ -40,6 +41,8 @@ class DiskGate {
   virtual ~DiskGate() = default;
   // DISK_FULL: this node or a majority of the group has no room for that.
   virtual Status Admit(GroupId group, Need need) = 0;
+  // What upkeep may still write to this node's disk. Nothing: the disk is far from full.
+  virtual std::optional<uint64_t> SpareBytes() const = 0;
 };
 
 class CleaningTurns;

@@ -22,6 +22,7 @@ struct PollRead {
   coordinator::PartitionId partition;
   Offset next;
   size_t bytes_max = 0;  // 0: as much as a fetch brings; one batch comes in any case
+  int64_t since_ms = 0;  // FetchPartition.read_since_ms
 };
 
 class Backlogs {

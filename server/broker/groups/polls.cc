@@ -208,7 +208,7 @@ std::vector<PollRead> Polls::ReadsOf(Poll* poll, const coordinator::Group& group
       TellNotReceivable(poll, held.id, {.offset = *place.next, .bytes = place.not_receivable_bytes});
       continue;
     }
-    reads.push_back({.partition = held.id, .next = *place.next});
+    reads.push_back({.partition = held.id, .next = *place.next, .since_ms = place.read_since_ms});
   }
   return reads;
 }
@@ -228,6 +228,7 @@ void Polls::Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait
     wanted.set_partition(static_cast<int32_t>(read.partition.partition));
     wanted.mutable_start()->set_offset(static_cast<int64_t>(read.next.value()));
     wanted.set_max_bytes(static_cast<int32_t>(read.bytes_max));
+    wanted.set_read_since_ms(read.since_ms);
   }
   Poll& poll = polls_.at(id);
   poll.fetch = next_fetch_++;
@@ -248,6 +249,7 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
   for (const FetchedPartition& fetched : answer->partitions) {
     records |= !fetched.batches.empty();
     failed |= !fetched.status.ok();
+    FollowReadTime(&poll, group, fetched);
     if (fetched.status.reason() == Reason::kOffsetOutOfRange) GoOnInLog(&poll, group, fetched);
     if (fetched.status.ok() && fetched.batches.empty()) PassEmptied(poll, group, fetched);
   }
@@ -265,6 +267,28 @@ void Polls::PassEmptied(const Poll& poll, coordinator::Group* group, const Fetch
   const auto at = group->partitions().find(id);
   if (at == group->partitions().end() || at->second.next != fetched.start_offset) return;  // it was reset meanwhile
   group->GoOnAt(id, fetched.next_offset, coordinators_.KeeperOf(poll.keeper).now());
+}
+
+void Polls::FollowReadTime(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched) {
+  const bool too_long = RefusalOf(fetched.status) == Refusal::kReadTooLong;
+  if (!too_long && (fetched.read_since_ms == 0 || fetched.batches.empty())) return;
+  const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
+  if (!topic) return;
+  const PartitionId id{.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)};
+  const auto at = group->partitions().find(id);
+  if (at == group->partitions().end() || !at->second.next) return;
+  const Offset next = *at->second.next;
+  if (!too_long) {
+    if (next == fetched.start_offset) group->NoteReadSince(id, fetched.read_since_ms);  // else it was reset meanwhile
+    return;
+  }
+  group->NoteReadSince(id, 0);
+  v1::PollNotice& notice = Notice(poll, v1::POLL_NOTICE_KIND_READ_TOO_LONG, id);
+  notice.set_offset(static_cast<int64_t>(next.value()));
+  notice.set_next_offset(static_cast<int64_t>(next.value()));
+  notice.set_message(
+      "deletions of keys went before the group met them (tombstone_retention_ms); it reads on. To build a table, "
+      "empty it and reset the group to the earliest record");
 }
 
 void Polls::GoOnInLog(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched) {

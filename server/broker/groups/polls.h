@@ -69,6 +69,8 @@ class Polls final {
   // The group's place is not in the log (any more).
   void GoOnInLog(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched);
   void PassEmptied(const Poll& poll, coordinator::Group* group, const FetchedPartition& fetched);
+  // In a topic that keeps keys: keeps since when the group reads, and tells when that was too long.
+  void FollowReadTime(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched);
   void Compose(uint64_t id, FetchAnswer answer);
   void OnComposed(uint64_t id, const Composed& composed);
   // Says what there is, once everything it rests on is committed.

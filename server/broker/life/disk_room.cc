@@ -1,5 +1,6 @@
 #include "server/broker/life/disk_room.h"
 
+#include <algorithm>
 #include <chrono>
 #include <string>
 #include <utility>
@@ -26,7 +27,7 @@ DiskRoom::DiskRoom(const MemberContext& member, uint64_t reserve_bytes, std::fun
 }
 
 Status DiskRoom::Admit(GroupId group, partition::Need need) {
-  if (free_bytes_ < reserve_bytes_ + kNearBytes) Look();
+  if (free_bytes_.value_or(0) < reserve_bytes_ + kNearBytes) Look();
   const Room needed = need == partition::Need::kRecords ? Room::kForRecords : Room::kForUpkeep;
   Status status = CheckOwn(needed);
   if (status.ok() && !others_.empty()) status = CheckMajority(group, needed);
@@ -34,13 +35,20 @@ Status DiskRoom::Admit(GroupId group, partition::Need need) {
   return status;
 }
 
+uint64_t DiskRoom::UpkeepFloorBytes() const { return reserve_bytes_ / 2 + reserve_bytes_ / kMarginShare; }
+
+std::optional<uint64_t> DiskRoom::SpareBytes() const {
+  if (!free_bytes_ || *free_bytes_ >= 2 * reserve_bytes_) return std::nullopt;
+  return *free_bytes_ - std::min(*free_bytes_, UpkeepFloorBytes());
+}
+
 Status DiskRoom::CheckOwn(Room needed) const {
   if (room_ >= needed) return {};
   return Status(Reason::kDiskFull, "the disk of node " + std::to_string(member_.self.value()) + " has " +
-                                       std::to_string(free_bytes_ >> 20) + " MiB free, below its reserve of " +
+                                       std::to_string(*free_bytes_ >> 20) + " MiB free, below its reserve of " +
                                        std::to_string(reserve_bytes_ >> 20) + " MiB" + kAdvice)
       .With("node_id", member_.self.value())
-      .With("free_bytes", free_bytes_)
+      .With("free_bytes", *free_bytes_)
       .With("reserve_bytes", reserve_bytes_);
 }
 
@@ -78,8 +86,8 @@ void DiskRoom::Look() {
   if (space.total_bytes == 0) return;
   free_bytes_ = space.free_bytes;
   Room room = Room::kForRecords;
-  if (free_bytes_ < reserve_bytes_) room = Room::kForUpkeep;
-  if (free_bytes_ < reserve_bytes_ / 2 + reserve_bytes_ / kMarginShare) room = Room::kNone;
+  if (space.free_bytes < reserve_bytes_) room = Room::kForUpkeep;
+  if (space.free_bytes < UpkeepFloorBytes()) room = Room::kNone;
   if (std::exchange(room_, room) != room) tell_at_ = member_.time.now();
 }
 

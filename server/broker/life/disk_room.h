@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 
 #include "flotilla/internal/v1/peer.pb.h"
 #include "server/broker/life/disk_fitness.h"
@@ -21,6 +22,7 @@ class DiskRoom final : public CallService, public partition::DiskGate {
   DiskRoom(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space);
 
   Status Admit(GroupId group, partition::Need need) override;
+  std::optional<uint64_t> SpareBytes() const override;
   void Tick() override;
   // How often Admit said no.
   uint64_t refusals() const { return refusals_; }
@@ -32,6 +34,7 @@ class DiskRoom final : public CallService, public partition::DiskGate {
     raft::Tick until = 0;
   };
 
+  uint64_t UpkeepFloorBytes() const;
   void Look();
   void Tell();
   void Hear(uint64_t id, const internal::v1::TellDiskRoomRequest& request);
@@ -41,7 +44,7 @@ class DiskRoom final : public CallService, public partition::DiskGate {
   const MemberContext member_;
   const uint64_t reserve_bytes_;
   const std::function<DiskSpace()> space_;
-  uint64_t free_bytes_ = 0;
+  std::optional<uint64_t> free_bytes_;  // nothing: not known
   Room room_ = Room::kForRecords;
   raft::Tick tell_at_ = raft::kNever;
   std::map<NodeId, Heard> others_;

@@ -438,6 +438,20 @@ TEST(KeysOnAFullDiskTest, ACleaningWithoutRoomSaysSoAndIsTriedAgain) {
   EXPECT_EQ(cleaner.counters().cleanings, 1u);
 }
 
+TEST(KeysOnAFullDiskTest, ACleaningWritesNothingUntilEnoughIsDeletedThatItFits) {
+  Scene scene(1);
+  scene.cluster.disks.spare_bytes = 500'000;
+  for (const char* key : {"a", "b", "c", "d"}) scene.Put(key, std::string(200'000, 'x'));
+  scene.cluster.Ticks(10 * kSecond);
+  const Cleaner& cleaner = *scene.cluster.partition(1).cleaner();
+  EXPECT_EQ(cleaner.obstacle().reason(), Reason::kDiskFull);
+  EXPECT_LT(cleaner.counters().written_bytes, 100u);
+  for (const char* key : {"a", "b", "d"}) scene.Delete(key);
+  scene.cluster.Ticks(10 * kSecond);
+  EXPECT_LT(LogBytes(scene), 210'000u);
+  EXPECT_EQ(scene.Scan("").size(), 1u);
+}
+
 // --- Anything may happen
 
 // A client that builds a table by following the partition, and begins anew when it is told to.
@@ -486,6 +500,7 @@ void LiveThrough(uint64_t seed) {
   options.raft_tail_bytes = random.OneIn(2) ? 0 : 100'000;
   options.store.tail_bytes = random.OneIn(2) ? 0 : 100'000;
   Scene scene(3, options);
+  if (seed % 2 == 0) scene.cluster.disks.spare_bytes = limits::kMiB;  // cleanings begin with a survey
   std::map<std::string, std::string> truth;
   Follower often;
   Follower seldom;

@@ -61,6 +61,8 @@ class ManualWitness final : public ClockWitness {
 class ManualDisks final : public DiskGate {
  public:
   std::set<Need> refused;
+  std::optional<uint64_t> spare_bytes;
+  std::optional<uint64_t> SpareBytes() const override { return spare_bytes; }
   Status Admit(GroupId, Need need) override { return refused.contains(need) ? Status(Reason::kDiskFull, "no room") : Status(); }
 };
 
