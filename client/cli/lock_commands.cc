@@ -231,7 +231,7 @@ void AddLockCommands(CLI::App& app, Session& session) {
   CLI::App& release = *lock.add_subcommand("release", "Take a lock away from its holders, and wait until they have stopped");
   LockLine& releasing = BindLockLine(release, session, ReleaseLock);
   AddPathArgument(release, "NAME", releasing.lock.name, "The lock")->required();
-  release.add_flag("--force", "Yes, although it is somebody else's")->required();
+  release.add_flag("--force")->description("Yes, although it is somebody else's")->required();
   release.add_flag("--now", releasing.now, "Give it to the next at once: the holders are known to be dead");
 
   CLI::App& elect = *app.add_subcommand("elect", "Run a command once this process is the leader, and stop it if it is no longer");

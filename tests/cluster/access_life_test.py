@@ -146,6 +146,7 @@ class QuotaTest(AccessScene):
         producer = stub.InitProducer(produce_pb2.InitProducerRequest()).producer_id
         requests = [produce_pb2.ProduceStreamRequest(request=self.request(1000 * KIB)) for _ in range(3)]
         for sequence, request in enumerate(requests):
+            request.request.partition_count = 1
             request.request.items[0].batch.producer_id = producer
             request.request.items[0].batch.base_sequence = sequence
         self.do(f"quota set {self.user} --in 10KiB")
