@@ -69,6 +69,8 @@ rocksdb::DBOptions DatabaseOptions(const RocksStoreOptions& options, const Engin
   database.max_open_files = -1;
   database.max_total_wal_size = options.wal_bytes_max;
   database.bytes_per_sync = limits::kMiB;
+  // Each new file would begin with its largest size, up to 70 MiB, taken from the reserve of a full disk.
+  database.allow_fallocate = false;
   database.recycle_log_file_num = 0;  // a recycled file would hold old batches behind a torn tail
   database.track_and_verify_wals_in_manifest = true;
   // Which damage may be cut away was decided by recovery.h, before the database is opened for writing.

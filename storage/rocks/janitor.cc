@@ -3,6 +3,7 @@
 #include <rocksdb/convenience.h>
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "storage/rocks/rows.h"
@@ -28,6 +29,33 @@ uint64_t FileBytesIn(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const
   const rocksdb::Range range(ToSlice(begin), ToSlice(end));
   uint64_t bytes = 0;
   return db.GetApproximateSizes(rocksdb::SizeApproximationOptions(), family, &range, 1, &bytes).ok() ? bytes : 0;
+}
+
+// What a compaction of a removed range writes, about: all that lives in the files that it touches.
+uint64_t RewrittenBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
+  rocksdb::ColumnFamilyMetaData files;
+  db.GetColumnFamilyMetaData(family, &files);
+  std::string first = begin;
+  std::string last = end;
+  uint64_t bytes = 0;
+  for (const rocksdb::LevelMetaData& level : files.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      // Files of level 0 take along whatever they overlap there and in level 1.
+      const bool widened = level.level <= 1;
+      if (file.largestkey < (widened ? first : begin) || file.smallestkey > (widened ? last : end)) continue;
+      bytes += file.size;
+      if (level.level != 0) continue;
+      first = std::min(first, file.smallestkey);
+      last = std::max(last, file.largestkey);
+    }
+  }
+  return bytes - std::min(bytes, FileBytesIn(db, family, begin, end));
+}
+
+// A compaction that runs out of room ends the process.
+bool HasRoomFor(rocksdb::DB& db, uint64_t bytes) {
+  uint64_t free_bytes = 0;
+  return !db.GetEnv()->GetFreeSpace(db.GetName(), &free_bytes).ok() || bytes <= free_bytes / 2;
 }
 
 }  // namespace
@@ -154,13 +182,16 @@ void Janitor::SweepUp(const ReclaimJob& job) {
 // Files in level 0 are not deleted by range; a compaction of the range drops them, at the price of the files
 // at its edges.
 void Janitor::Compact(rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
+  rocksdb::DB& db = engine_.db();
+  // The removal has to be in a file, or what it removes is written again.
+  if (!db.Flush(rocksdb::FlushOptions(), family).ok() || !HasRoomFor(db, RewrittenBytes(db, family, begin, end))) return;
   const rocksdb::Slice begin_slice = ToSlice(begin);
   const rocksdb::Slice end_slice = ToSlice(end);
   rocksdb::CompactRangeOptions options;
   options.exclusive_manual_compaction = false;
   // A file that holds entries together with their removal is otherwise only moved.
   options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
-  const rocksdb::Status status = engine_.db().CompactRange(options, family, &begin_slice, &end_slice);
+  const rocksdb::Status status = db.CompactRange(options, family, &begin_slice, &end_slice);
   LOG_IF(WARNING, !status.ok()) << "compacting removed entries family=" << family->GetName() << " error=" << status.ToString();
 }
 
