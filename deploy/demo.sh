@@ -83,8 +83,21 @@ listen:
   client: $(address "$node")
   peer: 127.0.0.1:$(peer_port "$node")
   http: 127.0.0.1:$(http_port "$node")
+tls:
+  mode: required
+  ca: $work/certs/ca.crt
+  crl: $work/certs/ca.crl
+  cert: $work/certs/node$node.crt
+  key: $work/certs/node$node.key
 YAML
 }
+
+make_certificates() {
+  local node
+  "$CLI" --quiet cert init "$work/certs" || return
+  for node in 1 2 3; do "$CLI" --quiet cert node "node$node" --address 127.0.0.1 --dir "$work/certs" || return; done
+  "$CLI" --quiet cert client demo --dir "$work/certs"
+} >/dev/null
 
 # A session of its own: what is left running outlives this terminal.
 start_node() {
@@ -218,8 +231,12 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-demo.XXXXXX")
 step "generate Python clients from the protos" "$EXAMPLES/generate.sh" "$work/stubs"
 export PYTHONPATH=$work/stubs PYTHONDONTWRITEBYTECODE=1
 
+step "make an authority, and certificates for three nodes and a client: flotilla cert" make_certificates
+unset FLOTILLA_API_KEY FLOTILLA_USER FLOTILLA_PASSWORD FLOTILLA_TLS_NAME FLOTILLA_PROFILE # those of another cluster
+export FLOTILLA_CA=$work/certs/ca.crt FLOTILLA_CERT=$work/certs/demo.crt FLOTILLA_KEY=$work/certs/demo.key
+
 read -r -a ports <<<"$(free_ports)"
-say "start three nodes: $(address 1) $(address 2) $(address 3), data in $work"
+say "start three nodes with TLS: $(address 1) $(address 2) $(address 3), data in $work"
 for node in 1 2 3; do write_config "$node"; done
 for node in 1 2 3; do start_node "$node"; done
 for node in 1 2 3; do wait_until_it_listens "$node"; done
@@ -279,6 +296,7 @@ fi
 cat <<TXT
 
 Next things to try:
+  export FLOTILLA_CA=$FLOTILLA_CA FLOTILLA_CERT=$FLOTILLA_CERT FLOTILLA_KEY=$FLOTILLA_KEY
   $CLI -b $(address 1) cluster health
   $CLI -b $(address 1) partition list logs
   kill -9 ${pids[3]}; $DAEMON --config $work/node3.yaml     # node 3 dies and comes back

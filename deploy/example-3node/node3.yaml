@@ -9,5 +9,9 @@ listen:
   client: 10.0.0.3:9650
   peer: 10.0.0.3:9651
 tls:
-  # Plain text: the network 10.0.0.0/24 has to be one that you trust. "Encrypt" in deploy/README.md has what to write instead.
-  insecure: true
+  # flotilla cert makes these files. For plain text in a network that you trust, write only: insecure: true
+  mode: required
+  ca: /etc/flotilla/ca.crt
+  crl: /etc/flotilla/ca.crl
+  cert: /etc/flotilla/node.crt
+  key: /etc/flotilla/node.key

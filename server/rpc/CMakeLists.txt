@@ -30,7 +30,7 @@ flotilla_library(
 # Ports whose connections are counted and limited. The listener knows no gRPC.
 flotilla_library(
   flotilla_listener
-  SOURCES listener.cc refused_connection.cc socket_reads.cc socket_traffic.cc
+  SOURCES listener.cc refused_connection.cc socket_reads.cc socket_traffic.cc sockets.cc
   PUBLIC flotilla_base
   PRIVATE flotilla_error_details)
 flotilla_library(

@@ -29,6 +29,8 @@ class ConnectionPort {
   // Breaks it off with a reset, and drops what it has sent that nobody has read. Nothing happens if there is none (any more). `why`
   // goes to the log.
   virtual void BreakOff(const std::string& peer, std::string_view why) = 0;
+  // It has made a call, so its handshake is done.
+  virtual void Established(const std::string& /*peer*/) {}
   // True also for a while after it was closed.
   virtual bool IsOpen(const std::string& peer) const = 0;
   // Nothing: it is gone.

@@ -3,7 +3,6 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <glog/logging.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/epoll.h>
@@ -12,10 +11,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
 #include <cstring>
+#include <deque>
 #include <map>
 #include <optional>
 #include <thread>
@@ -24,6 +25,7 @@
 #include <vector>
 
 #include "server/rpc/refused_connection.h"
+#include "server/rpc/sockets.h"
 #include "storage/base/hand_over.h"
 #include "storage/base/limits.h"
 #include "storage/base/mutex.h"
@@ -47,33 +49,6 @@ constexpr char kTlsHandshake = 0x16;
 constexpr Duration kLookEvery = std::chrono::seconds(1);
 constexpr Duration kLookAtLimitEvery = std::chrono::milliseconds(50);
 
-// A file descriptor with an owner.
-class Descriptor {
- public:
-  Descriptor() = default;
-  explicit Descriptor(int fd) : fd_(fd) {}
-  Descriptor(Descriptor&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  Descriptor& operator=(Descriptor&& other) noexcept {
-    if (this != &other) {
-      Close();
-      fd_ = std::exchange(other.fd_, -1);
-    }
-    return *this;
-  }
-  ~Descriptor() { Close(); }
-
-  int get() const { return fd_; }
-  bool valid() const { return fd_ >= 0; }
-  int Release() { return std::exchange(fd_, -1); }
-
- private:
-  void Close() {
-    const Unwatched library_closes_too;
-    if (fd_ >= 0) ::close(fd_);
-  }
-  int fd_ = -1;
-};
-
 // The number of the socket behind a descriptor; 0: it stands for nothing, or for something else.
 uint64_t IdentityOf(int fd) {
   const Unwatched reading;  // whoever has it now
@@ -81,105 +56,12 @@ uint64_t IdentityOf(int fd) {
   return ::fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
 }
 
-void SetOption(int fd, int level, int option, int value) { ::setsockopt(fd, level, option, &value, sizeof value); }
-
 // The process or the machine has run out of something that others will give back.
 bool IsExhaustion(int error) { return error == EMFILE || error == ENFILE || error == ENOBUFS || error == ENOMEM; }
-
-struct HostAndPort {
-  std::string host;
-  std::string port;
-};
-
-// "host:port", "[v6]:port".
-HostAndPort Split(const std::string& address) {
-  const size_t colon = address.rfind(':');
-  if (colon == std::string::npos) return {.host = address, .port = "0"};
-  std::string host = address.substr(0, colon);
-  if (host.size() >= 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
-  return {.host = host, .port = address.substr(colon + 1)};
-}
-
-struct FreeAddresses {
-  void operator()(addrinfo* list) const { ::freeaddrinfo(list); }
-};
-using Addresses = std::unique_ptr<addrinfo, FreeAddresses>;
-
-Result<Addresses> Resolve(const std::string& host, const std::string& port) {
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
-  addrinfo* found = nullptr;
-  const int error = ::getaddrinfo(host.c_str(), port.c_str(), &hints, &found);
-  if (error != 0) return Status(Reason::kInvalidArgument, ::gai_strerror(error));
-  return Addresses(found);
-}
-
-void SetPort(sockaddr* address, uint16_t port) {
-  if (address->sa_family == AF_INET) reinterpret_cast<sockaddr_in*>(address)->sin_port = htons(port);
-  if (address->sa_family == AF_INET6) reinterpret_cast<sockaddr_in6*>(address)->sin6_port = htons(port);
-}
 
 // All of it, at once: false for who does not read.
 bool Send(int fd, const std::string& bytes) {
   return ::send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(bytes.size());
-}
-
-int PortOf(int fd) {
-  sockaddr_storage address{};
-  socklen_t size = sizeof address;
-  if (::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) != 0) return 0;
-  return ntohs(address.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6*>(&address)->sin6_port
-                                             : reinterpret_cast<sockaddr_in*>(&address)->sin_port);
-}
-
-Status SystemError(const std::string& what) { return Status(Reason::kInvalidArgument, what + ": " + std::strerror(errno)); }
-
-Result<Descriptor> ListenAt(const addrinfo& address, bool both_families) {
-  Descriptor socket(::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (!socket.valid()) return SystemError("socket");
-  // A port that was just left may be taken again; one that is in use may not.
-  SetOption(socket.get(), SOL_SOCKET, SO_REUSEADDR, 1);
-  if (address.ai_family == AF_INET6) SetOption(socket.get(), IPPROTO_IPV6, IPV6_V6ONLY, both_families ? 0 : 1);
-  if (::bind(socket.get(), address.ai_addr, address.ai_addrlen) != 0) return SystemError("bind");
-  // The kernel takes no more than it is set up for (net.core.somaxconn).
-  if (::listen(socket.get(), 65'535) != 0) return SystemError("listen");
-  return socket;
-}
-
-// Every address of the machine: one socket for both families where there is IPv6.
-Result<std::vector<Descriptor>> ListenEverywhere(const std::string& port) {
-  std::vector<Descriptor> sockets;
-  Status last;
-  for (const char* host : {"::", "0.0.0.0"}) {
-    Result<Addresses> addresses = Resolve(host, port);
-    if (!addresses.ok()) {
-      last = addresses.status();
-      continue;
-    }
-    Result<Descriptor> socket = ListenAt(**addresses, /*both_families=*/true);
-    if (socket.ok()) {
-      sockets.push_back(*std::move(socket));
-      return sockets;
-    }
-    last = socket.status();
-    if (errno == EADDRINUSE) break;
-  }
-  return last;
-}
-
-Result<std::vector<Descriptor>> ListenAtAll(const std::string& host, const std::string& port) {
-  Result<Addresses> addresses = Resolve(host, port);
-  if (!addresses.ok()) return addresses.status();
-  std::vector<Descriptor> sockets;
-  for (addrinfo* address = addresses->get(); address != nullptr; address = address->ai_next) {
-    if (!sockets.empty()) SetPort(address->ai_addr, static_cast<uint16_t>(PortOf(sockets.front().get())));
-    Result<Descriptor> socket = ListenAt(*address, /*both_families=*/false);
-    if (!socket.ok()) return socket.status();
-    sockets.push_back(*std::move(socket));
-  }
-  return sockets;
 }
 
 }  // namespace
@@ -212,7 +94,7 @@ std::string PeerAt(const sockaddr_storage& address) {
 
 class Listener::Loop {
  public:
-  explicit Loop(const ListenerOptions& options) : options_(options) {}
+  explicit Loop(const ListenerOptions& options) : options_(options), handshakes_(options.handshakes) {}
   ~Loop() { Stop(); }
 
   Status Listen();
@@ -223,6 +105,10 @@ class Listener::Loop {
   }
   void Stop();
   void BreakOff(const std::string& peer, std::string_view why);
+  void Established(const std::string& peer) {
+    const MutexLock lock(mutex_);
+    handshakes_.End(peer);
+  }
   bool IsOpen(const std::string& peer) const;
   std::optional<SocketTraffic> Traffic(const std::string& peer) const;
   std::vector<ConnectionReads> Reads() const;
@@ -244,7 +130,7 @@ class Listener::Loop {
     RefusedConnection talk;
     size_t bytes_left = kRefusedBytesMax;
   };
-  // Has not said yet what it speaks.
+  // Has not said yet what it speaks, or waits for its handshake.
   struct Silent {
     Descriptor socket;
     MonotonicTime until;
@@ -258,7 +144,10 @@ class Listener::Loop {
   void Tell(Descriptor connection, const std::string& trailers);
   void AwaitFirstByte(Descriptor connection);
   void HearFirstByte(int fd);
-  size_t held() const { return open_ + silent_.size(); }
+  void BeginHandshakes();
+  // Closes the connection that has waited longest of those that were not handed on. False: there is none.
+  bool DropOneWaiting();
+  size_t held() const { return open_ + silent_.size() + greeting_.size(); }
   // Whether there is more to come of it.
   bool Converse(Refused* refused);
   // A descriptor of our own: whoever owns the connection may close it at any moment, and its number may stand for something else then.
@@ -285,6 +174,7 @@ class Listener::Loop {
   MonotonicTime looked_at_;
   std::map<int, Refused> refused_;
   std::map<int, Silent> silent_;
+  std::deque<Silent> greeting_;  // speak TLS and wait for their turn, the oldest first
   bool stopping_ = false;
 
   std::atomic<uint64_t> open_{0};
@@ -295,12 +185,11 @@ class Listener::Loop {
 
   mutable Mutex mutex_;
   std::unordered_map<std::string, std::pair<int, uint64_t>> by_peer_ FLOTILLA_GUARDED_BY(mutex_);  // descriptor and identity
+  Handshakes handshakes_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
 Status Listener::Loop::Listen() {
-  const auto [host, port] = Split(options_.address);
-  const bool everywhere = host == "0.0.0.0" || host == "::";
-  Result<std::vector<Descriptor>> sockets = everywhere ? ListenEverywhere(port) : ListenAtAll(host, port);
+  Result<std::vector<Descriptor>> sockets = ListenOn(options_.address);
   if (!sockets.ok()) return sockets.status();
   port_sockets_ = *std::move(sockets);
   port_ = PortOf(port_sockets_.front().get());
@@ -327,6 +216,7 @@ void Listener::Loop::Stop() {
   port_sockets_.clear();
   refused_.clear();
   silent_.clear();
+  greeting_.clear();
   for (const auto& [fd, given] : sockets_) StopCounting(fd, options_.reads.get());
   sockets_.clear();
   open_ = 0;
@@ -385,7 +275,7 @@ std::vector<ConnectionReads> Listener::Loop::Reads() const {
 void Listener::Loop::Run() {
   std::array<epoll_event, 256> events;
   while (!stopping_) {
-    const int wait_ms = !refused_.empty() ? 100 : sockets_.empty() && silent_.empty() ? -1 : 1000;
+    const int wait_ms = !refused_.empty() || !greeting_.empty() ? 100 : sockets_.empty() && silent_.empty() ? -1 : 1000;
     const int count = ::epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), wait_ms);
     for (int i = 0; i < count; ++i) {
       const uint64_t data = events[static_cast<size_t>(i)].data.u64;
@@ -400,7 +290,8 @@ void Listener::Loop::Run() {
       }
     }
     DropLate();
-    LookForClosed(kLookEvery);
+    LookForClosed(greeting_.empty() ? kLookEvery : kLookAtLimitEvery);
+    BeginHandshakes();
   }
 }
 
@@ -409,7 +300,7 @@ void Listener::Loop::Accept(int port_socket) {
     Descriptor connection(::accept4(port_socket, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
     if (connection.valid()) {
       if (held() >= options_.connections_max) LookForClosed(kLookAtLimitEvery);
-      if (held() >= options_.connections_max) Refuse(std::move(connection));
+      if (held() >= options_.connections_max && !DropOneWaiting()) Refuse(std::move(connection));
       else if (take_tls_) AwaitFirstByte(std::move(connection));
       else Admit(std::move(connection), take_);
       continue;
@@ -445,10 +336,38 @@ void Listener::Loop::HearFirstByte(int fd) {
   silent_.erase(found);
   ::epoll_ctl(epoll_.get(), EPOLL_CTL_DEL, fd, nullptr);
   if (got <= 0) return;  // gone without a word, as a probe does it
-  if (first == kTlsHandshake) return Admit(std::move(connection), take_tls_);
+  if (first == kTlsHandshake)
+    return greeting_.push_back({.socket = std::move(connection), .until = clock_.Now() + options_.first_byte_max});
   if (take_) return Admit(std::move(connection), take_);
   LOG_EVERY_T(WARNING, 10) << "plain_text_refused port=" << port_ << " peer=" << PeerOf(fd);
   Tell(std::move(connection), options_.plain_trailers);
+}
+
+// The newest first: in a flood the clients of the oldest have given up.
+void Listener::Loop::BeginHandshakes() {
+  while (!greeting_.empty()) {
+    Handshakes::Room room;
+    std::string peer = PeerOf(greeting_.back().socket.get());
+    {
+      const MutexLock lock(mutex_);
+      room = handshakes_.MakeRoom(clock_.Now());
+      if (!room.found) return;
+      handshakes_.Begin(std::move(peer), clock_.Now());
+    }
+    if (room.displaced) BreakOff(*room.displaced, "it has made no call yet, and others wait for their handshake");
+    Admit(std::move(greeting_.back().socket), take_tls_);
+    greeting_.pop_back();
+  }
+}
+
+bool Listener::Loop::DropOneWaiting() {
+  if (silent_.empty() && greeting_.empty()) return false;
+  const auto oldest =
+      std::min_element(silent_.begin(), silent_.end(), [](const auto& a, const auto& b) { return a.second.until < b.second.until; });
+  if (oldest != silent_.end() && (greeting_.empty() || oldest->second.until <= greeting_.front().until)) silent_.erase(oldest);
+  else greeting_.pop_front();
+  ++refused_total_;
+  return true;
 }
 
 void Listener::Loop::Admit(Descriptor connection, const std::function<void(int)>& take) {
@@ -474,6 +393,7 @@ bool Listener::Loop::Forget(const std::string& peer, uint64_t identity) {
   const auto found = by_peer_.find(peer);
   if (found == by_peer_.end() || found->second.second != identity) return false;
   by_peer_.erase(found);
+  handshakes_.End(peer);
   return true;
 }
 
@@ -518,8 +438,9 @@ bool Listener::Loop::Converse(Refused* refused) {
 }
 
 void Listener::Loop::DropLate() {
-  if (refused_.empty() && silent_.empty()) return;
+  if (refused_.empty() && silent_.empty() && greeting_.empty()) return;
   const MonotonicTime now = clock_.Now();
+  while (!greeting_.empty() && greeting_.front().until <= now) greeting_.pop_front();
   std::erase_if(silent_, [now](const auto& entry) { return entry.second.until <= now; });
   for (auto at = refused_.begin(); at != refused_.end();) {
     if (at->second.until > now) {
@@ -546,6 +467,7 @@ void Listener::Start(std::function<void(int)> take, std::function<void(int)> tak
 }
 void Listener::Stop() { loop_->Stop(); }
 void Listener::BreakOff(const std::string& peer, std::string_view why) { loop_->BreakOff(peer, why); }
+void Listener::Established(const std::string& peer) { loop_->Established(peer); }
 bool Listener::IsOpen(const std::string& peer) const { return loop_->IsOpen(peer); }
 std::optional<SocketTraffic> Listener::Traffic(const std::string& peer) const { return loop_->Traffic(peer); }
 std::vector<ConnectionReads> Listener::Reads() const { return loop_->Reads(); }

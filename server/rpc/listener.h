@@ -6,7 +6,8 @@
 //   ...
 //   (*listener)->Stop();
 //
-// On a port that speaks TLS a connection is handed on once its first byte has come, which tells TLS from plain text.
+// On a port that speaks TLS a connection is handed on once its first byte has come, which tells TLS from plain text, and once it is its
+// turn (handshakes.h). Until then it gives way to a newer one when the port is full.
 //
 // gRPC could listen by itself, but 1.51 knows no limit of connections, and once a process has run out of file descriptors its
 // listener never accepts again. Before that the store would have failed, for want of descriptors for its files.
@@ -25,6 +26,7 @@
 #include <vector>
 
 #include "server/rpc/connection_port.h"
+#include "server/rpc/handshakes.h"
 #include "server/rpc/socket_reads.h"
 #include "storage/base/clock.h"
 #include "storage/base/status.h"
@@ -42,6 +44,7 @@ struct ListenerOptions {
   std::string plain_trailers;
   // With TLS: what a connection gets for its first byte.
   Duration first_byte_max = std::chrono::seconds(10);
+  HandshakeLimits handshakes = {};
   // A peer that acknowledges nothing of what it was sent for so long is gone.
   Duration silence_max = std::chrono::seconds(60);
   // Told of what is read from connections that were admitted (server/rpc/socket_reads.h). Nobody: it is not counted.
@@ -75,6 +78,7 @@ class Listener final : public ConnectionPort {
 
   // ConnectionPort
   void BreakOff(const std::string& peer, std::string_view why) override;
+  void Established(const std::string& peer) override;
   bool IsOpen(const std::string& peer) const override;
   std::optional<SocketTraffic> Traffic(const std::string& peer) const override;
   std::vector<ConnectionReads> Reads() const override;

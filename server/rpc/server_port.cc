@@ -40,6 +40,7 @@ Result<std::unique_ptr<ServerPort>> ServerPort::Open(const ServerPortOptions& op
                                                                .refusal_trailers = options.tls == nullptr ? RefusalTrailers(refusal) : "",
                                                                .plain_trailers = TlsRefusalTrailers(),
                                                                .first_byte_max = options.handshake_max,
+                                                               .handshakes = {.time_max = options.handshake_max},
                                                                .silence_max = options.silence_max,
                                                                .reads = options.reads});
   if (!listener.ok()) return listener.status();

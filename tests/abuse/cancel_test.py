@@ -70,16 +70,16 @@ class CancelTest(AbuseTest):
                     connection.closed = True  # had enough of it
             self.heaviest = max(self.heaviest, self.assert_lighter_than(FLOOD_BYTES_MAX, "resets"))
 
-    def flood_in_waves(self, waves, **what):
+    def flood_in_waves(self, waves, port="client", **what):
         """Whoever is broken off comes back. The memory does not depend on how often."""
         self.heaviest = 0
-        before = self.metric("flotilla_connections_broken_off_total", port="client")
+        before = self.metric("flotilla_connections_broken_off_total", port=port)
         for wave in range(waves):
-            connections = self.attack(10)
+            connections = self.attack(10, self.node.peer_address if port == "peer" else None)
             self.flood(connections, **what)
             wait_until(
                 "all of them are broken off",
-                lambda: self.metric("flotilla_connections_broken_off_total", port="client") - before >= 10 * (wave + 1),
+                lambda: self.metric("flotilla_connections_broken_off_total", port=port) - before >= 10 * (wave + 1),
             )
         self.told(f"{mib(self.heaviest - self.calm.rss)} more at the most")
         self.assert_honest_was_served(longest_s=5)
@@ -94,6 +94,12 @@ class CancelTest(AbuseTest):
     def test_calls_whose_time_is_over_as_they_begin(self):
         headers = http2.call_headers("/flotilla.v1.ProduceService/Produce") + http2.literal("grpc-timeout", "1n")
         self.flood_in_waves(2, headers=headers)
+
+    def test_calls_of_a_method_that_nobody_serves(self):
+        self.flood_in_waves(2, headers=http2.call_headers("/nobody.Serves/This"))
+
+    def test_calls_that_are_reset_at_the_peer_port(self):
+        self.flood_in_waves(2, port="peer", headers=http2.call_headers("/flotilla.internal.v1.ForwardService/ForwardCall"))
 
     def test_clients_that_vanish_with_their_calls(self):
         for _ in range(20):

@@ -1,4 +1,5 @@
 """Requests that do not come to their end: halves, trickles, lengths that lie, headers without end."""
+import contextlib
 import struct
 import time
 
@@ -9,9 +10,11 @@ from scene import main
 PRODUCE = "/flotilla.v1.ProduceService/Produce"
 STREAM = "/flotilla.v1.ProduceService/ProduceStream"
 SUBSCRIBE = "/flotilla.v1.ConsumeService/Subscribe"
+FORWARD = "/flotilla.internal.v1.ForwardService/ForwardCall"
 UPLOAD_S = 30  # how long a request may take
 # What gRPC may hold of requests that are not complete (kIncompleteBytesMax), and room for what it cannot give back at once.
 INCOMPLETE_BYTES_MAX = 256 << 20
+PEER_INCOMPLETE_BYTES_MAX = 512 << 20
 SLACK_BYTES = 160 << 20
 PART = http2.message(8 << 20)[: 7 << 20]
 FEW_BYTES = 64 << 10
@@ -47,6 +50,22 @@ class UploadsTest(AbuseTest):
             lambda: self.metric("flotilla_connections_broken_off_total", port="client") - self.broken_off >= at_least,
             timeout_s=5,
         )
+
+    def test_half_messages_at_the_peer_port(self):
+        calls = [(connection, connection.begin_call(FORWARD)) for connection in self.attack(140, self.node.peer_address)]
+        for connection, stream in calls:
+            with contextlib.suppress(OSError):  # it was cut off
+                connection.send_data(stream, PART, timeout_s=0.3)
+            self.assert_lighter_than(PEER_INCOMPLETE_BYTES_MAX + SLACK_BYTES, "halves at the peer port")
+        self.assertGreater(self.metric("flotilla_connections_broken_off_total", port="peer"), 0)
+
+        def all_over():
+            self.read_all(connection for connection, _ in calls)
+            return all(connection.is_over(stream) for connection, stream in calls)
+
+        wait_until("all of them are cut off", all_over, UPLOAD_S + 10)
+        self.assert_honest_was_served(longest_s=5)
+        self.assert_calm_again()
 
     def test_half_requests_are_cut_off_and_cost_a_bounded_memory(self):
         began = time.monotonic()

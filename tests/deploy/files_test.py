@@ -69,10 +69,21 @@ class ConfigurationTest(unittest.TestCase):
         files = sorted((DEPLOY / "example-3node").glob("node*.yaml"))
         self.assertEqual(len(files), 3)
         seeds = set()
+        etc = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="flotilla_examples_")))
+        output(FLOTILLA, "cert", "init", etc)
+        output(FLOTILLA, "cert", "node", "node", "--dir", etc)
         for file in files:
-            self.assertIn("all is well", output(FLOTILLAD, "--check-config", file))
+            (etc / file.name).write_text(file.read_text().replace("/etc/flotilla", str(etc)))
+            self.assertIn("all is well", output(FLOTILLAD, "--check-config", etc / file.name))
             seeds.add(re.search(r"seeds: (.*)", file.read_text())[1])
         self.assertEqual(len(seeds), 1)
+
+    def test_tls_is_the_default_beyond_loopback(self):
+        file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="flotilla_default_"))) / "flotilla.yaml"
+        for more, said in {"": "tls.crl is /no/crl, which is missing", ", insecure: true": "tls.mode is off"}.items():
+            tls = "{ca: /no/ca, cert: /no/cert, key: /no/key, crl: /no/crl" + more + "}"
+            file.write_text("cluster: {name: a}\nlisten: {client: 0.0.0.0:9650}\ntls: " + tls + "\n")
+            self.assertIn(said, output(FLOTILLAD, "--check-config", file, check=False))
 
     def test_what_will_not_start_is_found_before(self):
         with tempfile.TemporaryDirectory(prefix="flotilla_check_") as directory:

@@ -20,7 +20,7 @@ Connections::Row& Connections::Enter(const std::string& peer) {
     row = place.get();
     row->calls_.fetch_add(1, std::memory_order_relaxed);
   }
-  row->calls_begun_.fetch_add(1, std::memory_order_relaxed);
+  if (row->calls_begun_.fetch_add(1, std::memory_order_relaxed) == 0 && port_ != nullptr) port_->Established(peer);
   row->receiving_.fetch_add(1, std::memory_order_relaxed);
   if (row->calls_.load(std::memory_order_relaxed) > limits_.calls_left_max) BreakOff(*row);
   return *row;

@@ -19,6 +19,7 @@ flotilla_library(
     link_log.cc
     live_streams.cc
     peer_call.cc
+    peer_guard.cc
     peer_network.cc
     peer_server.cc
     raft_channel.cc
@@ -26,4 +27,4 @@ flotilla_library(
   HEADERS services
   PUBLIC flotilla_peer_codec flotilla_partition flotilla_metadata flotilla_messages flotilla_grpc_base
           flotilla_listener
-  PRIVATE flotilla_forward_codec flotilla_server_port flotilla_grpc_status flotilla_errors gRPC::grpc++)
+  PRIVATE flotilla_forward_codec flotilla_port_guard flotilla_server_port flotilla_grpc_status flotilla_errors gRPC::grpc++)

@@ -11,17 +11,17 @@
 
 namespace flotilla::rpc {
 
-std::shared_ptr<ClientStream> ClientStream::Create(const std::shared_ptr<grpc::Channel>& channel, const Call& call,
-                                                   std::shared_ptr<StreamEvents> events, LiveStreams& live) {
-  std::shared_ptr<ClientStream> stream(new ClientStream(std::move(events)));
+std::shared_ptr<ClientStream> ClientStream::Create(Connection& connection, const Call& call, std::shared_ptr<StreamEvents> events,
+                                                   LiveStreams& live) {
+  std::shared_ptr<ClientStream> stream(new ClientStream(connection, std::move(events)));
   stream->ticket_ = live.Enter(stream);
   if (!stream->ticket_.valid()) return nullptr;
-  stream->channel_ = channel;
+  stream->channel_ = connection.ForCall();
   if (!call.handshake.empty()) stream->context_.AddMetadata(kHandshakeMetadata, call.handshake);
   if (call.timeout) {
     stream->context_.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_nanos(call.timeout->count(), GPR_TIMESPAN)));
   }
-  grpc::GenericStub(channel).PrepareBidiStreamingCall(&stream->context_, call.method, {}, stream.get());
+  grpc::GenericStub(stream->channel_).PrepareBidiStreamingCall(&stream->context_, call.method, {}, stream.get());
   return stream;
 }
 
@@ -33,11 +33,17 @@ void ClientStream::Begin() {
 }
 
 void ClientStream::Write(EncodedMessage message, bool last) {
+  std::shared_ptr<const grpc::AuthContext> callee;
   {
     MutexLock lock(mutex_);
     if (over_) return;
     CHECK(!writing_) << "one write at a time";
     writing_ = true;
+    callee = callee_;
+  }
+  if (const Status counts = callee == nullptr ? Status() : connection_.CheckCallee(*callee); !counts.ok()) {
+    Abort(counts);
+    return WhenWritten(false);
   }
   sent_ = ToByteBuffer(std::move(message));
   if (last) {
@@ -55,14 +61,26 @@ void ClientStream::Abort(const Status& why) {
   context_.TryCancel();
 }
 
+bool ClientStream::Greet() {
+  std::shared_ptr<const grpc::AuthContext> callee;
+  {
+    MutexLock lock(mutex_);
+    if (callee_ == nullptr) callee_ = context_.auth_context();
+    callee = callee_;
+  }
+  const Status counts = callee == nullptr ? Status() : connection_.CheckCallee(*callee);
+  if (!counts.ok()) Abort(counts);
+  return counts.ok();
+}
+
 void ClientStream::WhenOpened(bool ok) {
-  opened_ = ok && context_.GetServerInitialMetadata().contains(kOpenMetadata);
+  opened_ = ok && context_.GetServerInitialMetadata().contains(kOpenMetadata) && Greet();
   if (opened_) events_->OnOpen();
 }
 
 void ClientStream::WhenRead(bool ok) {
   if (ok) {
-    events_->OnMessage(received_);
+    if (opened_ || Greet()) events_->OnMessage(received_);
     received_.Clear();
     return StartRead(&received_);
   }

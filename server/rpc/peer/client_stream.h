@@ -1,6 +1,6 @@
 // One attempt at a stream to a peer, from the call to its end.
 //
-//   auto stream = ClientStream::Create(channel, {.method = "/...", ...}, events, live);
+//   auto stream = ClientStream::Create(connection, {.method = "/...", ...}, events, live);
 //   stream->Begin();                 // now events come
 //   stream->Write(encoded);          // one at a time: the next one after OnWritten
 //
@@ -11,11 +11,13 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/support/byte_buffer.h>
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "server/rpc/ordered_reactor.h"
+#include "server/rpc/peer/connection.h"
 #include "server/rpc/peer/live_streams.h"
 #include "server/rpc/wire_writer.h"
 #include "storage/base/clock.h"
@@ -51,9 +53,9 @@ class ClientStream final : public OrderedClientReactor, public LiveStreams::Stre
     std::optional<Duration> timeout = {};
     std::string handshake = {};  // kHandshakeMetadata; empty: none
   };
-  // Null: `live` is closed.
-  static std::shared_ptr<ClientStream> Create(const std::shared_ptr<grpc::Channel>& channel, const Call& call,
-                                              std::shared_ptr<StreamEvents> events, LiveStreams& live);
+  // Null: `live` is closed. `events` keep `connection` alive.
+  static std::shared_ptr<ClientStream> Create(Connection& connection, const Call& call, std::shared_ptr<StreamEvents> events,
+                                              LiveStreams& live);
   // Once.
   void Begin();
   // Any thread, no other write outstanding. On a stream that broke nothing happens: OnClosed is on its way.
@@ -63,7 +65,9 @@ class ClientStream final : public OrderedClientReactor, public LiveStreams::Stre
   void Abort(const Status& why) override;
 
  private:
-  explicit ClientStream(std::shared_ptr<StreamEvents> events) : events_(std::move(events)) {}
+  ClientStream(Connection& connection, std::shared_ptr<StreamEvents> events) : connection_(connection), events_(std::move(events)) {}
+  // The callee has answered, so its certificate is known. False: that does not count, and the stream ends.
+  bool Greet();
   void Write(EncodedMessage message, bool last);
   void WhenOpened(bool ok) override;
   void WhenRead(bool ok) override;
@@ -71,18 +75,20 @@ class ClientStream final : public OrderedClientReactor, public LiveStreams::Stre
   void WhenDone(const grpc::Status& status) override;
 
   LiveStreams::Ticket ticket_;  // first: goes last
+  Connection& connection_;
   std::shared_ptr<StreamEvents> events_;
   std::shared_ptr<ClientStream> self_;  // from Begin to WhenDone
   std::shared_ptr<grpc::Channel> channel_;
   grpc::ClientContext context_;
   grpc::ByteBuffer received_;
   grpc::ByteBuffer sent_;
-  bool opened_ = false;
+  std::atomic<bool> opened_ = false;
 
   // gRPC's WhenDone waits for a hold of ours, which goes when nobody starts an operation any more.
   Mutex mutex_;
   bool over_ FLOTILLA_GUARDED_BY(mutex_) = false;  // reading has ended
   bool writing_ FLOTILLA_GUARDED_BY(mutex_) = false;
+  std::shared_ptr<const grpc::AuthContext> callee_ FLOTILLA_GUARDED_BY(mutex_);  // once it has answered
   std::optional<Status> aborted_ FLOTILLA_GUARDED_BY(mutex_);
 };
 

@@ -54,4 +54,18 @@ void Connection::NotTaken() {
   security_->NotTaken(address_, used);
 }
 
+bool Connection::IsOutdated() {
+  const std::shared_ptr<grpc::ChannelCredentials> credentials = security_->For(address_);
+  const MutexLock lock(mutex_);
+  return credentials != credentials_;
+}
+
+Status Connection::CheckCallee(const grpc::AuthContext& callee) {
+  Status counts = security_->CheckCallee(callee);
+  if (counts.ok()) return counts;
+  const MutexLock lock(mutex_);
+  channel_ = nullptr;
+  return counts;
+}
+
 }  // namespace flotilla::rpc

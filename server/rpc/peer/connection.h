@@ -28,6 +28,10 @@ class Connection {
   std::shared_ptr<grpc::Channel> ForCall();
   // The last call was not taken by the other side.
   void NotTaken();
+  // The next call would get another channel, because certificates have changed.
+  bool IsOutdated();
+  // UNAUTHENTICATED: the certificate that the other side has shown no longer counts. It may have a new one, so the next call connects anew.
+  Status CheckCallee(const grpc::AuthContext& callee);
 
  private:
   const std::string address_;

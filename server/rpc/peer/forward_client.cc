@@ -20,6 +20,8 @@ namespace {
 constexpr char kMethod[] = "/flotilla.internal.v1.ForwardService/ForwardStream";
 // How late a part may learn that its time has run out while it waits to be sent.
 constexpr Duration kDeadlineGrain = std::chrono::milliseconds(20);
+// How long a stream with old certificates waits for the answers to its appends.
+constexpr Duration kRetireWithin = std::chrono::seconds(1);
 
 size_t AboutBytes(const ForwardRequest& request) {
   constexpr size_t kPart = 256;
@@ -57,6 +59,7 @@ Status ForwardClient::Admit(ForwardRequest* request) {
   const bool cancel = std::holds_alternative<broker::ForwardCancel>(request->operation);
   MutexLock lock(mutex_);
   if (cancel) {
+    appends_.erase(request->id);
     const auto waiting = std::find_if(queue_.begin(), queue_.end(), [&](const Queued& other) { return other.request.id == request->id; });
     if (waiting != queue_.end()) {
       queued_bytes_ -= waiting->bytes;
@@ -80,7 +83,7 @@ Status ForwardClient::Admit(ForwardRequest* request) {
 }
 
 void ForwardClient::Connect() {
-  auto stream = ClientStream::Create(connection_.ForCall(), {.method = kMethod, .handshake = context_->Handshake().SerializeAsString()},
+  auto stream = ClientStream::Create(connection_, {.method = kMethod, .handshake = context_->Handshake().SerializeAsString()},
                                      shared_from_this(), *context_->live);
   if (stream == nullptr) return;
   bool closed = false;
@@ -107,6 +110,7 @@ void ForwardClient::OnOpen() {
 // What is too late stays in the queue for OnDeadlines: it is not sent.
 void ForwardClient::Pump() {
   const MonotonicTime now = clock_.Now();
+  if (connection_.IsOutdated()) return Retire(now);
   std::optional<Queued> next;
   std::shared_ptr<ClientStream> stream;
   {
@@ -117,11 +121,24 @@ void ForwardClient::Pump() {
     queued_bytes_ -= in_time->bytes;
     next = std::move(*in_time);
     queue_.erase(in_time);
+    if (std::holds_alternative<broker::ForwardAppend>(next->request.operation)) appends_.insert(next->request.id);
     writing_ = true;
     stream = stream_;
   }
   next->request.timeout = next->deadline - now;
   stream->Write(EncodeForwardRequest(next->request));
+}
+
+void ForwardClient::Retire(MonotonicTime now) {
+  std::shared_ptr<ClientStream> stream;
+  {
+    MutexLock lock(mutex_);
+    if (state_ != State::kOpen) return;
+    if (!retire_by_) retire_by_ = now + kRetireWithin;
+    if (!appends_.empty() && now < *retire_by_) return;
+    stream = stream_;
+  }
+  stream->Abort(Status(Reason::kCancelled, "the connection is made anew, with new certificates"));
 }
 
 void ForwardClient::OnWritten() {
@@ -142,6 +159,10 @@ void ForwardClient::OnMessage(const grpc::ByteBuffer& message) {
     }
     return stream->Abort(answer.status());
   }
+  {
+    MutexLock lock(mutex_);
+    appends_.erase(answer->id);
+  }
   context_->sink.Post([from = context_->peer.id, answer = *std::move(answer)](broker::PeerSink& sink) mutable {
     sink.OnForwardAnswer(from, std::move(answer));
   });
@@ -158,6 +179,8 @@ void ForwardClient::OnClosed(const End& end) {
     MutexLock lock(mutex_);
     was_open = std::exchange(open_, false);
     stream_ = nullptr;
+    appends_.clear();
+    retire_by_.reset();
     writing_ = false;
     last_trouble_ = end.status.ok() ? "it ended the stream" : end.status.ToString();
     if (state_ != State::kClosed) state_ = State::kBroken;
@@ -240,6 +263,7 @@ void ForwardClient::OnDeadlines() {
     if (std::holds_alternative<broker::ForwardCancel>(part.request.operation)) continue;
     Refuse(part.request, NotReached(context_->peer, "its time ran out; last trouble: " + trouble));
   }
+  Pump();  // a stream that retires has nobody else to look at it
   WatchDeadlines();
 }
 

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <optional>
+#include <unordered_set>
 #include <vector>
 
 #include "server/broker/forward.h"
@@ -39,6 +41,8 @@ class ForwardClient final : public StreamEvents, public std::enable_shared_from_
   Status Admit(broker::ForwardRequest* request);
   void Connect();
   void Pump();
+  // Ends a stream whose certificates were replaced, once no append would lose its answer by that.
+  void Retire(MonotonicTime now);
   void Refuse(const broker::ForwardRequest& request, const Status& why);
   void OnOpen() override;
   void OnMessage(const grpc::ByteBuffer& message) override;
@@ -66,6 +70,8 @@ class ForwardClient final : public StreamEvents, public std::enable_shared_from_
   std::shared_ptr<ClientStream> stream_ FLOTILLA_GUARDED_BY(mutex_);
   std::deque<Queued> queue_ FLOTILLA_GUARDED_BY(mutex_);
   size_t queued_bytes_ FLOTILLA_GUARDED_BY(mutex_) = 0;
+  std::unordered_set<uint64_t> appends_ FLOTILLA_GUARDED_BY(mutex_);  // sent on this stream, and not answered
+  std::optional<MonotonicTime> retire_by_ FLOTILLA_GUARDED_BY(mutex_);
   std::string last_trouble_ FLOTILLA_GUARDED_BY(mutex_);
 };
 

@@ -203,7 +203,7 @@ void UnaryReceiver::Answer(Result<std::string> outcome) {
 }
 
 void UnaryReceiver::Abort(const Status& why) {
-  End(asked_ ? Status(Reason::kOutcomeUnknown, "this node stops before the call was answered") : why);
+  End(asked_ ? Status(Reason::kOutcomeUnknown, "the call ended before it was answered: " + std::string(why.message())) : why);
 }
 
 void HandshakeReceiver::OnMessage(const grpc::ByteBuffer& message) {

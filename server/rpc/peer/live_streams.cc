@@ -18,16 +18,25 @@ void LiveStreams::Leave(uint64_t number) {
   left_.NotifyAll();
 }
 
-void LiveStreams::Abort(const Status& why) {
+std::vector<std::shared_ptr<LiveStreams::Stream>> LiveStreams::Present() {
   std::vector<std::shared_ptr<Stream>> present;
+  MutexLock lock(mutex_);
+  for (const auto& [number, stream] : streams_) {
+    if (auto here = stream.lock()) present.push_back(std::move(here));
+  }
+  return present;
+}
+
+void LiveStreams::Abort(const Status& why) {
   {
     MutexLock lock(mutex_);
     closed_ = true;
-    for (const auto& [number, stream] : streams_) {
-      if (auto here = stream.lock()) present.push_back(std::move(here));
-    }
   }
-  for (const auto& stream : present) stream->Abort(why);
+  for (const auto& stream : Present()) stream->Abort(why);
+}
+
+void LiveStreams::LookAfterAll() {
+  for (const auto& stream : Present()) stream->LookAfter();
 }
 
 void LiveStreams::WaitUntilEmpty() {

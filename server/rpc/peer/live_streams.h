@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "storage/base/mutex.h"
 #include "storage/base/status.h"
@@ -24,6 +25,8 @@ class LiveStreams : public std::enable_shared_from_this<LiveStreams> {
     virtual ~Stream() = default;
     // Ends soon. Any thread; again does no harm.
     virtual void Abort(const Status& why) = 0;
+    // Ends if it may not go on. Any thread.
+    virtual void LookAfter() {}
   };
 
   // Its holder is counted until it goes away.
@@ -53,9 +56,11 @@ class LiveStreams : public std::enable_shared_from_this<LiveStreams> {
   // Lets nobody in any more.
   void Abort(const Status& why);
   void WaitUntilEmpty();
+  void LookAfterAll();
 
  private:
   void Leave(uint64_t number);
+  std::vector<std::shared_ptr<Stream>> Present();
 
   Mutex mutex_;
   ConditionVariable left_;

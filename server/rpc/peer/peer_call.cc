@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/rpc/byte_buffer.h"
 
 namespace flotilla::rpc {
@@ -11,9 +12,8 @@ namespace flotilla::rpc {
 void PeerCall::Begin(std::shared_ptr<Connection> connection, Request request, broker::PeerDone done, const SinkPost& sink,
                      LiveStreams& live) {
   const ClientStream::Call call{.method = request.method, .timeout = request.timeout};
-  const std::shared_ptr<grpc::Channel> channel = connection->ForCall();
   std::shared_ptr<PeerCall> self(new PeerCall(std::move(connection), std::move(request), std::move(done), sink));
-  const auto stream = ClientStream::Create(channel, call, self, live);
+  const auto stream = ClientStream::Create(*self->connection_, call, self, live);
   if (stream == nullptr) return;
   self->stream_ = stream;
   stream->Begin();
@@ -37,7 +37,8 @@ void PeerCall::OnClosed(const End& end) {
 
 Result<std::string> PeerCall::Outcome(const End& end) {
   if (end.status.ok() && response_) return *std::move(response_);
-  if (end.answered) return end.status;
+  // Trouble with a node's certificate is none of the client whose call this may be.
+  if (end.answered && RefusalOf(end.status) != Refusal::kUnauthenticated) return end.status;
   const std::string why = end.status.ok() ? "it answered without a response" : std::string(end.status.message());
   const std::string what = request_.method + " at " + request_.address;
   if (!end.opened) return Status(Reason::kNoLeader, what + " was not reached, nothing was done: " + why);

@@ -29,7 +29,16 @@ struct PeerLimits {
   Duration backoff_max = std::chrono::seconds(1);
   // A peer whose connection breaks again and again is told of in the log so often.
   Duration log_interval = std::chrono::seconds(10);
+  // Calls at the peer port at a time, some 20 KiB each: as many as at the client port, because most are clients' long polls.
+  size_t calls_max = 32'768;
+  // What a call at the peer port gets for its first message.
+  Duration first_message_max = std::chrono::seconds(30);
 };
+
+// Calls that one connection may begin at once. More than a client may: a node forwards for all of its clients.
+inline constexpr size_t kPeerBurstCallsMax = 4'000;
+// Calls that a connection may give up before their first message, beyond those that had one. A node that stood still finds some.
+inline constexpr size_t kPeerEmptyCallsMax = 1'000;
 
 // Connections at the peer port: 31 other nodes with five each, those that break and come again, and tools.
 inline constexpr size_t kPeerConnectionsMax = 1'000;
@@ -37,6 +46,9 @@ inline constexpr size_t kPeerConnectionsMax = 1'000;
 // What gRPC may hold of messages that are not complete, and for connections. Thirty peers that send their largest at once need half
 // of it.
 inline constexpr size_t kPeerReceivedBytesMax = 1024 * limits::kMiB;
+
+// Above that half the connections that hold most are broken off, before gRPC ends streams whoever they belong to.
+inline constexpr size_t kPeerIncompleteBytesMax = kPeerReceivedBytesMax / 2;
 
 // What gRPC lets through: the largest bundle, and the field around it.
 inline constexpr size_t kReceivedMessageBytesMax = limits::kPeerMessageBytesMax + limits::kMiB;

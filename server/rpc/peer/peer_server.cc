@@ -8,10 +8,12 @@
 
 #include <chrono>
 #include <string_view>
+#include <thread>
 #include <utility>
 #include <vector>
 
 #include "server/errors/refusal.h"
+#include "server/rpc/guard/intake.h"
 #include "server/rpc/peer/client_stream.h"
 #include "server/rpc/peer/inbound_calls.h"
 #include "server/rpc/peer/sink_post.h"
@@ -88,7 +90,8 @@ Status CheckCertificate(const grpc::CallbackServerContext& context) {
 
 class PeerService final : public grpc::CallbackGenericService {
  public:
-  PeerService(broker::PeerApi& api, const PeerLimits& bounds) : api_(api), limits_(bounds), live_(std::make_shared<LiveStreams>()) {}
+  PeerService(broker::PeerApi& api, const PeerLimits& bounds, PeerGuard& guard)
+      : api_(api), guard_(guard), limits_(bounds), live_(std::make_shared<LiveStreams>()) {}
 
   LiveStreams& live() { return *live_; }
   // The server starts now: gRPC promises that what was made before is there for all calls.
@@ -97,14 +100,14 @@ class PeerService final : public grpc::CallbackGenericService {
   grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override {
     ready_.Take();
     if (const Status certificate = CheckCertificate(*context); !certificate.ok()) {
-      return ServerStream::Begin(std::make_shared<RefusedCall>(*context), certificate, *live_);
+      return ServerStream::Begin(std::make_shared<RefusedCall>(*context), certificate, *live_, guard_);
     }
     const Route* route = Find(context->method());
     if (route == nullptr) {
-      return ServerStream::Begin(std::make_shared<RefusedCall>(*context), NotServed(context->method(), api_.Identity()), *live_);
+      return ServerStream::Begin(std::make_shared<RefusedCall>(*context), NotServed(context->method(), api_.Identity()), *live_, guard_);
     }
     const Status greeted = route->kind == Kind::kForward ? CheckHandshake(*context, api_) : Status();
-    return ServerStream::Begin(Make(*route, *context), greeted, *live_);
+    return ServerStream::Begin(Make(*route, *context), greeted, *live_, guard_);
   }
 
  private:
@@ -119,6 +122,7 @@ class PeerService final : public grpc::CallbackGenericService {
   }
 
   broker::PeerApi& api_;
+  PeerGuard& guard_;
   const PeerLimits limits_;
   const std::shared_ptr<LiveStreams> live_;
   HandOver ready_;
@@ -128,7 +132,8 @@ class PeerService final : public grpc::CallbackGenericService {
 
 class PeerServer::Running {
  public:
-  Running(broker::PeerApi& api, const PeerLimits& bounds) : api_(api), service_(api, bounds) {}
+  Running(broker::PeerApi& api, const PeerServerOptions& options)
+      : api_(api), guard_(options.check, options.limits), service_(api, options.limits, guard_) {}
 
   Status Listen(const PeerServerOptions& options) {
     grpc::ServerBuilder builder;
@@ -136,7 +141,8 @@ class PeerServer::Running {
                                                                  .connections_max = kPeerConnectionsMax,
                                                                  .advice = "this is the peer port, for nodes only",
                                                                  .tls = options.tls,
-                                                                 .silence_max = std::chrono::seconds(10)},
+                                                                 .silence_max = std::chrono::seconds(10),
+                                                                 .reads = guard_.reads()},
                                                                 options.credentials, &builder);
     if (!port.ok()) {
       return Status(Reason::kInvalidArgument, "cannot listen for peers on " + options.address + ": " +
@@ -146,7 +152,8 @@ class PeerServer::Running {
           .With("field", options.address);
     }
     port_ = *std::move(port);
-    builder.RegisterCallbackGenericService(&service_);
+    guard_.Begin(port_->connections());
+    Intake::Guard(guard_.connections(), kPeerBurstCallsMax, &builder, &service_);
     builder.SetResourceQuota(grpc::ResourceQuota("peers").Resize(kPeerReceivedBytesMax));
     builder.SetMaxReceiveMessageSize(static_cast<int>(kReceivedMessageBytesMax));
     // Peers ask after 5 seconds of silence whether we are there.
@@ -158,6 +165,7 @@ class PeerServer::Running {
     server_ = builder.BuildAndStart();
     if (server_ == nullptr) return Refuse(Refusal::kInternal, "gRPC does not start a server; its own log says why");
     port_->Start();
+    keeper_ = std::thread([this] { Keep(); });
     return {};
   }
 
@@ -166,6 +174,12 @@ class PeerServer::Running {
 
   void Stop() {
     if (server_ == nullptr) return;
+    {
+      const MutexLock lock(mutex_);
+      stopping_ = true;
+      stop_.NotifyAll();
+    }
+    keeper_.join();
     port_->Stop();
     service_.live().Abort(Status(Reason::kShuttingDown, "this node stops; ask another one"));
     // Calls that do not end, because their caller does not read, are cut off.
@@ -173,13 +187,30 @@ class PeerServer::Running {
     service_.live().WaitUntilEmpty();
     RunOn(api_.executor(), [] {});  // what was posted before has run
     server_ = nullptr;
+    guard_.End();
   }
 
  private:
+  void Keep() {
+    while (true) {
+      guard_.Look();
+      service_.live().LookAfterAll();
+      const MutexLock lock(mutex_);
+      if (!stopping_) stop_.WaitFor(mutex_, std::chrono::seconds(1));
+      if (stopping_) return;
+    }
+  }
+
   broker::PeerApi& api_;
+  PeerGuard guard_;
   PeerService service_;
   std::unique_ptr<ServerPort> port_;
   std::unique_ptr<grpc::Server> server_;
+
+  Mutex mutex_;
+  ConditionVariable stop_;
+  bool stopping_ FLOTILLA_GUARDED_BY(mutex_) = false;
+  std::thread keeper_;
 };
 
 PeerServer::PeerServer(std::unique_ptr<Running> running) : running_(std::move(running)) {}
@@ -187,7 +218,7 @@ PeerServer::PeerServer(std::unique_ptr<Running> running) : running_(std::move(ru
 PeerServer::~PeerServer() { Stop(); }
 
 Result<std::unique_ptr<PeerServer>> PeerServer::Start(PeerServerOptions options, broker::PeerApi& api) {
-  auto running = std::make_unique<Running>(api, options.limits);
+  auto running = std::make_unique<Running>(api, options);
   FLOTILLA_RETURN_IF_ERROR(running->Listen(options));
   return std::unique_ptr<PeerServer>(new PeerServer(std::move(running)));
 }

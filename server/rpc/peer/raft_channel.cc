@@ -74,7 +74,7 @@ RaftChannel::RaftChannel(std::shared_ptr<LinkContext> context, raft::Channel cha
 void RaftChannel::Open() { Connect(); }
 
 void RaftChannel::Connect() {
-  auto stream = ClientStream::Create(connection_.ForCall(), {.method = kMethod}, shared_from_this(), *context_->live);
+  auto stream = ClientStream::Create(connection_, {.method = kMethod}, shared_from_this(), *context_->live);
   if (stream == nullptr) return;
   bool closed = false;
   {
@@ -192,7 +192,8 @@ void RaftChannel::OnClosed(const End& end) {
   if (closed) return;
   if (!was_accepted) connection_.NotTaken();
   context_->log.Down(name_, was_accepted, why);
-  if (was_accepted && channel_ != raft::Channel::kSnapshot) {
+  // A certificate that was renewed is no reason for elections: the next attempt has the new one.
+  if (was_accepted && channel_ != raft::Channel::kSnapshot && RefusalOf(why) != Refusal::kUnauthenticated) {
     context_->sink.Post([node = context_->peer.id](broker::PeerSink& sink) { sink.OnUnreachable(node); });
   }
   WaitForNext(delay);

@@ -10,21 +10,28 @@
 
 namespace flotilla::rpc {
 
-grpc::ServerGenericBidiReactor* ServerStream::Begin(const std::shared_ptr<ServerStream>& stream, const Status& why, LiveStreams& live) {
+grpc::ServerGenericBidiReactor* ServerStream::Begin(const std::shared_ptr<ServerStream>& stream, const Status& why, LiveStreams& live,
+                                                    PeerGuard& guard) {
   stream->self_ = stream;
+  const Status admitted = stream->visit_.emplace(guard, stream->context_).Admit();
   stream->ticket_ = live.Enter(stream);
   if (!stream->ticket_.valid()) {
     stream->End(Status(Reason::kShuttingDown, "this node stops; ask another one"));
-  } else if (!why.ok()) {
-    stream->End(why);
+  } else if (!admitted.ok() || !why.ok()) {
+    stream->End(admitted.ok() ? why : admitted);
   } else {
-    stream->begun_ = true;
     stream->OnBegin();
     stream->context_.AddInitialMetadata(kOpenMetadata, "1");
     stream->StartSendInitialMetadata();
     stream->ReadNext();
+    stream->begun_ = true;
   }
   return stream->Made();
+}
+
+void ServerStream::LookAfter() {
+  if (!begun_) return;
+  if (const Status welcome = visit_->Check(); !welcome.ok()) Abort(welcome);
 }
 
 void ServerStream::ReadNext() {
@@ -134,14 +141,19 @@ void ServerStream::FinishNow() {
 
 void ServerStream::WhenRead(bool ok) {
   if (!ok) return OnHalfClose();
+  visit_->Arrived(received_.Length());
   OnMessage(received_);
 }
 
-void ServerStream::WhenCancelled() { End(Status(Reason::kCancelled, "the caller is gone")); }
+void ServerStream::WhenCancelled() {
+  cancelled_ = true;
+  End(Status(Reason::kCancelled, "the caller is gone"));
+}
 
 void ServerStream::WhenDone() {
   const std::shared_ptr<ServerStream> self = std::move(self_);
   if (begun_) OnOver();
+  visit_->Leave(cancelled_);
   ticket_ = {};
 }
 

@@ -14,6 +14,7 @@
 
 #include "server/rpc/ordered_reactor.h"
 #include "server/rpc/peer/live_streams.h"
+#include "server/rpc/peer/peer_guard.h"
 #include "server/rpc/wire_writer.h"
 
 namespace flotilla::rpc {
@@ -21,9 +22,11 @@ namespace flotilla::rpc {
 class ServerStream : public OrderedServerReactor, public LiveStreams::Stream, public std::enable_shared_from_this<ServerStream> {
  public:
   // What gRPC is given. `why` not OK: the call ends so.
-  static grpc::ServerGenericBidiReactor* Begin(const std::shared_ptr<ServerStream>& stream, const Status& why, LiveStreams& live);
+  static grpc::ServerGenericBidiReactor* Begin(const std::shared_ptr<ServerStream>& stream, const Status& why, LiveStreams& live,
+                                               PeerGuard& guard);
 
   void Abort(const Status& why) override { End(why); }
+  void LookAfter() final;
 
  protected:
   explicit ServerStream(grpc::CallbackServerContext& context) : context_(context) {}
@@ -61,7 +64,9 @@ class ServerStream : public OrderedServerReactor, public LiveStreams::Stream, pu
 
   LiveStreams::Ticket ticket_;  // until WhenDone: the broker may keep what holds us for longer
   std::shared_ptr<ServerStream> self_;
-  bool begun_ = false;
+  std::optional<PeerGuard::Visit> visit_;  // from Begin on
+  std::atomic<bool> begun_ = false;
+  std::atomic<bool> cancelled_ = false;
   grpc::CallbackServerContext& context_;
   grpc::ByteBuffer received_;
   grpc::ByteBuffer sent_;

@@ -76,6 +76,15 @@ TEST_F(KeyFilesTest, EverythingThatIsWrongIsNamed) {
                                                   HasSubstr("tls.key may be read by everybody")));
 }
 
+TEST_F(KeyFilesTest, AGroupMayReadAKeyAndEverybodyMayNot) {
+  for (const mode_t mode : {0400U, 0440U, 0600U, 0640U}) {
+    ASSERT_EQ(::chmod(files_.key.c_str(), mode), 0);
+    EXPECT_THAT(Problems(Use::kPeers), IsEmpty()) << mode;
+  }
+  ASSERT_EQ(::chmod(files_.key.c_str(), 0644), 0);
+  EXPECT_THAT(Problems(Use::kPeers), ElementsAre("tls.key may be read by everybody on this machine (mode 0644); chmod o= takes that away"));
+}
+
 TEST_F(KeyFilesTest, AClientsCertificateIsNoneOfANode) {
   Put(Make({.name = "app"}));
   EXPECT_THAT(Problems(Use::kPeers), ElementsAre(HasSubstr("tls.cert is a certificate for clients, not for a node")));

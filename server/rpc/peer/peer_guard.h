@@ -1,0 +1,61 @@
+// What bounds the peer port, with the parts that bound the client port (server/rpc/guard), and who may stay on it. Any thread.
+#pragma once
+
+#include <grpcpp/security/auth_context.h>
+#include <grpcpp/server_context.h>
+
+#include <atomic>
+#include <memory>
+
+#include "server/rpc/credentials.h"
+#include "server/rpc/guard/connections.h"
+#include "server/rpc/guard/incomplete_requests.h"
+#include "server/rpc/peer/peer_limits.h"
+
+namespace flotilla::rpc {
+
+class PeerGuard {
+ public:
+  // One call, from when gRPC hands it over until Leave.
+  class Visit {
+   public:
+    Visit(PeerGuard& guard, const grpc::CallbackServerContext& context);
+
+    // Whether the call is taken: OVERLOADED, and what Check says.
+    Status Admit() const;
+    // Whether it may go on. UNAUTHENTICATED: its certificate no longer counts. DEADLINE_EXCEEDED: its first message does not come.
+    Status Check() const;
+    void Arrived(size_t bytes);
+    // `given_up`: by the caller.
+    void Leave(bool given_up);
+
+   private:
+    PeerGuard& guard_;
+    Connections::Row& connection_;
+    const std::shared_ptr<const grpc::AuthContext> caller_;
+    const MonotonicTime began_;
+    const bool has_room_;
+    std::atomic<bool> heard_{false};
+  };
+
+  // `check` may be null.
+  PeerGuard(CertificateCheck check, const PeerLimits& bounds);
+
+  Connections& connections() { return connections_; }
+  std::shared_ptr<ReadListener> reads() const { return incomplete_; }
+  // Before the first connection is handed on; `port` is not touched after End.
+  void Begin(ConnectionPort& port);
+  void End() { incomplete_->End(); }
+  // Once a second, on one thread.
+  void Look();
+
+ private:
+  const CertificateCheck check_;
+  const PeerLimits limits_;
+  const SystemClock clock_;
+  Connections connections_;
+  const std::shared_ptr<IncompleteRequests> incomplete_;
+  std::atomic<size_t> calls_{0};
+};
+
+}  // namespace flotilla::rpc
