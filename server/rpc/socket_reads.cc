@@ -1,13 +1,18 @@
 #include "server/rpc/socket_reads.h"
 
+#include <netinet/in.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
 #include <atomic>
+#include <cerrno>
 #include <utility>
 
+#include "server/rpc/sockets.h"
 #include "storage/base/mutex.h"
 
 namespace flotilla::rpc {
@@ -47,16 +52,59 @@ Slot* FindOrMake(int fd) {
   return Find(fd);
 }
 
-void Count(int fd, size_t bytes) {
-  Slot* slot = Find(fd);
-  if (slot == nullptr || !slot->counted.load(std::memory_order_acquire)) return;
-  slot->bytes.fetch_add(bytes, std::memory_order_relaxed);
-  std::shared_ptr<ReadListener> listener;
-  {
-    const MutexLock lock(slot->mutex);
-    listener = slot->listener;
+std::shared_ptr<ReadListener> ListenerOf(Slot* slot) {
+  if (slot == nullptr || !slot->counted.load(std::memory_order_acquire)) return nullptr;
+  const MutexLock lock(slot->mutex);
+  return slot->listener;
+}
+
+// gRPC waits for edges, and would never come back to bytes that it was told of once. Linux tells of them again when this option is set.
+void AnnounceAgain(int fd) { SetOption(fd, SOL_SOCKET, SO_RCVLOWAT, 1); }
+
+// Kernels before 4.18 do not, and what only imitates Linux may not. Tried with a socket on loopback that is connected to itself.
+bool KernelAnnouncesAgain() {
+  const Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const Descriptor epoll(::epoll_create1(EPOLL_CLOEXEC));
+  sockaddr_in own{.sin_family = AF_INET, .sin_port = 0, .sin_addr = {htonl(INADDR_LOOPBACK)}, .sin_zero = {}};
+  auto* const address = reinterpret_cast<sockaddr*>(&own);
+  socklen_t size = sizeof own;
+  if (::bind(socket.get(), address, size) != 0 || ::getsockname(socket.get(), address, &size) != 0) return false;
+  if (::connect(socket.get(), address, size) != 0 && errno != EINPROGRESS) return false;
+  epoll_event event{.events = EPOLLIN | EPOLLET, .data = {}};
+  if (::send(socket.get(), "?", 1, MSG_NOSIGNAL) != 1 || ::epoll_ctl(epoll.get(), EPOLL_CTL_ADD, socket.get(), &event) != 0) return false;
+  if (::epoll_wait(epoll.get(), &event, 1, /*timeout=*/100) != 1) return false;
+  AnnounceAgain(socket.get());
+  return ::epoll_wait(epoll.get(), &event, 1, /*timeout=*/0) == 1;
+}
+
+// False: it is read now.
+bool PutOff(int fd) {
+  constexpr int kAlwaysReadBytes = 2048;  // a ping, a heartbeat, a small request
+  static const bool possible = KernelAnnouncesAgain();
+  int unread = 0;
+  if (!possible || ::ioctl(fd, FIONREAD, &unread) != 0 || unread <= kAlwaysReadBytes) return false;
+  // The number of a closed connection may stand for another kind of socket by now.
+  int protocol = 0;
+  socklen_t size = sizeof protocol;
+  if (::getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0 || protocol != IPPROTO_TCP) return false;
+  AnnounceAgain(fd);
+  return true;
+}
+
+ssize_t Receive(int fd, msghdr* message, int flags) {
+  Slot* const slot = Find(fd);
+  const std::shared_ptr<ReadListener> listener = ListenerOf(slot);
+  if (listener != nullptr && listener->IsBehind() && PutOff(fd)) {
+    errno = EAGAIN;
+    return -1;
   }
-  if (listener != nullptr) listener->OnRead(bytes);
+  if (current_read.fd != fd) current_read = {.fd = fd};
+  const auto got = static_cast<ssize_t>(::syscall(SYS_recvmsg, fd, message, flags));
+  if (got > 0 && listener != nullptr) {
+    slot->bytes.fetch_add(static_cast<size_t>(got), std::memory_order_relaxed);
+    listener->OnRead(static_cast<size_t>(got));
+  }
+  return got;
 }
 
 }  // namespace
@@ -89,10 +137,4 @@ uint64_t BytesRead(int fd) {
 }  // namespace flotilla::rpc
 
 // The one that libgrpc finds: it is linked dynamically, and what the program itself has comes first.
-extern "C" ssize_t recvmsg(int fd, msghdr* message, int flags) {
-  flotilla::rpc::CurrentRead& read = flotilla::rpc::ThisThreadsRead();
-  if (read.fd != fd) read = {.fd = fd};
-  const auto got = static_cast<ssize_t>(::syscall(SYS_recvmsg, fd, message, flags));
-  if (got > 0) flotilla::rpc::Count(fd, static_cast<size_t>(got));
-  return got;
-}
+extern "C" ssize_t recvmsg(int fd, msghdr* message, int flags) { return flotilla::rpc::Receive(fd, message, flags); }

@@ -25,6 +25,9 @@ class ReadListener {
   // On the reading thread, in the middle of what gRPC does: what takes long here slows down who sends. May still come just after
   // StopCounting.
   virtual void OnRead(size_t bytes) = 0;
+  // Likewise, before a read. While it is true, a connection with much to read is told to have nothing and goes to the end of epoll's
+  // line: its bytes stay in the kernel, and the reading thread is free for what it has read before.
+  virtual bool IsBehind() const { return false; }
 };
 
 // Any thread. From now on what is read from the descriptor is counted, from 0 on, and told to `listener`.

@@ -11,7 +11,7 @@ from flotilla.v1 import cluster_pb2, consume_pb2, produce_pb2, records_pb2
 from scene import main
 
 RST = struct.pack(">I", 8)  # CANCEL
-FLOOD_BYTES_MAX = 512 << 20  # of ten connections, whose calls cost some 20 KiB each until they are noticed; 450 MiB were seen
+FLOOD_BYTES_MAX = 256 << 20  # half of what the fifty thousand calls would take
 
 
 class CancelTest(AbuseTest):

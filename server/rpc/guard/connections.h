@@ -76,6 +76,9 @@ class Connections {
   // Once for each call, at the latest when it leaves: it takes no (further) request. `whole`: its last one has arrived.
   static void ReceivingEnded(Row& row, bool whole);
   size_t count() const;
+  // Calls that gRPC has taken off all connections and not handed over yet; the intake counts them. Shared with readers, which may come
+  // late.
+  const std::shared_ptr<std::atomic<int>>& calls_waiting() const { return calls_waiting_; }
   // The connection with this descriptor, which is open.
   void BreakOff(int fd) {
     if (port_ != nullptr) port_->BreakOff(PeerOf(fd), kFlood);
@@ -111,6 +114,7 @@ class Connections {
   ConnectionPort* port_ = nullptr;
   std::atomic<size_t> empty_calls_lately_{0};  // likewise
   int looks_ = 0;
+  const std::shared_ptr<std::atomic<int>> calls_waiting_ = std::make_shared<std::atomic<int>>(0);
 
   mutable Mutex mutex_;
   std::unordered_map<std::string, std::unique_ptr<Row>> rows_ FLOTILLA_GUARDED_BY(mutex_);  // by peer

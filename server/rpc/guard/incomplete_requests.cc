@@ -17,6 +17,8 @@ using flotilla::limits::kMiB;
 constexpr int64_t kLookBytes = 16 * kMiB;
 // Of a connection that seems to hold so much it is asked what its client took: whoever reads a lot sends a little all the time.
 constexpr uint64_t kMuch = kMiB;
+// With so many calls not handed over the port is behind: some milliseconds of work.
+constexpr int kCallsWaitingMax = 256;
 // Until there is so much room again, or looks and cuts would follow each other.
 constexpr uint64_t Room(uint64_t bytes_max) { return bytes_max / 4; }
 
@@ -39,6 +41,8 @@ void IncompleteRequests::OnRead(size_t bytes) {
   const MutexLock lock(mutex_);
   if (much_since_the_last_look()) LookAtAll();  // or another thread just did
 }
+
+bool IncompleteRequests::IsBehind() const { return calls_waiting_->load(std::memory_order_relaxed) >= kCallsWaitingMax; }
 
 void IncompleteRequests::Look() {
   const MutexLock lock(mutex_);

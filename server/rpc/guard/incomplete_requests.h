@@ -42,6 +42,7 @@ class IncompleteRequests final : public ReadListener {
 
   // ReadListener
   void OnRead(size_t bytes) override;
+  bool IsBehind() const override;
 
  private:
   struct Connection {
@@ -61,6 +62,7 @@ class IncompleteRequests final : public ReadListener {
   const uint64_t bytes_max_;
   Connections& connections_;
   const Clock& clock_;
+  const std::shared_ptr<const std::atomic<int>> calls_waiting_ = connections_.calls_waiting();
 
   std::atomic<uint64_t> read_{0};
   std::atomic<uint64_t> arrived_{0};

@@ -4,13 +4,14 @@
 #include <thread>
 #include <utility>
 
+#include "server/rpc/ordered_reactor.h"
 #include "server/rpc/socket_reads.h"
 
 namespace flotilla::rpc {
 namespace {
 
 // Calls that gRPC has taken off connections and not handed to us. Above that whoever takes more off is slowed down.
-constexpr size_t kCallsWaitingMax = 1'000;
+constexpr int kCallsWaitingBeforePause = 4'000;
 constexpr auto kCallsWaitingPause = std::chrono::milliseconds(1);
 // gRPC makes all calls of one read before it tells of the first. A call is some 100 bytes, and gRPC would read up to 4 MiB at once.
 constexpr int kReadBytesMax = 64 * 1024;
@@ -23,6 +24,25 @@ void NoteHandOver() {
   ThisThreadsRead().calls = 0;
 }
 
+class UnknownCall final : public OrderedServerReactor {
+ public:
+  UnknownCall(Connections& connections, const grpc::CallbackServerContext& context)
+      : connections_(connections), row_(connections.Enter(context.peer())) {
+    Finish(grpc::Status(grpc::StatusCode::UNIMPLEMENTED, ""));
+  }
+
+ private:
+  void WhenCancelled() override { connections_.NoRequest(row_, /*late=*/false); }
+  void WhenDone() override {
+    Connections::ReceivingEnded(row_, /*whole=*/false);
+    Connections::Leave(row_);
+    delete this;
+  }
+
+  Connections& connections_;
+  Connections::Row& row_;
+};
+
 }  // namespace
 
 class Intake::Context final : public grpc::CallbackServerContext {
@@ -31,7 +51,7 @@ class Intake::Context final : public grpc::CallbackServerContext {
   ~Context() override { Took(); }
 
   void Took() {
-    if (!std::exchange(taken_, true)) intake_.waiting_.fetch_sub(1, std::memory_order_relaxed);
+    if (!std::exchange(taken_, true)) intake_.connections_.calls_waiting()->fetch_sub(1, std::memory_order_relaxed);
   }
 
  private:
@@ -52,14 +72,14 @@ void Intake::Took(grpc::CallbackServerContext* context) {
 }
 
 void Intake::Arrive() {
-  const size_t waiting = waiting_.fetch_add(1, std::memory_order_relaxed);
+  const int waiting = connections_.calls_waiting()->fetch_add(1, std::memory_order_relaxed);
   if (hands_calls_over) {
     CurrentRead& read = ThisThreadsRead();
     if (++read.calls > burst_calls_max_ && read.fd >= 0) {
       read.calls = 0;
       connections_.BreakOff(read.fd);
     }
-  } else if (waiting >= kCallsWaitingMax) {
+  } else if (waiting >= kCallsWaitingBeforePause) {
     std::this_thread::sleep_for(kCallsWaitingPause);
   }
 }
@@ -79,8 +99,8 @@ void Intake::Release(grpc::CallbackServerContext* context) { delete dynamic_cast
 
 grpc::ServerGenericBidiReactor* Intake::CreateReactor(grpc::GenericCallbackServerContext* context) {
   NoteHandOver();
-  waiting_.fetch_sub(1, std::memory_order_relaxed);
-  return by_name_ != nullptr ? by_name_->CreateReactor(context) : CallbackGenericService::CreateReactor(context);
+  connections_.calls_waiting()->fetch_sub(1, std::memory_order_relaxed);
+  return by_name_ != nullptr ? by_name_->CreateReactor(context) : (new UnknownCall(connections_, *context))->Made();
 }
 
 }  // namespace flotilla::rpc

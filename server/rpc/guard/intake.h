@@ -3,18 +3,17 @@
 // gRPC 1.51 takes calls off a connection on whichever thread finds it readable, and reads on while there is something to read. What it
 // has not handed over waits in memory, some 20 KiB for each call, without a limit: a client that resets what it begins may always
 // begin the next one, and as long as it does a thread that reads it hands nothing over. gRPC asks here for the context of each call
-// that it takes off a connection, on that thread:
+// that it takes off a connection, on that thread, so they are counted. While many wait, reads are put off (ReadListener::IsBehind). Where
+// that does not suffice:
 //
-// - one that hands calls over, too, and has taken off more than a connection may have open without handing one over reads such a
+// - a thread that hands calls over, too, and has taken off more than a connection may have open without handing one over reads such a
 //   client: the connection is broken off;
-// - any other one is slowed down while too many wait.
+// - any other thread is slowed down.
 #pragma once
 
 #include <grpcpp/generic/async_generic_service.h>
 #include <grpcpp/server_builder.h>
 #include <grpcpp/server_context.h>
-
-#include <atomic>
 
 #include "server/rpc/guard/connections.h"
 
@@ -47,7 +46,6 @@ class Intake final : public grpc::ContextAllocator, private grpc::CallbackGeneri
   Connections& connections_;
   const size_t burst_calls_max_;
   grpc::CallbackGenericService* const by_name_;
-  std::atomic<size_t> waiting_{0};  // calls that have arrived and were not handed over yet
 };
 
 }  // namespace flotilla::rpc

@@ -55,9 +55,12 @@ void PeerGuard::Visit::Arrived(size_t bytes) {
   guard_.incomplete_->Arrived(bytes);
 }
 
-void PeerGuard::Visit::Leave(bool given_up) {
-  if (given_up && !heard_) guard_.connections_.NoRequest(connection_, /*late=*/false);
-  Connections::ReceivingEnded(connection_, /*whole=*/heard_ && !given_up);
+void PeerGuard::Visit::Closed() {
+  if (!closed_.exchange(true) && !heard_) guard_.connections_.NoRequest(connection_, /*late=*/false);
+}
+
+void PeerGuard::Visit::Leave() {
+  Connections::ReceivingEnded(connection_, /*whole=*/heard_ && !closed_);
   Connections::Leave(connection_);
   guard_.calls_.fetch_sub(1, std::memory_order_relaxed);
 }

@@ -26,8 +26,9 @@ class PeerGuard {
     // Whether it may go on. UNAUTHENTICATED: its certificate no longer counts. DEADLINE_EXCEEDED: its first message does not come.
     Status Check() const;
     void Arrived(size_t bytes);
-    // `given_up`: by the caller.
-    void Leave(bool given_up);
+    // The caller sends no more, or is gone. May be called again.
+    void Closed();
+    void Leave();
 
    private:
     PeerGuard& guard_;
@@ -36,6 +37,7 @@ class PeerGuard {
     const MonotonicTime began_;
     const bool has_room_;
     std::atomic<bool> heard_{false};
+    std::atomic<bool> closed_{false};
   };
 
   // `check` may be null.

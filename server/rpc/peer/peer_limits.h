@@ -38,7 +38,7 @@ struct PeerLimits {
 // Calls that one connection may begin at once. More than a client may: a node forwards for all of its clients.
 inline constexpr size_t kPeerBurstCallsMax = 4'000;
 // Calls that a connection may give up before their first message, beyond those that had one. A node that stood still finds some.
-inline constexpr size_t kPeerEmptyCallsMax = 1'000;
+inline constexpr size_t kPeerEmptyCallsMax = 500;
 
 // Connections at the peer port: 31 other nodes with five each, those that break and come again, and tools.
 inline constexpr size_t kPeerConnectionsMax = 1'000;

@@ -140,20 +140,23 @@ void ServerStream::FinishNow() {
 }
 
 void ServerStream::WhenRead(bool ok) {
-  if (!ok) return OnHalfClose();
+  if (!ok) {
+    visit_->Closed();
+    return OnHalfClose();
+  }
   visit_->Arrived(received_.Length());
   OnMessage(received_);
 }
 
 void ServerStream::WhenCancelled() {
-  cancelled_ = true;
+  visit_->Closed();
   End(Status(Reason::kCancelled, "the caller is gone"));
 }
 
 void ServerStream::WhenDone() {
   const std::shared_ptr<ServerStream> self = std::move(self_);
   if (begun_) OnOver();
-  visit_->Leave(cancelled_);
+  visit_->Leave();
   ticket_ = {};
 }
 

@@ -66,7 +66,6 @@ class ServerStream : public OrderedServerReactor, public LiveStreams::Stream, pu
   std::shared_ptr<ServerStream> self_;
   std::optional<PeerGuard::Visit> visit_;  // from Begin on
   std::atomic<bool> begun_ = false;
-  std::atomic<bool> cancelled_ = false;
   grpc::CallbackServerContext& context_;
   grpc::ByteBuffer received_;
   grpc::ByteBuffer sent_;

@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
+#include <sys/epoll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -264,6 +265,33 @@ TEST_F(ListenerTest, WhoeverHasADescriptorAgainIsNotTakenForWhoHadIt) {
   ASSERT_EQ(reads.size(), 1U);
   EXPECT_EQ(reads[0].peer, PeerOf(descriptor));
   EXPECT_FALSE(listener_->IsOpen(before)) << "or it would be for ever: nobody looks for it any more";
+}
+
+TEST_F(ListenerTest, AReadThatIsPutOffIsAnnouncedAgain) {
+  struct Reader final : ReadListener {
+    void OnRead(size_t /*bytes*/) override {}
+    bool IsBehind() const override { return behind; }
+    bool behind = true;
+  };
+  const auto reader = std::make_shared<Reader>();
+  reads_ = reader;
+  Open(1);
+  std::array<char, 4096> bytes{};
+  ASSERT_EQ(::send(Connect(), bytes.data(), bytes.size(), 0), 4096);
+  ASSERT_TRUE(Soon([&] { return taken().size() == 1; }));
+  const int epoll = clients_.emplace_back(::epoll_create1(0));
+  epoll_event event{.events = EPOLLIN | EPOLLET, .data = {}};
+  ASSERT_EQ(::epoll_ctl(epoll, EPOLL_CTL_ADD, taken()[0], &event), 0);
+  ASSERT_EQ(::epoll_wait(epoll, &event, 1, 10'000), 1);
+
+  iovec into{.iov_base = bytes.data(), .iov_len = bytes.size()};
+  msghdr message{};
+  message.msg_iov = &into;
+  message.msg_iovlen = 1;
+  EXPECT_EQ(::recvmsg(taken()[0], &message, 0), -1);
+  EXPECT_EQ(::epoll_wait(epoll, &event, 1, 0), 1);
+  reader->behind = false;
+  EXPECT_EQ(::recvmsg(taken()[0], &message, 0), 4096);
 }
 
 TEST_F(ListenerTest, ManyRefusedConnectionsDoNotHoldUpTheNextOne) {
