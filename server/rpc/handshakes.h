@@ -16,8 +16,8 @@ namespace flotilla::rpc {
 
 struct HandshakeLimits {
   size_t count_max = 512;
-  // After so long a connection gives way to one that waits: several round trips around the world.
-  Duration turn = std::chrono::seconds(2);
+  // After so long a connection gives way to one that waits: three round trips around the world, and half of what our clients wait.
+  Duration turn = std::chrono::seconds(1);
   // gRPC has closed it by then, unless the handshake was done.
   Duration time_max = std::chrono::seconds(10);
 };
