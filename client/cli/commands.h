@@ -26,10 +26,16 @@ void AddGroupSkipCommand(CLI::App& group, Session& session);
 void AddProduceCommand(CLI::App& app, Session& session);
 void AddConsumeCommand(CLI::App& app, Session& session);
 void AddKeyCommands(CLI::App& app, Session& session);
+void AddLockCommands(CLI::App& app, Session& session);
+void AddKvCommands(CLI::App& app, Session& session);
 void AddPerfCommands(CLI::App& app, Session& session);
 void AddCallCommand(CLI::App& app, Session& session);
 void AddCertCommands(CLI::App& app, Session& session);
 void AddProfileCommands(CLI::App& app, Session& session);
+void AddUserCommands(CLI::App& app, Session& session);
+void AddAclCommands(CLI::App& app, Session& session);
+void AddAuthCommands(CLI::App& app, Session& session);
+void AddQuotaCommands(CLI::App& app, Session& session);
 void AddVersionCommand(CLI::App& app, Session& session);
 void AddCompletionCommand(CLI::App& app, Session& session);
 

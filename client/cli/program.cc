@@ -17,9 +17,10 @@ namespace {
 
 using AddCommands = void (*)(CLI::App&, Session&);
 // In the order in which help shows them.
-constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,    AddTopicCommands,     AddPartitionCommands, AddGroupCommands,
-                                     AddProduceCommand,  AddConsumeCommand,  AddKeyCommands,       AddPerfCommands,      AddCallCommand,
-                                     AddCertCommands,    AddProfileCommands, AddCompletionCommand, AddVersionCommand};
+constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,   AddTopicCommands, AddPartitionCommands, AddGroupCommands,
+                                     AddProduceCommand,  AddConsumeCommand, AddKeyCommands,   AddLockCommands,      AddKvCommands,
+                                     AddPerfCommands,    AddCallCommand,    AddCertCommands,  AddProfileCommands,   AddUserCommands,
+                                     AddAclCommands,     AddAuthCommands,   AddQuotaCommands, AddCompletionCommand, AddVersionCommand};
 
 void AddGlobalOptions(CLI::App& app, GlobalOptions& options) {
   app.add_option("-b,--brokers", options.brokers, "Brokers to start from, HOST[:PORT],...; one that is dead does no harm")
@@ -132,6 +133,7 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
 
 int RunProgram(const std::vector<std::string>& arguments, const Surroundings& surroundings) {
   Session session(surroundings);
+  session.arguments = arguments;
   return session.End(ParseAndRun(arguments, surroundings, session));
 }
 

@@ -109,8 +109,10 @@ ProducerCore::ProducerCore(Client& client, const ProducerOptions& options, int32
 ProducerCore::~ProducerCore() = default;
 
 std::unique_ptr<ProducerCore::Lane> ProducerCore::NewLane(size_t partition) const {
-  const ProduceLaneOptions lane{
-      .partition = static_cast<int32_t>(partition), .idempotent = options_.idempotent, .in_flight_max = options_.in_flight_max};
+  const ProduceLaneOptions lane{.partition = static_cast<int32_t>(partition),
+                                .idempotent = options_.idempotent,
+                                .in_flight_max = options_.in_flight_max,
+                                .wait_for_disk = options_.wait_for_disk};
   return std::make_unique<Lane>(lane, identity_);
 }
 
@@ -477,7 +479,10 @@ std::vector<Bytes> ProducerCore::Encode(Outgoing what) const {
   what.batch.codec = what.records->codec();
   what.batch.content = what.records->content();
   what.batch.crc32c = what.records->crc32c();
-  const ProduceTarget target{.topic = options_.topic, .partition = what.partition, .acks = static_cast<int>(options_.acks)};
+  const ProduceTarget target{.topic = options_.topic,
+                             .partition = what.partition,
+                             .acks = static_cast<int>(options_.acks),
+                             .fence = options_.fence ? &*options_.fence : nullptr};
   return EncodeProduce(what.correlation_id, target, what.batch);
 }
 

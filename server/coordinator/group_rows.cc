@@ -2,6 +2,7 @@
 #include <optional>
 
 #include "server/coordinator/group.h"
+#include "server/coordinator/limits.h"
 
 namespace flotilla::coordinator {
 namespace {
@@ -62,10 +63,12 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     row.set_careful_until(partition.careful_until.value());
     row.set_lost_deliveries(partition.lost_deliveries);
     row.set_epoch(partition.epoch);
+    row.set_read_since_ms(partition.read_since_ms);
   }
   for (const std::string& id : changed_gone_) {
     const auto found = gone_.find(id);
     if (found == gone_.end()) continue;  // whoever replays it forgets it by itself
+    if (static_cast<size_t>(change.gone_size()) == limits::kGoneWrittenMax) break;
     internal::v1::GoneMember& row = *change.add_gone();
     row.set_member(id);
     row.set_replaced_by(found->second.replaced_by);
@@ -106,6 +109,7 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
     partition.careful_until = Offset{row.careful_until()};
     partition.lost_deliveries = row.lost_deliveries();
     partition.epoch = row.epoch();
+    partition.read_since_ms = row.read_since_ms();
   }
   for (const internal::v1::GoneMember& row : change.gone()) {
     gone_[row.member()] = {.replaced_by = row.replaced_by(), .until_ms = row.until_ms()};

@@ -23,6 +23,17 @@ SequencedBatch SequenceOf(const ProduceCall& call) {
   return {.producer = call.producer, .count = call.batch.summary.records, .after = call.after};
 }
 
+bool OnlyDeletes(const PreparedBatch& batch) {
+  for (RecordWalk walk(batch.records.view()); walk.Next();) {
+    if (walk.record().has_value) return false;
+  }
+  return true;
+}
+
+Need NeedOf(const PreparedBatch& batch, const PartitionConfig& config) {
+  return config.vital || (config.keeps_keys && OnlyDeletes(batch)) ? Need::kUpkeep : Need::kRecords;
+}
+
 raft::Proposal MakeProposal(ProduceCall call, TimestampType type, int64_t now_ms) {
   const RecordSetSummary& summary = call.batch.summary;
   raft::Proposal proposal{
@@ -127,6 +138,7 @@ SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_
   SequenceVerdict verdict;
   if (call.producer.producer_id != 0) verdict = pending_.Judge(context_.machine.producers(), SequenceOf(call));
   if (verdict.kind != SequenceVerdict::Kind::kNew) return verdict;
+  if (Status status = call.fence ? call.fence() : Status(); !status.ok()) return Refused(status);
   if (Status status = CheckLimits(call); !status.ok()) return Refused(status);
   if (Status status = CheckTimes(call.batch.summary, now_ms); !status.ok()) return Refused(status);
   const Offset end = context_.handle.end().end_offset;
@@ -200,6 +212,7 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
 }
 
 Status ProducePath::Propose(ProduceCall call, int64_t now_ms, uint64_t number, Waiting* waiting) {
+  FLOTILLA_RETURN_IF_ERROR(context_.MayWrite(NeedOf(call.batch, context_.config)));
   GroupHandle& handle = context_.handle;
   const Offset base_offset = handle.end().end_offset;
   const SequencedBatch sequence = SequenceOf(call);
@@ -262,7 +275,8 @@ void ProducePath::TakeRepeated(Calls::iterator call, const ProduceCall& repeated
   // Nobody can tell any more: it is believed. Of what was cleaned only the newest records are there.
   const Offset told = context_.machine.keys() == nullptr ? Offset{} : context_.machine.clean().clean_point();
   if (offset < std::max(context_.machine.log_start(), told)) return AwaitFirstAttempt(call);
-  const RepeatedBatch batch{.base_offset = offset, .count = count, .crc32c = repeated.batch.crc32c};
+  const RepeatedBatch batch{
+      .base_offset = offset, .count = count, .crc32c = repeated.batch.crc32c, .plain_crc32c = repeated.batch.plain_crc32c};
   switch (CompareInMemory(batch, context_)) {
     case Sameness::kSame: return AwaitFirstAttempt(call);
     case Sameness::kOther: ++counters_.refused; return RefuseSurely(call->first, SequenceReused(repeated.producer));
@@ -402,7 +416,7 @@ void ProducePath::RefuseSurely(uint64_t number, const Status& refusal) {
     return context_.key_reads->Lookup({.keys = {call->second.key}, .applied = context_.handle.end().last.index}, number, *this);
   }
   const bool by_log = kind == Refusal::kOutOfOrder || kind == Refusal::kUnknownProducer || kind == Refusal::kOffsetMismatch ||
-                      kind == Refusal::kSequenceReused;
+                      kind == Refusal::kSequenceReused || kind == Refusal::kLockFenced;
   if (!by_log) return Fail(call, refusal);
   call->second.refusal = refusal;
   call->second.term = context_.machine.leadership().term;

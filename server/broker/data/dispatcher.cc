@@ -33,7 +33,30 @@ Status Lost(bool append) {
                 : Status(Reason::kNoLeader, "the connection to the leader broke before it answered; try again shortly");
 }
 
+void CountUsage(size_t append_bytes, const AttemptAnswer& answer, Usage* usage) {
+  usage->written_bytes += append_bytes;
+  const auto* read = std::get_if<partition::FetchResult>(&answer.result);
+  if (read == nullptr) return;
+  for (const partition::FetchedBatch& batch : read->batches) usage->read_bytes += batch.records.size();
+}
+
 }  // namespace
+
+std::optional<Term> TermLed(Replicas& replicas, GroupId group) {
+  const partition::Partition* partition = replicas.Find(group);
+  if (partition == nullptr || !partition->MayServe().ok()) return std::nullopt;
+  return partition->status().leadership.term;
+}
+
+Dispatcher::Dispatcher(const Surroundings& around, Random chains)
+    : around_(around), next_chain_(chains.Next()), fences_([this](GroupId group) { return TermLed(around_.replicas, group); }) {}
+
+Status CheckAttempt(const Warden& warden, std::string_view principal, const Attempt& attempt) {
+  // Where a log begins and ends is asked for by calls that were checked as a whole.
+  if (std::holds_alternative<ForwardLocate>(attempt.operation)) return {};
+  const bool appends = std::holds_alternative<ForwardAppend>(attempt.operation);
+  return warden.CheckTopic(principal, appends ? security::Action::kWrite : security::Action::kRead, attempt.partition.topic);
+}
 
 Dispatcher::~Dispatcher() {
   around_.replicas.ForEachOpen([this](GroupId, partition::Partition& partition) {
@@ -52,6 +75,14 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   row.append = append != nullptr;
   row.repeatable = append == nullptr || append->producer.producer_id != 0;
   if (row.append) row.begin = around_.time.clock().Now();
+  if (attempt.caller != nullptr && !std::holds_alternative<ForwardLocate>(attempt.operation)) {
+    if (Status status = CheckAttempt(around_.warden, attempt.caller->principal, attempt); !status.ok()) {
+      Answer(ticket, {.status = status});
+      return ticket;
+    }
+    row.usage = around_.warden.Use(*attempt.caller, attempt.partition.topic);
+    if (row.append) row.append_bytes = append->batch.records.size();
+  }
   partition::Partition* here = around_.replicas.Find(attempt.group);
   if (here != nullptr && here->MayServe().ok()) {
     ++counters_.local;
@@ -70,19 +101,30 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   return ticket;
 }
 
+void Dispatcher::AppendHere(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence) {
+  auto& append = std::get<ForwardAppend>(attempt.operation);
+  const Status taken = partition.Produce({.batch = std::move(append.batch),
+                                          .producer = append.producer,
+                                          .after = append.after,
+                                          .link = append.link,
+                                          .acks = append.acks,
+                                          .expected_next_offset = append.expected_next_offset,
+                                          .key_condition = append.key_condition,
+                                          .fence = std::move(fence),
+                                          .deadline = attempt.deadline},
+                                         ticket, *this);
+  if (!taken.ok()) Answer(ticket, {.status = taken});
+}
+
 void Dispatcher::StartHere(uint64_t ticket, Row* row, partition::Partition& partition, Attempt attempt) {
-  if (auto* append = std::get_if<ForwardAppend>(&attempt.operation)) {
-    const Status taken = partition.Produce({.batch = std::move(append->batch),
-                                            .producer = append->producer,
-                                            .after = append->after,
-                                            .link = append->link,
-                                            .acks = append->acks,
-                                            .expected_next_offset = append->expected_next_offset,
-                                            .key_condition = append->key_condition,
-                                            .deadline = attempt.deadline},
-                                           ticket, *this);
-    if (!taken.ok()) Answer(ticket, {.status = taken});
-    return;
+  if (const auto* append = std::get_if<ForwardAppend>(&attempt.operation)) {
+    if (!append->fence && fences_.idle()) return AppendHere(ticket, partition, std::move(attempt), {});
+    return fences_.Admit(attempt.group, append->fence, {.producer_id = append->producer.producer_id, .chain = append->link.chain},
+                         [this, ticket, attempt](FenceGate::Check fence) {
+                           // A replica that closed meanwhile has had its attempts answered.
+                           partition::Partition* here = around_.replicas.Find(attempt.group);
+                           if (here != nullptr) AppendHere(ticket, *here, attempt, std::move(fence));
+                         });
   }
   Result<uint64_t> taken = Status(Reason::kInvalidArgument, "nothing to do");
   if (const auto* fetch = std::get_if<ForwardFetch>(&attempt.operation)) {
@@ -176,6 +218,7 @@ void Dispatcher::OnForwardBroken(NodeId to) {
 }
 
 void Dispatcher::OnReplicaClosing(GroupId group) {
+  fences_.Forget(group);
   partition::Partition* here = around_.replicas.Find(group);
   if (here == nullptr) return;
   here->Forget(static_cast<partition::ProduceSink&>(*this));
@@ -238,6 +281,7 @@ void Dispatcher::Flush() {
       const Duration took = around_.time.clock().Now() - row.begin;
       (row.remote.value() == 0 ? stage_times_.replicate : stage_times_.forward).Add(took);
     }
+    if (row.usage != nullptr && answer.status.ok()) CountUsage(row.append_bytes, answer, row.usage.get());
     row.sink->OnAttempt(row.token, std::move(answer));
   }
 }

@@ -15,7 +15,9 @@
 #include <utility>
 #include <variant>
 
+#include "server/broker/access/warden.h"
 #include "server/broker/caller.h"
+#include "server/broker/data/fence_gate.h"
 #include "server/broker/data/stage_times.h"
 #include "server/broker/forward.h"
 #include "server/broker/life/leader_table.h"
@@ -26,17 +28,23 @@
 
 namespace flotilla::broker {
 
+// The term in which this node surely leads the partition; nothing: it does not.
+std::optional<Term> TermLed(Replicas& replicas, GroupId group);
+
 struct Attempt {
   metadata::PartitionKey partition;
   GroupId group;
   // Gives up then; of a fetch this is not the time it may wait for records.
   raft::Tick deadline = raft::kNever;
-  // On whose behalf, when it goes to another node. May be null.
+  // On whose behalf. Null: the node's own, or another node's.
   const Caller* caller = nullptr;
   // Only here: NO_LEADER when this node does not lead.
   bool require_leader = false;
   std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation;
 };
+
+// As Warden::CheckTopic, for what the attempt does.
+Status CheckAttempt(const Warden& warden, std::string_view principal, const Attempt& attempt);
 
 struct AttemptAnswer {
   // OK, what the leader says, NO_LEADER when nobody is known to lead: nothing was done. OUTCOME_UNKNOWN of an append whose
@@ -69,9 +77,10 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
     Replicas& replicas;
     LeaderTable& leaders;
     PeerNetwork& network;
+    Warden& warden;
   };
   // References outlive this. `chains`: of names for chains, which no other dispatcher of the cluster may choose.
-  Dispatcher(const Surroundings& around, Random chains) : around_(around), next_chain_(chains.Next()) {}
+  Dispatcher(const Surroundings& around, Random chains);
   ~Dispatcher() override;
 
   // For partition::ChainLink.
@@ -87,6 +96,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   // Attempts that are not answered yet.
   size_t size() const { return rows_.size(); }
   const DispatchCounters& counters() const { return counters_; }
+  FenceGate& fences() { return fences_; }
   StageTimes& stage_times() { return stage_times_; }
   const StageTimes& stage_times() const { return stage_times_; }
 
@@ -105,11 +115,14 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
     Term epoch;                 // in which `remote` led when it was asked
     bool repeatable = false;    // does no harm twice: a read, or an append that is deduplicated
     raft::Tick give_up = raft::kNever;
-    MonotonicTime begin{};  // of an append
+    MonotonicTime begin{};         // of an append
+    std::shared_ptr<Usage> usage;  // null: it is not counted
+    size_t append_bytes = 0;
   };
   using Rows = std::unordered_map<uint64_t, Row>;
 
   void StartHere(uint64_t ticket, Row* row, partition::Partition& partition, Attempt attempt);
+  void AppendHere(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence);
   void StartThere(uint64_t ticket, Row* row, const Leader& leader, Attempt attempt);
   void Answer(uint64_t ticket, AttemptAnswer answer);
   void Flush();
@@ -122,6 +135,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
 
   const Surroundings around_;
   uint64_t next_chain_;
+  FenceGate fences_;
   uint64_t next_ticket_ = 1;
   Rows rows_;
   std::deque<std::pair<uint64_t, AttemptAnswer>> answers_;

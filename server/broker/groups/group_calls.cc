@@ -10,6 +10,7 @@
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
 #include "server/metadata/topics.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 
@@ -43,6 +44,10 @@ Duration LongestWaitOf(const Request&) {
 // Of members that read by themselves; else nothing that groups do not need anyway.
 uint32_t LevelOf(const v1::JoinGroupRequest&) { return kSelfReadersLevel; }
 uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : kSelfReadersLevel; }
+// Older nodes do not know these calls.
+constexpr uint32_t kOffsetCallsLevel = 4;
+uint32_t LevelOf(const v1::GetOffsetsRequest&) { return kOffsetCallsLevel; }
+uint32_t LevelOf(const v1::DeleteOffsetsRequest&) { return kOffsetCallsLevel; }
 template <typename Request>
 uint32_t LevelOf(const Request&) {
   return 0;
@@ -109,6 +114,10 @@ GroupCalls::GroupCalls(const MemberContext& member, Decisions& decisions, raft::
                                   &GroupCalls::Leave, true);
   Register<v1::CommitOffsetsRequest>({"/flotilla.v1.GroupService/CommitOffsets", "/flotilla.internal.v1.GroupService/CommitOffsets"},
                                      &GroupCalls::Commit, true);
+  Register<v1::GetOffsetsRequest>({"/flotilla.v1.GroupService/GetOffsets", "/flotilla.internal.v1.GroupService/GetOffsets"},
+                                  &GroupCalls::GetOffsets, true);
+  Register<v1::DeleteOffsetsRequest>({"/flotilla.v1.GroupService/DeleteOffsets", "/flotilla.internal.v1.GroupService/DeleteOffsets"},
+                                     &GroupCalls::DeleteOffsets, true);
   Register<v1::GetGroupRequest>({"/flotilla.v1.GroupService/GetGroup", "/flotilla.internal.v1.GroupService/GetGroup"}, &GroupCalls::Get,
                                 true);
   Register<v1::ResetOffsetsRequest>({"/flotilla.v1.GroupService/ResetOffsets", "/flotilla.internal.v1.GroupService/ResetOffsets"},
@@ -172,7 +181,7 @@ void GroupCalls::MakeCoordinators(uint64_t id) {
   decisions_.Submit(metadata::CreateTopic{.topic = {.topic_namespace = "", .name = std::string(metadata::kCoordinatorsTopic), .id = {}},
                                           .partition_count = metadata::kCoordinatorPartitions,
                                           .replication_factor = {},
-                                          .configs = {{"record_bytes_max", "8388608"}},
+                                          .configs = {{"record_bytes_max", std::to_string(coordinator::limits::kRecordBytesMax)}},
                                           .tag = {},
                                           .system = true},
                     [this, id](const metadata::Answer& answer) {
@@ -203,14 +212,6 @@ Group* GroupCalls::Current(GroupKeeper& keeper, const std::string& name) {
     OnGroupChanged(*coordinators_.GroupFor(name), name);
   }
   return group;
-}
-
-template <typename Response>
-void GroupCalls::AnswerWhenWritten(GroupKeeper& keeper, uint64_t id, const Response& response) {
-  keeper.WhenWritten([this, id, response](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(id, status);
-    member_.board.Answer(id, response);
-  });
 }
 
 void GroupCalls::WhenSure(uint64_t id, GroupId group, std::function<void()> then) {
@@ -346,7 +347,8 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
     } else {
       for (const auto& [partition, place] : group->partitions()) {
         const metadata::Topic* in_use = member_.image().FindTopic(partition.topic);
-        if (place.next && in_use != nullptr && !in_use->shelved) places.push_back({.partition = partition, .start = start});
+        const bool seen = in_use != nullptr && security::Sees(member_.image(), member_.board.PrincipalOf(id), *in_use);
+        if (place.next && seen && !in_use->shelved) places.push_back({.partition = partition, .start = start});
       }
     }
     LookUp(id, places, false, [this, id, request, &keeper](const std::map<PartitionId, ReadAnswer>& found) {
@@ -404,7 +406,7 @@ void GroupCalls::LookUp(uint64_t id, const std::vector<Spot>& places, bool fetch
                         .max_wait = Duration::zero(),
                         .deadline = member_.time.In(kLookupTimeout)};
     if (fetch) {
-      member_.reads.Fetch(call, *caller, token, *this);
+      member_.reads.Fetch(call, Caller{}, token, *this);  // the node looks at a time; the client gets no record
     } else {
       member_.reads.Locate(call, *caller, token, *this);
     }
@@ -454,18 +456,23 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
   response.set_group(request.group());
   response.set_last_change(group->row().change());
   response.set_last_change_time_ms(group->row().changed_at_ms());
+  if (const int64_t settled = group->row().settled_at_ms()) response.set_last_change_took_ms(settled - group->row().changed_at_ms());
+  response.set_partitions_changing_hands(static_cast<int32_t>(group->ChangingHands()));
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
+  const std::string principal = member_.board.PrincipalOf(id);
   std::map<std::string, int32_t> held;
   std::vector<Spot> places;
   for (const auto& [partition, place] : group->partitions()) {
     const metadata::Topic* topic = member_.image().FindTopic(partition.topic);
-    if (topic == nullptr || topic->shelved) continue;
+    if (topic == nullptr || topic->shelved || !security::Sees(member_.image(), principal, *topic)) continue;
     v1::GroupPartition& row = *response.add_partitions();
     *row.mutable_topic() = RefOf(*topic);
     row.set_partition(static_cast<int32_t>(partition.partition));
     if (place.next) row.set_offset(static_cast<int64_t>(place.next->value()));
     row.set_member(place.holder);
     row.set_commit_time_ms(place.committed_at_ms);
+    row.set_lost_deliveries(static_cast<int32_t>(place.lost_deliveries));
+    row.set_not_receivable_bytes(static_cast<int64_t>(place.not_receivable_bytes));
     ++held[place.holder];
     if (request.with_lag()) {
       places.push_back({.partition = partition,
@@ -481,11 +488,13 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
     row.set_member(name);
     row.set_instance(member.row.instance());
     row.set_address(member.row.address());
-    *row.mutable_topics() = member.row.topics();
+    for (const std::string& topic : member.row.topics()) {
+      if (security::Sees(member_.image(), principal, security::Kind::kTopic, topic)) row.add_topics(topic);
+    }
     row.set_partitions(held[name]);
     row.set_busy_since_ms(member.busy_since_ms);
-    const Duration left = member.heard + std::chrono::milliseconds(member.row.session_ms()) - now.monotonic;
-    row.set_session_left_ms(std::max<int64_t>(0, left / std::chrono::milliseconds(1)));
+    row.set_session_left_ms(SessionLeftMillis(member, now));
+    row.set_rack(member.row.rack());
   }
   // The groups may have decided more since this node was sure: a place that is told may not be lost with its leader.
   keeper.WhenWritten([this, id, places, response, now](const Status& written) {
@@ -504,6 +513,7 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
         } else if (!read.batches.empty()) {
           row.set_lag_ms(std::max<int64_t>(0, now.wall_ms - read.batches.front().header.append_timestamp_ms));
         }
+        if (row.has_lag_ms()) row.set_standstill_ms(std::clamp<int64_t>(now.wall_ms - row.commit_time_ms(), 0, row.lag_ms()));
       }
       member_.board.Answer(id, response);
     });
@@ -528,6 +538,7 @@ void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest
     const auto& [name, entry] = *at;
     if (name.compare(0, prefix.size(), prefix) != 0 || static_cast<uint32_t>(response.groups_size()) == request.count()) break;
     if (name == request.after() || (entry->members().empty() && entry->partitions().empty())) continue;
+    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kGroup, name)) continue;
     v1::GroupSummary& summary = *response.add_groups();
     summary.set_group(name);
     summary.set_members(static_cast<int32_t>(entry->members().size()));

@@ -2,12 +2,14 @@
 // and there until the process ends. Executor only.
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "server/broker/access/services.h"
 #include "server/broker/calls/call_board.h"
 #include "server/broker/calls/cluster_calls.h"
 #include "server/broker/calls/consume_calls.h"
@@ -30,12 +32,15 @@
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_stream.h"
 #include "server/broker/life/cluster_clock.h"
+#include "server/broker/life/disk_room.h"
 #include "server/broker/life/disk_watch.h"
+#include "server/broker/life/log_figures.h"
 #include "server/broker/life/log_sizes.h"
 #include "server/broker/life/member_context.h"
 #include "server/broker/life/membership_calls.h"
 #include "server/broker/life/replica_mover.h"
 #include "server/broker/options.h"
+#include "server/broker/paths/path_calls.h"
 #include "server/metadata/leader_balance.h"
 
 namespace flotilla::broker {
@@ -70,11 +75,15 @@ struct MemberCounters {
   // Of the disk, why this node had better not lead.
   bool disk_slow = false;
   bool disk_full = false;
+  DiskSpace disk_space;
+  uint64_t disk_refusals = 0;              // of entries, before they were proposed
+  std::shared_ptr<const LogFigures> logs;  // never null
   // Of the node that leads the metadata: the disks that will be full within a week.
   std::vector<DiskForecast> forecasts;
   StageTimes stages;
   // How far the consumer groups are that this node keeps. Never null.
   std::shared_ptr<const GroupLags> group_lags;
+  PathCounters paths;
 };
 
 class Member final : private metadata::MetadataListener, private LeaderListener, private raft::GroupSink {
@@ -87,8 +96,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
     // Group 0 took this replica out of service, or the node was removed from the cluster: it has to stop.
     std::function<void(const Status&)> on_halt;
   };
-  Member(const BrokerOptions& options, const BrokerSurroundings& around, const internal::v1::NodeState& state, Callbacks callbacks,
-         Random random);
+  Member(const BrokerOptions& options, const BrokerSurroundings& around, security::Gate& gate, const internal::v1::NodeState& state,
+         Callbacks callbacks, Random random);
   ~Member() override;
 
   // Opens group 0, or makes it: `campaign` on the founder that made the plan.
@@ -111,7 +120,10 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::unique_ptr<ProduceSession> OpenProduce(ProduceSink& sink);
   std::unique_ptr<EventStream> Subscribe(const v1::SubscribeRequest& request, const Caller& caller, SubscribeSink& sink);
   std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink);
-  std::unique_ptr<EventStream> Watch(const v1::WatchMetadataRequest& request, WatchSink& sink);
+  std::unique_ptr<EventStream> Watch(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink);
+  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {
+    return path_calls_.OpenStream(method, request, sink);
+  }
   std::unique_ptr<ForwardSession> OpenForward(ForwardSink& sink);
 
   // --- peers and time
@@ -128,12 +140,14 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   // --- the end: streams end with SHUTTING_DOWN, and others take over what is led here.
   void BeginShutdown();
   bool leads_nothing() const;
+  bool audits() const { return audit_writer_->busy(); }
 
   MemberCounters counters() const;
   std::string Describe() const;
 
  private:
   MemberContext Context();
+  AccessContext ContextOfAccess();
   Subscription::Surroundings AroundSubscriptions();
   Backlog backlog() const;
   uint64_t CountUnderReplicated() const;
@@ -160,6 +174,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
 
   const BrokerOptions& options_;
   const BrokerSurroundings around_;
+  security::Gate& gate_;
   const internal::v1::NodeState state_;
   const Callbacks callbacks_;
   const NodeId self_;
@@ -168,6 +183,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   Random random_;
   raft::RaftHost host_;
   metadata::MetadataMachine machine_;
+  Warden warden_;
   metadata::HostMetadataLog metadata_log_;
   metadata::MetadataController controller_;
   LeaderTable leaders_;
@@ -195,9 +211,14 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   KeyCalls key_calls_;
   ProducerCalls producer_calls_;
   GroupCalls group_calls_;
+  PathCalls path_calls_;
   MembershipCalls membership_calls_;
   ClockWatch clock_watch_;
+  DiskRoom disk_room_;
+  LogWatch log_watch_;
   const std::vector<CallService*> services_;
+  const std::unique_ptr<AuditWriter> audit_writer_;
+  const std::array<std::unique_ptr<CallService>, 4> access_services_;
   DiskWatch disk_;
   metadata::LeaderBalancer balancer_;
   std::vector<DiskForecast> forecasts_;
