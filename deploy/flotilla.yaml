@@ -52,15 +52,17 @@ listen:
 tls:
   # off: connections are neither encrypted nor authenticated. required: TLS 1.2 or later, and only
   # who has a node's certificate is a node. optional: both, for the time in which a running cluster
-  # changes over. (off, optional or required)
+  # changes over. Left out, it is required where a listener is not on loopback, unless insecure is
+  # true. (off, optional or required)
   mode: off
   # true: listen beyond loopback all the same. Whoever reaches a port can then read and change
   # everything. With mode: required it does nothing. (true or false)
   insecure: false
-  # required: clients have to show a certificate that tls.ca has signed, because nothing else keeps
-  # strangers out. none: they are encrypted, and whoever reaches the port can read and change
-  # everything. (none or required)
-  client_auth: required
+  # optional: clients show a certificate that tls.ca has signed, or an API key, or log in. required:
+  # nobody without such a certificate gets past the handshake. none: no certificate is asked for,
+  # and until flotilla auth enable whoever reaches the port can read and change everything. (none,
+  # optional or required)
+  client_auth: optional
   # Who signs the certificates of clients and nodes. While one authority takes the place of another
   # the file has both. (an absolute path, or "")
   ca: ""
@@ -77,6 +79,9 @@ tls:
   peer_cert: ""
   # Its private key. "": tls.key. (an absolute path, or "")
   peer_key: ""
+  # The lists of revoked certificates, for both ports: ca.crl of flotilla cert. A new file counts
+  # within 5 seconds, on open connections too. "": nothing is revoked. (an absolute path, or "")
+  crl: ""
 
 # What is refused, with an error that names the limit.
 limits:

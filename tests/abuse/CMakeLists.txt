@@ -2,7 +2,7 @@
 if(TARGET flotillad AND TARGET flotilla_cli)
   set(environment FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>
                   FLOTILLA_CLUSTER_EVIDENCE=${CMAKE_CURRENT_BINARY_DIR} FLOTILLA_PEER_STUBS=${FLOTILLA_PYTHON_PEER_STUBS})
-  foreach(test cancel connections garbage overload readers uploads)
+  foreach(test cancel connections garbage handshakes overload readers uploads)
     flotilla_python_test(
       abuse_${test}_test
       SCRIPT ${test}_test.py

@@ -16,7 +16,7 @@ from calls import TIMEOUT_S, Client, failing
 from flotilla.v1 import cluster_pb2, cluster_pb2_grpc, consume_pb2
 from load import Load
 from nodes import daemon, wait_until
-from scene import main
+from scene import long_scene, main
 from tls_test import Certificates, TlsScene, metric, put
 
 DAY_S = 24 * 3600
@@ -81,6 +81,7 @@ class RevocationTest(CertificateScene):
         self.assertEqual(victim.client.values(self.topic), [b"without it"])
 
 
+@long_scene
 class PortTest(CertificateScene):
     def test_a_silent_stream_at_the_peer_port_ends_with_its_certificate(self):
         self.certificates.make("node", "gone")
@@ -139,6 +140,7 @@ class PortTest(CertificateScene):
                 shake_hands(port, ssl.TLSVersion.TLSv1_1)
 
 
+@long_scene
 class AuthorityTest(CertificateScene):
     def test_the_old_authority_goes_under_load_and_takes_its_streams_along(self):
         self.create_topic(partitions=3)
@@ -168,6 +170,7 @@ class AuthorityTest(CertificateScene):
         load.check()
 
 
+@long_scene
 class EverythingEndsTest(CertificateScene):
     @classmethod
     def begin(cls):
@@ -207,6 +210,7 @@ class EverythingEndsTest(CertificateScene):
 
 
 @unittest.skipUnless(shutil.which("openssl"), "the program openssl is missing")
+@long_scene
 class OwnPkiTest(CertificateScene):
     def openssl(self, words, check=True):
         return subprocess.run(["openssl", *words.split()], cwd=self.folder, capture_output=True, text=True, check=check)
