@@ -228,7 +228,8 @@ class OwnPkiTest(CertificateScene):
         why = "may not be used by clients"
         wait_until("the node says why it keeps the old one", lambda: why in node.log())
         self.assertEqual(metric(node, "flotilla_certificate_reload_success", "peer"), 0)
-        checked = subprocess.run([daemon(), "--check-config", node.config_file], capture_output=True, text=True, preexec_fn=node.place.enter)
+        command = [daemon(), "--check-config", node.config_file]
+        checked = subprocess.run(command, capture_output=True, text=True, preexec_fn=node.place.enter)
         self.assertEqual((checked.returncode, why in checked.stderr), (78, True), checked.stderr)
         self.create_topic()
         node.place.take(self.certificates, "n1")
