@@ -93,6 +93,8 @@ class Gate::OpenVisit final : public Visit {
       FLOTILLA_RETURN_IF_ERROR(Check(*image, {needs->begin(), needs->end()}));
       const MutexLock lock(mutex_);
       needs_ = *std::move(needs);
+    } else {
+      FLOTILLA_RETURN_IF_ERROR(Check(*image, {}));  // the node may have joined its cluster since the call began
     }
     if (!rule_->Has(kChange)) return {};
     RequestText told = TextOf(*rule_, request);
@@ -103,7 +105,8 @@ class Gate::OpenVisit final : public Visit {
 
   Status AuthoriseTopic(Action action, const NamedTopic& topic) override {
     const Shared<Image> image = gate_.options_.image();
-    if (image == nullptr || !InUse(*image)) return {};
+    if (image == nullptr) return {};
+    if (!InUse(*image)) return gate_.CheckKnown(*image);
     const std::vector<Need> needs = NeedsOf(*image, action, topic);
     FLOTILLA_RETURN_IF_ERROR(Check(*image, needs));
     if (topic.name.size() + topic.id.size() > 2 * limits::kResourceBytesMax) return {};  // no topic is called so

@@ -29,6 +29,7 @@ TEST_F(GateTest, ANodeThatMayHaveMissedTheChangeServesNobody) {
   Gate restarted({.image = [this] { return scene_.shared(); }, .encrypts = true}, clock_);
   EXPECT_EQ(ReasonOf(restarted.Begin(Bearing(""))->Admit()), "NO_LEADER");
   EXPECT_EQ(ReasonOf(restarted.Begin(Ann("ClusterService/GetHealth"))->Admit()), "OK");
+  EXPECT_EQ(ReasonOf(restarted.Begin(Ann("AdminService/ListTopics"))->Authorise("")), "NO_LEADER");
   restarted.Confirm();
   EXPECT_EQ(ReasonOf(restarted.Begin(Bearing(""))->Admit()), "OK");
 }
