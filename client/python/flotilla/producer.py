@@ -47,11 +47,23 @@ Headers = Union[Mapping[str, Union[bytes, str]], Iterable[Tuple[str, Union[bytes
 class Delivery(Future):  # type: ignore[type-arg]
     """What becomes of a record. result() and `await` wait until it is written, and raise Error when it was not."""
 
+    asked = counted = False
+    watched = settled = False
+    error: Error | None = None
+
     def __init__(self, producer: Producer) -> None:
-        super().__init__()
+        # Most deliveries are never looked at, and a Future costs as much as all the rest of sending a record.
         self._producer = producer
-        self.asked = False
-        self.counted = False
+
+    def __getattr__(self, name: str) -> Any:
+        """The first look at the Future's state makes that state."""
+        with object.__getattribute__(self, "_producer")._lock:
+            if not self.watched:
+                state: Future[None] = Future()
+                if self.settled:
+                    _complete(state, self.error)
+                vars(self).update(vars(state), watched=True)
+        return object.__getattribute__(self, name)
 
     def cancel(self) -> bool:
         """Not possible: it may be on its way."""
@@ -71,7 +83,15 @@ class Delivery(Future):  # type: ignore[type-arg]
     def abandon(self, error: Error) -> None:
         """In the child of a fork, where whoever held the lock does not exist."""
         super().__init__()
+        self.watched = True
         self.set_exception(error)
+
+
+def _complete(future: Future[None], error: Error | None) -> None:
+    if error is None:
+        future.set_result(None)
+    else:
+        future.set_exception(error)
 
 
 class _Waiting:
@@ -404,12 +424,12 @@ class Producer:
                 if self._lost:
                     self._first_lost = self._first_lost or error
                     _with_losses.add(self)
+            for waiting in batch:
+                waiting.delivery.settled, waiting.delivery.error = True, error
+            watched = [waiting.delivery for waiting in batch if waiting.delivery.watched]
             self._settled.notify_all()
-        for waiting in batch:
-            if error is None:
-                waiting.delivery.set_result(None)
-            else:
-                waiting.delivery.set_exception(error)
+        for delivery in watched:
+            _complete(delivery, error)
 
     def _forget_lost(self) -> tuple[int, Error | None]:
         lost, error = self._lost, self._first_lost

@@ -1,5 +1,6 @@
 """The Python package on real nodes: records are there once and are handled, whoever dies, forks or ends meanwhile."""
 
+import concurrent.futures
 import contextlib
 import itertools
 import os
@@ -276,6 +277,18 @@ class PackageTest(ClusterTest):
             producer.close()
         self.assertEqual((caught.exception.reason, caught.exception.retry), ("RECORD_TOO_LARGE", flotilla.Retry.NEVER))
         self.assertEqual(self.read(2), ["a", "c"])
+
+    def test_a_delivery_is_a_future_whether_it_is_first_looked_at_before_or_after_its_answer(self):
+        self.create_topic()
+        producer = self.connected.producer(self.topic, linger=60)
+        early, late, refused = (producer.send(value) for value in ("a", "b", "c" * (1 << 20)))
+        told = []
+        early.add_done_callback(told.append)
+        self.assertRaises(flotilla.Error, producer.flush)
+        late.add_done_callback(told.append)
+        self.assertEqual(told, [early, late])
+        self.assertEqual(concurrent.futures.wait([early, late, refused], timeout=0).not_done, set())
+        self.assertEqual((late.result(), refused.exception().reason), (None, "RECORD_TOO_LARGE"))
 
     def test_administration_and_errors(self):
         topic = {"name": self.topic}
