@@ -176,13 +176,14 @@ func (l *Lock) queue(ctx context.Context, tryOnce bool, ask askFunc) error {
 	return nil
 }
 
+// A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster.
 func (l *Lock) keep(openedAt time.Time) {
 	defer l.end(ErrLockLost)
 	request := &flotillav1.KeepAliveRequest{Path: l.name, Session: l.session}
 	due := openedAt.Add(l.ttl / 3)
 	for sleep(l.ctx, min(time.Until(due), l.validFor())) && l.Held() {
 		sentAt := time.Now()
-		ctx, cancel := context.WithTimeout(l.ctx, min(lockCall, l.validFor()))
+		ctx, cancel := context.WithTimeout(l.ctx, min(l.ttl/5, l.validFor()))
 		_, err := l.client.Coordination.KeepAlive(ctx, request)
 		cancel()
 		switch {

@@ -240,7 +240,7 @@ class LocksTest(OnNodes):
         first, token = self.hold("lock")
         for wait_ms in (0, 1500):
             impatient = self.start("lock", wait_ms)
-            self.assertEqual(impatient.end(), 1)
+            self.assertEqual(impatient.end(), 1, f"the holder has said {first.lines}")
             self.assertIn("LOCK_HELD", impatient.errors())
             self.assertFalse(self.state().waiters)
         second = self.queue("lock")

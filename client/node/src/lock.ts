@@ -121,6 +121,7 @@ class Session implements HeldLock {
     );
   }
 
+  // A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster.
   private async keep(): Promise<void> {
     const { signal } = this.closing;
     let due = this.renewedAt + this.ttlMs / 3;
@@ -129,7 +130,8 @@ class Session implements HeldLock {
         await sleep(Math.max(0, Math.min(due - performance.now(), this.validMs())), undefined, { signal });
         if (!this.held) break;
         const sentAt = performance.now();
-        await this.call("keepAlive", { path: this.name, session: this.#id }, { timeoutMs: Math.min(CALL_MS, this.validMs()), signal });
+        const timeoutMs = Math.min(this.ttlMs / 5, this.validMs());
+        await this.call("keepAlive", { path: this.name, session: this.#id }, { timeoutMs, signal });
         if (this.held) this.renewedAt = sentAt; // an answer that comes late revives nothing
         due = sentAt + this.ttlMs / 3;
       } catch (error) {

@@ -64,12 +64,13 @@ class _Session:
         return max(0.0, self._renewed_at + VALID_SHARE * self._ttl - time.monotonic())
 
     def _keep(self) -> None:
+        """A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster."""
         request = coordination_pb2.KeepAliveRequest(path=self._path, session=self.id)
         due = self._renewed_at + self._ttl / 3
         while not self._closed.wait(min(due - time.monotonic(), self._left())) and (left := self._left()):
             sent_at = time.monotonic()
             try:
-                self._client.coordination.KeepAlive(request, timeout=min(CALL_S, left), repeat=False)
+                self._client.coordination.KeepAlive(request, timeout=min(self._ttl / 5, left), repeat=False)
             except Error as error:
                 if error.reason == "SESSION_NOT_FOUND":
                     break

@@ -1,5 +1,6 @@
 """The Python package on real nodes: records are there once and are handled, whoever dies, forks or ends meanwhile."""
 
+import asyncio
 import concurrent.futures
 import contextlib
 import itertools
@@ -289,6 +290,28 @@ class PackageTest(ClusterTest):
         self.assertEqual(told, [early, late])
         self.assertEqual(concurrent.futures.wait([early, late, refused], timeout=0).not_done, set())
         self.assertEqual((late.result(), refused.exception().reason), (None, "RECORD_TOO_LARGE"))
+
+    def test_locks_are_shared_or_counted(self):
+        lock = self.connected.lock
+        with lock("/a/read", shared=True) as one, lock("/a/read", shared=True, wait=0) as other:
+            self.assertEqual(one.token, other.token)
+        self.assertFalse(one.held or one.lost.is_set())
+        with lock("/a/pool", permits=2), lock("/a/pool", permits=2, wait=0):
+            self.assertRaisesRegex(flotilla.Error, "LOCK_HELD", lock("/a/pool", permits=2, wait=0).__enter__)
+
+    def test_a_task_that_is_cancelled_while_it_waits_does_not_keep_the_lock(self):
+        async def take(client, wait=None):
+            async with client.lock("/a/job", wait=wait, ttl=60) as lock:
+                return lock.held
+
+        async def scene():
+            async with flotilla.aio.connect(self.cluster.addresses()) as client:
+                async with client.lock("/a/job"):
+                    with self.assertRaises(asyncio.TimeoutError):
+                        await asyncio.wait_for(take(client), 0.3)
+                self.assertTrue(await take(client, wait=10))
+
+        asyncio.run(scene())
 
     def test_administration_and_errors(self):
         topic = {"name": self.topic}

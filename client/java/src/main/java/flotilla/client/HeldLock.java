@@ -172,6 +172,7 @@ public final class HeldLock implements AutoCloseable {
     return false;
   }
 
+  /** A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster. */
   private void keep() {
     KeepAliveRequest request = KeepAliveRequest.newBuilder().setPath(name).setSession(session).build();
     long pauseMs = 0;
@@ -180,7 +181,7 @@ public final class HeldLock implements AutoCloseable {
         // A renewal is due when two thirds of the validity are left.
         Brokers.sleep(Math.min(validMs(), Math.max(pauseMs, validMs() - ttl.toMillis() * 6 / 10)));
         Deadline renewed = validityFromNow();
-        Duration limit = Duration.ofMillis(Math.min(CALL_MS, validMs()));
+        Duration limit = Duration.ofMillis(Math.min(ttl.toMillis() / 5, validMs()));
         brokers.call(CoordinationServiceGrpc.getKeepAliveMethod(), request, Attempts.within(limit));
         prolong(renewed);
         pauseMs = 0;
