@@ -4,6 +4,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstring>
+#include <functional>
 #include <mutex>
 #include <random>
 #include <thread>
@@ -16,6 +17,7 @@
 #include "client/cli/session.h"
 #include "client/cli/text.h"
 #include "client/cpp/consumer.h"
+#include "client/cpp/group_consumer.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {
@@ -25,6 +27,7 @@ constexpr double kDefaultSeconds = 10;
 constexpr double kDefaultEndToEndRate = 1000;
 constexpr Duration kFinishTimeout = std::chrono::seconds(30);
 constexpr Duration kLookForReaderEvery = std::chrono::milliseconds(100);
+constexpr Duration kLookForFullDiskEvery = std::chrono::milliseconds(100);
 constexpr Duration kSleepAtLeast = std::chrono::microseconds(60);  // less is not slept, but overslept
 
 uint64_t Nanos(MonotonicTime time) { return static_cast<uint64_t>(time.time_since_epoch().count()); }
@@ -62,6 +65,7 @@ class Tally {
     } else {
       failed_ += static_cast<uint64_t>(delivery.record_count);
       if (first_error_.ok()) first_error_ = delivery.error;
+      if (delivery.error.reason() == client::reasons::kDiskFull) disk_full_ = true;
     }
     settled_ += static_cast<uint64_t>(delivery.record_count);
     if (outstanding_max_) room_.notify_all();
@@ -77,6 +81,8 @@ class Tally {
     const std::lock_guard lock(mutex_);
     return !first_error_.ok();
   }
+  // There is nothing to measure any more.
+  bool disk_full() const { return disk_full_; }
   uint64_t acknowledged() const {
     const std::lock_guard lock(mutex_);
     return acknowledged_;
@@ -106,6 +112,7 @@ class Tally {
   uint64_t sent_ = 0;
   MonotonicTime last_;
   client::Error first_error_;
+  std::atomic<bool> disk_full_{false};
 };
 
 // When the records of one thread are due, and when it ends.
@@ -154,7 +161,8 @@ client::Result<client::ProducerOptions> ProducerOptionsOf(const PerfOptions& opt
                                  .batch_bytes = static_cast<size_t>(*batch),
                                  .linger = *linger,
                                  .in_flight_max = options.in_flight,
-                                 .buffer_bytes = static_cast<size_t>(*buffer) / static_cast<size_t>(options.producers)};
+                                 .buffer_bytes = static_cast<size_t>(*buffer) / static_cast<size_t>(options.producers),
+                                 .wait_for_disk = false};
 }
 
 client::Error EnsureTopic(Session& session, const PerfOptions& options) {
@@ -217,6 +225,14 @@ class Progress {
   std::thread thread_;
 };
 
+// Waits for what is on its way, unless a disk is full.
+void Finish(client::Producer& producer, Tally& tally) {
+  for (Duration waited{}; waited < kFinishTimeout && !tally.disk_full(); waited += kLookForFullDiskEvery) {
+    if (producer.Flush(kLookForFullDiskEvery).ok()) break;
+  }
+  if (client::Error error = producer.Close(Duration::zero()); !error.ok()) tally.Fail(error);
+}
+
 void RunProducer(Session& session, const PerfOptions& options, client::Producer& producer, const Schedule& schedule, Tally& tally) {
   Payloads payloads(static_cast<size_t>(options.record_bytes));
   std::string key(static_cast<size_t>(options.key_bytes), 'k');
@@ -235,9 +251,9 @@ void RunProducer(Session& session, const PerfOptions& options, client::Producer&
       tally.Fail(error);
       return false;
     }
-    return true;
+    return !tally.disk_full();
   });
-  if (client::Error error = producer.Close(kFinishTimeout); !error.ok()) tally.Fail(error);
+  Finish(producer, tally);
 }
 
 }  // namespace
@@ -271,11 +287,12 @@ int PerfProduce(Session& session, const PerfOptions& options) {
   return Report(session, report);
 }
 
-int PerfConsume(Session& session, const PerfOptions& options) {
-  auto consumer = client::Consumer::Open(
-      session.client(),
-      {.topic = options.topic, .until_end = !options.follow, .buffer_bytes = size_t{16} << 20, .give_up_after = session.timeout()});
-  if (!consumer.ok()) return session.Fail(consumer.error());
+namespace {
+
+constexpr size_t kReadAheadBytes = size_t{16} << 20;
+
+PerfReport MeasureReading(Session& session, const PerfOptions& options,
+                          const std::function<client::Result<client::ConsumerEvent>(Duration)>& next) {
   const Clock& clock = session.client().clock();
   const MonotonicTime start = clock.Now();
   std::optional<MonotonicTime> end;
@@ -286,7 +303,7 @@ int PerfConsume(Session& session, const PerfOptions& options) {
   {
     const Progress progress(session, [&seen] { return seen.load(); });
     while (!session.ShouldEnd() && (!end || clock.Now() < *end) && (!options.count || report.records < *options.count)) {
-      auto event = (*consumer)->Next(std::chrono::milliseconds(100));
+      const client::Result<client::ConsumerEvent> event = next(std::chrono::milliseconds(100));
       if (!event.ok()) {
         report.first_error = event.error();
         break;
@@ -302,7 +319,40 @@ int PerfConsume(Session& session, const PerfOptions& options) {
     }
   }
   report.seconds = std::chrono::duration<double>(last - start).count();
+  return report;
+}
+
+int PerfConsumeInGroup(Session& session, const PerfOptions& options) {
+  const auto opened = client::GroupConsumer::Open(
+      session.client(),
+      {.group = options.group, .topics = {options.topic}, .buffer_bytes = kReadAheadBytes, .give_up_after = session.timeout()});
+  if (!opened.ok()) return session.Fail(opened.error());
+  client::GroupConsumer& consumer = **opened;
+  PerfReport report = MeasureReading(session, options, [&](Duration wait) -> client::Result<client::ConsumerEvent> {
+    client::Result<client::FetchedMessage> records = consumer.Next(wait);
+    if (!records.ok()) return records.error();
+    client::ConsumerEvent event;
+    event.message = *std::move(records);
+    if (!event.message.batches.empty()) {
+      event.kind = client::ConsumerEvent::Kind::kRecords;
+    } else if (!options.follow && consumer.caught_up()) {
+      event.kind = client::ConsumerEvent::Kind::kEnded;
+    }
+    return event;
+  });
+  if (const client::Error error = consumer.Close(session.timeout()); report.first_error.ok()) report.first_error = error;
   return Report(session, report);
+}
+
+}  // namespace
+
+int PerfConsume(Session& session, const PerfOptions& options) {
+  if (!options.group.empty()) return PerfConsumeInGroup(session, options);
+  auto consumer = client::Consumer::Open(
+      session.client(),
+      {.topic = options.topic, .until_end = !options.follow, .buffer_bytes = kReadAheadBytes, .give_up_after = session.timeout()});
+  if (!consumer.ok()) return session.Fail(consumer.error());
+  return Report(session, MeasureReading(session, options, [&consumer](Duration wait) { return (*consumer)->Next(wait); }));
 }
 
 namespace {
@@ -411,9 +461,9 @@ int PerfEndToEnd(Session& session, const PerfOptions& given) {
       put_time(Nanos(due));
       client::Error error = (*producer)->Send({.value = value}, {.tag = Nanos(due)});
       if (!error.ok()) tally.Fail(error);
-      return error.ok();
+      return error.ok() && !tally.disk_full();
     });
-    if (client::Error error = (*producer)->Close(kFinishTimeout); !error.ok()) tally.Fail(error);
+    Finish(**producer, tally);
     writing = false;
     reading.join();
   }

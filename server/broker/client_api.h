@@ -20,10 +20,12 @@
 #include "flotilla/v1/produce.pb.h"
 #include "raft/node/executor.h"
 #include "server/broker/caller.h"
+#include "server/broker/fence.h"
 #include "server/metadata/image.h"
 #include "server/partition/batch.h"
 #include "server/partition/fetch.h"
 #include "server/partition/produce.h"
+#include "server/security/visit.h"
 #include "storage/base/bytes.h"
 #include "storage/base/status.h"
 
@@ -50,6 +52,7 @@ struct ProduceCommand {
   partition::Acks acks = partition::Acks::kQuorum;
   std::vector<ProduceItem> items;
   bool alone = false;  // the only one of its session
+  std::optional<Fence> fence = {};
 };
 
 class ProduceSink {
@@ -134,7 +137,20 @@ class ConsumeStream : public EventStream {
   virtual void HearNoMore() = 0;
 };
 
-// --- Everything else: unary calls by name, as serialized messages
+// --- Everything else: calls and streams by name, as serialized messages
+
+class ByteSink {
+ public:
+  virtual ~ByteSink() = default;
+  // As SubscribeSink.
+  virtual void OnEvent(std::string event) = 0;
+  virtual void OnEnd(const Status& status) = 0;
+};
+class ByteStream : public EventStream {
+ public:
+  // Of a stream that answers each request with one event: the next request, after Ready().
+  virtual void Hear(const std::string& /*request*/) {}
+};
 
 using CallDone = std::function<void(Result<std::string>)>;
 
@@ -154,6 +170,8 @@ class ClientApi {
   virtual raft::Executor& executor() = 0;
   // Null before the node is in a cluster.
   virtual metadata::Shared<metadata::Image> metadata() const = 0;
+  // For each call of a client, before anything else.
+  virtual std::unique_ptr<security::Visit> BeginVisit(security::Visitor visitor) = 0;
 
   // --- executor
   // OK, or why this node takes no calls of clients (NOT_INITIALIZED, SHUTTING_DOWN): what the calls below would say too.
@@ -174,6 +192,8 @@ class ClientApi {
   virtual std::unique_ptr<EventStream> Subscribe(const v1::SubscribeRequest& request, const Caller& caller, SubscribeSink& sink) = 0;
   virtual std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink) = 0;
   virtual std::unique_ptr<EventStream> WatchMetadata(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink) = 0;
+  // The streams of CoordinationService; `method` as in Call. Null: it has ended already.
+  virtual std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink) = 0;
 };
 
 }  // namespace flotilla::broker

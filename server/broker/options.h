@@ -13,10 +13,23 @@
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_machine.h"
 #include "server/partition/config.h"
+#include "server/paths/limits.h"
 #include "storage/base/clock.h"
 #include "storage/log/log_store.h"
+#include "storage/tls/digests.h"
 
 namespace flotilla::broker {
+
+struct AccessOptions {
+  // As in security::Gate::Options.
+  bool encrypts = false;
+  bool demands_identity = false;
+  // Bytes that nobody can guess.
+  std::function<std::string(size_t count)> secrets = tls::SecretBytes;
+  // What `flotillad reset-admin` left: a serialized AdminReset, or nothing. And whom to tell when the cluster has it.
+  std::string admin_reset = {};
+  std::function<void()> on_admin_reset = [] {};
+};
 
 struct BrokerOptions {
   // Its UUID is the one written with the data.
@@ -35,6 +48,8 @@ struct BrokerOptions {
   size_t metadata_snapshot_bytes = metadata::kSnapshotAfterBytes;
   partition::PartitionOptions partition;
   StreamOptions streams;
+  paths::Slack path_log;
+  AccessOptions access;
   // Connections of clients that the node has room for, to tell them.
   size_t connections_max = 0;
   // What people should know of this node now: "INSECURE: ...".
@@ -42,6 +57,8 @@ struct BrokerOptions {
   // When its disk is too sick or too full to lead with.
   DiskFitnessOptions disk;
   std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };
+  // Draws a number that nobody can guess. Empty: from the seed, for simulations.
+  std::function<uint64_t()> secret_number = {};
 };
 
 // References outlive the broker, but for the store: it goes first, when executor and readers have stopped.
@@ -52,6 +69,8 @@ struct BrokerSurroundings {
   NodeFile& file;
   PeerNetwork& network;
   const Clock& clock;
+  // Derives keys from passwords. Null: `readers` does.
+  raft::Executor* passwords = nullptr;
 };
 
 }  // namespace flotilla::broker

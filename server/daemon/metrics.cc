@@ -5,6 +5,9 @@
 #include <string>
 #include <utility>
 
+#include "server/broker/calls/health.h"
+#include "server/security/gate.h"
+
 namespace flotilla {
 namespace {
 
@@ -28,6 +31,50 @@ http::HistogramData Doubling(const Counts& counts, uint64_t sum_micros) {
   return data;
 }
 
+void CollectCleaning(const partition::CleanCounters& cleaning, const http::Labels& labels, http::MetricWriter& writer) {
+  writer.Counter("flotilla_cleanings_total", "Cleanings that this node has ended.", labels, Number(cleaning.cleanings));
+  writer.Counter("flotilla_cleaning_records_total", "Records that cleanings have looked at.", labels, Number(cleaning.records));
+  writer.Counter("flotilla_cleaning_written_bytes_total", "Bytes that cleanings have written again.", labels,
+                 Number(cleaning.written_bytes));
+  writer.Counter("flotilla_cleaning_failures_total", "Steps of cleanings that failed.", labels, Number(cleaning.failures));
+}
+
+// Each partition is told of by its leader.
+void CollectLogs(const broker::LogFigures& logs, http::MetricWriter& writer) {
+  for (const auto& [topic, bytes] : logs.topic_bytes) {
+    writer.Gauge("flotilla_topic_bytes", "What the partitions of a topic take that this node leads.", {{"topic", topic}}, Number(bytes));
+  }
+  for (const broker::LogFigures::Partition& row : logs.partitions) {
+    const http::Labels labels = {{"topic", row.topic}, {"partition", std::to_string(row.number)}};
+    writer.Gauge("flotilla_partition_bytes", "What one replica takes, of the 1,000 largest partitions that this node leads.", labels,
+                 Number(row.bytes));
+    if (row.outlook.next_expiry_ms != 0) {
+      writer.Gauge("flotilla_partition_next_expiry_timestamp_seconds", "When the oldest record goes, in seconds since 1970.", labels,
+                   static_cast<double>(row.outlook.next_expiry_ms) / 1e3);
+      writer.Gauge("flotilla_partition_next_expiry_bytes", "What goes with the oldest record and within the hour after it, about.", labels,
+                   Number(row.outlook.next_expiry_bytes));
+    }
+    if (!row.cleaning) continue;
+    writer.Gauge("flotilla_partition_uncleaned_bytes", "What was written since the last cleaning began.", labels,
+                 Number(row.uncleaned_bytes));
+    CollectCleaning(*row.cleaning, labels, writer);
+  }
+  writer.Gauge("flotilla_cleaning_stalled_partitions", "Partitions led by this node whose cleaning fails; cluster health says why.", {},
+               Number(logs.stalled.size()));
+}
+
+void CollectPaths(const broker::PathCounters& paths, http::MetricWriter& writer) {
+  writer.Gauge("flotilla_lock_sessions", "Sessions at the coordinators that this node leads.", {}, Number(paths.sessions));
+  writer.Counter("flotilla_lock_sessions_lost_total", "Sessions that ended without being closed.", {}, Number(paths.sessions_lost));
+  writer.Gauge("flotilla_locks_held", "Locks, semaphores and elections that have a holder.", {}, Number(paths.locks_held));
+  writer.Gauge("flotilla_lock_waiters", "Callers in the queues of locks.", {}, Number(paths.waiters));
+  writer.Gauge("flotilla_lock_longest_wait_seconds", "The longest time for which one of them has been waiting.", {},
+               static_cast<double>(paths.longest_wait_ms) / 1e3);
+  writer.Gauge("flotilla_kv_keys", "Small keys at the coordinators that this node leads.", {}, Number(paths.keys));
+  writer.Gauge("flotilla_kv_bytes", "Bytes of their paths and values.", {}, Number(paths.key_bytes));
+  writer.Gauge("flotilla_kv_watches", "Watches of keys that clients have open at this node.", {}, Number(paths.watches));
+}
+
 }  // namespace
 
 void NodeMetrics::Collect(http::MetricWriter& writer) {
@@ -42,6 +89,28 @@ void NodeMetrics::Collect(http::MetricWriter& writer) {
   CollectStore(writer);
   CollectConnections(writer);
   CollectClients(writer);
+  CollectUsers(writer);
+}
+
+void NodeMetrics::CollectUsers(http::MetricWriter& writer) const {
+  const security::AuditQueue::Totals audit = broker_.gate().audit().totals();
+  for (const auto& [mode, count] : {std::pair{"on", audit.refused}, std::pair{"trial", audit.would_refuse}}) {
+    writer.Counter("flotilla_access_refusals_total", "Calls without the identity or the grant that they need.", {{"mode", mode}},
+                   Number(count));
+  }
+  writer.Counter("flotilla_audit_events_lost_total", "Events that were dropped while the audit log could not be written.", {},
+                 Number(audit.lost));
+  for (const auto& [user, totals] : broker_.gate().quotas().totals()) {
+    for (const auto& [direction, rate] : {std::pair{"in", security::kBytesIn}, std::pair{"out", security::kBytesOut}}) {
+      writer.Counter("flotilla_user_bytes_total", "Bytes that count for a user's quota.", {{"user", user}, {"direction", direction}},
+                     Number(totals.taken.at(rate)));
+    }
+    const http::Labels labels = {{"user", user}};
+    writer.Counter("flotilla_user_calls_total", "Calls that count for a user's quota.", labels, Number(totals.taken[security::kCalls]));
+    writer.Counter("flotilla_user_throttled_seconds_total", "For how long a quota has slowed a user's calls.", labels,
+                   std::chrono::duration<double>(totals.slowed).count());
+    writer.Counter("flotilla_user_quota_refusals_total", "Calls of a user that a quota has refused.", labels, Number(totals.refused));
+  }
 }
 
 void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
@@ -70,6 +139,9 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
     writer.Gauge("flotilla_disk_unfit", "1 while the disk is too slow or too full to lead with: the node hands over what others can lead.",
                  {{"reason", reason}}, unfit ? 1 : 0);
   }
+  writer.Gauge("flotilla_disk_nearly_full", "1 while the disk is fuller than the cluster's setting disk_warn_percent.", {},
+               broker::IsNearlyFull(counters->disk_space, *image) ? 1 : 0);
+  CollectLogs(*counters->logs, writer);
   for (const broker::DiskForecast& forecast : counters->forecasts) {
     writer.Gauge(
         "flotilla_disk_full_in_seconds",
@@ -104,6 +176,7 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
   writer.Counter("flotilla_raft_messages_sent_total", "Raft messages to other nodes.", {}, Number(counters->host.messages_sent));
   writer.Counter("flotilla_raft_messages_received_total", "Raft messages from other nodes.", {}, Number(counters->host.messages_received));
   CollectGroups(*counters->group_lags, writer);
+  CollectPaths(counters->paths, writer);
 }
 
 // Each group is told of by the node that keeps it, and by no other.
@@ -130,8 +203,9 @@ void NodeMetrics::CollectStore(http::MetricWriter& writer) const {
   writer.Counter("flotilla_log_entries_total", "Log entries written.", {}, Number(store.entries));
   writer.Counter("flotilla_log_bytes_total", "Bytes of log entries written.", {}, Number(store.bytes_written));
   writer.Gauge("flotilla_log_queue_bytes", "Bytes that wait for the next synced write.", {}, Number(store.queue_bytes));
-  writer.Counter("flotilla_log_refused_disk_full_total", "Writes refused because the disk was below its reserve.", {},
-                 Number(store.refused_disk_full));
+  const std::optional<broker::MemberCounters> member = broker_.counters();
+  writer.Counter("flotilla_log_refused_disk_full_total", "Writes refused because a disk was below its reserve.", {},
+                 Number(store.refused_disk_full + (member ? member->disk_refusals : 0)));
   writer.Gauge("flotilla_rocksdb_wal_bytes", "Size of RocksDB's write-ahead log.", {}, Number(store.wal_bytes));
   writer.Counter("flotilla_rocksdb_stall_seconds_total", "Time that RocksDB held writes back.", {}, Number(store.stall_micros) / 1e6);
   writer.Counter("flotilla_rocksdb_background_errors_total", "Errors of RocksDB's background work.", {}, Number(store.background_errors));

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/metadata/access.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/replay.h"
@@ -127,7 +128,7 @@ Record RecordOf(const Topic& topic, const Partition& partition) {
   record.set_partition(partition.number);
   record.set_group_id(partition.group.value());
   AddReplicas(partition.replicas, [&] { return record.add_replicas(); });
-  if (partition.placement_epoch != 0) AddMovement(partition, record.mutable_movement());
+  if (partition.placement_epoch != 0 || partition.next_incarnation != 1) AddMovement(partition, record.mutable_movement());
   return out;
 }
 
@@ -218,6 +219,8 @@ void ForEachRecord(const Image& image, Emit emit) {
   });
   image.requests.ForEach([&](uint64_t, const Shared<RememberedRequest>& request) { emit(RecordOf(*request)); });
   image.raised_producers.ForEach([&](uint64_t, const RaisedProducer& producer) { emit(RecordOf(producer)); });
+  if (image.access != nullptr) emit(metadata::RecordOf(*image.access));
+  image.subjects.ForEach([&](const std::string&, const Shared<record::Subject>& subject) { emit(metadata::RecordOf(*subject)); });
   emit(CountersOf(image));
 }
 
