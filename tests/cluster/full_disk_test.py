@@ -1,0 +1,167 @@
+"""Disks that are really full, each a small file system in memory: what is refused, what goes on, and how the room comes back."""
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import time
+
+import private
+from calls import TIMEOUT_S
+from flotilla.v1 import group_pb2, group_pb2_grpc, produce_pb2
+from looks import disk_bytes, flotilla, metric, problems
+from nodes import Cluster, Place, cli, wait_until
+from scene import ClusterTest, main
+
+MIB = 1 << 20
+RESERVE = 32 * MIB
+VALUE = b"x" * 500_000
+
+
+class SmallDisk(Place):
+    def __init__(self):
+        self.root = pathlib.Path(tempfile.mkdtemp(prefix="flotilla_disk_"))
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m", "tmpfs", self.root], check=True)
+
+    def data_dir(self, directory, number):
+        return self.root / "data"
+
+    def fill(self, leave=RESERVE * 7 // 8):
+        with open(self.root / "ballast", "wb") as ballast:
+            os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(self.root).free - leave)
+
+    def empty(self):
+        (self.root / "ballast").unlink()
+
+    def close(self):
+        subprocess.run(["umount", self.root], check=True)
+        self.root.rmdir()
+
+
+class FullDiskTest(ClusterTest):
+    """A new cluster for each scene."""
+
+    @classmethod
+    def setUpClass(cls):
+        private.require()
+
+    @classmethod
+    def tearDownClass(cls):
+        pass
+
+    def setUp(self):
+        super().setUp()
+        self.disks = [SmallDisk() for _ in range(3)]
+        for disk in self.disks:
+            self.addCleanup(disk.close)
+        settings = {"storage": {"disk_reserve": f"{RESERVE // MIB}MiB", "well_for": "1s"}}
+        self.cluster = self.enterContext(Cluster(3, settings=settings, places=self.disks))
+
+    def fill(self, **options):
+        for disk in self.disks:
+            disk.fill(**options)
+
+    def put(self, key, value=None):
+        item = {"batch": {"records": {"records": [{"key": b"%d" % key, "value": value}]}}}
+        request = produce_pb2.ProduceRequest(topic={"name": self.topic}, items=[item])
+        return self.client.produce.Produce(request, timeout=TIMEOUT_S).results[0]
+
+    def wait_until_it_takes_records(self):
+        wait_until("records are taken again", lambda: not self.put(0, b"again").HasField("error"), timeout_s=60)
+
+    def test_retention_frees_a_disk_that_records_have_filled(self):
+        self.create_topic()
+        self.fill(leave=4 * RESERVE)
+        while not (result := self.put(0, VALUE)).HasField("error"):
+            pass
+        self.assert_error(result.error, "DISK_FULL")
+        flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
+        self.wait_until_it_takes_records()
+        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
+
+    def test_room_comes_back_within_a_minute_where_there_is_plenty(self):
+        self.create_topic()
+        for _ in range(120):
+            self.assert_written(self.put(0, VALUE))
+        flotilla(self.cluster, "topic", "trim", self.topic, "-p", "0", "--before", "60", "--yes")
+        live = 60 * len(VALUE)
+        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 1.3 * live, timeout_s=60)
+        wait_until("metrics say it", lambda: 0.9 * live < metric(self.cluster, "flotilla_topic_bytes", self.topic) < 1.3 * live)
+        self.assertEqual(len(self.client.values(self.topic)), 60)
+        self.assertNotIn("DISK_NEARLY_FULL", problems(self.cluster))
+        flotilla(self.cluster, "cluster", "config", "--set", "disk_warn_percent=5")
+        wait_until("health warns", lambda: "DISK_NEARLY_FULL" in problems(self.cluster))
+        wait_until("metrics warn", lambda: metric(self.cluster, "flotilla_disk_nearly_full") == 3)
+
+    def test_deleting_keys_frees_a_full_disk(self):
+        self.create_topic(config={"cleanup": "compact"})
+        for key in range(40):
+            self.assert_written(self.put(key, VALUE))
+        wait_until("only what lives is left", lambda: max(map(disk_bytes, self.nodes)) < 26 * MIB, timeout_s=60)
+        self.fill()
+        self.assert_error(self.put(0, VALUE).error, "DISK_FULL")
+        self.assert_written(self.put(0))
+        wait_until("health says that it is not enough", lambda: "CLEANING_STALLED" in problems(self.cluster))
+        for key in range(38):
+            self.assert_written(self.put(key))
+        self.wait_until_it_takes_records()
+        self.assertEqual(flotilla(self.cluster, "scan", self.topic, "-f", "%k "), "0 38 39 ")
+
+    def test_a_leader_with_room_refuses_when_its_followers_have_none(self):
+        self.create_topic()
+        self.assert_written(self.put(0, b"first"))
+        followers = self.cluster.others(self.cluster.leader_of(self.topic))
+        for node in followers:
+            node.place.fill(leave=RESERVE // 4)
+        wait_until("both have noticed", lambda: metric(self.cluster, "flotilla_disk_unfit") == 2)
+        self.assert_error(self.put(0, VALUE).error, "DISK_FULL", "no majority")
+        followers[0].place.empty()
+        self.wait_until_it_takes_records()
+
+    def test_after_a_restart_everybody_names_the_disk(self):
+        self.create_topic()
+        self.assert_written(self.put(0, b"first"))
+        for node in self.nodes:
+            node.kill()
+        self.fill(leave=RESERVE // 4)
+        self.cluster.heal()
+        self.assert_error(self.put(0, b"second").error, "DISK_FULL")
+        said = flotilla(self.cluster, "--timeout", "3s", "produce", self.topic, stdin="second\n", fails=True)
+        self.assertIn("DISK_FULL", said)
+        self.assertNotRegex(said, "OUTCOME_UNKNOWN|TIMED_OUT")
+        began = time.monotonic()
+        self.assertIn("DISK_FULL", flotilla(self.cluster, "perf", "produce", self.topic, "--seconds", "60", fails=True))
+        self.assertLess(time.monotonic() - began, 15)
+        self.assertEqual(set(problems(self.cluster)) - {"INSECURE"}, {"DISK_FULL", "DISK_NEARLY_FULL"})
+        self.assertEqual(self.client.values(self.topic), [b"first"])
+        self.assertGreater(metric(self.cluster, "flotilla_log_refused_disk_full_total"), 0)
+
+    def test_readers_hear_that_deletions_went_before_they_met_them(self):
+        """Here because a full disk does not wait a minute between cleanings."""
+        self.create_topic(config={"cleanup": "compact", "tombstone_retention_ms": "0"})
+        for key in range(60):
+            self.assert_written(self.put(key, VALUE))
+        groups = group_pb2_grpc.GroupServiceStub(self.client.channel)
+        poll = group_pb2.PollRequest(group="slow", member="one", topics=[self.topic], max_records=1)
+
+        def polled():
+            answer = groups.Poll(poll, timeout=TIMEOUT_S)
+            poll.done = answer.token
+            return answer
+
+        wait_until("the group has begun", lambda: polled().records)
+        command = [cli(), "-b", self.cluster.addresses(), "consume", self.topic, "--until-end"]
+        reader = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+        self.addCleanup(reader.kill)
+        reader.stdout.read(1)  # and no more for a while
+        for key in range(60):
+            self.assert_written(self.put(key))
+        wait_until("the deletions are gone", lambda: self.fill() or not self.client.values(self.topic), timeout_s=60)
+        self.assertIn(b"READ_TOO_LONG", reader.communicate(timeout=60)[1])
+        self.assertEqual([notice.kind for notice in polled().notices], [group_pb2.POLL_NOTICE_KIND_READ_TOO_LONG])
+        self.assertFalse(polled().notices, "it is told once, and reads on")
+
+
+if __name__ == "__main__":
+    private.enter()
+    main()

@@ -1,0 +1,57 @@
+"""The data of the released version opens, whole, and its cluster can be upgraded.
+
+released-0.1.0.tar.gz holds the directories of three nodes of that version, and in expected/ what its program read from them. The
+nodes know each other by fixed ports, so the scene has a loopback of its own.
+"""
+import pathlib
+import tarfile
+import unittest
+
+import private
+from looks import flotilla
+from nodes import Cluster, Node, Place
+from scene import main
+
+FIXTURE = pathlib.Path(__file__).with_name("released-0.1.0.tar.gz")
+PORTS = {number: (27740 + number, 27750 + number, 27760 + number) for number in (1, 2, 3)}
+
+
+class Unpacked(Place):
+    def data_dir(self, directory, number):
+        return directory / f"n{number}"
+
+
+class ReleasedTest(unittest.TestCase):
+    def setUp(self):
+        private.require()
+        self.cluster = cluster = Cluster(0)
+        self.addCleanup(cluster.close)
+        with tarfile.open(FIXTURE) as fixture:
+            fixture.extractall(cluster.directory)
+        seeds = [f"127.0.0.1:{peer}" for _, peer, _ in PORTS.values()]
+        cluster.nodes = cluster.all_nodes = [
+            Node(number, cluster.directory, ports, seeds, "released", place=Unpacked()) for number, ports in PORTS.items()
+        ]
+        cluster.heal()
+
+    def assert_whole(self):
+        for topic in ("plain", "single", "trimmed"):
+            read = flotilla(self.cluster, "consume", topic, "--until-end", "-f", "%p %o %k %v %h %d\\n")
+            expected = (self.cluster.directory / "expected" / f"{topic}.txt").read_text(encoding="utf-8")
+            self.assertCountEqual(read.splitlines(), expected.splitlines())
+        self.assertRegex(flotilla(self.cluster, "cluster", "config"), r"move_rate_bytes +52428800")
+
+    def test_it_opens_and_takes_new_settings_after_the_upgrade(self):
+        self.assert_whole()
+        compress = ("topic", "alter", "trimmed", "--set", "compression=zstd")
+        self.assertIn("cluster upgrade", flotilla(self.cluster, *compress, fails=True))
+        flotilla(self.cluster, "cluster", "upgrade", "--yes")
+        flotilla(self.cluster, *compress)
+        self.assert_whole()
+        flotilla(self.cluster, "produce", "trimmed", stdin="new" * 100)
+        self.assertEqual(self.cluster.nodes[0].client.values("trimmed")[-2:], [b"1000", b"new" * 100])
+
+
+if __name__ == "__main__":
+    private.enter()
+    main()
