@@ -4,6 +4,7 @@ flotilla_library(flotilla_broker_sim
     batches.cc
     connections.cc
     end_check.cc
+    gatekeepers.cc
     group_workers.cc
     ledger.cc
     machine.cc
@@ -38,13 +39,10 @@ set(first_seeds --seeds 1..600 --coverage) # that meet every fault
 if(FLOTILLA_SANITIZE) # one thread, ten times as slow
   set(first_seeds --seeds 1..100)
 endif()
-add_test(NAME sim.BrokerFirstSeeds COMMAND flotilla-broker-sim ${first_seeds} --jobs 2)
-set_tests_properties(sim.BrokerFirstSeeds PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
-add_test(NAME sim.BrokerGroups COMMAND flotilla-broker-sim --seeds 10000001..10000100 --jobs 2)
-set_tests_properties(sim.BrokerGroups PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
-add_test(NAME sim.BrokerTables COMMAND flotilla-broker-sim --seeds 20000001..20000100 --jobs 2)
-set_tests_properties(sim.BrokerTables PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
-add_test(NAME sim.BrokerRetention COMMAND flotilla-broker-sim --seeds 30000001..30000100 --jobs 2)
-set_tests_properties(sim.BrokerRetention PROPERTIES LABELS unit TIMEOUT 600 PROCESSORS 2)
+flotilla_background_test(sim.BrokerFirstSeeds flotilla-broker-sim ${first_seeds} --jobs 1)
+flotilla_background_test(sim.BrokerGroups flotilla-broker-sim --seeds 10000001..10000100 --jobs 1)
+flotilla_background_test(sim.BrokerTables flotilla-broker-sim --seeds 20000001..20000100 --jobs 1)
+flotilla_background_test(sim.BrokerRetention flotilla-broker-sim --seeds 30000001..30000100 --jobs 1)
+flotilla_background_test(sim.BrokerPermissions flotilla-broker-sim --seeds 50000001..50000050 --jobs 1)
 add_test(NAME sim.BrokerLong COMMAND flotilla-broker-sim --from ${FLOTILLA_SIM_FROM} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2 --coverage)
 set_tests_properties(sim.BrokerLong PROPERTIES LABELS sim TIMEOUT ${timeout} PROCESSORS 2)

@@ -82,6 +82,7 @@ flotilla::broker::BrokerOptions Machine::Options() {
   options.keep_entries_for_followers = swarm.keep_entries_for_followers;
   options.path_log = swarm.path_log;
   options.streams = swarm.streams;
+  options.access.encrypts = swarm.permissions;
   options.disk = swarm.disk;
   options.disk_space = [this] { return flotilla::broker::DiskSpace{.total_bytes = kDiskBytes, .free_bytes = disk().free_bytes()}; };
   return options;

@@ -192,6 +192,7 @@ Swarm MakeSwarm(uint64_t seed) {
     return swarm;
   }
   if (seed >= Swarm::kSeedsWithRetention) MakeRetention(random, &swarm);
+  swarm.permissions = seed >= Swarm::kSeedsWithPermissions && swarm.lost_disks == 0 && !swarm.upgrades;
   return swarm;
 }
 
