@@ -38,6 +38,10 @@ PANELS = [
         ("max by (group) (flotilla_consumer_group_lag_seconds)", "{{group}}")]),
     ("Consumer groups", "For how long nothing was dealt with, although records wait", "s", [
         ("max by (group, topic) (flotilla_consumer_group_standstill_seconds)", "{{group}} {{topic}}")]),
+    ("Locks", "Locks and watches", "short", [
+        ("sum(flotilla_locks_held)", "held"), ("sum(flotilla_lock_waiters)", "waiters"), ("sum(flotilla_kv_watches)", "watches")]),
+    ("Locks", "Longest wait", "s", [("max(flotilla_lock_longest_wait_seconds)", "longest")]),
+    ("Locks", "Sessions lost", "ops", [(f"sum(rate(flotilla_lock_sessions_lost_total{RATE}))", "lost")]),
     ("Disk", "A synced write", "s", [
         (f"histogram_quantile(0.5, sum by (instance, le) (rate(flotilla_fsync_seconds_bucket{RATE})))", "{{instance}} p50"),
         (f"histogram_quantile(0.99, sum by (instance, le) (rate(flotilla_fsync_seconds_bucket{RATE})))", "{{instance}} p99")]),

@@ -1,5 +1,6 @@
 # Three real nodes on loopback and clients on generated code. A program per file; one at a time, because each is a cluster.
 flotilla_python_test(cluster_history_test SCRIPT history_test.py)
+flotilla_python_test(cluster_linearizable_test SCRIPT linearizable_test.py)
 
 # flotilla_cluster_test(NAME SCRIPT LABEL [variable=value...])
 function(flotilla_cluster_test name script label)
@@ -39,5 +40,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_cluster_test(cluster_keeping_test keeping_test.py cluster)
   flotilla_cluster_test(cluster_released_test released_test.py cluster)
   flotilla_cluster_test(cluster_full_disk_test full_disk_test.py scenes)
+  flotilla_cluster_test(cluster_paths_test paths_test.py cluster)
+  flotilla_cluster_test(cluster_path_faults_test path_faults_test.py scenes)
   flotilla_cluster_test(cluster_crowd_test crowd_test.py scenes)
 endif()

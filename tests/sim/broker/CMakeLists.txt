@@ -6,7 +6,9 @@ flotilla_library(flotilla_broker_sim
     end_check.cc
     gatekeepers.cc
     group_workers.cc
+    key_users.cc
     ledger.cc
+    lockers.cc
     machine.cc
     movers.cc
     moves_watch.cc
@@ -43,6 +45,9 @@ flotilla_background_test(sim.BrokerFirstSeeds flotilla-broker-sim ${first_seeds}
 flotilla_background_test(sim.BrokerGroups flotilla-broker-sim --seeds 10000001..10000100 --jobs 1)
 flotilla_background_test(sim.BrokerTables flotilla-broker-sim --seeds 20000001..20000100 --jobs 1)
 flotilla_background_test(sim.BrokerRetention flotilla-broker-sim --seeds 30000001..30000100 --jobs 1)
+flotilla_background_test(sim.BrokerPaths flotilla-broker-sim --seeds 40000001..40000060 --jobs 1)
 flotilla_background_test(sim.BrokerPermissions flotilla-broker-sim --seeds 50000001..50000050 --jobs 1)
+add_test(NAME sim.BrokerPathsLong COMMAND flotilla-broker-sim --seeds 40000061..40003000 --jobs 2)
+set_tests_properties(sim.BrokerPathsLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerLong COMMAND flotilla-broker-sim --from ${FLOTILLA_SIM_FROM} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2 --coverage)
 set_tests_properties(sim.BrokerLong PROPERTIES LABELS sim TIMEOUT ${timeout} PROCESSORS 2)
