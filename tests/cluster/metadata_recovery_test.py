@@ -8,7 +8,7 @@ from calls import TIMEOUT_S
 from flotilla.v1 import admin_pb2, cluster_pb2, metadata_pb2
 from nodes import PATIENCE_S, Cluster, daemon, wait_until
 from operations import Operations
-from scene import ClusterTest, main
+from scene import ClusterTest, long_scene, main
 
 NOTHING_DONE = 5
 CONFIGURATION = 78
@@ -106,6 +106,7 @@ class OneIsLeftTest(ClusterTest):
             self.assertEqual(self.everything(node), sorted([*values, b"new", b"newer"]))
 
 
+@long_scene
 class TwoAreLeftTest(ClusterTest):
     """Of five nodes, which all vote, three are lost."""
 
@@ -149,6 +150,7 @@ class TwoAreLeftTest(ClusterTest):
         self.assertEqual(sorted(op.nodes()), sorted([ids[one], ids[other]]))
 
 
+@long_scene
 class AnOlderOneIsChosenTest(ClusterTest):
     def test_who_knows_more_stops(self):
         op = Operations(self.cluster)

@@ -9,7 +9,7 @@ from flotilla.v1 import admin_pb2, cluster_pb2, metadata_pb2
 from load import Load
 from nodes import PATIENCE_S, Cluster, wait_until
 from operations import CRAWL_BYTES_PER_S, FULL_BYTES_PER_S, Operations, refused
-from scene import ClusterTest, main
+from scene import ClusterTest, long_scene, main
 
 RECORD = b"x" * 500_000
 # What is copied at a rate: the newest 4 MiB of a log are in memory, and new replicas get them at once.
@@ -272,6 +272,7 @@ class MovesTest(ClusterTest):
         self.assertFalse(self.op.balancing().active)
         self.assertLess(self.on(odd), plan.move_count)
 
+    @long_scene
     def test_balancing_comes_to_its_end_although_leaders_die(self):
         odd = self.lopsided()
         self.op.set_rate(WALK_BYTES_PER_S)

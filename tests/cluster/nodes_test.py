@@ -11,7 +11,7 @@ from flotilla.v1 import admin_pb2, cluster_pb2, metadata_pb2
 from load import Load
 from nodes import PATIENCE_S, Cluster, Place, wait_until
 from operations import CRAWL_BYTES_PER_S, Operations, refused
-from scene import ClusterTest, main
+from scene import ClusterTest, long_scene, main
 from steady import Steady
 
 # What a steady load may feel of a node that is drained, stopped and started. The goal on a quiet machine is 500 ms; here
@@ -37,6 +37,7 @@ class JoiningTest(ClusterTest):
             leaders[details.partition.leader_node_id] = leaders.get(details.partition.leader_node_id, 0) + 1
         return replicas, leaders
 
+    @long_scene
     def test_a_fourth_and_a_fifth_node_join_vote_and_take_their_share(self):
         # One scene, because a cluster grows once.
         self.create_topic(partitions=10)
@@ -104,6 +105,7 @@ class CrewTest(ClusterTest):
 
 
 class DrainingTest(CrewTest):
+    @long_scene
     def test_each_node_in_turn_is_drained_stopped_and_started_and_no_call_fails(self):
         self.create_topic(partitions=6)
         with Load(self.cluster, self.topic + ".history", producers=2) if self.history() else contextlib.nullcontext() as load:
@@ -321,6 +323,7 @@ class GoingTest(ClusterTest):
         self.cluster.nodes = [n for n in self.cluster.nodes if n is not node]
         self.cluster.all_nodes = [n for n in self.cluster.all_nodes if n is not node]
 
+    @long_scene
     def test_a_living_node_is_decommissioned_under_load(self):
         going = self.nodes[3]
         self.place_on(4)
@@ -358,6 +361,7 @@ class GoingTest(ClusterTest):
     def status_of(self, node):
         return self.op.info(node).status
 
+    @long_scene
     def test_a_dead_node_is_removed_and_its_replicas_are_built_elsewhere(self):
         victim = self.nodes[0]
         victim_id = self.op.id_of(victim)

@@ -11,7 +11,7 @@ from flotilla.v1 import admin_pb2
 from load import Load
 from nodes import PATIENCE_S, Cluster, wait_until
 from operations import Operations
-from scene import ClusterTest, main
+from scene import ClusterTest, long_scene, main
 
 SEED = int(os.environ.get("FLOTILLA_CLUSTER_SEED", random.SystemRandom().randrange(1 << 32)))
 RECORD = b"x" * 500_000
@@ -83,6 +83,7 @@ class UpheavalTest(ClusterTest):
     def at_stage(self, stage):
         return lambda: self.op.wait_for_stage(self.topic, *(s for s in STAGES if s >= stage))
 
+    @long_scene
     def test_somebody_dies_in_each_stage_of_a_move(self):
         with Load(self.cluster, self.topic + ".load") as load:
             for stage in (admin_pb2.MOVE_STAGE_DECIDED, admin_pb2.MOVE_STAGE_COPYING, admin_pb2.MOVE_STAGE_SWITCHING):
@@ -93,6 +94,7 @@ class UpheavalTest(ClusterTest):
         self.check_data()
         load.check()
 
+    @long_scene
     def test_somebody_dies_at_any_moment_of_a_move(self):
         with Load(self.cluster, self.topic + ".load") as load:
             for turn in range(6):
@@ -129,6 +131,7 @@ class UpheavalTest(ClusterTest):
                 self.assertEqual(after, at if called_off else sorted({*at, target} - {source}), f"seed {SEED}")
         self.check_data()
 
+    @long_scene
     def test_somebody_dies_while_a_node_is_decommissioned(self):
         # Called off at the end, so that the cluster is there for the other scenes.
         with Load(self.cluster, self.topic + ".load") as load:
