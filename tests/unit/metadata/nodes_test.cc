@@ -49,7 +49,7 @@ TEST(FoundingTest, FoundersAgreeOnTheNewestLevelThatAllKnow) {
   std::vector<FounderAnswer> answers = Founders({"", ""});
   answers[0].description.features = {1, 4};
   answers[1].description.features = {2, 3};
-  EXPECT_EQ(PlanFounding(UuidOf(1000), answers)->feature_level, 4u);
+  EXPECT_EQ(PlanFounding(UuidOf(1000), answers)->feature_level, 3u);
   answers[1].description.features = {5, 6};
   EXPECT_EQ(ReasonOf(PlanFounding(UuidOf(1000), answers)), "PROTOCOL_MISMATCH");
 }
