@@ -29,7 +29,7 @@ TEST(ClusterViewTest, TheOnlyNodeIsCalledWhereItWasReachedUntilAnotherJoins) {
   ClusterView view(clock, {"tunnel:19650"});
   view.Learn(ClusterOf(1));
   EXPECT_EQ(view.AddressFor("orders", 0), "tunnel:19650");
-  EXPECT_THAT(view.Addresses(), testing::ElementsAre("tunnel:19650"));
+  EXPECT_THAT(view.Addresses(), ::testing::ElementsAre("tunnel:19650"));
 
   view.Learn(ClusterOf(2));
   EXPECT_EQ(view.AddressFor("orders", 0), "node1:9650");
