@@ -442,8 +442,8 @@ type StartPosition_Offset struct {
 }
 
 type StartPosition_TimestampMs struct {
-	// The first record whose timestamp is at or after this one, milliseconds since 1970-01-01 UTC. In a batch
-	// that a client compressed, the batch's first record. When all are older: the high watermark. Errors:
+	// The first record whose timestamp is at or after this one, milliseconds since 1970-01-01 UTC.
+	// When all are older: the high watermark. Errors:
 	// INVALID_ARGUMENT when negative.
 	TimestampMs int64 `protobuf:"varint,3,opt,name=timestamp_ms,json=timestampMs,proto3,oneof"`
 }

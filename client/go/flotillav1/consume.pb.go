@@ -412,8 +412,14 @@ type SubscribeRequest struct {
 	MaxWaitMs int32 `protobuf:"varint,6,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	// What the client can receive in one message, bytes, as in FetchRequest.
 	ReceiveBytesMax int32 `protobuf:"varint,7,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// A partition whose next records were trimmed away goes on at its oldest record; the offsets show the gap. Default: the
+	// partition ends with OFFSET_OUT_OF_RANGE.
+	SkipTrimmed bool `protobuf:"varint,8,opt,name=skip_trimmed,json=skipTrimmed,proto3" json:"skip_trimmed,omitempty"`
+	// In a compacted topic: a partition without `read_since_ms` counts as read since this subscription began, so that
+	// READ_TOO_LONG is told. Default: nothing is checked for it.
+	CheckReadTime bool `protobuf:"varint,9,opt,name=check_read_time,json=checkReadTime,proto3" json:"check_read_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscribeRequest) Reset() {
@@ -493,6 +499,20 @@ func (x *SubscribeRequest) GetReceiveBytesMax() int32 {
 		return x.ReceiveBytesMax
 	}
 	return 0
+}
+
+func (x *SubscribeRequest) GetSkipTrimmed() bool {
+	if x != nil {
+		return x.SkipTrimmed
+	}
+	return false
+}
+
+func (x *SubscribeRequest) GetCheckReadTime() bool {
+	if x != nil {
+		return x.CheckReadTime
+	}
+	return false
 }
 
 // Partitions of a topic, and where to begin.
@@ -1507,7 +1527,9 @@ type ScanRequest struct {
 	// Records per page, 1 to 10,000. Default (0): 100. Errors: INVALID_ARGUMENT. A page stays below 3 MiB.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// `next_page_token` of the page before. Default: the first page. Errors: INVALID_ARGUMENT for one that no answer contained.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Only keys behind this one, in the order of their bytes. Default (absent): from the first key on.
+	AfterKey      []byte `protobuf:"bytes,5,opt,name=after_key,json=afterKey,proto3,oneof" json:"after_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1568,6 +1590,13 @@ func (x *ScanRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ScanRequest) GetAfterKey() []byte {
+	if x != nil {
+		return x.AfterKey
+	}
+	return nil
 }
 
 // A page of records.
@@ -1663,7 +1692,7 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\b \x01(\x03R\rhighWatermark\x12\x1b\n" +
 	"\tcaught_up\x18\t \x01(\bR\bcaughtUp\x12\"\n" +
 	"\rread_since_ms\x18\n" +
-	" \x01(\x03R\vreadSinceMs\"\xc3\x02\n" +
+	" \x01(\x03R\vreadSinceMs\"\x8e\x03\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1b.flotilla.v1.SubscribeTopicR\x06topics\x12\x1b\n" +
 	"\tuntil_end\x18\x02 \x01(\bR\buntilEnd\x12&\n" +
@@ -1671,7 +1700,9 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\x0faccepted_codecs\x18\x04 \x03(\x0e2\x12.flotilla.v1.CodecR\x0eacceptedCodecs\x12\x1b\n" +
 	"\tmin_bytes\x18\x05 \x01(\x05R\bminBytes\x12\x1e\n" +
 	"\vmax_wait_ms\x18\x06 \x01(\x05R\tmaxWaitMs\x12*\n" +
-	"\x11receive_bytes_max\x18\a \x01(\x05R\x0freceiveBytesMaxB\x0f\n" +
+	"\x11receive_bytes_max\x18\a \x01(\x05R\x0freceiveBytesMax\x12!\n" +
+	"\fskip_trimmed\x18\b \x01(\bR\vskipTrimmed\x12&\n" +
+	"\x0fcheck_read_time\x18\t \x01(\bR\rcheckReadTimeB\x0f\n" +
 	"\r_credit_bytes\"\xb3\x01\n" +
 	"\x0eSubscribeTopic\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +
@@ -1736,14 +1767,17 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.flotilla.v1.LookupResultR\aresults\"k\n" +
 	"\fLookupResult\x12(\n" +
 	"\x05error\x18\x01 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\x121\n" +
-	"\x06record\x18\x02 \x01(\v2\x19.flotilla.v1.StoredRecordR\x06record\"\x95\x01\n" +
+	"\x06record\x18\x02 \x01(\v2\x19.flotilla.v1.StoredRecordR\x06record\"\xc5\x01\n" +
 	"\vScanRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1d\n" +
 	"\n" +
 	"key_prefix\x18\x02 \x01(\fR\tkeyPrefix\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"k\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12 \n" +
+	"\tafter_key\x18\x05 \x01(\fH\x00R\bafterKey\x88\x01\x01B\f\n" +
+	"\n" +
+	"_after_key\"k\n" +
 	"\fScanResponse\x123\n" +
 	"\arecords\x18\x01 \x03(\v2\x19.flotilla.v1.StoredRecordR\arecords\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xc2\x03\n" +
@@ -1878,6 +1912,7 @@ func file_flotilla_v1_consume_proto_init() {
 		(*SubscribeResponse_Leader)(nil),
 		(*SubscribeResponse_Heartbeat)(nil),
 	}
+	file_flotilla_v1_consume_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -783,7 +783,9 @@ type ForceUnlockRequest struct {
 	// The lock's path. Required.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Only from holders with this token. Default: from all.
-	Token         int64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	Token int64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// Ends their sessions now, for holders that are known to be dead. One that lives works on until its next renewal.
+	AtOnce        bool `protobuf:"varint,3,opt,name=at_once,json=atOnce,proto3" json:"at_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -830,6 +832,13 @@ func (x *ForceUnlockRequest) GetToken() int64 {
 		return x.Token
 	}
 	return 0
+}
+
+func (x *ForceUnlockRequest) GetAtOnce() bool {
+	if x != nil {
+		return x.AtOnce
+	}
+	return false
 }
 
 // The lock was taken away.
@@ -2874,10 +2883,11 @@ const file_flotilla_v1_coordination_proto_rawDesc = "" +
 	"\x05claim\x18\x03 \x01(\tR\x05claim\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x03R\x05token\",\n" +
 	"\x0eUnlockResponse\x12\x1a\n" +
-	"\breleased\x18\x01 \x01(\bR\breleased\">\n" +
+	"\breleased\x18\x01 \x01(\bR\breleased\"W\n" +
 	"\x12ForceUnlockRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x03R\x05token\"F\n" +
+	"\x05token\x18\x02 \x01(\x03R\x05token\x12\x17\n" +
+	"\aat_once\x18\x03 \x01(\bR\x06atOnce\"F\n" +
 	"\x13ForceUnlockResponse\x12/\n" +
 	"\aholders\x18\x01 \x03(\v2\x15.flotilla.v1.LockUserR\aholders\"\xcc\x01\n" +
 	"\bLockUser\x12\x14\n" +

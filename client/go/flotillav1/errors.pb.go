@@ -278,6 +278,18 @@ const (
 	ErrorReason_ERROR_REASON_UNAUTHENTICATED ErrorReason = 143
 	// PERMISSION_DENIED. This principal may not do that. Metadata: principal, action, resource.
 	ErrorReason_ERROR_REASON_PERMISSION_DENIED ErrorReason = 144
+	// ALREADY_EXISTS. There is a user of that name. Metadata: user.
+	ErrorReason_ERROR_REASON_USER_EXISTS ErrorReason = 150
+	// NOT_FOUND. There is no such user.
+	ErrorReason_ERROR_REASON_USER_NOT_FOUND ErrorReason = 151
+	// NOT_FOUND. The subject has no such grant or role, or the role has no grants.
+	ErrorReason_ERROR_REASON_GRANT_NOT_FOUND ErrorReason = 152
+	// NOT_FOUND. The user has no key with that id. Metadata: user.
+	ErrorReason_ERROR_REASON_API_KEY_NOT_FOUND ErrorReason = 153
+	// FAILED_PRECONDITION. The change would lock out the caller, or the last administrator.
+	ErrorReason_ERROR_REASON_NO_ADMINISTRATOR ErrorReason = 154
+	// RESOURCE_EXHAUSTED. The user is far over a quota. Ask again after retry_after_ms. Metadata: quota, limit.
+	ErrorReason_ERROR_REASON_QUOTA_EXCEEDED ErrorReason = 155
 	// NOT_FOUND. The session has ended, is of another root, or a lock was taken from it by force. Stop what its locks
 	// protected, then close it and open a new one. Metadata: path.
 	ErrorReason_ERROR_REASON_SESSION_NOT_FOUND ErrorReason = 160
@@ -368,6 +380,12 @@ var (
 		142: "ERROR_REASON_PROTOCOL_MISMATCH",
 		143: "ERROR_REASON_UNAUTHENTICATED",
 		144: "ERROR_REASON_PERMISSION_DENIED",
+		150: "ERROR_REASON_USER_EXISTS",
+		151: "ERROR_REASON_USER_NOT_FOUND",
+		152: "ERROR_REASON_GRANT_NOT_FOUND",
+		153: "ERROR_REASON_API_KEY_NOT_FOUND",
+		154: "ERROR_REASON_NO_ADMINISTRATOR",
+		155: "ERROR_REASON_QUOTA_EXCEEDED",
 		160: "ERROR_REASON_SESSION_NOT_FOUND",
 		161: "ERROR_REASON_LOCK_HELD",
 		162: "ERROR_REASON_LOCK_FENCED",
@@ -448,6 +466,12 @@ var (
 		"ERROR_REASON_PROTOCOL_MISMATCH":        142,
 		"ERROR_REASON_UNAUTHENTICATED":          143,
 		"ERROR_REASON_PERMISSION_DENIED":        144,
+		"ERROR_REASON_USER_EXISTS":              150,
+		"ERROR_REASON_USER_NOT_FOUND":           151,
+		"ERROR_REASON_GRANT_NOT_FOUND":          152,
+		"ERROR_REASON_API_KEY_NOT_FOUND":        153,
+		"ERROR_REASON_NO_ADMINISTRATOR":         154,
+		"ERROR_REASON_QUOTA_EXCEEDED":           155,
 		"ERROR_REASON_SESSION_NOT_FOUND":        160,
 		"ERROR_REASON_LOCK_HELD":                161,
 		"ERROR_REASON_LOCK_FENCED":              162,
@@ -670,7 +694,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\n" +
 	"RETRY_SAFE\x10\x01\x12\x17\n" +
 	"\x13RETRY_IF_IDEMPOTENT\x10\x02\x12\x0f\n" +
-	"\vRETRY_NEVER\x10\x03*\x80\x1b\n" +
+	"\vRETRY_NEVER\x10\x03*\x8b\x1d\n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -749,7 +773,13 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x1aERROR_REASON_NODE_MISMATCH\x10\x8d\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
 	"\x1eERROR_REASON_PROTOCOL_MISMATCH\x10\x8e\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12+\n" +
 	"\x1cERROR_REASON_UNAUTHENTICATED\x10\x8f\x01\x1a\b\x8a\xb5\x18\x04\b\x10\x10\x03\x12-\n" +
-	"\x1eERROR_REASON_PERMISSION_DENIED\x10\x90\x01\x1a\b\x8a\xb5\x18\x04\b\a\x10\x03\x12-\n" +
+	"\x1eERROR_REASON_PERMISSION_DENIED\x10\x90\x01\x1a\b\x8a\xb5\x18\x04\b\a\x10\x03\x12'\n" +
+	"\x18ERROR_REASON_USER_EXISTS\x10\x96\x01\x1a\b\x8a\xb5\x18\x04\b\x06\x10\x03\x12*\n" +
+	"\x1bERROR_REASON_USER_NOT_FOUND\x10\x97\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12+\n" +
+	"\x1cERROR_REASON_GRANT_NOT_FOUND\x10\x98\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12-\n" +
+	"\x1eERROR_REASON_API_KEY_NOT_FOUND\x10\x99\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12,\n" +
+	"\x1dERROR_REASON_NO_ADMINISTRATOR\x10\x9a\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12*\n" +
+	"\x1bERROR_REASON_QUOTA_EXCEEDED\x10\x9b\x01\x1a\b\x8a\xb5\x18\x04\b\b\x10\x01\x12-\n" +
 	"\x1eERROR_REASON_SESSION_NOT_FOUND\x10\xa0\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12%\n" +
 	"\x16ERROR_REASON_LOCK_HELD\x10\xa1\x01\x1a\b\x8a\xb5\x18\x04\b\n" +
 	"\x10\x03\x12'\n" +

@@ -39,6 +39,9 @@ const (
 	PollNoticeKind_POLL_NOTICE_KIND_NOTHING_ASSIGNED PollNoticeKind = 4
 	// No topic has this name, or one that matches, yet.
 	PollNoticeKind_POLL_NOTICE_KIND_TOPIC_MISSING PollNoticeKind = 5
+	// In a compacted topic: deletions behind `offset` went before the group met them. The group reads on. Whoever builds a table
+	// empties it, and resets the group to the earliest record.
+	PollNoticeKind_POLL_NOTICE_KIND_READ_TOO_LONG PollNoticeKind = 6
 )
 
 // Enum value maps for PollNoticeKind.
@@ -50,6 +53,7 @@ var (
 		3: "POLL_NOTICE_KIND_LOG_CUT",
 		4: "POLL_NOTICE_KIND_NOTHING_ASSIGNED",
 		5: "POLL_NOTICE_KIND_TOPIC_MISSING",
+		6: "POLL_NOTICE_KIND_READ_TOO_LONG",
 	}
 	PollNoticeKind_value = map[string]int32{
 		"POLL_NOTICE_KIND_UNSPECIFIED":      0,
@@ -58,6 +62,7 @@ var (
 		"POLL_NOTICE_KIND_LOG_CUT":          3,
 		"POLL_NOTICE_KIND_NOTHING_ASSIGNED": 4,
 		"POLL_NOTICE_KIND_TOPIC_MISSING":    5,
+		"POLL_NOTICE_KIND_READ_TOO_LONG":    6,
 	}
 )
 
@@ -126,7 +131,9 @@ type PollRequest struct {
 	// preferred leaders are in this rack. That saves traffic between racks for members that read from leaders; the records of Poll go
 	// through the node that keeps the group in any case. Up to 128 printable ASCII characters without space. Without effect below
 	// feature level 4. Default: none.
-	Rack          string `protobuf:"bytes,12,opt,name=rack,proto3" json:"rack,omitempty"`
+	Rack string `protobuf:"bytes,12,opt,name=rack,proto3" json:"rack,omitempty"`
+	// No records for now. The call commits `done` and keeps the member's session and partitions, as every call does.
+	Paused        bool `protobuf:"varint,13,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -243,6 +250,13 @@ func (x *PollRequest) GetRack() string {
 		return x.Rack
 	}
 	return ""
+}
+
+func (x *PollRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
 }
 
 // Names a record.
@@ -2884,7 +2898,7 @@ var File_flotilla_v1_group_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17flotilla/v1/group.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/consume.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\x98\x03\n" +
+	"\x17flotilla/v1/group.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/consume.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\xb0\x03\n" +
 	"\vPollRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -2900,7 +2914,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x11receive_bytes_max\x18\n" +
 	" \x01(\x05R\x0freceiveBytesMax\x12,\n" +
 	"\x04skip\x18\v \x01(\v2\x18.flotilla.v1.RecordPlaceR\x04skip\x12\x12\n" +
-	"\x04rack\x18\f \x01(\tR\x04rackB\x0e\n" +
+	"\x04rack\x18\f \x01(\tR\x04rack\x12\x16\n" +
+	"\x06paused\x18\r \x01(\bR\x06pausedB\x0e\n" +
 	"\f_max_wait_ms\"Y\n" +
 	"\vRecordPlace\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
@@ -3111,14 +3126,15 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x05event\"p\n" +
 	"\x10ConsumeCommitted\x122\n" +
 	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\x12(\n" +
-	"\x05error\x18\x02 \x01(\v2\x12.flotilla.v1.ErrorR\x05error*\xde\x01\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.flotilla.v1.ErrorR\x05error*\x82\x02\n" +
 	"\x0ePollNoticeKind\x12 \n" +
 	"\x1cPOLL_NOTICE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18POLL_NOTICE_KIND_TRIMMED\x10\x01\x12#\n" +
 	"\x1fPOLL_NOTICE_KIND_NOT_RECEIVABLE\x10\x02\x12\x1c\n" +
 	"\x18POLL_NOTICE_KIND_LOG_CUT\x10\x03\x12%\n" +
 	"!POLL_NOTICE_KIND_NOTHING_ASSIGNED\x10\x04\x12\"\n" +
-	"\x1ePOLL_NOTICE_KIND_TOPIC_MISSING\x10\x052\xba\a\n" +
+	"\x1ePOLL_NOTICE_KIND_TOPIC_MISSING\x10\x05\x12\"\n" +
+	"\x1ePOLL_NOTICE_KIND_READ_TOO_LONG\x10\x062\xba\a\n" +
 	"\fGroupService\x12;\n" +
 	"\x04Poll\x12\x18.flotilla.v1.PollRequest\x1a\x19.flotilla.v1.PollResponse\x12H\n" +
 	"\aConsume\x12\x1b.flotilla.v1.ConsumeRequest\x1a\x1c.flotilla.v1.ConsumeResponse(\x010\x01\x12J\n" +

@@ -751,7 +751,9 @@ type ProduceStreamResponse struct {
 	//	*ProduceStreamResponse_Response
 	//	*ProduceStreamResponse_Error
 	//	*ProduceStreamResponse_Heartbeat
-	Answer        isProduceStreamResponse_Answer `protobuf_oneof:"answer"`
+	Answer isProduceStreamResponse_Answer `protobuf_oneof:"answer"`
+	// The user is over a quota (security.proto): behind this request the stream was not read for so many milliseconds.
+	ThrottleMs    int32 `protobuf:"varint,5,opt,name=throttle_ms,json=throttleMs,proto3" json:"throttle_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -825,6 +827,13 @@ func (x *ProduceStreamResponse) GetHeartbeat() *Heartbeat {
 		}
 	}
 	return nil
+}
+
+func (x *ProduceStreamResponse) GetThrottleMs() int32 {
+	if x != nil {
+		return x.ThrottleMs
+	}
+	return 0
 }
 
 type isProduceStreamResponse_Answer interface {
@@ -909,12 +918,14 @@ const file_flotilla_v1_produce_proto_rawDesc = "" +
 	"\f_base_offset\"t\n" +
 	"\x14ProduceStreamRequest\x12%\n" +
 	"\x0ecorrelation_id\x18\x01 \x01(\x03R\rcorrelationId\x125\n" +
-	"\arequest\x18\x02 \x01(\v2\x1b.flotilla.v1.ProduceRequestR\arequest\"\xe8\x01\n" +
+	"\arequest\x18\x02 \x01(\v2\x1b.flotilla.v1.ProduceRequestR\arequest\"\x89\x02\n" +
 	"\x15ProduceStreamResponse\x12%\n" +
 	"\x0ecorrelation_id\x18\x01 \x01(\x03R\rcorrelationId\x12:\n" +
 	"\bresponse\x18\x02 \x01(\v2\x1c.flotilla.v1.ProduceResponseH\x00R\bresponse\x12*\n" +
 	"\x05error\x18\x03 \x01(\v2\x12.flotilla.v1.ErrorH\x00R\x05error\x126\n" +
-	"\theartbeat\x18\x04 \x01(\v2\x16.flotilla.v1.HeartbeatH\x00R\theartbeatB\b\n" +
+	"\theartbeat\x18\x04 \x01(\v2\x16.flotilla.v1.HeartbeatH\x00R\theartbeat\x12\x1f\n" +
+	"\vthrottle_ms\x18\x05 \x01(\x05R\n" +
+	"throttleMsB\b\n" +
 	"\x06answer*M\n" +
 	"\x04Acks\x12\x14\n" +
 	"\x10ACKS_UNSPECIFIED\x10\x00\x12\x0f\n" +

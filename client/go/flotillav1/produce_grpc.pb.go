@@ -109,7 +109,8 @@ type ProduceServiceClient interface {
 	//
 	// Errors of single requests are answers; the stream itself ends with SHUTTING_DOWN (all that was read is
 	// answered before), CORRUPT_MESSAGE, TOO_MANY_STREAMS, PERMISSION_DENIED, and NO_LEADER when the node could not
-	// learn whether a topic exists, since what follows must not overtake. Retry: open a new one and send again, in
+	// learn whether a topic exists, since what follows must not overtake. For the same reason it ends behind a request
+	// with sequences of a whole topic that got OVERLOADED or QUOTA_EXCEEDED. Retry: open a new one and send again, in
 	// order, whatever was not answered; safe with a producer id.
 	ProduceStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ProduceStreamRequest, ProduceStreamResponse], error)
 }
@@ -239,7 +240,8 @@ type ProduceServiceServer interface {
 	//
 	// Errors of single requests are answers; the stream itself ends with SHUTTING_DOWN (all that was read is
 	// answered before), CORRUPT_MESSAGE, TOO_MANY_STREAMS, PERMISSION_DENIED, and NO_LEADER when the node could not
-	// learn whether a topic exists, since what follows must not overtake. Retry: open a new one and send again, in
+	// learn whether a topic exists, since what follows must not overtake. For the same reason it ends behind a request
+	// with sequences of a whole topic that got OVERLOADED or QUOTA_EXCEEDED. Retry: open a new one and send again, in
 	// order, whatever was not answered; safe with a producer id.
 	ProduceStream(grpc.BidiStreamingServer[ProduceStreamRequest, ProduceStreamResponse]) error
 	mustEmbedUnimplementedProduceServiceServer()

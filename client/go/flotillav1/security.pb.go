@@ -2099,7 +2099,7 @@ func (x *CheckAccessResponse) GetExplanation() string {
 //
 // A user that is over a rate is slowed: the trailer "flotilla-throttle-ms" of a call, and ProduceStreamResponse.throttle_ms, say for how
 // long. A request that would have to wait more than 5 seconds is refused with QUOTA_EXCEEDED. Poll answers without records instead, and
-// streams send none. Heartbeats, joins, commits, metadata and the calls of this file are never slowed.
+// streams send none. Heartbeats, joins, commits, metadata, logins and changes of quotas are never slowed.
 type Quota struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Bytes of requests that write, a second.
@@ -2726,7 +2726,7 @@ type TopicUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Who; "(nobody)" for callers that are no user.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// As a member of this consumer group; may be empty.
+	// As a member of this consumer group; may be empty. What a member reads by itself (JoinGroup) is counted in a row without a group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// From which host.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`

@@ -257,7 +257,7 @@ type SecurityServiceClient interface {
 	// Errors: USER_NOT_FOUND, API_KEY_NOT_FOUND.
 	// Retry: with a request_id.
 	DeleteApiKey(ctx context.Context, in *DeleteApiKeyRequest, opts ...grpc.CallOption) (*DeleteApiKeyResponse, error)
-	// Adds grants to a subject, which has at most 1,000. Those that it has already change nothing.
+	// Adds grants to a subject, which has at most 500. Those that it has already change nothing.
 	// Errors: USER_NOT_FOUND.
 	// Retry: with a request_id.
 	AddGrants(ctx context.Context, in *AddGrantsRequest, opts ...grpc.CallOption) (*AddGrantsResponse, error)
@@ -285,7 +285,7 @@ type SecurityServiceClient interface {
 	// Errors: INVALID_ARGUMENT, NO_LEADER.
 	// Retry: safe.
 	ListAuditEvents(ctx context.Context, in *ListAuditEventsRequest, opts ...grpc.CallOption) (*ListAuditEventsResponse, error)
-	// Who read and wrote a topic in the last 30 days. Needs ACTION_DELETE on the topic.
+	// Who read and wrote a topic in the last 30 days. Needs ACTION_DESCRIBE on the topic; the answer is empty without ACTION_DELETE.
 	// Errors: TOPIC_NOT_FOUND, NO_LEADER.
 	// Retry: safe.
 	GetTopicUsage(ctx context.Context, in *GetTopicUsageRequest, opts ...grpc.CallOption) (*GetTopicUsageResponse, error)
@@ -504,7 +504,7 @@ type SecurityServiceServer interface {
 	// Errors: USER_NOT_FOUND, API_KEY_NOT_FOUND.
 	// Retry: with a request_id.
 	DeleteApiKey(context.Context, *DeleteApiKeyRequest) (*DeleteApiKeyResponse, error)
-	// Adds grants to a subject, which has at most 1,000. Those that it has already change nothing.
+	// Adds grants to a subject, which has at most 500. Those that it has already change nothing.
 	// Errors: USER_NOT_FOUND.
 	// Retry: with a request_id.
 	AddGrants(context.Context, *AddGrantsRequest) (*AddGrantsResponse, error)
@@ -532,7 +532,7 @@ type SecurityServiceServer interface {
 	// Errors: INVALID_ARGUMENT, NO_LEADER.
 	// Retry: safe.
 	ListAuditEvents(context.Context, *ListAuditEventsRequest) (*ListAuditEventsResponse, error)
-	// Who read and wrote a topic in the last 30 days. Needs ACTION_DELETE on the topic.
+	// Who read and wrote a topic in the last 30 days. Needs ACTION_DESCRIBE on the topic; the answer is empty without ACTION_DELETE.
 	// Errors: TOPIC_NOT_FOUND, NO_LEADER.
 	// Retry: safe.
 	GetTopicUsage(context.Context, *GetTopicUsageRequest) (*GetTopicUsageResponse, error)
