@@ -26,6 +26,9 @@ if(NOT TARGET flotilla_raft)
   return()
 endif()
 
+# GCC 12 warns of what std::string does in this file when headers are precompiled.
+set_source_files_properties(machine.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
+
 # Machines, whatever runs on them.
 flotilla_library(flotilla_sim_computer SOURCES computer.cc PUBLIC flotilla_sim_parts flotilla_raft flotilla_memory_store)
 
