@@ -40,6 +40,8 @@ void LinkLog::Down(const char* stream, bool was_up, const Status& why) {
 // time.
 bool LinkLog::Worth(const std::string& trouble) {
   if (last_trouble_.empty()) return true;
+  // A certificate that is refused wants a person, whatever was told a moment ago.
+  if (trouble != last_trouble_ && trouble == RefusalName(Refusal::kUnauthenticated)) return true;
   const bool due = clock_.Now() - last_told_ >= interval_;
   if (told_down_) return trouble != last_trouble_ && due;
   return due;
