@@ -434,6 +434,7 @@ void GroupStreamer::Take(const v1::ConsumeResponse& event) {
     return;
   }
   quiet_since_ = world_.now();
+  world_.Tell(place_, "hears on its stream: ", event.ShortDebugString());
   if (event.has_assigned()) {
     const v1::AssignedPartition& row = event.assigned();
     NoteHolder(row);
@@ -509,27 +510,28 @@ void GroupMember::LookAtGroup(Look why) {
   v1::GetGroupRequest request;
   request.set_group(kGroup);
   request.set_with_lag(last);
-  world_.connections().Call(
-      place_, AnyMachine(), "/flotilla.v1.GroupService/GetGroup", request.SerializeAsString(), kTimeout,
-      [this, why, last, known = facts_.told.place](const CallOutcome& outcome) {
-        v1::GetGroupResponse group;
-        const bool there = outcome.ok() && group.ParseFromString(outcome.response);
-        if (there) Judge(group, known);
-        if (there && why == Look::kStarving) JudgeShares(group);
-        if (!last) return;
-        world_.Tell(place_, "has left the group and looks at it: ", outcome.ToString());
-        const bool done = there && std::all_of(group.partitions().begin(), group.partitions().end(),
-                                               [](const auto& row) { return row.has_lag_records() && row.lag_records() == 0; });
-        // Where there was never a topic, nothing is left of the group.
-        const bool nothing = outcome.error && outcome.error->reason() == v1::ERROR_REASON_CONSUMER_GROUP_NOT_FOUND;
-        if (done || nothing) return missing_.clear();
-        for (const auto& row : group.partitions()) {
-          if (row.has_lag_records() && row.lag_records() == 0) continue;
-          world_.Tell(place_, "something waits for the group in ", row.topic().name(), '/', row.partition(), " from ",
-                      row.has_offset() ? row.offset() : -1, ": ", row.has_lag_records() ? row.lag_records() : -1, " records");
-        }
-        BeginAnew();
-      });
+  world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.GroupService/GetGroup", request.SerializeAsString(), kTimeout,
+                            [this, why, last, known = facts_.told.place](const CallOutcome& outcome) {
+                              v1::GetGroupResponse group;
+                              const bool there = outcome.ok() && group.ParseFromString(outcome.response);
+                              if (there) Judge(group, known);
+                              if (there && why == Look::kStarving) JudgeShares(group);
+                              if (!last) return;
+                              world_.Tell(place_, "has left the group and looks at it: ", outcome.ToString());
+                              const bool done =
+                                  there && std::all_of(group.partitions().begin(), group.partitions().end(),
+                                                       [](const auto& row) { return row.has_lag_records() && row.lag_records() == 0; });
+                              // Where there was never a topic, nothing is left of the group.
+                              const bool nothing = outcome.error && outcome.error->reason() == v1::ERROR_REASON_CONSUMER_GROUP_NOT_FOUND;
+                              if (done || nothing) return missing_.clear();
+                              for (const auto& row : group.partitions()) {
+                                if (row.has_lag_records() && row.lag_records() == 0) continue;
+                                world_.Tell(place_, "something waits for the group in ", row.topic().name(), '/', row.partition(), " from ",
+                                            row.has_offset() ? row.offset() : -1, ": ", row.has_lag_records() ? row.lag_records() : -1,
+                                            " records, with ", row.member());
+                              }
+                              BeginAnew();
+                            });
 }
 
 void GroupMember::JudgeShares(const v1::GetGroupResponse& group) {
