@@ -150,8 +150,11 @@ void GroupStream::Assign(const PartitionId& id, const v1::AssignedPartition& row
   *event.mutable_assigned() = row;
   event.mutable_assigned()->set_revoked(false);
   Tell(std::move(event));
-  if (row.revoked()) return Revoke(id, &partitions_.at(id));
-  Read(id, Offset{static_cast<uint64_t>(row.offset())});
+  const Offset from{static_cast<uint64_t>(row.offset())};
+  if (!row.revoked()) return Read(id, from);
+  Held& held = partitions_.at(id);
+  held.stopped_at = from;  // the reader has no place for it, or that of an earlier epoch
+  Revoke(id, &held);
 }
 
 void GroupStream::Revoke(const PartitionId& id, Held* held) {
@@ -324,9 +327,9 @@ void GroupStream::OnReadFailed(const v1::PartitionError& failed) {
     return Tell(std::move(event));
   }
   held->stopped_at = StopReading(id);
-  // Of a topic that is gone the group says so itself.
-  if (error.reason() == v1::ERROR_REASON_TOPIC_NOT_FOUND || error.reason() == v1::ERROR_REASON_PARTITION_NOT_FOUND) return;
   held->again_at = around_.time.In(kReadAgainAfter);
+  // This node may not have heard of the partition yet. Of a topic that is gone the group says so itself.
+  if (error.reason() == v1::ERROR_REASON_TOPIC_NOT_FOUND || error.reason() == v1::ERROR_REASON_PARTITION_NOT_FOUND) return;
   Tell(std::move(event));
 }
 
