@@ -140,6 +140,8 @@ void Witness::CheckLeftovers() {
     if (machine->removed()) continue;  // nobody asks what it keeps
     // A node whose metadata is damaged ends whenever it starts, and deletes nothing: people remove it and start it empty.
     if (machine->crippled() && machine->down()) continue;
+    // Nor does a damaged one that stopped for its age: the end of a run waits for sound machines only.
+    if (!machine->sound() && machine->down() && machine->too_old_for() != 0) continue;
     for (const auto& [group, image] : machine->disk().Image()) {
       if (group == metadata::kMetadataGroup) continue;
       const metadata::Partition* partition = newest_->FindPartition(group);
