@@ -85,6 +85,7 @@ struct StorageConfig {
   uint64_t wal_bytes_max = 0;
   uint32_t background_jobs = 0;
   bool direct_io = false;
+  uint64_t write_once_bytes = 0;
   uint64_t disk_reserve_bytes = 0;
   Duration slow_sync{};  // these three: broker::DiskFitness
   Duration slow_for{};

@@ -36,6 +36,9 @@ namespace {
 
 using std::chrono::steady_clock;
 
+// From this level on no node goes back to a version that reads only format 1.
+constexpr uint32_t kWriteOnceLevel = 4;
+
 // One line per step of the start: what, and how long it took.
 class Step {
  public:
@@ -91,6 +94,7 @@ class RunningNode final : public Daemon {
   Status OpenStore();
   Status StartBroker();
   Status StartServers();
+  void Tick();
   broker::BrokerOptions BrokerOptionsOf() const;
   config::Address Advertised(const config::Address& listen, const std::optional<config::Address>& advertise) const {
     return config::AdvertisedAddress(config_, listen, advertise, listen.port);
@@ -126,6 +130,7 @@ class RunningNode final : public Daemon {
   std::unique_ptr<NodeMetrics> metrics_;
   std::unique_ptr<http::HttpServer> http_;
   bool started_ = false;
+  MonotonicTime raise_format_at_;  // executor only
 };
 
 template <typename Work>
@@ -162,6 +167,7 @@ Status RunningNode::OpenStore() {
   options.wal_bytes_max = config_.storage.wal_bytes_max;
   options.background_jobs = static_cast<int>(config_.storage.background_jobs);
   options.direct_io = config_.storage.direct_io;
+  options.write_once_bytes = config_.storage.write_once_bytes;
   options.disk_reserve_bytes = config_.storage.disk_reserve_bytes;
   Result<std::unique_ptr<storage::RocksStore>> store = storage::OpenRocksStore(options);
   if (!store.ok()) return store.status();
@@ -234,10 +240,20 @@ Status RunningNode::StartBroker() {
                                              Random(Seed()));
   sink_.Set(*broker_);
   FLOTILLA_RETURN_IF_ERROR(OnExecutor([this] { return broker_->Start(); }));
-  ticker_ = std::make_unique<Ticker>(executor_, config_.raft.tick, [this] { broker_->Tick(); });
+  ticker_ = std::make_unique<Ticker>(executor_, config_.raft.tick, [this] { Tick(); });
   ticker_->Start();
   step.Done("status=\"" + status() + '"');
   return {};
+}
+
+void RunningNode::Tick() {
+  broker_->Tick();
+  if (clock_.Now() < raise_format_at_) return;
+  const metadata::Shared<metadata::Image> image = broker_->metadata();
+  if (image == nullptr || image->feature_level() < kWriteOnceLevel) return;
+  const Status raised = store_->RaiseFormat();
+  LOG_IF(WARNING, !raised.ok()) << "format_not_raised error=\"" << raised << '"';
+  raise_format_at_ = raised.ok() ? MonotonicTime::max() : clock_.Now() + std::chrono::minutes(1);
 }
 
 Status RunningNode::StartServers() {

@@ -1,13 +1,17 @@
 flotilla_library(
   flotilla_rocks
-  SOURCES crc_interposition.cc
+  SOURCES batch_places.cc
+          crc_interposition.cc
           data_directory.cc
           engine.cc
           engine_observers.cc
           evidence.cc
           group.cc
           janitor.cc
+          kept_files.cc
+          kept_space.cc
           loader.cc
+          log_row.cc
           posix_file.cc
           reader.cc
           recovery.cc
@@ -15,6 +19,7 @@ flotilla_library(
           rocks_store.cc
           rows.cc
           stopped_store.cc
+          table_pointers.cc
           task_batch.cc
           turns.cc
           wal_file_system.cc

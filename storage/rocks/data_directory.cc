@@ -17,7 +17,7 @@
 namespace flotilla::storage {
 namespace {
 
-constexpr uint32_t kFormat = 1;
+constexpr uint32_t kFormatMax = kWriteOnceFormat;
 constexpr std::string_view kTitle = "flotilla data directory\n";
 
 std::string Hex32(uint32_t number) {
@@ -120,7 +120,7 @@ Status CheckNotForeign(const std::string& path) {
 
 std::string EncodeIdentity(const DirectoryIdentity& identity) {
   std::string text(kTitle);
-  text += "format: " + std::to_string(kFormat) + "\n";
+  text += "format: " + std::to_string(identity.format) + "\n";
   text += "cluster: " + identity.cluster_id + "\n";
   text += "node: " + identity.node_uuid + "\n";
   return text + "crc32c: " + Hex32(crc32c::Value(text)) + "\n";
@@ -131,11 +131,13 @@ Result<DirectoryIdentity> DecodeIdentity(std::string_view text) {
   if (!TakePrefix(kTitle, &rest)) return Damaged("it does not begin with \"flotilla data directory\"");
   const std::optional<std::string> format = TakeField("format: ", &rest);
   if (!format) return Damaged("no line \"format: \"");
-  if (*format != std::to_string(kFormat)) {
-    return Status(Reason::kDirectoryMismatch, "data directory is of format \"" + *format + "\", this program reads \"" +
-                                                  std::to_string(kFormat) + "\"; run the version that wrote it")
+  uint32_t known = kFormatMax;
+  while (known != 0 && *format != std::to_string(known)) --known;
+  if (known == 0) {
+    return Status(Reason::kDirectoryMismatch, "data directory is of format \"" + *format + "\", this program reads up to \"" +
+                                                  std::to_string(kFormatMax) + "\"; run the version that wrote it")
         .With("found", *format)
-        .With("wanted", uint64_t{kFormat});
+        .With("wanted", uint64_t{kFormatMax});
   }
   const std::optional<std::string> cluster = TakeField("cluster: ", &rest);
   const std::optional<std::string> node = TakeField("node: ", &rest);
@@ -144,7 +146,7 @@ Result<DirectoryIdentity> DecodeIdentity(std::string_view text) {
   const std::optional<std::string> checksum = TakeField("crc32c: ", &rest);
   if (!checksum || *checksum != Hex32(crc32c::Value(text.substr(0, covered)))) return Damaged("its checksum is wrong");
   if (!rest.empty()) return Damaged("something follows its checksum");
-  return DirectoryIdentity{.cluster_id = *cluster, .node_uuid = *node};
+  return DirectoryIdentity{.cluster_id = *cluster, .node_uuid = *node, .format = known};
 }
 
 Result<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::string& path, const DirectoryIdentity& expected) {
@@ -212,8 +214,18 @@ Status DataDirectory::SetClusterId(const std::string& cluster_id) {
   if (!identity_.cluster_id.empty()) return Mismatch(path_, "cluster", identity_.cluster_id, cluster_id);
   DirectoryIdentity joined = identity_;
   joined.cluster_id = cluster_id;
-  FLOTILLA_RETURN_IF_ERROR(WriteFileAtomically(path_ + "/IDENTITY", EncodeIdentity(joined)));
-  identity_ = joined;
+  return Save(joined);
+}
+
+Status DataDirectory::SetFormat(uint32_t format) {
+  DirectoryIdentity raised = identity_;
+  raised.format = format;
+  return Save(raised);
+}
+
+Status DataDirectory::Save(const DirectoryIdentity& identity) {
+  FLOTILLA_RETURN_IF_ERROR(WriteFileAtomically(path_ + "/IDENTITY", EncodeIdentity(identity)));
+  identity_ = identity;
   return {};
 }
 

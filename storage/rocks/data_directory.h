@@ -16,6 +16,8 @@
 
 namespace flotilla::storage {
 
+inline constexpr uint32_t kWriteOnceFormat = 2;
+
 // The text of the IDENTITY file.
 std::string EncodeIdentity(const DirectoryIdentity& identity);
 // CORRUPT_MESSAGE when it is not such a text; DIRECTORY_MISMATCH when it is of another format.
@@ -35,6 +37,7 @@ class DataDirectory {
   const DirectoryIdentity& identity() const { return identity_; }
   // For a node that just joined. DIRECTORY_MISMATCH when it is of another cluster already.
   Status SetClusterId(const std::string& cluster_id);
+  Status SetFormat(uint32_t format);
 
   std::string database_path() const { return path_ + "/db"; }
   std::string evidence_path() const { return path_ + "/EVIDENCE"; }
@@ -42,6 +45,8 @@ class DataDirectory {
  private:
   DataDirectory(std::string path, FileHandle lock, DirectoryIdentity identity)
       : path_(std::move(path)), lock_(std::move(lock)), identity_(std::move(identity)) {}
+
+  Status Save(const DirectoryIdentity& identity);
 
   std::string path_;
   FileHandle lock_;  // flock'ed as long as we live

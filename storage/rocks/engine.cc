@@ -12,6 +12,7 @@
 #include <map>
 
 #include "storage/rocks/rocks_status.h"
+#include "storage/rocks/table_pointers.h"
 
 namespace flotilla::storage {
 namespace {
@@ -38,8 +39,6 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksStoreOptions& options, con
   return family;
 }
 
-bool IsLogFamily(const std::string& name) { return name.starts_with(kLogFamilyPrefix); }
-
 // The families in the order of Family, logs by number. Nothing when one is missing or unknown.
 std::optional<std::vector<std::string>> Arrange(const std::vector<std::string>& found) {
   std::vector<std::string> arranged(std::begin(kFixedFamilies), std::end(kFixedFamilies));
@@ -59,6 +58,8 @@ std::map<std::string, size_t> PlacesOf(uint32_t log_families) {
 }  // namespace
 
 std::string LogFamilyName(uint32_t number) { return kLogFamilyPrefix + std::string(number < 10 ? "0" : "") + std::to_string(number); }
+
+bool IsLogFamily(const std::string& name) { return name.starts_with(kLogFamilyPrefix); }
 
 rocksdb::DBOptions DatabaseOptions(const RocksStoreOptions& options, const EngineFiles& files) {
   rocksdb::DBOptions database;
@@ -87,14 +88,13 @@ rocksdb::DBOptions DatabaseOptions(const RocksStoreOptions& options, const Engin
 
 Result<std::unique_ptr<Engine>> Engine::Open(const RocksStoreOptions& options, const EngineFiles& files, bool may_create,
                                              FailureLatch& latch) {
-  std::unique_ptr<Engine> engine(new Engine());
+  std::unique_ptr<Engine> engine(new Engine(files));
   FLOTILLA_RETURN_IF_ERROR(engine->OpenDatabase(options, files, may_create, latch));
   return engine;
 }
 
 Result<std::unique_ptr<Engine>> Engine::OpenReadOnly(const RocksStoreOptions& options, const EngineFiles& files) {
-  std::unique_ptr<Engine> engine(new Engine());
-  engine->files_ = files;
+  std::unique_ptr<Engine> engine(new Engine(files));
   rocksdb::DBOptions database = DatabaseOptions(options, files);
   // It would leave cleaning up to a thread, which RocksDB 7.8 asserts that a reader does not have.
   database.avoid_unnecessary_blocking_io = false;
@@ -116,7 +116,6 @@ Result<std::unique_ptr<Engine>> Engine::OpenReadOnly(const RocksStoreOptions& op
 }
 
 Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles& files, bool may_create, FailureLatch& latch) {
-  files_ = files;
   statistics_ = rocksdb::CreateDBStatistics();
   statistics_->set_stats_level(rocksdb::StatsLevel::kExceptTimers);
   rocksdb::DBOptions database = DatabaseOptions(options, files);
@@ -143,15 +142,20 @@ Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles&
   // below.
   if (!arranged) arranged = names.empty() ? std::vector<std::string>{"default"} : names;
   std::vector<rocksdb::ColumnFamilyDescriptor> descriptors;
-  for (const std::string& name : *arranged) descriptors.emplace_back(name, family_options);
+  for (const std::string& name : *arranged) descriptors.push_back(DescribeFamily(name, family_options));
   rocksdb::DB* opened = nullptr;
   const rocksdb::Status status = rocksdb::DB::Open(database, files.path, descriptors, &handles_, &opened);
   if (!status.ok()) return FromOpen(status, files.path);
   db_.reset(opened);
-  return CreateFamilies(options, log_families);
+  return CreateFamilies(options, family_options, log_families);
 }
 
-Status Engine::CreateFamilies(const RocksStoreOptions& options, uint32_t log_families) {
+rocksdb::ColumnFamilyDescriptor Engine::DescribeFamily(const std::string& name, rocksdb::ColumnFamilyOptions common) {
+  if (IsLogFamily(name)) MakePointers(*files_.places, kept_, &common);
+  return {name, common};
+}
+
+Status Engine::CreateFamilies(const RocksStoreOptions& options, const rocksdb::ColumnFamilyOptions& common, uint32_t log_families) {
   const std::map<std::string, size_t> places = PlacesOf(log_families);
   std::vector<rocksdb::ColumnFamilyHandle*> arranged(places.size(), nullptr);
   for (rocksdb::ColumnFamilyHandle* handle : handles_) {
@@ -162,15 +166,13 @@ Status Engine::CreateFamilies(const RocksStoreOptions& options, uint32_t log_fam
     }
     arranged[place->second] = handle;
   }
-  std::vector<std::string> missing;
+  std::vector<rocksdb::ColumnFamilyDescriptor> missing;
   for (const auto& [name, place] : places) {
-    if (arranged[place] == nullptr) missing.push_back(name);
+    if (arranged[place] == nullptr) missing.push_back(DescribeFamily(name, common));
   }
   if (!missing.empty()) {
-    rocksdb::ColumnFamilyDescriptor first;
-    CHECK(handles_.front()->GetDescriptor(&first).ok());
     std::vector<rocksdb::ColumnFamilyHandle*> made;
-    const rocksdb::Status status = db_->CreateColumnFamilies(first.options, missing, &made);
+    const rocksdb::Status status = db_->CreateColumnFamilies(missing, &made);
     handles_.insert(handles_.end(), made.begin(), made.end());
     if (!status.ok()) return FromOpen(status, files_.path);
     for (rocksdb::ColumnFamilyHandle* handle : made) arranged[places.at(handle->GetName())] = handle;

@@ -10,12 +10,15 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "storage/base/status.h"
+#include "storage/rocks/batch_places.h"
 #include "storage/rocks/engine_observers.h"
+#include "storage/rocks/kept_files.h"
 #include "storage/rocks/rocks_store.h"
 
 namespace flotilla::storage {
@@ -35,12 +38,14 @@ inline std::string_view ToView(const rocksdb::Slice& slice) { return {slice.data
 struct EngineFiles {
   std::string path;
   rocksdb::Env* env = nullptr;
-  bool direct_io = false;  // past the page cache, where that helps
+  bool direct_io = false;         // past the page cache, where that helps
+  BatchPlaces* places = nullptr;  // what `env` reports to; only for writing
 };
 
 // Settings of the database as a whole and of a family.
 rocksdb::DBOptions DatabaseOptions(const RocksStoreOptions& options, const EngineFiles& files);
 std::string LogFamilyName(uint32_t number);  // "log-07"
+bool IsLogFamily(const std::string& name);
 
 class Engine {
  public:
@@ -56,6 +61,9 @@ class Engine {
   rocksdb::ColumnFamilyHandle* family(Family family) { return handles_[family]; }
   rocksdb::ColumnFamilyHandle* log(uint32_t number) { return handles_[kFirstLogFamily + number]; }
   uint32_t log_families() const { return static_cast<uint32_t>(handles_.size() - kFirstLogFamily); }
+  std::span<rocksdb::ColumnFamilyHandle* const> logs() const { return std::span(handles_).subspan(kFirstLogFamily); }
+  BatchPlaces& places() const { return *files_.places; }
+  KeptFiles& kept() { return kept_; }
 
   // Writes and syncs. The caller latches a failure.
   rocksdb::Status WriteSynced(rocksdb::WriteBatch* batch);
@@ -69,11 +77,14 @@ class Engine {
   uint64_t WalBytesOnDisk() const;
 
  private:
-  Engine() = default;
+  explicit Engine(const EngineFiles& files) : files_(files), kept_(*files.env, files.path) {}
   Status OpenDatabase(const RocksStoreOptions& options, const EngineFiles& files, bool may_create, FailureLatch& latch);
-  Status CreateFamilies(const RocksStoreOptions& options, uint32_t log_families);
+  // `common`, and what the family of that name needs besides.
+  rocksdb::ColumnFamilyDescriptor DescribeFamily(const std::string& name, rocksdb::ColumnFamilyOptions common);
+  Status CreateFamilies(const RocksStoreOptions& options, const rocksdb::ColumnFamilyOptions& common, uint32_t log_families);
 
   EngineFiles files_;
+  KeptFiles kept_;
   std::shared_ptr<rocksdb::Statistics> statistics_;
   std::unique_ptr<WalPins> pins_;
   std::shared_ptr<EngineListener> listener_;

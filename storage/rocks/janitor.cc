@@ -11,8 +11,8 @@
 namespace flotilla::storage {
 namespace {
 
-// How long a sweep waits for more trims.
-constexpr std::chrono::seconds kSweepAfter{20};
+constexpr std::chrono::seconds kLookAtKeptFilesEvery{1};
+// How long a sweep waits for more trims on a disk that is nearly full.
 constexpr std::chrono::seconds kSweepAfterWhenScarce{1};
 // Removed entries may take this part of what lives in their log, and the WAL this part of all files; or so many bytes.
 constexpr uint64_t kWasteShare = 8;
@@ -29,6 +29,11 @@ uint64_t FileBytesIn(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const
   const rocksdb::Range range(ToSlice(begin), ToSlice(end));
   uint64_t bytes = 0;
   return db.GetApproximateSizes(rocksdb::SizeApproximationOptions(), family, &range, 1, &bytes).ok() ? bytes : 0;
+}
+
+// With the payloads that its rows point to.
+uint64_t StoredBytesIn(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
+  return FileBytesIn(db, family, begin, end) + PointedBytes(db, family, begin, end);
 }
 
 // What a compaction of a removed range writes, about: all that lives in the files that it touches.
@@ -60,8 +65,13 @@ bool HasRoomFor(rocksdb::DB& db, uint64_t bytes) {
 
 }  // namespace
 
-Janitor::Janitor(Engine& engine, uint64_t wal_bytes_max, std::function<void(const ReclaimJob&)> done)
-    : engine_(engine), pinned_bytes_max_(wal_bytes_max / 2), done_(std::move(done)), thread_([this] { Run(); }) {}
+Janitor::Janitor(Engine& engine, const RocksStoreOptions& options, const StoreHooks& hooks, std::function<void(const ReclaimJob&)> done)
+    : engine_(engine),
+      pinned_bytes_max_(options.wal_bytes_max / 2),
+      done_(std::move(done)),
+      sweep_after_(options.sweep_after),
+      kept_space_(engine, hooks.amid_reclaim),
+      thread_([this] { Run(); }) {}
 
 void Janitor::Schedule(const ReclaimJob& job) {
   MutexLock lock(mutex_);
@@ -85,9 +95,9 @@ void Janitor::CheckPins(uint64_t position, bool scarce) {
 
 void Janitor::Sweep(const ReclaimJob& job, bool scarce) {
   MutexLock lock(mutex_);
-  unswept_[job.group] = job;
+  unswept_[{job.group, job.family}] = job;
   scarce_ = scarce;
-  sweep_at_ = std::min(sweep_at_, Time::now() + (scarce ? kSweepAfterWhenScarce : kSweepAfter));
+  sweep_at_ = std::min(sweep_at_, Time::now() + (scarce ? kSweepAfterWhenScarce : sweep_after_));
   changed_.NotifyAll();
 }
 
@@ -105,6 +115,7 @@ void Janitor::Stop() {
 
 void Janitor::Run() {
   while (true) {
+    if (kept_space_.Due()) kept_space_.Round();
     std::optional<ReclaimJob> job;
     std::optional<ReclaimJob> swept;
     std::optional<uint64_t> position;
@@ -112,8 +123,8 @@ void Janitor::Run() {
     bool scarce = false;
     {
       MutexLock lock(mutex_);
-      while (!stopping_ && jobs_.empty() && !position_ && !SweepDue()) {
-        changed_.WaitFor(mutex_, std::min<Time::duration>(sweep_at_ - Time::now(), kSweepAfter));
+      while (!stopping_ && jobs_.empty() && !position_ && !SweepDue() && !kept_space_.Due()) {
+        changed_.WaitFor(mutex_, std::min<Time::duration>(sweep_at_ - Time::now(), kLookAtKeptFilesEvery));
       }
       if (stopping_) return;
       scarce = scarce_;
@@ -170,13 +181,13 @@ void Janitor::SweepUp(const ReclaimJob& job) {
   rocksdb::ColumnFamilyHandle* const log = engine_.log(job.family);
   if (job.kind == ReclaimJob::Kind::kDestroy) {
     for (auto* family : {log, engine_.family(kStateFamily)}) {
-      if (FileBytesIn(engine_.db(), family, begin, end) > kWasteBytesMin) Compact(family, begin, end);
+      if (StoredBytesIn(engine_.db(), family, begin, end) > kWasteBytesMin) Compact(family, begin, end);
     }
     return;
   }
   const std::string start = LogKey(job.group, job.upto + 1);
-  const uint64_t living = FileBytesIn(engine_.db(), log, start, end);
-  if (FileBytesIn(engine_.db(), log, begin, start) > std::max(kWasteBytesMin, living / kWasteShare)) Compact(log, begin, start);
+  const uint64_t living = StoredBytesIn(engine_.db(), log, start, end);
+  if (StoredBytesIn(engine_.db(), log, begin, start) > std::max(kWasteBytesMin, living / kWasteShare)) Compact(log, begin, start);
 }
 
 // Files in level 0 are not deleted by range; a compaction of the range drops them, at the price of the files
@@ -197,7 +208,7 @@ void Janitor::Compact(rocksdb::ColumnFamilyHandle* family, const std::string& be
 
 // A file of the WAL goes when no family has anything of it in memory alone.
 void Janitor::ReleaseWal(bool scarce) {
-  uint64_t file_bytes = 0;
+  uint64_t file_bytes = kept_space_.pointed_bytes();
   for (Family family = 0; family < engine_.pins().size(); ++family) file_bytes += FileBytes(engine_.db(), engine_.family(family));
   if (engine_.WalBytesOnDisk() <= std::max(kWalBytesMin, scarce ? 0 : file_bytes / kWasteShare)) return;
   for (Family family = 0; family < engine_.pins().size(); ++family) Flush(family);

@@ -5,7 +5,7 @@
 // told, and removes what is left of the range with the next batch.
 //
 // That leaves removed entries in files that they share with living ones, and in the WAL. A sweep gets them out, a while later and for
-// many trims at a time, where they are enough to be worth the writing.
+// many trims at a time, where they are enough to be worth the writing. Payloads in kept files go when their pointers have: kept_space.h.
 #pragma once
 
 #include <chrono>
@@ -18,6 +18,8 @@
 
 #include "storage/base/mutex.h"
 #include "storage/rocks/engine.h"
+#include "storage/rocks/kept_space.h"
+#include "storage/rocks/store_hooks.h"
 
 namespace flotilla::storage {
 
@@ -35,7 +37,7 @@ struct ReclaimJob {
 class Janitor {
  public:
   // `done` is called on the janitor's thread after kTrim and kDestroy; it only posts.
-  Janitor(Engine& engine, uint64_t wal_bytes_max, std::function<void(const ReclaimJob&)> done);
+  Janitor(Engine& engine, const RocksStoreOptions& options, const StoreHooks& hooks, std::function<void(const ReclaimJob&)> done);
   ~Janitor() { Stop(); }
 
   // Any thread. A job replaces one of the same kind for the same group.
@@ -66,13 +68,15 @@ class Janitor {
   Engine& engine_;
   const uint64_t pinned_bytes_max_;
   const std::function<void(const ReclaimJob&)> done_;
+  const Time::duration sweep_after_;
+  KeptSpace kept_space_;
 
   Mutex mutex_;
   ConditionVariable changed_;
   std::deque<ReclaimJob> jobs_ FLOTILLA_GUARDED_BY(mutex_);
   std::optional<GroupId> running_ FLOTILLA_GUARDED_BY(mutex_);
   std::optional<uint64_t> position_ FLOTILLA_GUARDED_BY(mutex_);
-  std::map<GroupId, ReclaimJob> unswept_ FLOTILLA_GUARDED_BY(mutex_);  // for the next sweep
+  std::map<std::pair<GroupId, uint32_t>, ReclaimJob> unswept_ FLOTILLA_GUARDED_BY(mutex_);  // for the next sweep, by group and family
   std::deque<ReclaimJob> sweeping_ FLOTILLA_GUARDED_BY(mutex_);
   Time::time_point sweep_at_ FLOTILLA_GUARDED_BY(mutex_) = Time::time_point::max();
   bool scarce_ FLOTILLA_GUARDED_BY(mutex_) = false;

@@ -59,7 +59,7 @@ Status CheckTerms(GroupId group, const LogBounds& bounds, const std::vector<Term
 // Reads entries of logs, one iterator per family: making one costs more than a seek.
 class EntryProbe {
  public:
-  explicit EntryProbe(Engine& engine) : engine_(engine), iterators_(engine.log_families()) {}
+  explicit EntryProbe(Engine& engine) : engine_(engine), payloads_(engine.kept()), iterators_(engine.log_families()) {}
 
   Result<Entry> At(uint32_t family, GroupId group, LogIndex index) {
     std::unique_ptr<rocksdb::Iterator>& iterator = iterators_[family];
@@ -67,11 +67,12 @@ class EntryProbe {
     iterator->Seek(LogKey(group, index));
     const Result<std::string_view> row = CheckPlace(*iterator, group, index);
     if (!row.ok()) return row.status();
-    return CheckEntry(group, index, Bytes::Copy(*row));
+    return CheckEntry(group, index, Bytes::Copy(*row), payloads_);
   }
 
  private:
   Engine& engine_;
+  PayloadReader payloads_;
   std::vector<std::unique_ptr<rocksdb::Iterator>> iterators_;
 };
 

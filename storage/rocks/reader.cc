@@ -4,6 +4,7 @@
 
 #include "storage/rocks/rocks_status.h"
 #include "storage/rocks/rows.h"
+#include "storage/rocks/table_pointers.h"
 
 namespace flotilla::storage {
 namespace {
@@ -57,7 +58,28 @@ class RowBuffer {
   std::vector<size_t> sizes_;
 };
 
-size_t EntryBytesOfRow(size_t row_bytes) { return row_bytes - kEncodedHeaderBytes + Entry::kEntryOverheadBytes; }
+// The payloads of a log lie scattered over the kept files, so the kernel cannot guess what comes next. A read of `bytes` asks for as
+// many again, a distance ahead: reads that follow each other ask for everything once.
+void ReadAhead(rocksdb::Iterator& iterator, size_t bytes, PayloadReader& payloads) {
+  constexpr size_t kDistanceBytes = 2 * limits::kMiB;
+  constexpr size_t kRowBytesMax = 64 * limits::kKiB;  // rows with their payloads in them cost a read
+  size_t ahead = 0;
+  for (size_t row_bytes = 0; iterator.Valid() && ahead < kDistanceBytes + bytes && row_bytes < kRowBytesMax; iterator.Next()) {
+    const LogRow row = ParseLogRow(ToView(iterator.value()));
+    const Result<EntryHeader> header = DecodeEntryHeader(row.entry);
+    if (!header.ok()) return;
+    row_bytes += row.entry.size();
+    ahead += header->payload_bytes;
+    if (row.pointer && ahead > kDistanceBytes) payloads.Prefetch(*row.pointer, header->payload_bytes);
+  }
+}
+
+Result<Entry> FollowPointer(const EntryHeader& header, const WalPlace& pointer, PayloadReader& payloads) {
+  if (header.payload_bytes > limits::kEntryPayloadBytesMax) return Status(Reason::kDataLoss, "its payload is larger than any can be");
+  const std::shared_ptr<char[]> payload(new char[header.payload_bytes]);
+  FLOTILLA_RETURN_IF_ERROR(payloads.Read(pointer, header.payload_bytes, payload.get()));
+  return Entry{header, Bytes(payload, {payload.get(), header.payload_bytes})};
+}
 
 Status CheckChain(GroupId group, const Entry& before, const Entry& entry) {
   if (entry.header.base_offset == before.header.end_offset() && entry.term() >= before.term()) return {};
@@ -69,7 +91,7 @@ Status CheckChain(GroupId group, const Entry& before, const Entry& entry) {
 }  // namespace
 
 Result<EntryHeader> CheckHeader(GroupId group, LogIndex index, std::string_view value) {
-  Result<EntryHeader> header = DecodeEntryHeader(value);
+  Result<EntryHeader> header = DecodeEntryHeader(ParseLogRow(value).entry);
   if (!header.ok()) return EntryLost(group, index, std::string(header.status().message()));
   if (header->group != group || header->index != index) {
     return EntryLost(group, index,
@@ -78,10 +100,13 @@ Result<EntryHeader> CheckHeader(GroupId group, LogIndex index, std::string_view 
   return header;
 }
 
-Result<Entry> CheckEntry(GroupId group, LogIndex index, const Bytes& value) {
+Result<Entry> CheckEntry(GroupId group, LogIndex index, const Bytes& value, PayloadReader& payloads) {
   const Result<EntryHeader> header = CheckHeader(group, index, value.view());
   if (!header.ok()) return header.status();
-  Result<Entry> entry = DecodeEntry(value);
+  const LogRow row = ParseLogRow(value.view());
+  Result<Entry> entry = row.pointer ? FollowPointer(*header, *row.pointer, payloads)
+                                    : DecodeEntry(value.Slice(value.size() - row.entry.size(), row.entry.size()));
+  if (entry.status().reason() == Reason::kOverloaded) return entry;
   if (!entry.ok()) return EntryLost(group, index, std::string(entry.status().message()));
   if (const Status sound = VerifyEntry(*entry); !sound.ok()) return EntryLost(group, index, std::string(sound.message()));
   return entry;
@@ -163,7 +188,7 @@ Result<uint64_t> Reader::ApproximateBytes(GroupId id) const {
   const rocksdb::Status status = engine_.db().GetApproximateSizes(options, engine_.log(group->family()), &range, 1, &bytes);
   if (!status.ok())
     return Status(Reason::kStorageFailed, "the size of group " + std::to_string(id.value()) + " is not known: " + status.ToString());
-  return bytes;
+  return bytes + PointedBytes(engine_.db(), engine_.log(group->family()), first, end);
 }
 
 Result<std::vector<Entry>> Reader::Read(GroupId id, LogIndex first, LogIndex last, ReadLimits limits) const {
@@ -191,21 +216,29 @@ Result<std::vector<Entry>> Reader::ReadFromDisk(const Scene& scene, LogIndex fir
 
   const uint64_t count = std::min<uint64_t>(last - first, std::max<size_t>(limits.entries, 1));
   RowBuffer buffer;
+  PayloadReader payloads(engine_.kept());
   size_t bytes = 0;
+  size_t pointed_bytes = 0;
   iterator->Seek(LogKey(scene.id, first));
   for (LogIndex index = first; index < first + count; ++index, iterator->Next()) {
     const Result<std::string_view> row = CheckPlace(*iterator, scene.id, index);
     if (!row.ok()) return row.status();
-    FLOTILLA_RETURN_IF_ERROR(CheckHeader(scene.id, index, *row).status());
-    bytes += EntryBytesOfRow(row->size());
+    const Result<EntryHeader> header = CheckHeader(scene.id, index, *row);
+    if (!header.ok()) return header.status();
+    bytes += Entry::kEntryOverheadBytes + header->payload_bytes;
     if (buffer.rows() != 0 && bytes > limits.bytes) break;
-    buffer.Add(*row, count, limits.bytes);
+    const std::optional<WalPlace> pointer = ParseLogRow(*row).pointer;
+    buffer.Add(*row, pointer ? 1 : count, limits.bytes);
+    if (!pointer) continue;
+    payloads.Prefetch(*pointer, header->payload_bytes);
+    pointed_bytes += header->payload_bytes;
   }
+  if (pointed_bytes != 0) ReadAhead(*iterator, pointed_bytes, payloads);
 
   std::vector<Entry> entries;
   entries.reserve(buffer.rows());
   for (const Bytes& row : std::move(buffer).Split()) {
-    Result<Entry> entry = CheckEntry(scene.id, first + entries.size(), row);
+    Result<Entry> entry = CheckEntry(scene.id, first + entries.size(), row, payloads);
     if (!entry.ok()) return entry.status();
     if (!entries.empty()) FLOTILLA_RETURN_IF_ERROR(CheckChain(scene.id, entries.back(), *entry));
     entries.push_back(*std::move(entry));
@@ -261,7 +294,8 @@ Result<EntryHeader> Reader::Search(const Scene& scene, LogIndex first, LogIndex 
   iterator->Seek(LogKey(scene.id, first));
   const Result<std::string_view> row = CheckPlace(*iterator, scene.id, first);
   if (!row.ok()) return row.status();
-  const Result<Entry> entry = CheckEntry(scene.id, first, Bytes::Static(*row));
+  PayloadReader payloads(engine_.kept());
+  const Result<Entry> entry = CheckEntry(scene.id, first, Bytes::Static(*row), payloads);
   if (!entry.ok()) return entry.status();
   if (!reached(entry->header)) {
     return EntryLost(scene.id, first, "offsets or times in the log do not reach what its bounds say");
@@ -278,7 +312,8 @@ Result<std::optional<EntryHeader>> Reader::ScanForTimestamp(const Scene& scene, 
     const Result<EntryHeader> header = CheckHeader(scene.id, index, *row);
     if (!header.ok()) return header.status();
     if (header->max_timestamp_ms < timestamp_ms) continue;
-    const Result<Entry> entry = CheckEntry(scene.id, index, Bytes::Static(*row));
+    PayloadReader payloads(engine_.kept());
+    const Result<Entry> entry = CheckEntry(scene.id, index, Bytes::Static(*row), payloads);
     if (!entry.ok()) return entry.status();
     return std::optional(entry->header);
   }

@@ -21,7 +21,7 @@ namespace flotilla::storage {
 // The header in the row of that place. DATA_LOSS when the bytes are not that entry's.
 Result<EntryHeader> CheckHeader(GroupId group, LogIndex index, std::string_view value);
 // The entry in it, checksum and all.
-Result<Entry> CheckEntry(GroupId group, LogIndex index, const Bytes& value);
+Result<Entry> CheckEntry(GroupId group, LogIndex index, const Bytes& value, PayloadReader& payloads);
 // The value that `iterator` stands at, which must be that of the place. DATA_LOSS: it stands elsewhere, or
 // failed.
 Result<std::string_view> CheckPlace(const rocksdb::Iterator& iterator, GroupId group, LogIndex index);

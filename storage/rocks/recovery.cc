@@ -3,10 +3,13 @@
 #include <rocksdb/wal_filter.h>
 
 #include <algorithm>
+#include <map>
 #include <optional>
 
+#include "storage/rocks/data_directory.h"
 #include "storage/rocks/rocks_status.h"
 #include "storage/rocks/rows.h"
+#include "storage/rocks/table_pointers.h"
 
 namespace flotilla::storage {
 namespace {
@@ -123,29 +126,64 @@ Status Judge(const BatchWalk& walk, uint64_t in_tables, uint64_t evidence, const
   return {};
 }
 
+Status AddLogFamilies(const rocksdb::DBOptions& options, const EngineFiles& files, std::vector<rocksdb::ColumnFamilyDescriptor>* families) {
+  std::vector<std::string> names;
+  const rocksdb::Status listed = rocksdb::DB::ListColumnFamilies(options, files.path, &names);
+  if (!listed.ok()) return FromOpen(listed, files.path);
+  const rocksdb::ColumnFamilyOptions any;
+  for (const std::string& name : names) {
+    if (IsLogFamily(name)) families->emplace_back(name, any);
+  }
+  return {};
+}
+
+Status CheckKeptFiles(const TablePointers& pointers, const EngineFiles& files) {
+  std::map<uint64_t, uint64_t> ends;
+  pointers.ForEach([&ends](const PointerList::Item& item) {
+    uint64_t& end = ends[item.place.file];
+    end = std::max(end, item.end());
+  });
+  const KeptFiles kept(*files.env, files.path);
+  for (const auto& [file, end] : ends) {
+    const std::string path = kept.PathOf(file);
+    uint64_t bytes = 0;
+    if (const rocksdb::Status found = files.env->GetFileSize(path, &bytes); !found.ok())
+      return FromOpen(found, files.path).With("file", path);
+    if (bytes >= end) continue;
+    return Status(Reason::kDataLoss,
+                  path + " has " + std::to_string(bytes) + " bytes, and payloads up to byte " + std::to_string(end) + "; " + kAfterDataLoss)
+        .With("file", path);
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<Recoverable> LookBeforeOpening(const RocksStoreOptions& options, const EngineFiles& files, const Expected& expected) {
-  const uint32_t node_mark = NodeMark(expected.node_uuid);
+  const uint32_t node_mark = NodeMark(expected.identity.node_uuid);
   BatchWalk walk(node_mark);
   rocksdb::DBOptions look = DatabaseOptions(options, files);
   look.wal_filter = &walk;
   look.wal_recovery_mode = rocksdb::WALRecoveryMode::kSkipAnyCorruptedRecords;
-  const std::vector<rocksdb::ColumnFamilyDescriptor> families = {{"default", rocksdb::ColumnFamilyOptions()},
-                                                                 {"meta", rocksdb::ColumnFamilyOptions()}};
+  std::vector<rocksdb::ColumnFamilyDescriptor> families = {{"default", rocksdb::ColumnFamilyOptions()},
+                                                           {"meta", rocksdb::ColumnFamilyOptions()}};
+  if (expected.identity.format >= kWriteOnceFormat) FLOTILLA_RETURN_IF_ERROR(AddLogFamilies(look, files, &families));
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* opened = nullptr;
   const rocksdb::Status status = rocksdb::DB::OpenForReadOnly(look, files.path, families, &handles, &opened);
   if (!status.ok()) return FromOpen(status, files.path);
   const std::unique_ptr<rocksdb::DB> database(opened);
   const Result<BatchRow> in_tables = BatchInTables(database.get(), handles[1], files);
+  const Result<TablePointers> pointers = ReadPointers(*database, std::span(handles).subspan(2));
   for (rocksdb::ColumnFamilyHandle* handle : handles) database->DestroyColumnFamilyHandle(handle);
   if (!in_tables.ok()) return in_tables.status();
   if (walk.foreign() || (in_tables->number != 0 && in_tables->node_mark != node_mark)) {
-    return Status(Reason::kDirectoryMismatch, "database " + files.path + " was written by another node than " + expected.node_uuid +
-                                                  "; put back the database that belongs here");
+    return Status(Reason::kDirectoryMismatch, "database " + files.path + " was written by another node than " +
+                                                  expected.identity.node_uuid + "; put back the database that belongs here");
   }
   FLOTILLA_RETURN_IF_ERROR(Judge(walk, in_tables->number, expected.evidence, files));
+  if (!pointers.ok()) return pointers.status();
+  FLOTILLA_RETURN_IF_ERROR(CheckKeptFiles(*pointers, files));
   return Recoverable{.batch_number = std::max(in_tables->number, walk.last())};
 }
 

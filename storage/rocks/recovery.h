@@ -25,11 +25,12 @@ struct Recoverable {
 };
 
 struct Expected {
-  uint64_t evidence = 0;  // the last batch that is known to be synced
-  std::string node_uuid;  // whose batches they are
+  uint64_t evidence = 0;       // the last batch that is known to be synced
+  DirectoryIdentity identity;  // whose batches they are
 };
 
-// Reads manifest, meta tables and all WAL files, read-only. DATA_LOSS names the file, the number that was
+// Reads manifest, meta tables and all WAL files, read-only, and looks for the files that tables point into.
+// DATA_LOSS names the file, the number that was
 // expected and the one that was found. DIRECTORY_MISMATCH: another node wrote it.
 Result<Recoverable> LookBeforeOpening(const RocksStoreOptions& options, const EngineFiles& files, const Expected& expected);
 

@@ -58,10 +58,20 @@ bool DirectIoWorks(const std::string& directory) {
   return descriptor >= 0;
 }
 
-std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io) {
+// Without holes, one payload that stays would hold the space of its whole file.
+bool HolesWork(const std::string& directory) {
+  const std::string path = directory + "/.holes";
+  const FileHandle file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0640));
+  const bool works = ::fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, KeptFiles::kPageBytes) == 0;
+  ::unlink(path.c_str());
+  LOG_IF(WARNING, !works) << "payloads are written twice: the file system makes no holes in files directory=" << directory;
+  return works;
+}
+
+std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io, BatchPlaces& places) {
   std::shared_ptr<rocksdb::FileSystem> files = hooks.file_system != nullptr ? hooks.file_system : rocksdb::FileSystem::Default();
   if (direct_io) files = std::make_shared<WalFileSystem>(files);
-  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(files);
+  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(ReportingTo(places, files));
   if (hooks.rocks_clock != nullptr) (*env).*ClockOf::kMember = hooks.rocks_clock;
   return env;
 }
@@ -69,6 +79,7 @@ std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io) {
 // Everything below the store's interface, in the order in which it is made.
 struct Foundation {
   std::unique_ptr<DataDirectory> directory;
+  BatchPlaces places;
   std::unique_ptr<rocksdb::Env> env;
   FailureLatch latch;
   std::unique_ptr<Engine> engine;
@@ -80,6 +91,7 @@ class RocksStoreImpl final : public RocksStore {
  public:
   RocksStoreImpl(std::unique_ptr<Foundation> foundation, const RocksStoreOptions& options, const StoreHooks& hooks)
       : foundation_(std::move(foundation)),
+        write_once_bytes_(options.write_once_bytes != 0 && HolesWork(options.directory) ? options.write_once_bytes : 0),
         free_space_(options.directory),
         reader_(*foundation_->engine, table_, hooks.before_look),
         writer_({.engine = *foundation_->engine,
@@ -89,13 +101,15 @@ class RocksStoreImpl final : public RocksStore {
                  .free_space = hooks.free_space != nullptr ? *hooks.free_space : free_space_,
                  .clock = hooks.clock != nullptr ? *hooks.clock : clock_},
                 options, WriterStart(*foundation_)),
-        janitor_(*foundation_->engine, options.wal_bytes_max, [this](const ReclaimJob& job) { writer_.Reclaimed(job); }) {
+        janitor_(*foundation_->engine, options, hooks, [this](const ReclaimJob& job) { writer_.Reclaimed(job); }) {
     ScheduleWhatWasLeft();
     for (LoadedGroup& group : foundation_->loaded.groups) {
       const GroupId id = group.state.group;
       table_.Insert(id, std::make_shared<Group>(std::move(group.state), group.place));
     }
     foundation_->loaded = {};
+    SweepWhatWasLeft();
+    if (identity().format >= kWriteOnceFormat) writer_.MarkPayloadsFrom(write_once_bytes_);
     writer_.Run(janitor_);
   }
   ~RocksStoreImpl() override {
@@ -105,6 +119,13 @@ class RocksStoreImpl final : public RocksStore {
 
   const DirectoryIdentity& identity() const override { return foundation_->directory->identity(); }
   Status SetClusterId(const std::string& cluster_id) override { return foundation_->directory->SetClusterId(cluster_id); }
+  Status RaiseFormat() override {
+    if (write_once_bytes_ == 0) return {};
+    FLOTILLA_RETURN_IF_ERROR(EnsureDirectory(foundation_->engine->kept().directory()));
+    if (identity().format < kWriteOnceFormat) FLOTILLA_RETURN_IF_ERROR(foundation_->directory->SetFormat(kWriteOnceFormat));
+    writer_.MarkPayloadsFrom(write_once_bytes_);
+    return {};
+  }
 
   Status Submit(WriteTask task, WriteSink& sink) override { return writer_.Submit(std::move(task), sink); }
 
@@ -166,8 +187,21 @@ class RocksStoreImpl final : public RocksStore {
       janitor_.Schedule({.kind = ReclaimJob::Kind::kDestroy, .group = group, .family = family, .upto = {}});
     }
   }
+  // A sweep that was due when the node stopped is forgotten, and a small table can point to much.
+  void SweepWhatWasLeft() {
+    Engine& engine = *foundation_->engine;
+    for (uint32_t family = 0; family < engine.log_families(); ++family) {
+      for (const GroupId id : GroupsWithPointers(engine.db(), engine.log(family))) {
+        const std::shared_ptr<Group> group = table_.Find(id);
+        ReclaimJob job{.kind = ReclaimJob::Kind::kDestroy, .group = id, .family = family, .upto = {}};
+        if (group != nullptr && group->family() == family) job.kind = ReclaimJob::Kind::kTrim, job.upto = group->place().reclaimed;
+        janitor_.Sweep(job, /*scarce=*/false);
+      }
+    }
+  }
 
   const std::unique_ptr<Foundation> foundation_;
+  const size_t write_once_bytes_;
   const SystemClock clock_;
   FileSystemSpace free_space_;
   GroupTable table_;
@@ -247,8 +281,9 @@ Status OpenFoundation(const RocksStoreOptions& options, const StoreHooks& hooks,
   foundation->directory = *std::move(directory);
   const DataDirectory& data = *foundation->directory;
   const bool direct_io = options.direct_io && DirectIoWorks(options.directory);
-  foundation->env = MakeEnv(hooks, direct_io);
-  const EngineFiles files{.path = data.database_path(), .env = foundation->env.get(), .direct_io = direct_io};
+  foundation->env = MakeEnv(hooks, direct_io, foundation->places);
+  const EngineFiles files{
+      .path = data.database_path(), .env = foundation->env.get(), .direct_io = direct_io, .places = &foundation->places};
 
   const Result<uint64_t> evidence = ReadEvidence(data, *files.env);
   if (!evidence.ok()) return evidence.status();
@@ -256,7 +291,7 @@ Status OpenFoundation(const RocksStoreOptions& options, const StoreHooks& hooks,
   const bool making = *evidence == 0;  // nothing was ever acknowledged
   uint64_t recoverable = 0;
   if (!making) {
-    const Result<Recoverable> look = LookBeforeOpening(options, files, {.evidence = *evidence, .node_uuid = data.identity().node_uuid});
+    const Result<Recoverable> look = LookBeforeOpening(options, files, {.evidence = *evidence, .identity = data.identity()});
     if (!look.ok()) return look.status();
     recoverable = look->batch_number;
   }

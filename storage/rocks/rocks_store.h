@@ -8,6 +8,7 @@
 // The manual (byte formats, what is recovered and what is refused) is storage/README.md.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -22,6 +23,7 @@ namespace flotilla::storage {
 struct DirectoryIdentity {
   std::string cluster_id;  // empty until the node joins one
   std::string node_uuid;
+  uint32_t format = 1;  // 2: tables may point to payloads in files of the WAL
   bool operator==(const DirectoryIdentity&) const = default;
 };
 
@@ -48,6 +50,10 @@ struct RocksStoreOptions {
   // What has to wait while a batch is being written before the writer's second thread makes the next one. Below, waking it costs
   // more than it saves.
   size_t second_thread_bytes = 256 * limits::kKiB;
+  // In a directory of format 2, payloads of this size and more stay where the WAL has them. 0: none do.
+  size_t write_once_bytes = 32 * limits::kKiB;
+  // How long the janitor waits for more trims before it compacts.
+  std::chrono::milliseconds sweep_after = std::chrono::seconds(20);
 
   // Entries kept in memory after they were written, all groups together.
   size_t tail_bytes = 64 * limits::kMiB;
@@ -60,6 +66,9 @@ class RocksStore : public LogStore {
   // For a node that just joined a cluster. DIRECTORY_MISMATCH when it is of another one already. Not
   // concurrently.
   virtual Status SetClusterId(const std::string& cluster_id) = 0;
+  // Makes the directory one of format 2, for good, unless `write_once_bytes` is 0 or the file system cannot make holes. Older programs
+  // refuse it from then on. Not concurrently with SetClusterId.
+  virtual Status RaiseFormat() = 0;
 };
 
 // Destroying the store writes what is queued, completes it, and leaves everything on the disk. Sinks outlive

@@ -170,7 +170,7 @@ Result<std::unique_ptr<StoppedStore>> StoppedStore::Open(const std::string& path
   if (!*evidence) {
     return Status(Reason::kDataLoss, (*directory)->evidence_path() + " is missing: what was synced cannot be known");
   }
-  const Result<Recoverable> look = LookBeforeOpening(options, files, {.evidence = **evidence, .node_uuid = uuid});
+  const Result<Recoverable> look = LookBeforeOpening(options, files, {.evidence = **evidence, .identity = (*directory)->identity()});
   if (!look.ok()) return look.status();
   Result<std::unique_ptr<Engine>> engine = Engine::OpenReadOnly(options, files);
   if (!engine.ok()) return engine.status();

@@ -32,6 +32,8 @@ struct StoreHooks {
   const Clock* clock = nullptr;
   // Called by each reader between its view of a group and its first look at the database.
   std::function<void()> before_look = {};
+  // Called by the janitor between its list of the kept files and its look at the tables.
+  std::function<void()> amid_reclaim = {};
 };
 
 Result<std::unique_ptr<RocksStore>> OpenRocksStoreWith(const RocksStoreOptions& options, const StoreHooks& hooks);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 
 #include "storage/base/coding.h"
 #include "storage/rocks/reader.h"
@@ -29,6 +30,8 @@ std::vector<LogIndex> IndexesOf(const std::vector<Entry>& entries) {
   return indexes;
 }
 
+size_t VarintBytes(uint64_t number) { return (static_cast<size_t>(std::bit_width(number | 1)) + 6) / 7; }
+
 }  // namespace
 
 uint32_t FamilyPool::Emptiest() const { return static_cast<uint32_t>(std::min_element(groups_.begin(), groups_.end()) - groups_.begin()); }
@@ -41,6 +44,7 @@ void TaskBatch::Begin(Start start) {
   families_.clear();
   entries_ = 0;
   entry_bytes_ = 0;
+  has_marks_ = false;
   batch_.Put(engine_.family(kMetaFamily), ToSlice(BatchNumberKey()), EncodeBatch({start_.number, node_mark_}));
   families_.insert(kMetaFamily);
 }
@@ -147,13 +151,26 @@ void TaskBatch::PutEntries(const WriteTask& task, GroupDraft* draft) {
   for (const Entry& entry : task.entries) {
     PutBig64(entry.index().value(), key.data() + 8);
     header_.clear();
+    const std::optional<BatchMark> mark = MarkOf(entry, draft->place.family);
+    if (mark) AppendRowPrefix(*mark, &header_);
     EncodeEntryHeader(entry.header, &header_);
     const std::array<rocksdb::Slice, 2> parts = {ToSlice(header_), ToSlice(entry.payload.view())};
     batch_.Put(engine_.log(draft->place.family), rocksdb::SliceParts(&key_slice, 1), rocksdb::SliceParts(parts.data(), parts.size()));
-    entry_bytes_ += header_.size() + entry.payload.size();
+    CHECK(!mark || mark->offset + entry.payload.size() == batch_.GetDataSize()) << "RocksDB lays out its batches in another way";
+    has_marks_ = has_marks_ || mark;
+    entry_bytes_ += kEncodedHeaderBytes + entry.payload.size();
     draft->appended.push_back(entry);
   }
   entries_ += task.entries.size();
+}
+
+std::optional<BatchMark> TaskBatch::MarkOf(const Entry& entry, uint32_t family) const {
+  if (start_.mark_from_bytes == 0 || entry.payload.size() < start_.mark_from_bytes) return std::nullopt;
+  // In a WriteBatch a row is a tag, the family, and key and value, each behind its length.
+  constexpr size_t kFrontBytes = kRowPrefixBytes + kEncodedHeaderBytes;
+  const size_t before_value = 1 + VarintBytes(engine_.log(family)->GetID()) + VarintBytes(kLogKeyBytes) + kLogKeyBytes +
+                              VarintBytes(kFrontBytes + entry.payload.size());
+  return BatchMark{.batch = start_.number, .offset = batch_.GetDataSize() + before_value + kFrontBytes};
 }
 
 void TaskBatch::PutState(const WriteTask& task) {

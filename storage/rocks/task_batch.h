@@ -64,6 +64,7 @@ class TaskBatch {
 
   struct Start {
     uint64_t number = 0;
+    size_t mark_from_bytes = 0;        // the smallest payload that gets a marked row; 0: none does
     const TaskBatch* ahead = nullptr;  // sealed, and perhaps not published yet; null: all others are published
     std::function<void()> settle;      // waits until it is published
   };
@@ -86,6 +87,7 @@ class TaskBatch {
   const std::set<Family>& families() const { return families_; }  // which hold data of it
   uint64_t entries() const { return entries_; }
   uint64_t entry_bytes() const { return entry_bytes_; }
+  bool has_marks() const { return has_marks_; }
 
  private:
   GroupDraft& DraftOf(GroupId group);
@@ -94,6 +96,8 @@ class TaskBatch {
   Status CheckBeyondPlan(const WriteTask& task) const;
   void PutTask(const WriteTask& task, const TaskEffect& effect, GroupDraft* draft);
   void PutEntries(const WriteTask& task, GroupDraft* draft);
+  // Of the row that is put next. Nothing: it is plain.
+  std::optional<BatchMark> MarkOf(const Entry& entry, uint32_t family) const;
   void PutState(const WriteTask& task);
   void PutChunks(const WriteTask& task);
   void DestroyRows(GroupId group, GroupDraft* draft);
@@ -113,6 +117,7 @@ class TaskBatch {
   std::set<Family> families_;
   uint64_t entries_ = 0;
   uint64_t entry_bytes_ = 0;
+  bool has_marks_ = false;
   std::string header_;  // reused
 };
 

@@ -78,9 +78,10 @@ void Writer::Build(Lane& lane) {
   lane.forgotten.clear();
   lane.batch_number = 0;
   lane.passed_sync = false;
-  lane.batch.Begin({.number = batch_number_ + 1, .ahead = BatchAhead(lane), .settle = [this, turn = lane.turn] {
-                      turns_.WaitUntilPublished(turn - 1);
-                    }});
+  lane.batch.Begin(
+      {.number = batch_number_ + 1, .mark_from_bytes = mark_from_bytes_, .ahead = BatchAhead(lane), .settle = [this, turn = lane.turn] {
+         turns_.WaitUntilPublished(turn - 1);
+       }});
   while (true) {
     Turns::Work work = turns_.Next(lane.turn, lane.bytes);
     for (const ReclaimJob& job : work.reclaimed) {
@@ -141,6 +142,7 @@ void Writer::Write(Lane& lane) {
 
 rocksdb::Status Writer::WriteAndPassOnceSynced(Lane& lane) {
   const WalSyncWatch watch([&] { PassSync(lane); });
+  if (lane.batch.has_marks()) parts_.engine.places().Announce({.number = lane.batch_number, .bytes = lane.batch.rows().GetDataSize()});
   rocksdb::Status status = parts_.engine.WriteSynced(&lane.batch.rows());
   if (status.ok() && !lane.passed_sync) PassSync(lane);  // files of the WAL that are not ours
   return status;

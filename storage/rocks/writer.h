@@ -74,6 +74,8 @@ class Writer {
   void Stop();
 
   Status Submit(WriteTask task, WriteSink& sink);
+  // From the next batch on, payloads of this size and more may stay in the WAL. 0: none. Any thread.
+  void MarkPayloadsFrom(size_t bytes) { mark_from_bytes_ = bytes; }
   // The files of the job are gone. Any thread.
   void Reclaimed(const ReclaimJob& job) { turns_.PushReclaimed(job); }
   void Count(StoreCounters* counters) const;
@@ -130,6 +132,7 @@ class Writer {
   const size_t tail_bytes_max_;
   Janitor* janitor_ = nullptr;
   Turns turns_;
+  std::atomic<size_t> mark_from_bytes_{0};
 
   // Of the turn that is being built.
   FamilyPool pool_;

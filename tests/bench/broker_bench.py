@@ -45,6 +45,7 @@ class Nodes:
                 f"node: {{name: n{i}, data_dir: {self.directory}/d{i}}}\n"
                 f"cluster: {{name: bench, seeds: [{seeds}]}}\n"
                 f'listen: {{client: "127.0.0.1:{client}", peer: "127.0.0.1:{peer}", http: "127.0.0.1:{http}"}}\n'
+                f'storage: {{{getattr(options, "storage", "")}}}\n'
             )
 
     def __enter__(self):
@@ -106,6 +107,11 @@ class Nodes:
                 fields = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()
                 total += int(fields[11]) + int(fields[12])
         return total / TICKS
+
+    def written_bytes(self):
+        """To the disk, by all nodes."""
+        counts = (pathlib.Path(f"/proc/{process.pid}/io").read_text() for process in self.processes if process is not None)
+        return sum(int(text.split("\nwrite_bytes:")[1].split()[0]) for text in counts)
 
     def resident_mb(self):
         largest = 0
@@ -263,11 +269,12 @@ class Bench:
         with Nodes(self.options) as nodes:
             nodes.cli("topic", "create", "bench", "-p", partitions, "-r", replicas)
             nodes.perf("produce", "bench", "--seconds", 1, *arguments)
-            results, costs, memory = [], [], []
+            results, costs, memory, written = [], [], [], []
             for _ in range(self.options.rounds):
-                cpu = nodes.cpu_seconds()
+                cpu, disk = nodes.cpu_seconds(), nodes.written_bytes()
                 results.append(nodes.perf("produce", "bench", "--seconds", self.options.seconds, *arguments))
                 costs.append((nodes.cpu_seconds() - cpu) / (results[-1]["bytes"] / 1e9))
+                written.append((nodes.written_bytes() - disk) / results[-1]["bytes"] / replicas)
                 memory.append(nodes.resident_mb())
             key, unit = figure
             self.report(part, name, [r[key] for r in results], unit)
@@ -275,6 +282,7 @@ class Bench:
                 self.report(part, f"{name}, {quantile}", [r["latency_ms"][quantile] for r in results], "ms")
             if with_cost:
                 self.report(part, f"{name}, CPU of all nodes", costs, "s/GB")
+                self.report(part, f"{name}, bytes to the disk per byte and replica", written, "")
                 self.report(part, f"{name}, resident memory of the largest node", memory, "MB")
             failed = sum(r["failed"] for r in results)
             if failed:
@@ -450,6 +458,7 @@ def main():
     parser.add_argument("--start-gib", type=float, default=8, help="data of the node that is started, GiB; less when the disk is small")
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / "build/release")
     parser.add_argument("--directory", help="where nodes keep their data; default: the build directory")
+    parser.add_argument("--storage", default="", help="settings of the nodes' section storage, such as 'write_once_from: 1GiB'")
     parser.add_argument("--json", type=pathlib.Path, help="also write the figures there")
     options = parser.parse_args()
     options.directory = options.directory or str(options.build)

@@ -296,6 +296,8 @@ class Cluster:
     def _healthy(self, node):
         health = node.client.cluster.GetHealth(cluster_pb2.GetHealthRequest(), timeout=2)
         info = node.client.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=2)
+        # A node that has just started tells its health before it serves anything else.
+        node.client.cluster.GetMetadata(cluster_pb2.GetMetadataRequest(), timeout=2)
         return (
             health.controller_node_id != 0
             and health.nodes_alive >= len(self.nodes)

@@ -9,7 +9,7 @@ import unittest
 
 import private
 from looks import flotilla
-from nodes import Cluster, Node, Place
+from nodes import Cluster, Node, Place, wait_until
 from scene import main
 
 FIXTURE = pathlib.Path(__file__).with_name("released-0.1.0.tar.gz")
@@ -41,11 +41,18 @@ class ReleasedTest(unittest.TestCase):
             self.assertCountEqual(read.splitlines(), expected.splitlines())
         self.assertRegex(flotilla(self.cluster, "cluster", "config"), r"move_rate_bytes +52428800")
 
+    def formats(self):
+        return {path.read_text(encoding="utf-8").splitlines()[1] for path in self.cluster.directory.glob("n?/IDENTITY")}
+
     def test_it_opens_and_takes_new_settings_after_the_upgrade(self):
         self.assert_whole()
         compress = ("topic", "alter", "trimmed", "--set", "compression=zstd")
         self.assertIn("cluster upgrade", flotilla(self.cluster, *compress, fails=True))
+        # Nodes serve before they have told the cluster of their new version.
+        wait_until("all nodes have told their version", lambda: "would go" in flotilla(self.cluster, "cluster", "upgrade", "--dry-run"))
+        self.assertEqual(self.formats(), {"format: 1"})
         flotilla(self.cluster, "cluster", "upgrade", "--yes")
+        wait_until("all directories have the new format", lambda: self.formats() == {"format: 2"})
         flotilla(self.cluster, *compress)
         self.assert_whole()
         flotilla(self.cluster, "produce", "trimmed", stdin="new" * 100)

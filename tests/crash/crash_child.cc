@@ -44,6 +44,7 @@ class Reporter final : public WriteSink {
   Reporter reporter;
   auto store = OpenRocksStore(CrashOptions(directory, seed));
   CHECK(store.ok()) << store.status();
+  CHECK((*store)->RaiseFormat().ok());
   std::vector<GroupWorkload> loads;
   for (uint64_t group = 1; group <= kCrashGroups; ++group) {
     auto found = ReadModel(**store, GroupId{group});

@@ -18,6 +18,8 @@ inline RocksStoreOptions CrashOptions(const std::string& directory, uint64_t lif
   options.wal_bytes_max = 2 * limits::kMiB;
   options.direct_io = life % 4 != 0;
   options.second_thread_bytes = 1;
+  options.write_once_bytes = life % 5 == 0 ? 0 : 500;
+  options.sweep_after = std::chrono::milliseconds(50);
   return options;
 }
 

@@ -4,3 +4,4 @@ flotilla_test(failing_disk_test SOURCES failing_disk_test.cc LIBRARIES flotilla_
 flotilla_test(overtaken_reader_test SOURCES overtaken_reader_test.cc LIBRARIES flotilla_rocks flotilla_faults)
 flotilla_test(stopped_store_test SOURCES stopped_store_test.cc LIBRARIES flotilla_rocks flotilla_faults)
 flotilla_test(power_cut_test SOURCES power_cut_test.cc LIBRARIES flotilla_rocks flotilla_faults flotilla_workload TIMEOUT 300)
+flotilla_test(write_once_test SOURCES write_once_test.cc LIBRARIES flotilla_rocks flotilla_faults)

@@ -37,21 +37,31 @@ MATCHER(IsOk, "is OK") {
   return arg.ok();
 }
 
-// Twice: with direct I/O, as it is where the file system can, and without.
-#define FLOTILLA_DISK_SUITE(fixture)                                    \
-  INSTANTIATE_TEST_SUITE_P(Over, fixture, testing::Values(true, false), \
-                           [](const auto& direct) { return direct.param ? "Direct" : "Buffered"; })
+// How a store writes: with direct I/O, as it does where the file system can; without; and in format 2, with most payloads left in the WAL.
+struct DiskWay {
+  const char* name;
+  bool direct;
+  bool write_once;
+};
+inline void PrintTo(const DiskWay& way, std::ostream* out) { *out << way.name; }
+inline constexpr DiskWay kDiskWays[] = {{"Direct", true, false}, {"Buffered", false, false}, {"WriteOnce", true, true}};
 
-class DiskTest : public testing::TestWithParam<bool> {
+#define FLOTILLA_DISK_SUITE(fixture) \
+  INSTANTIATE_TEST_SUITE_P(Over, fixture, testing::ValuesIn(kDiskWays), testing::PrintToStringParamName())
+
+class DiskTest : public testing::TestWithParam<DiskWay> {
  protected:
   // A scene that ends early must not leave the writer waiting for a sync.
   ~DiskTest() override { files_->Freeze(); }
 
   // --- The store
 
-  Status Open() {
-    auto store = OpenRocksStoreWith(options_, {.file_system = files_, .rocks_clock = clock_});
+  Status Open(StoreHooks hooks = {}) {
+    hooks.file_system = files_;
+    hooks.rocks_clock = clock_;
+    auto store = OpenRocksStoreWith(options_, hooks);
     if (!store.ok()) return store.status();
+    if (GetParam().write_once) FLOTILLA_RETURN_IF_ERROR((*store)->RaiseFormat());
     store_ = *std::move(store);
     return {};
   }
@@ -151,8 +161,9 @@ class DiskTest : public testing::TestWithParam<bool> {
                              .memtable_bytes = 64 * limits::kKiB,
                              .write_buffer_bytes = 4 * limits::kMiB,
                              .wal_bytes_max = limits::kMiB,
-                             .direct_io = GetParam(),
-                             .second_thread_bytes = 1};
+                             .direct_io = GetParam().direct,
+                             .second_thread_bytes = 1,
+                             .write_once_bytes = 500};
   std::unique_ptr<LogStore> store_;
   EntryMaker make_{kGroup};
   std::vector<std::string> acknowledged_;

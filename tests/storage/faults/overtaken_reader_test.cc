@@ -10,11 +10,10 @@ class OvertakenReaderTest : public DiskTest {
  protected:
   void SetUp() override {
     options_.tail_bytes = 0;  // from the disk, every time
-    auto store = OpenRocksStoreWith(options_, {.file_system = files_, .rocks_clock = clock_, .before_look = [this] {
-                                                 if (const auto overtake = std::exchange(overtake_, {})) overtake();
-                                               }});
-    ASSERT_THAT(store.status(), IsOk());
-    store_ = *std::move(store);
+    const auto before_look = [this] {
+      if (const auto overtake = std::exchange(overtake_, {})) overtake();
+    };
+    ASSERT_THAT(Open({.before_look = before_look}), IsOk());
     ASSERT_THAT(Write({.group = kGroup, .create = GroupIdentity{}}), IsOk());
     for (int i = 0; i < 400; ++i) ASSERT_THAT(AppendLarge(i), IsOk());
   }

@@ -62,7 +62,7 @@ TEST_P(PowerCutTest, ATornUnsyncedTailIsCutWhereverItTears) {
     if (HasFatalFailure() || kept >= unsynced_) break;
     ASSERT_THAT(Open(), IsOk());
     const bool lost = ExpectThreeAndAllOrNothing(700);
-    ASSERT_TRUE(lost || GetParam()) << "only a direct write goes on behind the batch, with zeros";
+    ASSERT_TRUE(lost || GetParam().direct) << "only a direct write goes on behind the batch, with zeros";
     if (!lost) break;
     ++cut;
     ASSERT_THAT(Append("d"), IsOk()) << "and the log goes on";
@@ -86,7 +86,7 @@ TEST_P(PowerCutTest, AHoleInALargeUnsyncedBatchIsCutToo) {
     PowerCut({.unsynced = Unsynced::kHole, .keep_bytes = hole});
     ASSERT_THAT(Open(), IsOk());
     const bool lost = ExpectThreeAndAllOrNothing(200'000);
-    EXPECT_TRUE(lost || (GetParam() && hole < 4096)) << "a direct write begins with bytes that were there before";
+    EXPECT_TRUE(lost || (GetParam().direct && hole < 4096)) << "a direct write begins with bytes that were there before";
     if (!lost) continue;
     ASSERT_THAT(Append("d"), IsOk());
     PowerCut();

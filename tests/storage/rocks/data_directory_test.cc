@@ -83,7 +83,7 @@ TEST_F(DataDirectoryTest, ASecondOwnerIsRefusedWithThePidOfTheFirst) {
 TEST_F(DataDirectoryTest, AnotherFormatIsRefused) {
   ASSERT_TRUE(Open().ok());
   std::string text = IdentityText();
-  text.replace(text.find("format: 1"), 9, "format: 2");
+  text.replace(text.find("format: 1"), 9, "format: 3");
   WriteIdentity(text);
   EXPECT_EQ(Open().status().reason(), Reason::kDirectoryMismatch);
 }

@@ -21,6 +21,7 @@ class RocksMachine final : public Machine {
   Status Open() override {
     auto store = OpenRocksStoreWith(options_, {.file_system = files_, .free_space = &free_space_});
     if (!store.ok()) return store.status();
+    FLOTILLA_RETURN_IF_ERROR((*store)->RaiseFormat());
     store_ = *std::move(store);
     return {};
   }
@@ -52,7 +53,8 @@ class RocksMachine final : public Machine {
                                    .memtable_bytes = 64 * limits::kKiB,
                                    .write_buffer_bytes = 4 * limits::kMiB,
                                    .wal_bytes_max = limits::kMiB,
-                                   .second_thread_bytes = 1};
+                                   .second_thread_bytes = 1,
+                                   .write_once_bytes = 500};
   std::unique_ptr<LogStore> store_;
 };
 

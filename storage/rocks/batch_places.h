@@ -1,0 +1,49 @@
+// Where in the WAL the batches with marked rows lie, for as long as RocksDB has their files.
+//
+// The writer announces a batch, and the file says how it has grown when it is synced. A place counts only if the file has grown by
+// exactly that batch, in the layout of wal_layout.h. So a RocksDB that writes its WAL in another way leaves all places unknown, and
+// payloads go into tables.
+#pragma once
+
+#include <rocksdb/file_system.h>
+
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "storage/base/mutex.h"
+#include "storage/rocks/log_row.h"
+
+namespace flotilla::storage {
+
+// Any thread.
+class BatchPlaces {
+ public:
+  struct Batch {
+    uint64_t number = 0;
+    uint64_t bytes = 0;
+  };
+  // The next write to the WAL is this batch.
+  void Announce(const Batch& batch) FLOTILLA_EXCLUDES(mutex_);
+  std::optional<WalPlace> Find(const BatchMark& mark) const FLOTILLA_EXCLUDES(mutex_);
+  // How many tables and files of the WAL RocksDB has deleted. Kept bytes become free only when it moves.
+  uint64_t deletions() const { return deletions_; }
+
+  // --- Told by the file system
+  void Grown(const WalPlace& from, uint64_t file_bytes) FLOTILLA_EXCLUDES(mutex_);
+  void WalDeleted(uint64_t file) FLOTILLA_EXCLUDES(mutex_);
+  void TableDeleted() { ++deletions_; }
+
+ private:
+  mutable Mutex mutex_;
+  std::optional<Batch> announced_ FLOTILLA_GUARDED_BY(mutex_);
+  std::map<uint64_t, WalPlace> starts_ FLOTILLA_GUARDED_BY(mutex_);  // by batch number
+  std::atomic<uint64_t> deletions_{0};
+};
+
+// Does what `target` does, and tells `places`, which outlives it.
+std::shared_ptr<rocksdb::FileSystem> ReportingTo(BatchPlaces& places, const std::shared_ptr<rocksdb::FileSystem>& target);
+
+}  // namespace flotilla::storage

@@ -1,0 +1,55 @@
+// Gives back the space of kept files, by one rule: a byte stays while a table points to it, or a flush still could.
+//
+// A file that nothing points into is deleted. A file that is needed in part gets holes, so a topic that is kept for long does not hold
+// the space of its neighbours. No payload moves and nothing is written, so this works on a full disk.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "storage/rocks/engine.h"
+#include "storage/rocks/table_pointers.h"
+
+namespace flotilla::storage {
+
+// The janitor's thread only.
+class KeptSpace {
+ public:
+  using Time = std::chrono::steady_clock;
+
+  // `engine` outlives this. `amid_round`: see StoreHooks.
+  KeptSpace(Engine& engine, std::function<void()> amid_round) : engine_(engine), amid_round_(std::move(amid_round)) {}
+
+  // Whether a round could free something, and the last one is long enough ago.
+  bool Due() const;
+  void Round();
+  // Of all payloads that tables point to, as of the last round.
+  uint64_t pointed_bytes() const { return pointed_bytes_; }
+
+ private:
+  struct Use {
+    uint64_t bytes = 0;
+    uint64_t payloads = 0;
+  };
+
+  void Release(const std::vector<uint64_t>& retired, const TablePointers& pointers);
+  bool HasSpaceToGive(uint64_t file, const Use& use);
+  // File 0: the whole round.
+  void PutOff(uint64_t file, const Status& why);
+
+  Engine& engine_;
+  const std::function<void()> amid_round_;
+  std::optional<uint64_t> deletions_;  // when the last round began; nothing: it left work
+  Time::time_point rest_until_;
+  uint64_t pointed_bytes_ = 0;
+  std::map<uint64_t, uint64_t> judged_at_;  // by file: the bytes that were needed of it when it was last looked at
+  std::vector<uint64_t> put_off_;           // files that are looked at again at `retry_at_`
+  Time::time_point retry_at_ = Time::time_point::max();
+};
+
+}  // namespace flotilla::storage

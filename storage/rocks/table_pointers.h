@@ -1,0 +1,73 @@
+// Pointers in tables: a flush makes them of marked rows, and every table lists its own in a property. RocksDB has the properties of
+// all tables in memory, so what is pointed to is known without reading a row.
+#pragma once
+
+#include <rocksdb/db.h>
+#include <rocksdb/options.h>
+#include <rocksdb/table_properties.h>
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "storage/base/ids.h"
+#include "storage/base/status.h"
+#include "storage/rocks/batch_places.h"
+#include "storage/rocks/kept_files.h"
+
+namespace flotilla::storage {
+
+// For a family of logs. `places` and `kept` outlive the database.
+void MakePointers(const BatchPlaces& places, KeptFiles& kept, rocksdb::ColumnFamilyOptions* family);
+
+// The pointers of one table in the order of their keys, also those that a newer row or a removal hides.
+class PointerList {
+ public:
+  struct Item {
+    std::string_view key;
+    WalPlace place;
+    uint64_t bytes = 0;
+    uint64_t end() const { return WalEnd(place.offset, bytes); }
+  };
+
+  // Nothing: the table has no list.
+  static std::optional<PointerList> Of(const std::shared_ptr<const rocksdb::TableProperties>& table);
+
+  size_t size() const;
+  Item operator[](size_t at) const;
+  // Of the payloads whose keys are below `key`.
+  uint64_t BytesBelow(std::string_view key) const;
+
+ private:
+  uint64_t BytesOfFirst(size_t count) const;
+
+  std::shared_ptr<const rocksdb::TableProperties> table_;  // owns the items
+  std::string_view items_;
+};
+
+struct TablePointers {
+  std::vector<PointerList> lists;
+  // The number of the newest table without a list. Tables and WAL files are numbered in one row, so it can point only into files below.
+  uint64_t unknown_below = 0;
+
+  template <typename Visit>
+  void ForEach(const Visit& visit) const {
+    for (const PointerList& list : lists) {
+      for (size_t at = 0; at < list.size(); ++at) visit(list[at]);
+    }
+  }
+};
+// Of the tables that these families have now.
+Result<TablePointers> ReadPointers(rocksdb::DB& db, std::span<rocksdb::ColumnFamilyHandle* const> families);
+
+// Living or not. Empty when the tables do not tell.
+std::set<GroupId> GroupsWithPointers(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family);
+// Of the payloads that the keys in [begin, end) point to.
+uint64_t PointedBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end);
+
+}  // namespace flotilla::storage
