@@ -127,6 +127,9 @@ storage:
   # The write-ahead log, flushes and compactions go around the page cache, where the file system
   # can. (true or false)
   direct_io: true
+  # Batches of this size and more stay in the write-ahead log's files and are not written again.
+  # Above 8MiB none do. (8KiB to 1GiB)
+  write_once_from: 32KiB
   # Produce is refused (DISK_FULL) when less is free; reading, deleting and voting go on. (1MiB to
   # 1TiB)
   disk_reserve: 256MiB

@@ -75,6 +75,7 @@ std::vector<Bytes> EncodeProduce(int64_t correlation_id, const ProduceTarget& ta
 
   std::string head;  // ProduceStreamRequest
   Varint(head, 1, static_cast<uint64_t>(correlation_id));
+  Varint(head, 3, 1);  // combine_answers
   head += Opened(2, request_size);
   head += head_of_request;
   head += head_of_item;

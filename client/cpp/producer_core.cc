@@ -381,29 +381,36 @@ void ProducerCore::OnMessage(const std::shared_ptr<NodeStream>& stream, const By
     const MonotonicTime now = Now();
     stream->heard_at = now;
     if (!std::exchange(stream->answered, true)) client_.view().Reached(stream->address);
-    for (const v1::LeaderHint& hint : answer.response().leaders()) client_.view().Learn(hint);
-    const auto it = stream->unanswered.find(answer.correlation_id());
-    if (decoded && !answer.has_heartbeat() && it != stream->unanswered.end()) {
-      const Written written = it->second;
-      stream->unanswered.erase(it);
-      stream->unanswered_bytes -= written.bytes;
-      const Delivery delivery = DeliveryOf(answer);
-      if (delivery.error.reason() == reasons::kFenced) fatal_ = delivery.error;
-      LearnPartitionCount(answer.response().partition_count(), delivery.error);
-      if (const auto limit = BatchLimitIn(delivery.error, written.sent_bytes)) batch_bytes_ = std::min(batch_bytes_, *limit);
-      lanes_[written.lane]->batches.OnAnswer(written.batch_id, delivery, now, &settled_);
-      if (delivery.error.reason() == reasons::kNotLeader || delivery.error.reason() == reasons::kNoLeader) {
-        todo.refresh = true;
-      }
-      if (!fatal_.ok()) {
-        for (const auto& lane : lanes_) lane->batches.FailAll(fatal_, &settled_);
-      }
-      Pump(written.lane, now, &todo);
-      Refill(stream, now, &todo);
+    if (decoded) {
+      TakeAnswer(stream, answer, now, &todo);
+      for (const v1::ProduceStreamResponse& next : answer.more()) TakeAnswer(stream, next, now, &todo);
     }
   }
   read_on->Read();
   Do(std::move(todo));
+}
+
+void ProducerCore::TakeAnswer(const std::shared_ptr<NodeStream>& stream, const v1::ProduceStreamResponse& answer, MonotonicTime now,
+                              Todo* todo) {
+  for (const v1::LeaderHint& hint : answer.response().leaders()) client_.view().Learn(hint);
+  const auto it = stream->unanswered.find(answer.correlation_id());
+  if (answer.has_heartbeat() || it == stream->unanswered.end()) return;
+  const Written written = it->second;
+  stream->unanswered.erase(it);
+  stream->unanswered_bytes -= written.bytes;
+  const Delivery delivery = DeliveryOf(answer);
+  if (delivery.error.reason() == reasons::kFenced) fatal_ = delivery.error;
+  LearnPartitionCount(answer.response().partition_count(), delivery.error);
+  if (const auto limit = BatchLimitIn(delivery.error, written.sent_bytes)) batch_bytes_ = std::min(batch_bytes_, *limit);
+  lanes_[written.lane]->batches.OnAnswer(written.batch_id, delivery, now, &settled_);
+  if (delivery.error.reason() == reasons::kNotLeader || delivery.error.reason() == reasons::kNoLeader) {
+    todo->refresh = true;
+  }
+  if (!fatal_.ok()) {
+    for (const auto& lane : lanes_) lane->batches.FailAll(fatal_, &settled_);
+  }
+  Pump(written.lane, now, todo);
+  Refill(stream, now, todo);
 }
 
 void ProducerCore::OnWritten(const std::shared_ptr<NodeStream>& stream) {

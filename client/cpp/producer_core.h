@@ -19,6 +19,10 @@
 #include "client/cpp/producer.h"
 #include "client/cpp/record_set_writer.h"
 
+namespace flotilla::v1 {
+class ProduceStreamResponse;
+}
+
 namespace flotilla::client {
 
 class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
@@ -99,6 +103,7 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   bool MustWait(size_t lane);
   void Refill(const std::shared_ptr<NodeStream>& stream, MonotonicTime now, Todo* todo);
   void StartWrite(const std::shared_ptr<NodeStream>& stream, Todo* todo);
+  void TakeAnswer(const std::shared_ptr<NodeStream>& stream, const v1::ProduceStreamResponse& answer, MonotonicTime now, Todo* todo);
   void EndStream(const std::shared_ptr<NodeStream>& stream, const Error& error, MonotonicTime now, Todo* todo);
   void CheckTimes(MonotonicTime now, Todo* todo);
   void CheckStream(const std::shared_ptr<NodeStream>& stream, MonotonicTime now, Todo* todo);

@@ -22,7 +22,8 @@ using Batch = record::MetadataBatch;
 //   2  conditions of produce requests that a broker does not know are refused; coordinators of consumer groups
 //   3  members of groups that read by themselves; topics that are kept after their deletion, and other numbers of replicas for them;
 //      topics that keep the newest record of each key
-//   4  users, permissions and quotas; locks, small keys and fences; topics that compress, and topics with keys that expire
+//   4  users, permissions and quotas; locks, small keys and fences; topics that compress, and topics with keys that expire;
+//      data directories of format 2
 inline constexpr FeatureRange kSupportedFeatures{.min = 1, .max = 4};
 
 // From which on deleted topics are kept for a while.

@@ -13,7 +13,8 @@ flotilla_library(
     context.cc
     fetch.cc
     fetch_parts.cc
-    kept_records.cc
+    joined_batches.cc
+          kept_records.cc
     key_index.cc
     key_reads.cc
     key_upkeep.cc

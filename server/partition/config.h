@@ -39,6 +39,7 @@ struct PartitionOptions {
   size_t checkpoint_bytes = limits::kCheckpointBytes;
   uint64_t checkpoint_entries = limits::kCheckpointEntries;
   size_t produce_calls_max = limits::kProduceCallsMax;
+  uint64_t join_behind_entries = limits::kJoinBehindEntries;
   size_t fetch_calls_max = limits::kFetchCallsMax;
   // A leader that lost its place waits so long to learn what became of proposals, then answers
   // OUTCOME_UNKNOWN.

@@ -60,6 +60,7 @@ void KeyIndex::Void() {
 
 void KeyIndex::Forget() {
   recent_.clear();
+  unwritten_.clear();
   unwritten_bytes_ = 0;
   dropped_.clear();
   voided_ = false;
@@ -69,11 +70,9 @@ void KeyIndex::Forget() {
 }
 
 void KeyIndex::Note(std::string_view key, const KeyPlace& place) {
-  auto found = recent_.find(key);
-  if (found == recent_.end()) {
-    found = recent_.emplace(std::string(key), Recent{}).first;
-    unwritten_bytes_ += key.size() + kRowBytes;
-  } else if (found->second.written) {
+  const auto [found, fresh] = recent_.try_emplace(std::string(key));
+  if (fresh || found->second.written) {
+    unwritten_.push_back(found);
     unwritten_bytes_ += key.size() + kRowBytes;
   }
   found->second = {.place = place, .written = false};
@@ -91,8 +90,10 @@ bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* row
   // Before what is written: a key may have come back.
   for (std::string& key : std::exchange(dropped_, {})) rows->push_back({.kind = Kind::kDelete, .key = KeyRowName(key), .value = {}});
   size_t bytes = 0;
-  for (auto& [key, recent] : recent_) {
-    if (recent.written) continue;
+  // A store takes rows faster in their order.
+  std::sort(unwritten_.begin(), unwritten_.end(), [](const auto& a, const auto& b) { return a->first < b->first; });
+  for (; !unwritten_.empty(); unwritten_.pop_front()) {
+    auto& [key, recent] = *unwritten_.front();
     if (bytes > limits::kKeyRowsBytesMax) return false;
     std::string name = KeyRowName(key);
     bytes += name.size() + kRowBytes;

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -93,6 +94,7 @@ class KeyIndex {
   void Forget();
 
   std::map<std::string, Recent, std::less<>> recent_;
+  std::deque<decltype(recent_)::iterator> unwritten_;
   size_t unwritten_bytes_ = 0;
   std::vector<std::string> dropped_;
   bool void_ = false;

@@ -46,6 +46,11 @@ inline constexpr size_t kRunsPerProducerMax = 16;
 // that is forgotten costs its sender a round trip, with each batch if more streams than these write at once.
 inline constexpr size_t kChainsRemembered = 16 * 1024;
 
+// Those up to this size are joined into entries of up to that one, while so many entries of the partition wait for their commit.
+inline constexpr size_t kJoinableBytesMax = 8 * kKiB;
+inline constexpr size_t kJoinedBytesMax = 64 * kKiB;
+inline constexpr uint64_t kJoinBehindEntries = 4;
+
 // --- Checkpoints: how much of the log a restart reads again
 
 // A checkpoint is written when so much was applied since the last one; a large state waits until writing it

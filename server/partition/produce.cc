@@ -159,6 +159,10 @@ SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_
 
 Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink) {
   ++counters_.calls;
+  const bool joins = Joins(call);
+  const bool fits = joined_.bytes() + call.batch.records.size() <= std::min(limits::kJoinedBytesMax, context_.config.batch_bytes_max);
+  // Before the chain is looked at: a failure breaks it.
+  if (!joins || !fits || joined_in_ != context_.handle.term()) ProposeJoined();
   const uint64_t chain = call.link.chain;
   const bool linked = chain == 0 || chains_.Take(context_.handle.term(), call.link);
   if (calls_.size() >= context_.options.produce_calls_max) {
@@ -198,6 +202,12 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
     TakeRepeated(waiting, call, verdict.offset);
     return {};
   }
+  if (joins) {
+    const JoinedBatches::Part part{.call = number, .chain = chain, .records = call.batch.summary.records};
+    joined_.Add(part, std::move(call.batch));
+    joined_in_ = context_.handle.term();
+    return {};
+  }
   const Acks acks = call.acks;
   const Status proposed = Propose(std::move(call), now_ms, number, &waiting->second);
   if (!proposed.ok()) {
@@ -234,11 +244,61 @@ Status ProducePath::Propose(ProduceCall call, int64_t now_ms, uint64_t number, W
 }
 
 void ProducePath::OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) {
-  const auto call = calls_.find(token);
+  const auto joined = joined_proposals_.extract(token);
+  if (!joined) return Settle(token, status, header.base_offset);
+  Offset offset = header.base_offset;
+  for (const JoinedBatches::Part& part : joined.mapped()) Settle(part.call, status, std::exchange(offset, offset + part.records));
+}
+
+void ProducePath::Settle(uint64_t number, const Status& status, Offset base_offset) {
+  const auto call = calls_.find(number);
   if (call == calls_.end() || call->second.answered) return;
   if (!status.ok()) return Fail(call, status);
-  CHECK_EQ(header.base_offset, call->second.answer.base_offset);
+  CHECK_EQ(base_offset, call->second.answer.base_offset);
   Answer(call, call->second.answer);
+}
+
+// --- Small batches that share an entry
+
+bool ProducePath::Joins(const ProduceCall& call) const {
+  // An entry has one producer and one codec, and a condition is about the log as it is now.
+  const bool plain = call.producer.producer_id == 0 && call.batch.codec == Codec::kNone;
+  const bool conditional = call.expected_next_offset || call.fence || context_.config.keeps_keys;
+  return plain && !conditional && call.acks == Acks::kQuorum && call.batch.records.size() <= limits::kJoinableBytesMax && Busy();
+}
+
+bool ProducePath::Busy() const {
+  return context_.handle.end().last.index >= context_.machine.applied() + context_.options.join_behind_entries;
+}
+
+void ProducePath::ProposeJoined() {
+  if (joined_.parts().empty()) return;
+  const JoinedBatches joined = std::exchange(joined_, {});
+  const uint64_t token = next_number_++;
+  Waiting all{};
+  Status status = context_.MayServe();
+  if (status.ok() && joined_in_ != context_.handle.term())
+    status = Status(Reason::kNoLeader, "the leader has changed; nothing was appended");
+  if (status.ok()) status = Propose({.batch = joined.Join()}, context_.around.clock.WallMillis(), token, &all);
+  if (!status.ok()) return RefuseJoined(joined, status);
+  joined_proposals_.emplace(token, joined.parts());
+  for (const JoinedBatches::Part& part : joined.parts()) {
+    all.answer.record_count = part.records;
+    if (const auto call = calls_.find(part.call); call != calls_.end() && !call->second.answered) {
+      call->second.index = all.index;
+      call->second.term = all.term;
+      call->second.answer = all.answer;
+    }
+    all.answer.base_offset = all.answer.base_offset + part.records;
+  }
+}
+
+void ProducePath::RefuseJoined(const JoinedBatches& joined, const Status& refusal) {
+  counters_.refused += joined.parts().size();
+  for (const JoinedBatches::Part& part : joined.parts()) {
+    if (IsWithoutLeader(refusal)) chains_.Break(part.chain);
+    Settle(part.call, refusal, {});
+  }
 }
 
 // --- Sequences that come again
@@ -325,6 +385,7 @@ void ProducePath::AwaitFirstAttempt(Calls::iterator call) {
 // --- Progress
 
 void ProducePath::Advance() {
+  if (!joined_.parts().empty() && (!Busy() || !context_.MayServe().ok())) ProposeJoined();
   pending_.AppliedTo(context_.machine.applied());
   AnswerDuplicates();
   AnswerLeaderAcks();
@@ -370,6 +431,7 @@ void ProducePath::OnLeadership() {
 }
 
 void ProducePath::OnTick() {
+  ProposeJoined();
   AnswerLeaderAcks();
   if (fate_at_ <= context_.now) {
     fate_at_ = raft::kNever;
@@ -399,6 +461,7 @@ void ProducePath::FailWhere(Condition condition, const Status& status) {
 }
 
 void ProducePath::Close(const Status& outcome) {
+  joined_ = {};
   pending_.Clear();
   duplicates_.clear();
   leader_acks_.clear();

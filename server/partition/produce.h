@@ -22,6 +22,7 @@
 #include "server/partition/append_chains.h"
 #include "server/partition/batch.h"
 #include "server/partition/context.h"
+#include "server/partition/joined_batches.h"
 #include "server/partition/key_reads.h"
 #include "server/partition/pending_batches.h"
 #include "server/partition/repeated_batch.h"
@@ -140,6 +141,13 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   SequenceVerdict Decide(const ProduceCall& call, bool linked, int64_t now_ms) const;
   Status Propose(ProduceCall call, int64_t now_ms, uint64_t number, Waiting* waiting);
 
+  // Whether the batch waits for others, to share an entry with them.
+  bool Joins(const ProduceCall& call) const;
+  bool Busy() const;
+  void ProposeJoined();
+  void RefuseJoined(const JoinedBatches& joined, const Status& refusal);
+  void Settle(uint64_t number, const Status& status, Offset base_offset);
+
   // Of a sequence that was appended at `offset`: a duplicate, or other records under the same numbers.
   void TakeRepeated(Calls::iterator call, const ProduceCall& repeated, Offset offset);
   void OnCompared(uint64_t number, const Result<bool>& same);
@@ -168,6 +176,9 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   std::unordered_map<ProduceSink*, std::deque<uint64_t>> lanes_;
   PendingBatches pending_;
   AppendChains chains_;
+  JoinedBatches joined_;  // accepted in `joined_in_`, and not proposed yet
+  Term joined_in_;
+  std::map<uint64_t, std::vector<JoinedBatches::Part>> joined_proposals_;  // by token
   Term pending_term_;
   std::multimap<Offset, uint64_t> duplicates_;             // by the watermark they wait for
   std::deque<std::pair<LogIndex, uint64_t>> leader_acks_;  // waiting for the leader's disk

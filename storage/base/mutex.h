@@ -31,6 +31,7 @@ class FLOTILLA_CAPABILITY("mutex") Mutex {
   void unlock() FLOTILLA_RELEASE() { mutex_.unlock(); }
 
  private:
+  friend class ConditionVariable;
   std::mutex mutex_;
 };
 
@@ -48,16 +49,22 @@ class FLOTILLA_SCOPED_CAPABILITY MutexLock {
 // Waits on a Mutex that the caller holds. Waits may end early: ask for the condition in a loop.
 class ConditionVariable {
  public:
-  void Wait(Mutex& mutex) FLOTILLA_REQUIRES(mutex) { condition_.wait(mutex); }
+  void Wait(Mutex& mutex) FLOTILLA_REQUIRES(mutex) {
+    std::unique_lock held(mutex.mutex_, std::adopt_lock);
+    condition_.wait(held);
+    held.release();
+  }
   template <typename Period>
   void WaitFor(Mutex& mutex, Period period) FLOTILLA_REQUIRES(mutex) {
-    condition_.wait_for(mutex, period);
+    std::unique_lock held(mutex.mutex_, std::adopt_lock);
+    condition_.wait_for(held, period);
+    held.release();
   }
   void NotifyOne() { condition_.notify_one(); }
   void NotifyAll() { condition_.notify_all(); }
 
  private:
-  std::condition_variable_any condition_;
+  std::condition_variable condition_;  // condition_variable_any wakes under a mutex of its own, which costs a second wake-up
 };
 
 }  // namespace flotilla

@@ -1,6 +1,7 @@
 flotilla_library(
   flotilla_rocks
   SOURCES batch_places.cc
+          compaction_brake.cc
           crc_interposition.cc
           data_directory.cc
           engine.cc

@@ -3,6 +3,7 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/env.h>
+#include <rocksdb/filter_policy.h>
 #include <rocksdb/iostats_context.h>
 #include <rocksdb/perf_level.h>
 #include <rocksdb/table.h>
@@ -37,6 +38,17 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksStoreOptions& options, con
   family.compaction_style = rocksdb::kCompactionStyleLevel;
   family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return family;
+}
+
+// Rows of keys are small, and asked for one by one in no order.
+void TuneForLookups(rocksdb::ColumnFamilyOptions* family) {
+  constexpr double kFilterBitsPerKey = 10;
+  rocksdb::BlockBasedTableOptions table = *family->table_factory->GetOptions<rocksdb::BlockBasedTableOptions>();
+  table.block_size = 4 * limits::kKiB;
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(kFilterBitsPerKey));
+  family->table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  family->memtable_whole_key_filtering = true;
+  family->memtable_prefix_bloom_size_ratio = 0.02;
 }
 
 // The families in the order of Family, logs by number. Nothing when one is missing or unknown.
@@ -133,7 +145,8 @@ Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles&
     return Status(Reason::kDataLoss, "database " + files.path + " lacks column families or has unknown ones; " + kAfterDataLoss);
   }
   const auto log_families = arranged ? static_cast<uint32_t>(arranged->size() - kFirstLogFamily) : options.log_families;
-  const rocksdb::ColumnFamilyOptions family_options = FamilyOptions(options, cache);
+  rocksdb::ColumnFamilyOptions family_options = FamilyOptions(options, cache);
+  family_options.disable_auto_compactions = !may_create && IsScarce(FreeBytes(), options.disk_reserve_bytes);  // see CompactionBrake
   pins_ = std::make_unique<WalPins>(kFirstLogFamily + log_families);
   listener_ = std::make_shared<EngineListener>(latch, *pins_, PlacesOf(log_families));
   database.listeners.push_back(listener_);
@@ -152,6 +165,7 @@ Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles&
 
 rocksdb::ColumnFamilyDescriptor Engine::DescribeFamily(const std::string& name, rocksdb::ColumnFamilyOptions common) {
   if (IsLogFamily(name)) MakePointers(*files_.places, kept_, &common);
+  if (name == kFixedFamilies[kStateFamily]) TuneForLookups(&common);
   return {name, common};
 }
 
@@ -211,6 +225,17 @@ void Engine::Count(StoreCounters* counters) {
   counters->flushed_bytes = statistics_->getTickerCount(rocksdb::FLUSH_WRITE_BYTES);
   counters->compacted_bytes = statistics_->getTickerCount(rocksdb::COMPACT_WRITE_BYTES);
   counters->wal_bytes = WalBytesOnDisk();
+}
+
+uint64_t Engine::TableBytes(Family family) const {
+  uint64_t bytes = 0;
+  db_->GetIntProperty(handles_[family], rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
+  return bytes;
+}
+
+uint64_t Engine::FreeBytes() const {
+  uint64_t bytes = 0;
+  return files_.env->GetFreeSpace(files_.path, &bytes).ok() ? bytes : UINT64_MAX;
 }
 
 uint64_t Engine::WalBytesOnDisk() const {

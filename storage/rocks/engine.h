@@ -34,6 +34,9 @@ inline constexpr Family kFirstLogFamily = 4;
 inline rocksdb::Slice ToSlice(std::string_view view) { return {view.data(), view.size()}; }
 inline std::string_view ToView(const rocksdb::Slice& slice) { return {slice.data(), slice.size()}; }
 
+// Whether the disk is nearly full.
+inline bool IsScarce(uint64_t free_bytes, uint64_t reserve_bytes) { return free_bytes < 2 * reserve_bytes; }
+
 // What both a look at the database and its opening need.
 struct EngineFiles {
   std::string path;
@@ -75,6 +78,9 @@ class Engine {
   // Fills in what RocksDB knows.
   void Count(StoreCounters* counters);
   uint64_t WalBytesOnDisk() const;
+  uint64_t TableBytes(Family family) const;
+  // Of the file system. Unknown counts as plenty.
+  uint64_t FreeBytes() const;
 
  private:
   explicit Engine(const EngineFiles& files) : files_(files), kept_(*files.env, files.path) {}

@@ -19,12 +19,6 @@ constexpr uint64_t kWasteShare = 8;
 constexpr uint64_t kWasteBytesMin = 256 * limits::kKiB;
 constexpr uint64_t kWalBytesMin = 4 * limits::kMiB;
 
-uint64_t FileBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family) {
-  uint64_t bytes = 0;
-  db.GetIntProperty(family, rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
-  return bytes;
-}
-
 uint64_t FileBytesIn(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
   const rocksdb::Range range(ToSlice(begin), ToSlice(end));
   uint64_t bytes = 0;
@@ -57,12 +51,6 @@ uint64_t RewrittenBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, co
   return bytes - std::min(bytes, FileBytesIn(db, family, begin, end));
 }
 
-// A compaction that runs out of room ends the process.
-bool HasRoomFor(rocksdb::DB& db, uint64_t bytes) {
-  uint64_t free_bytes = 0;
-  return !db.GetEnv()->GetFreeSpace(db.GetName(), &free_bytes).ok() || bytes <= free_bytes / 2;
-}
-
 }  // namespace
 
 Janitor::Janitor(Engine& engine, const RocksStoreOptions& options, const StoreHooks& hooks, std::function<void(const ReclaimJob&)> done)
@@ -71,6 +59,7 @@ Janitor::Janitor(Engine& engine, const RocksStoreOptions& options, const StoreHo
       done_(std::move(done)),
       sweep_after_(options.sweep_after),
       kept_space_(engine, hooks.amid_reclaim),
+      brake_(engine, options.disk_reserve_bytes),
       thread_([this] { Run(); }) {}
 
 void Janitor::Schedule(const ReclaimJob& job) {
@@ -116,6 +105,7 @@ void Janitor::Stop() {
 void Janitor::Run() {
   while (true) {
     if (kept_space_.Due()) kept_space_.Round();
+    brake_.Look();
     std::optional<ReclaimJob> job;
     std::optional<ReclaimJob> swept;
     std::optional<uint64_t> position;
@@ -195,7 +185,9 @@ void Janitor::SweepUp(const ReclaimJob& job) {
 void Janitor::Compact(rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
   rocksdb::DB& db = engine_.db();
   // The removal has to be in a file, or what it removes is written again.
-  if (!db.Flush(rocksdb::FlushOptions(), family).ok() || !HasRoomFor(db, RewrittenBytes(db, family, begin, end))) return;
+  if (!db.Flush(rocksdb::FlushOptions(), family).ok()) return;
+  // A compaction that runs out of room ends the process.
+  if (RewrittenBytes(db, family, begin, end) > engine_.FreeBytes() / 2) return;
   const rocksdb::Slice begin_slice = ToSlice(begin);
   const rocksdb::Slice end_slice = ToSlice(end);
   rocksdb::CompactRangeOptions options;
@@ -209,7 +201,7 @@ void Janitor::Compact(rocksdb::ColumnFamilyHandle* family, const std::string& be
 // A file of the WAL goes when no family has anything of it in memory alone.
 void Janitor::ReleaseWal(bool scarce) {
   uint64_t file_bytes = kept_space_.pointed_bytes();
-  for (Family family = 0; family < engine_.pins().size(); ++family) file_bytes += FileBytes(engine_.db(), engine_.family(family));
+  for (Family family = 0; family < engine_.pins().size(); ++family) file_bytes += engine_.TableBytes(family);
   if (engine_.WalBytesOnDisk() <= std::max(kWalBytesMin, scarce ? 0 : file_bytes / kWasteShare)) return;
   for (Family family = 0; family < engine_.pins().size(); ++family) Flush(family);
 }

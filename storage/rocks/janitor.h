@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "storage/base/mutex.h"
+#include "storage/rocks/compaction_brake.h"
 #include "storage/rocks/engine.h"
 #include "storage/rocks/kept_space.h"
 #include "storage/rocks/store_hooks.h"
@@ -70,6 +71,7 @@ class Janitor {
   const std::function<void(const ReclaimJob&)> done_;
   const Time::duration sweep_after_;
   KeptSpace kept_space_;
+  CompactionBrake brake_;
 
   Mutex mutex_;
   ConditionVariable changed_;

@@ -12,17 +12,24 @@ namespace flotilla::storage {
 
 Status Turns::Push(WriteTask task, WriteSink& sink) {
   const size_t bytes = task.bytes();
-  MutexLock lock(mutex_);
-  if (stopping_) return Status(Reason::kShuttingDown, "the store is closing; nothing was queued");
-  const size_t before = queue_.bytes();
-  if (before + bytes > limits::kWriteQueueBytesMax) {
-    return Status(Reason::kOverloaded, std::to_string(before) + " bytes wait for the disk, the limit is " +
-                                           std::to_string(limits::kWriteQueueBytesMax) + "; retry later");
+  bool wakes_builder = false;
+  bool wakes_second = false;
+  {
+    MutexLock lock(mutex_);
+    if (stopping_) return Status(Reason::kShuttingDown, "the store is closing; nothing was queued");
+    const size_t before = queue_.bytes();
+    if (before + bytes > limits::kWriteQueueBytesMax) {
+      return Status(Reason::kOverloaded, std::to_string(before) + " bytes wait for the disk, the limit is " +
+                                             std::to_string(limits::kWriteQueueBytesMax) + "; retry later");
+    }
+    queue_.Push(std::move(task), sink);
+    const auto reaches = [&](size_t wanted) { return before < wanted && before + bytes >= wanted; };
+    wakes_builder = reaches(wanted_bytes_);
+    wakes_second = !building_ && reaches(second_thread_bytes_);
   }
-  queue_.Push(std::move(task), sink);
-  const auto reaches = [&](size_t wanted) { return before < wanted && before + bytes >= wanted; };
-  if (reaches(wanted_bytes_)) work_.NotifyOne();
-  if (!building_ && reaches(second_thread_bytes_)) second_.NotifyOne();
+  // Without the mutex, or the thread that wakes goes back to sleep for it.
+  if (wakes_builder) work_.NotifyOne();
+  if (wakes_second) second_.NotifyOne();
   return {};
 }
 

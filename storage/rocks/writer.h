@@ -39,7 +39,7 @@ class DiskReserve {
   // DISK_FULL below half of the reserve. Whoever proposes entries decides what the other half is used for.
   Status Check() const;
   // Whether space that could be given back should be, at once.
-  bool scarce() const { return free_bytes() < 2 * reserve_bytes_; }
+  bool scarce() const { return IsScarce(free_bytes(), reserve_bytes_); }
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }  // any thread
 
  private:

@@ -243,6 +243,30 @@ class ProduceTest(ClusterTest):
             )
             self.assertEqual([answer.correlation_id for answer in of_it], list(range(partition, 100, 2)))
 
+    def test_answers_are_combined_only_for_requests_that_ask_for_it(self):
+        self.create_topic()
+
+        def requests():
+            for i in range(600):
+                item = produce_pb2.ProduceItem(partition=0, batch={"records": {"records": [{"value": b"%d" % i}]}})
+                request = produce_pb2.ProduceRequest(topic={"name": self.topic}, items=[item])
+                yield produce_pb2.ProduceStreamRequest(correlation_id=i, request=request, combine_answers=i % 50 != 0)
+                if i == 100:  # these are committed together
+                    for node in followers:
+                        node.resume()
+
+        leader = self.cluster.leader_of(self.topic)
+        followers = [node for node in self.nodes if node is not leader]
+        for node in followers:
+            node.pause()
+        messages = [message for message in leader.client.produce.ProduceStream(requests(), timeout=TIMEOUT_S) if message.HasField("response")]
+        answers = [answer for message in messages for answer in (message, *message.more)]
+        self.assertLess(len(messages), 600)
+        self.assertEqual([answer.correlation_id for answer in answers], list(range(600)))
+        self.assertEqual([answer.response.results[0].placements[0].base_offset for answer in answers], list(range(600)))
+        self.assertLessEqual(set(range(0, 600, 50)), {message.correlation_id for message in messages if not message.more})
+        self.assertEqual(self.client.values(self.topic), [b"%d" % i for i in range(600)])
+
     def test_a_request_that_is_refused_leaves_the_stream_going(self):
         self.create_topic()
 

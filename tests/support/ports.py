@@ -2,11 +2,24 @@
 
     client, peer, http = free_ports(3)
 """
+import collections
+import os
 import pathlib
 import random
 import socket
 
 _FIRST = 10_000
+_CLAIMS_MAX = 200
+_claims = collections.deque()
+
+
+def _claim(port):
+    """Keeps later calls and other tests from a port while its program does not listen. OSError: one of them has it."""
+    with socket.socket(socket.AF_UNIX) as name:
+        name.bind(f"\0flotilla-test-port-{port}")
+        _claims.append(name.detach())
+    if len(_claims) > _CLAIMS_MAX:
+        os.close(_claims.popleft())
 
 
 def free_ports(count):
@@ -16,6 +29,8 @@ def free_ports(count):
     while len(sockets) < count:
         port = random.randrange(_FIRST, first_of_kernel) if first_of_kernel > 2 * _FIRST else 0
         try:
+            if port != 0:
+                _claim(port)
             server = socket.create_server(("127.0.0.1", port))
         except OSError:
             continue  # somebody listens there

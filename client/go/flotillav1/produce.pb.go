@@ -690,9 +690,12 @@ type ProduceStreamRequest struct {
 	// Chosen by the client, comes back in the response. Any number.
 	CorrelationId int64 `protobuf:"varint,1,opt,name=correlation_id,json=correlationId,proto3" json:"correlation_id,omitempty"`
 	// What to append.
-	Request       *ProduceRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Request *ProduceRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	// The answer may come in `more` of another one, and bring others: less work for both sides when requests are small.
+	// Default: each answer is a message.
+	CombineAnswers bool `protobuf:"varint,3,opt,name=combine_answers,json=combineAnswers,proto3" json:"combine_answers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ProduceStreamRequest) Reset() {
@@ -739,6 +742,13 @@ func (x *ProduceStreamRequest) GetRequest() *ProduceRequest {
 	return nil
 }
 
+func (x *ProduceStreamRequest) GetCombineAnswers() bool {
+	if x != nil {
+		return x.CombineAnswers
+	}
+	return false
+}
+
 // One answer of a ProduceStream.
 type ProduceStreamResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -753,7 +763,9 @@ type ProduceStreamResponse struct {
 	//	*ProduceStreamResponse_Heartbeat
 	Answer isProduceStreamResponse_Answer `protobuf_oneof:"answer"`
 	// The user is over a quota (security.proto): behind this request the stream was not read for so many milliseconds.
-	ThrottleMs    int32 `protobuf:"varint,5,opt,name=throttle_ms,json=throttleMs,proto3" json:"throttle_ms,omitempty"`
+	ThrottleMs int32 `protobuf:"varint,5,opt,name=throttle_ms,json=throttleMs,proto3" json:"throttle_ms,omitempty"`
+	// The answers that follow this one, in their order; they have no `more`. Only for requests with `combine_answers`.
+	More          []*ProduceStreamResponse `protobuf:"bytes,6,rep,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -836,6 +848,13 @@ func (x *ProduceStreamResponse) GetThrottleMs() int32 {
 	return 0
 }
 
+func (x *ProduceStreamResponse) GetMore() []*ProduceStreamResponse {
+	if x != nil {
+		return x.More
+	}
+	return nil
+}
+
 type isProduceStreamResponse_Answer interface {
 	isProduceStreamResponse_Answer()
 }
@@ -915,17 +934,19 @@ const file_flotilla_v1_produce_proto_rawDesc = "" +
 	"\fdeduplicated\x18\x05 \x01(\bR\fdeduplicated\x12.\n" +
 	"\x13append_timestamp_ms\x18\x06 \x01(\x03R\x11appendTimestampMs\x123\n" +
 	"\acurrent\x18\a \x01(\v2\x19.flotilla.v1.StoredRecordR\acurrentB\x0e\n" +
-	"\f_base_offset\"t\n" +
+	"\f_base_offset\"\x9d\x01\n" +
 	"\x14ProduceStreamRequest\x12%\n" +
 	"\x0ecorrelation_id\x18\x01 \x01(\x03R\rcorrelationId\x125\n" +
-	"\arequest\x18\x02 \x01(\v2\x1b.flotilla.v1.ProduceRequestR\arequest\"\x89\x02\n" +
+	"\arequest\x18\x02 \x01(\v2\x1b.flotilla.v1.ProduceRequestR\arequest\x12'\n" +
+	"\x0fcombine_answers\x18\x03 \x01(\bR\x0ecombineAnswers\"\xc1\x02\n" +
 	"\x15ProduceStreamResponse\x12%\n" +
 	"\x0ecorrelation_id\x18\x01 \x01(\x03R\rcorrelationId\x12:\n" +
 	"\bresponse\x18\x02 \x01(\v2\x1c.flotilla.v1.ProduceResponseH\x00R\bresponse\x12*\n" +
 	"\x05error\x18\x03 \x01(\v2\x12.flotilla.v1.ErrorH\x00R\x05error\x126\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x16.flotilla.v1.HeartbeatH\x00R\theartbeat\x12\x1f\n" +
 	"\vthrottle_ms\x18\x05 \x01(\x05R\n" +
-	"throttleMsB\b\n" +
+	"throttleMs\x126\n" +
+	"\x04more\x18\x06 \x03(\v2\".flotilla.v1.ProduceStreamResponseR\x04moreB\b\n" +
 	"\x06answer*M\n" +
 	"\x04Acks\x12\x14\n" +
 	"\x10ACKS_UNSPECIFIED\x10\x00\x12\x0f\n" +
@@ -988,17 +1009,18 @@ var file_flotilla_v1_produce_proto_depIdxs = []int32{
 	6,  // 13: flotilla.v1.ProduceStreamResponse.response:type_name -> flotilla.v1.ProduceResponse
 	14, // 14: flotilla.v1.ProduceStreamResponse.error:type_name -> flotilla.v1.Error
 	16, // 15: flotilla.v1.ProduceStreamResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	1,  // 16: flotilla.v1.ProduceService.InitProducer:input_type -> flotilla.v1.InitProducerRequest
-	3,  // 17: flotilla.v1.ProduceService.Produce:input_type -> flotilla.v1.ProduceRequest
-	9,  // 18: flotilla.v1.ProduceService.ProduceStream:input_type -> flotilla.v1.ProduceStreamRequest
-	2,  // 19: flotilla.v1.ProduceService.InitProducer:output_type -> flotilla.v1.InitProducerResponse
-	6,  // 20: flotilla.v1.ProduceService.Produce:output_type -> flotilla.v1.ProduceResponse
-	10, // 21: flotilla.v1.ProduceService.ProduceStream:output_type -> flotilla.v1.ProduceStreamResponse
-	19, // [19:22] is the sub-list for method output_type
-	16, // [16:19] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	10, // 16: flotilla.v1.ProduceStreamResponse.more:type_name -> flotilla.v1.ProduceStreamResponse
+	1,  // 17: flotilla.v1.ProduceService.InitProducer:input_type -> flotilla.v1.InitProducerRequest
+	3,  // 18: flotilla.v1.ProduceService.Produce:input_type -> flotilla.v1.ProduceRequest
+	9,  // 19: flotilla.v1.ProduceService.ProduceStream:input_type -> flotilla.v1.ProduceStreamRequest
+	2,  // 20: flotilla.v1.ProduceService.InitProducer:output_type -> flotilla.v1.InitProducerResponse
+	6,  // 21: flotilla.v1.ProduceService.Produce:output_type -> flotilla.v1.ProduceResponse
+	10, // 22: flotilla.v1.ProduceService.ProduceStream:output_type -> flotilla.v1.ProduceStreamResponse
+	20, // [20:23] is the sub-list for method output_type
+	17, // [17:20] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_produce_proto_init() }

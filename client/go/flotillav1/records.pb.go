@@ -1,7 +1,8 @@
 // Records and batches: the data itself.
 //
 // A record is what an application writes and reads. Records travel and are stored in batches; a batch is the
-// unit of compression, of the checksum, of sequence numbers and of one log entry.
+// unit of compression, of the checksum, of sequence numbers and of one log entry. A busy partition may join small
+// batches that have no producer id, codec or condition: readers get their records in one batch, with its own checksum.
 //
 // Why a batch has `RecordSet records` here and `bytes records` in the broker
 //

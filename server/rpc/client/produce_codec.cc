@@ -228,6 +228,7 @@ void ReadStreamRequest(MessageReader& in, RawStreamRequest* request) {
     switch (in.field()) {
       case 1: request->correlation_id = in.Int64(); break;
       case 2: in.Message(&request->request, ReadRequest); break;
+      case 3: request->combine_answers = in.Int64() != 0; break;
       default: in.Skip();
     }
   }

@@ -68,6 +68,7 @@ struct RawProduce {
 struct RawStreamRequest {
   int64_t correlation_id = 0;
   RawProduce request;
+  bool combine_answers = false;
 };
 
 // `bytes`: how much `in` holds. LIMIT_EXCEEDED: more than kRequestBytesMax; nothing was read. CORRUPT_MESSAGE with field and

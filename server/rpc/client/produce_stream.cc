@@ -6,6 +6,7 @@
 #include <optional>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
@@ -20,6 +21,8 @@ namespace {
 
 // It costs some system calls.
 constexpr int kLooksPerUpload = 6;
+// Of answers that are combined: far below what any client receives.
+constexpr size_t kCombinedBytesMax = 16 * 1024;
 
 // Sequences of a whole topic have gaps in each partition. So a partition that took a later batch of the producer would not miss this one,
 // and would refuse it for good when it comes again.
@@ -90,6 +93,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
     size_t bytes = 0;
     MonotonicTime received_at;
     Duration pause{};  // behind it, for a quota
+    bool combines = false;
   };
   struct Answer {
     std::optional<Request> request;  // nothing: a heartbeat
@@ -153,6 +157,8 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   void EndReading(const Status& status);
   // True: the caller has to see to it that WriteNext is called.
   bool Enqueue(Answer answer);
+  // Of the outbox, what goes into one message.
+  std::vector<Answer> TakeAnswers() FLOTILLA_REQUIRES(mutex_);
   void WriteNext();
   void FinishWith(const Status& status);
 
@@ -199,7 +205,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
 
   Mutex mutex_;
   std::deque<Answer> outbox_ FLOTILLA_GUARDED_BY(mutex_);
-  std::optional<Request> in_write_ FLOTILLA_GUARDED_BY(mutex_);
+  std::vector<Request> in_write_ FLOTILLA_GUARDED_BY(mutex_);
   bool writing_ FLOTILLA_GUARDED_BY(mutex_) = false;  // or about to
   bool wrote_ FLOTILLA_GUARDED_BY(mutex_) = false;    // something, ever
   MonotonicTime wrote_at_ FLOTILLA_GUARDED_BY(mutex_);
@@ -252,6 +258,7 @@ bool ProduceStream::TakeRequest() {
     return false;
   }
   request.correlation_id = raw->correlation_id;
+  request.combines = raw->combine_answers;
   // Without room at the node the request is answered with OVERLOADED; it counts for this stream all the same.
   Status refusal = edge_.TakeBytes(request.bytes);
   if (!refusal.ok()) request.bytes = 0;
@@ -358,7 +365,10 @@ void ProduceStream::OnProduced(uint64_t token, v1::ProduceResponse response) {
   Answer answer{.request = found->second, .message = {}};
   submitted_.erase(found);
   answer.message.mutable_response()->Swap(&response);
-  if (Enqueue(std::move(answer))) edge_.workers.Post([this] { WriteNext(); });
+  if (!Enqueue(std::move(answer))) return;
+  // With no other request at the node the executor has time, and waking a worker would take as long as the write.
+  raft::Executor& writer = edge_.stream_requests.load(std::memory_order_relaxed) == 1 ? edge_.executor : edge_.workers;
+  writer.Post([this] { WriteNext(); });
 }
 
 bool ProduceStream::Enqueue(Answer answer) {
@@ -368,8 +378,21 @@ bool ProduceStream::Enqueue(Answer answer) {
   return !std::exchange(writing_, true);
 }
 
+std::vector<ProduceStream::Answer> ProduceStream::TakeAnswers() {
+  const auto combines = [](const Answer& answer) { return answer.request && answer.request->combines; };
+  std::vector<Answer> answers;
+  for (size_t bytes = 0; !outbox_.empty(); outbox_.pop_front()) {
+    Answer& next = outbox_.front();
+    if (combines(next)) bytes += next.message.ByteSizeLong();
+    if (!answers.empty() && (!combines(answers.front()) || !combines(next) || bytes > kCombinedBytesMax)) break;
+    if (next.request) in_write_.push_back(*next.request);
+    answers.push_back(std::move(next));
+  }
+  return answers;
+}
+
 void ProduceStream::WriteNext() {
-  Answer answer;
+  std::vector<Answer> answers;
   grpc::WriteOptions options;
   std::optional<Status> end;
   {
@@ -378,23 +401,24 @@ void ProduceStream::WriteNext() {
       writing_ = false;
       end = TakeEnd();
     } else {
-      answer = std::move(outbox_.front());
-      outbox_.pop_front();
-      in_write_ = answer.request;
+      answers = TakeAnswers();
       // What is written at once behind it may leave with it: one system call for many answers. Not the first one: the stream's head
       // goes with it, and gRPC does not say that it is written before it really is.
       if (wrote_ && !outbox_.empty()) options.set_buffer_hint();
     }
   }
   if (end) return FinishWith(*end);
-  if (!answer.request && !answer.message.has_heartbeat()) return;
-  if (answer.request) {
+  if (answers.empty()) return;
+  v1::ProduceStreamResponse& message = answers.front().message;
+  for (Answer& answer : answers) {
+    if (!answer.request) continue;
     answer.message.set_correlation_id(answer.request->correlation_id);
     answer.message.set_throttle_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(answer.request->pause).count()));
     requests_.Ended(answer.message.has_error() ? answer.message.error().code() : 0);
     requests_.Took(edge_.clock.Now() - answer.request->received_at);
+    if (&answer.message != &message) message.add_more()->Swap(&answer.message);
   }
-  response_ = ToByteBuffer(Bytes(answer.message.SerializeAsString()));
+  response_ = ToByteBuffer(Bytes(message.SerializeAsString()));
   requests_.Sent(response_.Length());
   StartWrite(&response_, options);
 }
@@ -409,13 +433,11 @@ void ProduceStream::WhenWritten(bool ok) {
     const MutexLock lock(mutex_);
     wrote_ = true;
     wrote_at_ = now;
-    if (in_write_) {
-      --unanswered_;
-      edge_.stream_requests.fetch_sub(1, std::memory_order_relaxed);
-      answered_bytes = in_write_->bytes;
-      unanswered_bytes_ -= answered_bytes;
-      in_write_.reset();
-    }
+    unanswered_ -= in_write_.size();
+    edge_.stream_requests.fetch_sub(in_write_.size(), std::memory_order_relaxed);
+    for (const Request& request : in_write_) answered_bytes += request.bytes;
+    unanswered_bytes_ -= answered_bytes;
+    in_write_.clear();
     if (!ok) {  // the connection is gone
       cancelled_ = true;
       outbox_.clear();

@@ -153,6 +153,7 @@ Swarm MakeSwarm(uint64_t seed) {
   swarm.hurt_for = static_cast<Time>(random.Between(15, 45)) * kSecond;
   swarm.core = MakeCore(random);
   swarm.partition.checkpoint_entries = OneOf<uint64_t>(random, {5, 50, partition::limits::kCheckpointEntries});
+  if (seed % 2 == 0) swarm.partition.join_behind_entries = 1;
   swarm.metadata_snapshot_bytes = OneOf<size_t>(random, {1000, 10'000, metadata::kSnapshotAfterBytes});
   swarm.keep_entries_for_followers = OneOf<uint64_t>(random, {0, 10, 100'000});
   swarm.streams.heartbeat = std::chrono::seconds(random.Between(1, 10));

@@ -27,6 +27,36 @@ class FailingDiskTest : public DiskTest {
     EXPECT_THAT(Append("more"), FailsWith(Reason::kStorageFailed));
   }
 };
+TEST_P(FailingDiskTest, CompactionsWaitWhileTheDiskMayHaveNoRoomForThem) {
+  class NearlyFull final : public rocksdb::FileSystemWrapper {
+   public:
+    NearlyFull() : FileSystemWrapper(rocksdb::FileSystem::Default()) {}
+    const char* Name() const override { return "NearlyFull"; }
+    rocksdb::IOStatus GetFreeSpace(const std::string&, const rocksdb::IOOptions&, uint64_t* bytes, rocksdb::IODebugContext*) override {
+      *bytes = free_bytes;
+      return {};
+    }
+    std::atomic<uint64_t> free_bytes{100};
+  };
+  const auto disk = std::make_shared<NearlyFull>();
+  const auto overwrite_rows = [this] {
+    const StateWrite row{.key = "row", .value = Bytes(std::string(30'000, 'x'))};
+    for (int i = 0; i < 40; ++i) ASSERT_THAT(Write({.group = kGroup, .state = {row}}), IsOk());
+  };
+  Close();
+  options_.directory = scratch_ / "nearly full";
+  files_ = std::make_shared<FaultFileSystem>(disk);
+  Make();
+  overwrite_rows();
+  Close();
+  ASSERT_THAT(Open(), IsOk());
+  overwrite_rows();
+  EXPECT_EQ(store_->Counters().compacted_bytes, 0U);
+  disk->free_bytes = limits::kGiB;
+  overwrite_rows();
+  EXPECT_TRUE(WaitUntil([&] { return store_->Counters().compacted_bytes > 0; }));
+}
+
 FLOTILLA_DISK_SUITE(FailingDiskTest);
 
 TEST_P(FailingDiskTest, TheFirstFailedSyncLatchesWhicheverItIs) {
