@@ -7,11 +7,14 @@ The languages are those of drivers.TOOLS. Exit status 77: a tool is missing, and
 
 import collections
 import functools
+import os
+import pathlib
 import signal
 import sys
 import tempfile
 import time
 import unittest
+from unittest import mock
 
 import drivers  # first: it puts the tests of the cluster on the path
 import grpc
@@ -19,8 +22,9 @@ from calls import TIMEOUT_S
 from drivers import Driver
 from flotilla.v1 import admin_pb2, coordination_pb2, coordination_pb2_grpc, group_pb2, group_pb2_grpc, produce_pb2
 from mock_broker import MockBroker
-from nodes import wait_until
+from nodes import Cluster, wait_until
 from scene import ClusterTest, main
+from secured import Secured, run_cli, said
 from tls_test import Certificates
 
 COMMANDS = {}  # of the drivers, by language
@@ -297,6 +301,28 @@ class LocksTest(OnNodes):
             node.pause()
         holder.expect("lost")
         self.assertLess(time.monotonic() - frozen_at, SESSION_S)
+
+
+class PermissionsTest(unittest.TestCase):
+    @in_each_language(but=["cpp"])
+    def test_a_key_writes_where_it_was_granted_and_nowhere_else(self):
+        secured = Secured(pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="flotilla_clients_"))))
+        root = secured.by_certificate("root")
+        with mock.patch.dict(os.environ, root):
+            cluster = self.enterContext(Cluster(1, settings={"tls": secured.settings}))
+        secured.enable(cluster)
+
+        def administer(command):
+            return said(run_cli("-b", cluster.addresses(), *command.split(), environment=root))
+
+        shop = secured.by_key(administer("user create shop --key"))
+        for command in ("topic create orders", "topic create wages", "acl grant shop write topic:orders"):
+            administer(command)
+        for topic, outcome in (("orders", "written"), ("wages", "PERMISSION_DENIED")):
+            with Driver(COMMANDS[self.language], "send", cluster.addresses(), topic, 1, **shop) as driver:
+                driver.end()
+                self.assertIn(outcome, " ".join(driver.lines) + driver.errors())
+            self.assertEqual(bool(administer(f"consume {topic} --until-end")), topic == "orders")
 
 
 class WireTest(unittest.TestCase):

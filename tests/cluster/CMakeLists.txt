@@ -43,4 +43,8 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_cluster_test(cluster_paths_test paths_test.py cluster)
   flotilla_cluster_test(cluster_path_faults_test path_faults_test.py scenes)
   flotilla_cluster_test(cluster_crowd_test crowd_test.py scenes)
+  # These put little load on the machine. They run beside the others, once the background tests have begun.
+  foreach(test access access_calls bad_input certificates consume keeping keys paths produce profiles released retention topics)
+    set_tests_properties(cluster_${test}_test PROPERTIES RESOURCE_LOCK light_cluster COST ${FLOTILLA_LIGHT_SCENE_COST})
+  endforeach()
 endif()

@@ -103,6 +103,7 @@ endif()
 # then the scenes on real nodes, one at a time. Scenes mostly wait, so background tests take the second processor meanwhile.
 set(FLOTILLA_SCENE_COST -1)
 set(FLOTILLA_BACKGROUND_COST -2)
+set(FLOTILLA_LIGHT_SCENE_COST -3)
 
 # flotilla_background_test(NAME program argument...)
 #

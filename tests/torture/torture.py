@@ -84,6 +84,7 @@ class Torture:
         directory = self._directory / f"cluster{self._lives}"
         directory.mkdir()
         settings = {"storage": {"disk_reserve": f"{DISK_RESERVE_BYTES >> 20}MiB", "well_for": "3s"}, "tls": {"insecure": "true"}}
+        settings["storage"] |= {"write_buffer": "16MiB", "wal_max": "64MiB"}  # many flushes: large records are read through pointers
         secured = Secured(directory / "certificates") if self._options.auth else None
         if secured:
             settings["tls"] = secured.settings

@@ -50,11 +50,12 @@ TEST_P(FailingDiskTest, CompactionsWaitWhileTheDiskMayHaveNoRoomForThem) {
   overwrite_rows();
   Close();
   ASSERT_THAT(Open(), IsOk());
+  const uint64_t by_recovery = store_->Counters().compacted_bytes;
   overwrite_rows();
-  EXPECT_EQ(store_->Counters().compacted_bytes, 0U);
+  EXPECT_EQ(store_->Counters().compacted_bytes, by_recovery);
   disk->free_bytes = limits::kGiB;
   overwrite_rows();
-  EXPECT_TRUE(WaitUntil([&] { return store_->Counters().compacted_bytes > 0; }));
+  EXPECT_TRUE(WaitUntil([&] { return store_->Counters().compacted_bytes > by_recovery; }));
 }
 
 FLOTILLA_DISK_SUITE(FailingDiskTest);
