@@ -238,7 +238,7 @@ std::string CertPurpose(const tls::Certificate& certificate) {
 }
 
 std::string CertEnd(const tls::Certificate& certificate, int64_t now_s) {
-  constexpr int64_t kDay = 24 * 60 * 60;
+  constexpr int64_t kDay = int64_t{24} * 60 * 60;
   const int64_t days = (certificate.end_s - now_s + kDay / 2) / kDay;
   const std::string date = tls::DateText(certificate.end_s);
   return certificate.end_s <= now_s ? date + ", it has ended" : date + ", in " + std::to_string(days) + " days";
