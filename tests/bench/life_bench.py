@@ -117,7 +117,8 @@ def measure_gaps(cluster: Cluster) -> None:
 def measure_freeing(cluster: Cluster) -> None:
     node = cluster.nodes[0]
     flotilla(cluster, "topic", "create", "large", "-p", "4")
-    perf(cluster, "large", "-n", str(int(OPTIONS.free_gb * 1e6)))
+    for _ in range(10):  # a command has two minutes
+        perf(cluster, "large", "-n", str(int(OPTIONS.free_gb * 1e5)))
     steady = ("--rate", "2000", "--seconds", "4")
     time.sleep(3)  # flushes end
     before = perf(cluster, "other", *steady)

@@ -18,7 +18,7 @@ before(async () => {
   nodes = await startNodes(3);
   addresses = nodes.map((node) => node.address).join(",");
   client = connect(addresses);
-  await until("the nodes are one cluster", () => client.admin.initCluster().then(() => true, () => false));
+  await until("the nodes are one cluster", () => client.admin.initCluster({ ifNeeded: true }).catch((error) => console.error(error.message)));
   await until("the cluster is healthy", async () => (await client.admin.getHealth()).nodesAlive === 3);
 });
 after(async () => {

@@ -43,10 +43,14 @@ export async function until(what, holds, patienceMs = 30_000) {
   throw new Error(`after ${patienceMs} ms still not so: ${what}`);
 }
 
+const givenPorts = new Set();
+
 // Below the range out of which the kernel gives ports to whoever asks for any.
 async function freePort() {
   for (;;) {
     const port = 10_000 + Math.floor(Math.random() * 22_000);
+    if (givenPorts.has(port)) continue;
+    givenPorts.add(port);
     const server = createServer();
     const free = await new Promise((resolve) => server.once("error", () => resolve(false)).listen(port, "127.0.0.1", () => resolve(true)));
     if (!free) continue;
