@@ -41,7 +41,8 @@ TEST_P(FailingDiskTest, CompactionsWaitWhileTheDiskMayHaveNoRoomForThem) {
   const auto disk = std::make_shared<NearlyFull>();
   const auto overwrite_rows = [this] {
     const StateWrite row{.key = "row", .value = Bytes(std::string(30'000, 'x'))};
-    for (int i = 0; i < 40; ++i) ASSERT_THAT(Write({.group = kGroup, .state = {row}}), IsOk());
+    const StateWrite other{.key = "other"};  // RocksDB only moves tables that have one key
+    for (int i = 0; i < 40; ++i) ASSERT_THAT(Write({.group = kGroup, .state = {row, other}}), IsOk());
   };
   Close();
   options_.directory = scratch_ / "nearly full";
