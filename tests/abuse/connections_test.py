@@ -1,6 +1,5 @@
 """Connections: very many, silent ones, and a process that may have few."""
 import os
-import resource
 import socket
 import time
 
@@ -74,8 +73,8 @@ class FewDescriptors(Place):
 
     LIMIT = 1024
 
-    def enter(self):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (self.LIMIT, self.LIMIT))
+    def wrapper(self):
+        return ["prlimit", f"--nofile={self.LIMIT}"]
 
 
 class FewDescriptorsTest(AbuseTest):

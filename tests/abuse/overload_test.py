@@ -12,7 +12,7 @@ import sys
 import time
 
 from abuse import RSS_LEFT_BYTES, STORE_BYTES, AbuseTest, metrics, mib, raise_descriptor_limit, rss_bytes
-from nodes import Cluster, Place, cli, die_with_parent
+from nodes import Cluster, Place, cli, spawn
 from scene import main
 
 SECONDS = 10  # of overload
@@ -37,15 +37,15 @@ class OnProcessor(Place):
     def __init__(self, processor):
         self._processor = processor
 
-    def enter(self):
-        os.sched_setaffinity(0, {self._processor})
+    def wrapper(self):
+        return ["taskset", "--cpu-list", str(self._processor)]
 
 
 class Load:
     """`flotilla perf produce` in an open loop, from as many producers as it takes to have ten times as much on its way."""
 
     def __init__(self, cluster, topic, *arguments):
-        self._process = subprocess.Popen(
+        self._process = spawn(
             [cli(), "--brokers", cluster.addresses(), "-o", "json", "perf", "produce", topic]
             + ["--size", str(RECORD_BYTES), "--no-idempotence", "--in-flight", "1000", "--batch-bytes", "1", "--linger", "0ms"]
             + [str(argument) for argument in arguments],
@@ -53,7 +53,6 @@ class Load:
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
-            preexec_fn=die_with_parent,
         )
 
     def wait(self):

@@ -14,7 +14,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 sys.path.append(str(HERE.parent / "cluster"))
 
-from nodes import PATIENCE_S, die_with_parent  # noqa: E402
+from nodes import PATIENCE_S, spawn  # noqa: E402
 
 SKIPPED = 77  # the exit status that ctest takes for it
 BUILT = ("build", "dist", "target", "node_modules", "*.egg-info", "__pycache__", "generated.ts", "LICENSE")
@@ -112,14 +112,13 @@ class Driver:
 
     def __init__(self, command, *arguments, **environment):
         self._errors = tempfile.NamedTemporaryFile("a")
-        self.process = subprocess.Popen(
+        self.process = spawn(
             [*command, *map(str, arguments)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._errors,
             text=True,
             env={**users_environment(), **environment},
-            preexec_fn=die_with_parent,
         )
         self.lines = []
         self._unheard = queue.SimpleQueue()

@@ -596,7 +596,8 @@ class CommandLineTest(ClusterTest):
                 self.assertEqual(ended.returncode, 1)
                 self.assertIn(b"No space left on device", ended.stderr)
         with self.subTest("closed"):
-            ended = self.flotilla("consume", self.topic, "--until-end", stdout=None, preexec_fn=lambda: os.close(1))
+            command = ["sh", "-c", 'exec "$@" >&-', "sh", *self.command("consume", self.topic, "--until-end")]
+            ended = subprocess.run(command, stderr=subprocess.PIPE, timeout=PATIENCE_S)
             self.assertEqual(ended.returncode, 1)
             self.assertIn(b"cannot write the output", ended.stderr)
 

@@ -229,7 +229,7 @@ class OwnPkiTest(CertificateScene):
         wait_until("the node says why it keeps the old one", lambda: why in node.log())
         self.assertEqual(metric(node, "flotilla_certificate_reload_success", "peer"), 0)
         command = [daemon(), "--check-config", node.config_file]
-        checked = subprocess.run(command, capture_output=True, text=True, preexec_fn=node.place.enter)
+        checked = subprocess.run(node.place.wrapper() + command, capture_output=True, text=True)
         self.assertEqual((checked.returncode, why in checked.stderr), (78, True), checked.stderr)
         self.create_topic()
         node.place.take(self.certificates, "n1")

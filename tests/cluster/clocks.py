@@ -31,7 +31,5 @@ class PlaceWithClock:
         with open(self._file, "r+b") as file:
             file.write(struct.pack("=q", ahead_s))
 
-    def enter(self):
-        self._place.enter()
-        preload(os.environ["FLOTILLA_CLOCK_SHIFT"])
-        os.environ["FLOTILLA_CLOCK_SHIFT_FILE"] = str(self._file)
+    def wrapper(self):
+        return self._place.wrapper() + preload(os.environ["FLOTILLA_CLOCK_SHIFT"], FLOTILLA_CLOCK_SHIFT_FILE=self._file)

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from nodes import cli, die_with_parent, wait_until
+from nodes import cli, spawn, wait_until
 from scene import ClusterTest, main
 
 
@@ -33,11 +33,10 @@ class ConsumersTest(ClusterTest):
         """A member that prints partition and value of each record into a file of its own."""
         self.printed.append(self.directory / f"member-{len(self.printed)}")
         with open(self.printed[-1], "wb") as out:
-            program = subprocess.Popen(
+            program = spawn(
                 [cli(), "-b", self.cluster.addresses(), "consume", self.topic, "-g", self.group, "-f", "%p %v\\n"],
                 stdout=out,
                 stderr=subprocess.DEVNULL,
-                preexec_fn=die_with_parent,
             )
         self.addCleanup(program.kill)
         return program

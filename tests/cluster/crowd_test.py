@@ -3,7 +3,6 @@ journals are counted: everything is handled, and twice only what was not committ
 import collections
 import itertools
 import signal
-import subprocess
 import sys
 import threading
 
@@ -12,7 +11,7 @@ import grpc
 import crowd_worker
 from calls import TIMEOUT_S
 from flotilla.v1 import group_pb2, group_pb2_grpc
-from nodes import PATIENCE_S, die_with_parent, wait_until
+from nodes import PATIENCE_S, spawn, wait_until
 from scene import ClusterTest, main
 
 WORKERS = 20
@@ -39,7 +38,7 @@ class CrowdTest(ClusterTest):
             name = f"worker-{number}"
             addresses = self.cluster.addresses(number % self.NODES).split(",")
             command = [sys.executable, crowd_worker.__file__, way, self.topic, self.journals / name, *addresses]
-            self.workers[name] = subprocess.Popen(command, preexec_fn=die_with_parent)
+            self.workers[name] = spawn(command)
             self.addCleanup(self.workers[name].wait)
             self.addCleanup(self.workers[name].kill)
 

@@ -22,9 +22,8 @@ class SlowDisk(Place):
         self._told = directory / f"slow{number}"
         return super().data_dir(directory, number)
 
-    def enter(self):
-        preload(os.environ["FLOTILLA_SLOW_DISK_LIBRARY"])
-        os.environ["FLOTILLA_SLOW_DISK"] = str(self._told)
+    def wrapper(self):
+        return preload(os.environ["FLOTILLA_SLOW_DISK_LIBRARY"], FLOTILLA_SLOW_DISK=self._told)
 
     def set_ms(self, more):
         new = self._told.with_suffix(".new")

@@ -6,7 +6,7 @@ import uuid
 from calls import TIMEOUT_S, failing, reason_name, text_of
 from flotilla.v1 import cluster_pb2, common_pb2, consume_pb2, metadata_pb2, produce_pb2
 from load import Load
-from nodes import PATIENCE_S, cli, die_with_parent, wait_until
+from nodes import PATIENCE_S, cli, spawn, wait_until
 from scene import ClusterTest, main
 
 # How long nobody gets an acknowledgement when a leader dies: elections take 1 to 2 seconds. Generous, because a test
@@ -82,11 +82,10 @@ class FailuresTest(ClusterTest):
 
     def test_a_producer_of_the_library_leaves_a_frozen_leader(self):
         # It writes to the leader itself, whose connection looks well as long as the node is frozen.
-        producer = subprocess.Popen(
+        producer = spawn(
             [cli(), "-b", self.cluster.addresses(), "produce", self.topic, "--partition", "0"],
             stdin=subprocess.PIPE,
             text=True,
-            preexec_fn=die_with_parent,
         )
         self.addCleanup(producer.kill)
         lines = [f"line {i}" for i in range(20)]

@@ -9,7 +9,7 @@ import unittest
 
 from calls import TIMEOUT_S, failing
 from flotilla.v1 import admin_pb2, cluster_pb2, metadata_pb2, produce_pb2
-from nodes import Cluster, Node, cli, daemon, die_with_parent, free_ports, wait_until
+from nodes import Cluster, Node, cli, daemon, spawn, free_ports, wait_until
 from scene import ClusterTest, main
 
 
@@ -64,7 +64,7 @@ class FoundingTest(ClusterTest):
 
     def test_init_waits_for_nodes_that_start(self):
         command = [cli(), "--brokers", self.cluster.addresses(), "cluster", "init"]
-        init = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, preexec_fn=die_with_parent)
+        init = spawn(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.addCleanup(init.communicate)
         self.assertIn("waiting: no broker can be reached", init.stderr.readline())
         for node in self.nodes:

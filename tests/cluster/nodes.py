@@ -10,7 +10,6 @@ and is removed; their logs are kept when a test failed (keep_evidence). Nothing 
 polls.
 """
 import contextlib
-import ctypes
 import os
 import pathlib
 import shutil
@@ -38,9 +37,6 @@ DATA_BYTES_MAX = 4 << 30
 # Of each log that is kept.
 KEPT_LOG_BYTES = 4 << 20
 KEPT_FAILURES_MAX = 10
-
-_PR_SET_PDEATHSIG = 1
-_libc = ctypes.CDLL(None)
 
 
 def _program(variable, name):
@@ -74,15 +70,20 @@ def wait_until(what, holds, timeout_s=PATIENCE_S):
         time.sleep(0.02)
 
 
-def die_with_parent():
-    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+def spawn(command, **options):
+    """A process that ends with this one. Never with a preexec_fn: Python then forks, and gRPC 1.51 may hang before a fork."""
+    return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], **options)
 
 
-def preload(library):
-    """For a place to enter: the node's calls of the system go through the library first. A sanitizer's run time then comes second."""
-    os.environ["LD_PRELOAD"] = library
+def with_variables(**variables):
+    """The wrapper of a place that has variables of its own."""
+    return ["env", *(f"{name}={value}" for name, value in variables.items())]
+
+
+def preload(library, **variables):
+    """The wrapper of a place whose calls of the system go through the library first. A sanitizer's run time then comes second."""
     options = filter(None, [os.environ.get("ASAN_OPTIONS"), "verify_asan_link_order=0"])
-    os.environ["ASAN_OPTIONS"] = ":".join(options)
+    return with_variables(LD_PRELOAD=library, ASAN_OPTIONS=":".join(options), **variables)
 
 
 class Place:
@@ -93,8 +94,9 @@ class Place:
     def data_dir(self, directory, number):
         return directory / f"node{number}"
 
-    def enter(self):
-        """Called in the child before it becomes a flotillad."""
+    def wrapper(self):
+        """The words before the command of a flotillad: programs that prepare its process, and then become it."""
+        return []
 
 
 class Node:
@@ -149,18 +151,13 @@ class Node:
         assert not self.running, f"node {self.number} runs already"
         self.data_dir.mkdir(exist_ok=True)
         with open(self.log_file, "ab") as log:
-            self.process = subprocess.Popen(
-                [daemon(), "--config", self.config_file],
+            self.process = spawn(
+                [*self.place.wrapper(), daemon(), "--config", self.config_file],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                preexec_fn=self._before_it_begins,
             )
         self._paused = self._ended_on_purpose = False
-
-    def _before_it_begins(self):
-        die_with_parent()
-        self.place.enter()
 
     def wait_until_it_answers(self):
         def answers():

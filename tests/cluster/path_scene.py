@@ -4,7 +4,7 @@ import tempfile
 
 from calls import TIMEOUT_S, failing
 from flotilla.v1 import admin_pb2, coordination_pb2 as pb, coordination_pb2_grpc, produce_pb2
-from nodes import cli, die_with_parent, wait_until
+from nodes import cli, spawn, wait_until
 from partitioner import partition_of
 from scene import ClusterTest
 
@@ -18,7 +18,7 @@ class Program:
 
     def __init__(self, arguments, directory):
         self._output = tempfile.NamedTemporaryFile(dir=directory)
-        self.process = subprocess.Popen(arguments, stdin=subprocess.DEVNULL, stdout=self._output, preexec_fn=die_with_parent)
+        self.process = spawn(arguments, stdin=subprocess.DEVNULL, stdout=self._output)
 
     def lines(self):
         with open(self._output.name) as output:

@@ -5,7 +5,7 @@ import time
 
 from calls import TIMEOUT_S
 from flotilla.v1 import admin_pb2
-from nodes import PATIENCE_S, cli, die_with_parent, wait_until
+from nodes import PATIENCE_S, cli, spawn, wait_until
 from scene import ClusterTest, main
 
 
@@ -16,12 +16,11 @@ class ProducersTest(ClusterTest):
         self.addCleanup(self.cluster.heal)
 
     def produce(self, *options, timeout_s):
-        program = subprocess.Popen(
+        program = spawn(
             [cli(), "-b", self.cluster.addresses(), "--timeout", f"{timeout_s}s", "produce", self.topic, *options],
             stdin=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
-            preexec_fn=die_with_parent,
         )
         self.addCleanup(program.kill)
         return program

@@ -62,11 +62,11 @@ class Scene(unittest.TestCase):
         self.addCleanup(self.broker.server.stop, None)
         self.there = f"-b {self.broker.address} --ca certs/ca.crt"
 
-    def start(self, words, variables, **how):
+    def start(self, words, variables, wrapper=(), **how):
         plain = {name: value for name, value in os.environ.items() if not name.startswith(("FLOTILLA_", "XDG_"))}
         environment = {**plain, "HOME": str(self.home), **{f"FLOTILLA_{name}": value for name, value in variables.items()}}
         how = {"cwd": self.home, "stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, **how}
-        process = self.enterContext(subprocess.Popen([cli(), *words.split()], env=environment, start_new_session=True, **how))
+        process = self.enterContext(subprocess.Popen([*wrapper, cli(), *words.split()], env=environment, start_new_session=True, **how))
         self.addCleanup(process.kill)
         return process
 
@@ -127,7 +127,8 @@ class IdentityTest(Scene):
         ours, theirs = pty.openpty()
         for end in (ours, theirs):
             self.addCleanup(os.close, end)
-        process = self.start(f"topic list {self.there} --user ann", {}, preexec_fn=lambda: os.open(os.ttyname(theirs), os.O_RDWR))
+        takes_terminal = ["sh", "-c", 'exec "$@" 3<>"$0"', os.ttyname(theirs)]
+        process = self.start(f"topic list {self.there} --user ann", {}, takes_terminal)
         self.assertEqual(os.read(ours, 100), b"password of ann: ")
         os.write(ours, f"{PASSWORD}\n".encode())
         self.assertEqual((process.wait(60), os.read(ours, 100)), (0, b"\r\n"))

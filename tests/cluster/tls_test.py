@@ -13,7 +13,7 @@ import grpc
 from calls import TIMEOUT_S, Client, failing
 from flotilla.v1 import cluster_pb2
 from load import Load
-from nodes import Cluster, Place, cli, daemon, wait_until
+from nodes import Cluster, Place, cli, daemon, wait_until, with_variables
 from scene import ClusterTest, main
 from workers import Worker
 
@@ -60,10 +60,8 @@ class CertifiedPlace(Place):
         put(self.key, certificates.path(f"{name}.key"))
         put(self.certificate, certificates.path(f"{name}.crt"))
 
-    def enter(self):
-        if self.clock:
-            os.environ.update(self.clock)
-        os.environ["FLOTILLA_TLS__CERT"], os.environ["FLOTILLA_TLS__KEY"] = str(self.certificate), str(self.key)
+    def wrapper(self):
+        return with_variables(**(self.clock or {}), FLOTILLA_TLS__CERT=self.certificate, FLOTILLA_TLS__KEY=self.key)
 
 
 def put(path, *sources):

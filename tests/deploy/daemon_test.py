@@ -114,12 +114,12 @@ class DevTest(unittest.TestCase):
         here, there = pty.openpty()
         any_ports = {f"FLOTILLA_LISTEN__{port}": "127.0.0.1:0" for port in ("CLIENT", "PEER", "HTTP")}
         process = subprocess.Popen(
-            ["setsid", "--ctty", "--wait", FLOTILLAD, "--dev"],  # the terminal is its own, as that of a shell would be
+            # The terminal is its own, as that of a shell would be.
+            ["env", "--default-signal=HUP", "setsid", "--ctty", "--wait", FLOTILLAD, "--dev"],
             env={**os.environ, **any_ports},
             stdin=there,
             stdout=there,
             stderr=subprocess.DEVNULL,
-            preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),
         )
         os.close(there)
         try:

@@ -9,21 +9,18 @@ nftables, ext4 in a file. Root only.
 
 Everything belongs to namespaces without a name: it is gone when the last process in them is gone, whatever ends it.
 """
-import ctypes
 import os
 import shutil
 import signal
 import subprocess
 import sys
 
-from nodes import Place, die_with_parent, wait_until
+from nodes import Place, spawn, wait_until
 
 _NET = "10.231.0"  # in a network namespace of our own: it collides with nothing
 _CLIENTS = 254
 _DISK_BYTES = 2 << 30  # sparse
-_CLONE_NEWNET = 0x40000000
 _MARK = "FLOTILLA_TORTURE_NAMESPACES"
-_libc = ctypes.CDLL(None, use_errno=True)
 
 _RULES = """
 table bridge torture {
@@ -87,7 +84,7 @@ class Machine(Place):
         self.number = number
         self.host = f"{_NET}.{number}"
         self.link = f"v{number}"
-        self._holder = subprocess.Popen(["sleep", "infinity"], preexec_fn=self._found_namespace)
+        self._holder = spawn(["unshare", "--net", "sleep", "infinity"])
         wait_until("the namespace of a node exists", self._namespace_is_another)
         self._namespace = f"/proc/{self._holder.pid}/ns/net"
         _run("ip", "link", "add", self.link, "type", "veth", "peer", "name", "eth0", "netns", self._holder.pid)
@@ -104,22 +101,14 @@ class Machine(Place):
         _run("mkfs.ext4", "-q", "-F", "-m", "0", image)
         _run("mount", "-o", "loop", image, self._disk)
 
-    @staticmethod
-    def _found_namespace():
-        die_with_parent()
-        if _libc.unshare(_CLONE_NEWNET) != 0:
-            raise OSError(ctypes.get_errno(), "unshare")
-
     def _namespace_is_another(self):
         return os.readlink(f"/proc/{self._holder.pid}/ns/net") != os.readlink("/proc/self/ns/net")
 
     def data_dir(self, directory, number):
         return self._disk / f"node{number}"
 
-    def enter(self):
-        with open(self._namespace) as namespace:
-            if _libc.setns(namespace.fileno(), _CLONE_NEWNET) != 0:
-                raise OSError(ctypes.get_errno(), "setns")
+    def wrapper(self):
+        return ["nsenter", f"--net={self._namespace}"]
 
     def fill_disk(self, leave_bytes):
         """The rest belongs to a file that nobody needs."""

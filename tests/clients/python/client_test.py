@@ -25,7 +25,7 @@ sys.path.append(str(HERE.parents[1] / "cluster"))
 import flotilla  # noqa: E402
 from flotilla.client import _addresses  # noqa: E402
 from flotilla.v1 import admin_pb2, common_pb2, consume_pb2, consume_pb2_grpc  # noqa: E402
-from nodes import PATIENCE_S, Cluster, die_with_parent  # noqa: E402
+from nodes import PATIENCE_S, Cluster, spawn  # noqa: E402
 from scene import ClusterTest, main  # noqa: E402
 from tls_test import Certificates, CertifiedPlace  # noqa: E402
 
@@ -35,14 +35,13 @@ def program(text, *arguments):
     # The cluster's tests have settings of gRPC in their environment, which users do not have.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GRPC_")}
     environment["PYTHONPATH"] = os.pathsep.join([str(PACKAGE), os.environ.get("PYTHONPATH", "")])
-    return subprocess.Popen(
+    return spawn(
         [sys.executable, "-c", "import sys, flotilla\n" + textwrap.dedent(text), *arguments],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
         env=environment,
-        preexec_fn=die_with_parent,
     )
 
 
