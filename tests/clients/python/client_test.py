@@ -231,7 +231,23 @@ class PackageTest(ClusterTest):
             self.assertEqual((out, ended.returncode), ("cleaned up\n", 1), err)
             self.assertIn("1000 records to 'logs' were not written: UNREACHABLE", err)
 
+    def skip_if_grpc_cannot_fork(self):
+        """Debian 13's gRPC hangs in a fork of any program that has a channel, with this package or without."""
+        bare = """
+            import grpc, os, sys, time
+            channel = grpc.insecure_channel(sys.argv[1])
+            for _ in range(5):
+                time.sleep(0.1)
+                os.wait() if os.fork() else os._exit(0)
+            os._exit(0)
+            """
+        try:
+            subprocess.run([sys.executable, "-c", textwrap.dedent(bare), self.nodes[0].address], capture_output=True, timeout=6)
+        except subprocess.TimeoutExpired:
+            self.skipTest("this gRPC hangs in a fork")
+
     def test_children_of_a_fork_have_producers_of_their_own(self):
+        self.skip_if_grpc_cannot_fork()
         self.create_topic()
         forked = program(
             """
