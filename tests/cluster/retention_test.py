@@ -40,7 +40,8 @@ class RetentionTest(ClusterTest):
         return done
 
     def details(self):
-        return self.op.partition(self.topic)
+        """A partition is described without numbers until its new leader is asked, and a leadership may go home at any time."""
+        return wait_until("the leader answers", lambda: (found := self.op.partition(self.topic)).leader_answered and found)
 
     def lead(self, node):
         request = cluster_pb2.TransferLeadershipRequest(
@@ -68,7 +69,6 @@ class RetentionTest(ClusterTest):
         # Whoever leads next says the same.
         for node in self.nodes:
             self.lead(node)
-            # A partition is described without numbers until its new leader is asked.
             wait_until("it is known what the leader has", lambda: self.details().high_watermark == 101)
             self.assertEqual(self.details().log_start_offset, 101)
         self.assert_written(self.client.write(self.topic, b"next"), base_offset=101)
