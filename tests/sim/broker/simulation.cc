@@ -39,7 +39,7 @@ constexpr Time kQuietAfter = 5 * kSecond;
 constexpr Time kAgreedAfter = 10 * kSecond;
 // Heartbeats, ticks and reports go on.
 constexpr size_t kWorkWhenIdle = 20;
-constexpr int kLooksWhenIdle = 5;
+constexpr int kLooksWhenIdle = 20;  // coordinators go home one after the other, and each reads its log there
 constexpr Time kBetweenLooks = 300 * kMillisecond;
 
 class Simulation {
