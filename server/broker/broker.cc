@@ -8,6 +8,7 @@
 #include "server/broker/limits.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
+#include "server/metadata/limits.h"
 #include "server/metadata/membership.h"
 #include "server/metadata/records.h"
 #include "server/security/gate.h"
@@ -445,15 +446,34 @@ Result<internal::v1::HandshakeResponse> Broker::Greet(const internal::v1::Handsh
         .With("theirs", Range(caller.protocol_version_min(), caller.protocol_version_max()));
   }
   response.set_protocol_version(newest);
+  const bool ours = !own.cluster_id().empty() && caller.cluster_id() == own.cluster_id() && caller.node_id() != 0;
+  if (ours && (image == nullptr || image->FindNode(NodeId{caller.node_id()}) == nullptr)) NoteStranger(caller);
   const MutexLock lock(mutex_);
   response.set_controller_node_id(shown_controller_.value());
   return response;
 }
 
+void Broker::NoteStranger(const internal::v1::NodeIdentity& caller) const {
+  const NodeId id{caller.node_id()};
+  const MutexLock lock(mutex_);
+  strangers_[id] = {.id = id, .uuid = Uuid::FromBytes(caller.node_uuid()).value_or(Uuid()), .address = caller.peer_address()};
+  if (strangers_.size() > flotilla::limits::kNodesMax) strangers_.erase(strangers_.begin());
+}
+
+std::optional<Peer> Broker::TakeStranger(NodeId node) {
+  const MutexLock lock(mutex_);
+  const auto stranger = strangers_.extract(node);
+  return stranger ? std::optional(stranger.mapped()) : std::nullopt;
+}
+
 void Broker::Receive(raft::PeerMessage message) {
   if (member_ == nullptr || !halted_.ok()) return;
   // It joined while this node was away, and may be the one whose word this node needs: who is it?
-  if (!member_->Knows(message.from)) life_.Rejoin();
+  if (!member_->Knows(message.from)) {
+    life_.Rejoin();
+    // Only a leader of the metadata answers that, and there may be none without this node's vote.
+    if (const std::optional<Peer> stranger = TakeStranger(message.from)) member_->Meet(*stranger);
+  }
   member_->Receive(std::move(message));
 }
 

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -97,6 +98,8 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   bool KnowsMetadata() const;
   void UpdateViews();
   void ShowIdentity();
+  void NoteStranger(const internal::v1::NodeIdentity& caller) const;
+  std::optional<Peer> TakeStranger(NodeId node);
 
   const BrokerOptions options_;
   const BrokerSurroundings around_;
@@ -120,6 +123,8 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   BrokerState view_ FLOTILLA_GUARDED_BY(mutex_);
   std::optional<MemberCounters> counters_ FLOTILLA_GUARDED_BY(mutex_);
   internal::v1::JoinResponse met_ FLOTILLA_GUARDED_BY(mutex_);  // when this member registered last
+  // Nodes of this cluster that greeted, and that the image does not have: they joined while this one was away.
+  mutable std::map<NodeId, Peer> strangers_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla::broker

@@ -10,6 +10,7 @@
 #include "server/broker/calls/group_view.h"
 #include "server/broker/limits.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/limits.h"
 #include "server/metadata/replay.h"
 #include "server/security/gate.h"
 #include "server/security/permission.h"
@@ -385,6 +386,8 @@ void Member::SetPeers() {
   machine_.image()->nodes.ForEach(
       [&](NodeId id, const metadata::Shared<metadata::Node>& node) { add(id, node->description.uuid, node->description.peer_address); });
   if (LogIndex{met_.metadata_version()} > machine_.image()->version) add_all(met_.metadata_members());
+  std::erase_if(strangers_, [&](const auto& stranger) { return peers.contains(stranger.first) || image().WasRemoved(stranger.first); });
+  peers.insert(strangers_.begin(), strangers_.end());
   // An address belongs to the node that took it last: its predecessor is gone.
   std::map<std::string, NodeId> owners;
   for (const auto& [id, peer] : peers) owners[peer.address] = id;
@@ -402,7 +405,14 @@ void Member::Meet(const internal::v1::JoinResponse& registered) {
   SetPeers();
 }
 
+void Member::Meet(const Peer& stranger) {
+  strangers_[stranger.id] = stranger;
+  if (strangers_.size() > flotilla::limits::kNodesMax) strangers_.erase(strangers_.begin());
+  SetPeers();
+}
+
 bool Member::Knows(NodeId node) const {
+  if (strangers_.contains(node)) return false;
   return node == self_ || image().WasRemoved(node) ||
          std::any_of(peers_.begin(), peers_.end(), [node](const Peer& peer) { return peer.id == node; });
 }

@@ -127,10 +127,12 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::unique_ptr<ForwardSession> OpenForward(ForwardSink& sink);
 
   // --- peers and time
-  // Whether it could answer this node, or need not: it was removed.
+  // Whether the cluster has told of this node: where it is, or that it was removed.
   bool Knows(NodeId node) const;
   // These are in the cluster, whatever the image says (yet).
   void Meet(const internal::v1::JoinResponse& registered);
+  // This one says so itself. It is answered at its address until the cluster tells of it.
+  void Meet(const Peer& stranger);
   void Receive(raft::PeerMessage message) { host_.Receive(std::move(message)); }
   void OnForwardAnswer(NodeId from, ForwardAnswer answer) { dispatcher_.OnForwardAnswer(from, std::move(answer)); }
   void OnForwardBroken(NodeId to) { dispatcher_.OnForwardBroken(to); }
@@ -230,7 +232,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   bool confirming_ = false;
   raft::Tick confirm_at_ = 0;
   std::vector<Peer> peers_;
-  internal::v1::JoinResponse met_;  // when it registered last
+  std::map<NodeId, Peer> strangers_;  // peers by their own word
+  internal::v1::JoinResponse met_;    // when it registered last
   uint64_t next_subscription_ = 1;
   std::map<std::string, Subscription*> subscriptions_;
   uint64_t next_watch_ = 1;

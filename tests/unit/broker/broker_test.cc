@@ -372,6 +372,15 @@ TEST_F(BrokerTest, WhoHearsFromAStrangerRegistersAndKnowsItThen) {
   EXPECT_THAT(Peers(), Contains("2 at n2:9651"));
 }
 
+TEST_F(BrokerTest, AStrangerThatGreetedIsAnsweredWhileNobodyCanTellWhoItIs) {
+  Registers({});
+  ASSERT_TRUE(Greeted(NodeCalled(4), 4).ok());
+  EXPECT_THAT(Peers(), Not(Contains("4 at n4:9651")));
+  broker_->Receive(
+      {.from = NodeId{4}, .to = NodeId{1}, .messages = {}, .heartbeat = {}, .heartbeat_reply = {}, .chunks = {}, .chunk_replies = {}});
+  EXPECT_THAT(Peers(), Contains("4 at n4:9651"));
+}
+
 TEST_F(BrokerTest, WhoWasAwayWhileOthersMovedGoesByWhatItIsToldThen) {
   internal::v1::JoinResponse registered;
   registered.set_cluster_id(file_.state.cluster_id());
