@@ -1,11 +1,36 @@
 #include "client/cli/config_text.h"
 
+#include <algorithm>
+
 #include "client/cli/admin_text.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/table.h"
 
 namespace flotilla::cli {
+namespace {
+
+constexpr const char* kUpdateConfig = "/flotilla.v1.AdminService/UpdateConfig";
+
+bool TouchesCleanup(const v1::UpdateConfigRequest& request) {
+  return request.set_values().contains("cleanup") || std::count(request.unset_names().begin(), request.unset_names().end(), "cleanup") != 0;
+}
+
+// Says what it does when a topic begins or ceases to keep keys, and asks. kExitOk: go on.
+int AgreeToCleanup(Session& session, v1::UpdateConfigRequest request) {
+  const bool dry_run = request.validate_only();
+  request.set_validate_only(true);
+  v1::UpdateConfigResponse response;
+  if (const client::Error error = session.Call(kUpdateConfig, request, &response); !error.ok()) return session.Fail(error);
+  if (!session.json()) {
+    for (const std::string& sentence : response.consequences()) session.Say(sentence);
+  }
+  if (dry_run || response.consequences().empty()) return kExitOk;
+  const std::string& topic = request.resource().topic().name();
+  return session.Confirm("changes which records topic " + topic + " keeps", topic) ? kExitOk : kExitUsage;
+}
+
+}  // namespace
 
 client::Error PutSettings(const std::vector<std::string>& settings, google::protobuf::Map<std::string, std::string>* out) {
   for (const std::string& setting : settings) {
@@ -42,9 +67,10 @@ int AlterConfig(Session& session, const v1::ConfigResource& resource, const Conf
     return session.FailUsage("nothing to change; give --set NAME=VALUE or --unset NAME");
   }
   request.set_validate_only(change.dry_run);
+  if (const int code = TouchesCleanup(request) ? AgreeToCleanup(session, request) : kExitOk; code != kExitOk) return code;
   request.set_request_id(client::NewRequestId());
   v1::UpdateConfigResponse response;
-  const client::Error error = session.Call("/flotilla.v1.AdminService/UpdateConfig", request, &response);
+  const client::Error error = session.Call(kUpdateConfig, request, &response);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(change.dry_run ? "would be changed" : "changed");

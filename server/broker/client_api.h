@@ -83,6 +83,7 @@ struct FetchedPartition {
   bool caught_up = false;
   std::vector<partition::FetchedBatch> batches;  // as stored: the edge decompresses for clients that cannot
   int64_t read_since_ms = 0;
+  bool brief_batches = false;  // set by the edge, for a client that asked for them
 };
 struct FetchAnswer {
   std::vector<FetchedPartition> partitions;

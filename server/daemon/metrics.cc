@@ -34,6 +34,8 @@ http::HistogramData Doubling(const Counts& counts, uint64_t sum_micros) {
 void CollectCleaning(const partition::CleanCounters& cleaning, const http::Labels& labels, http::MetricWriter& writer) {
   writer.Counter("flotilla_cleanings_total", "Cleanings that this node has ended.", labels, Number(cleaning.cleanings));
   writer.Counter("flotilla_cleaning_records_total", "Records that cleanings have looked at.", labels, Number(cleaning.records));
+  writer.Counter("flotilla_cleaning_seconds_total", "How long cleanings took, with the indexing before a first one.", labels,
+                 std::chrono::duration<double>(cleaning.time).count());
   writer.Counter("flotilla_cleaning_written_bytes_total", "Bytes that cleanings have written again.", labels,
                  Number(cleaning.written_bytes));
   writer.Counter("flotilla_cleaning_failures_total", "Steps of cleanings that failed.", labels, Number(cleaning.failures));

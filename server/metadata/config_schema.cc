@@ -31,15 +31,14 @@ constexpr std::array kKeys = {
               .default_value = "delete",
               .choices = "compact|compact,delete|delete|delete,compact",
               .doc = "compact: the newest record of each key stays, and can be read by its key; the others go. delete: records stay, "
-                     "whatever their key is. delete,compact: as compact, and retention lets go of the oldest keys. Whether a topic keeps "
-                     "keys is settled when it is created; the cluster's setting is for new topics."},
+                     "whatever their key is. delete,compact: as compact, and retention lets go of the oldest keys. A topic can change "
+                     "between them; the cluster's setting is for new topics."},
     ConfigKey{.name = "compression",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kChoice,
               .default_value = "none",
               .choices = "lz4|none|zstd",
-              .doc = "Batches that come plain are compressed with this before they are stored. Readers notice nothing. Not for topics that "
-                     "keep keys."},
+              .doc = "Batches that come plain are compressed with this before they are stored. Readers notice nothing."},
     ConfigKey{.name = "default_partition_count",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
@@ -248,7 +247,7 @@ Setting EffectiveSetting(const Image& image, const Topic& topic, std::string_vie
   const ConfigKey* key = FindConfigKey(ConfigScope::kTopic, name);
   CHECK(key != nullptr) << "no topic setting " << name;
   if (auto at = topic.configs.find(name); at != topic.configs.end()) return {at->second, ConfigSource::kTopic};
-  if (!Inherits(topic, name)) return {std::string(key->default_value), ConfigSource::kDefault};
+  if (!Inherits(topic, name, image)) return {std::string(key->default_value), ConfigSource::kDefault};
   return EffectiveSetting(image, NameIn(ConfigScope::kCluster, *key));
 }
 

@@ -190,6 +190,7 @@ struct Topic {
   uint64_t config_version = 0;
   int64_t created_at_ms = 0;
   std::optional<Shelved> shelved = {};  // nothing: it is in use
+  uint32_t key_epoch = 0;               // how often it began or ceased to keep keys
 };
 
 struct TopicName {

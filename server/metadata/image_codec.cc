@@ -89,6 +89,7 @@ Record RecordOf(const Topic& topic) {
   record.set_replication_factor(topic.replication_factor);
   AddConfigs(topic.configs, [&] { return record.add_configs(); });
   record.set_config_version(topic.config_version);
+  record.set_key_epoch(topic.key_epoch);
   record.set_created_at_ms(topic.created_at_ms);
   return out;
 }

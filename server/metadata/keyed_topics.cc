@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "server/metadata/config_schema.h"
+
 namespace flotilla::metadata {
 namespace {
 
@@ -27,13 +29,46 @@ Status Refused(std::string_view setting, std::string message) {
   return Status(Reason::kInvalidArgument, std::move(message)).With("field", std::string(setting));
 }
 
+Status CheckLevel(const std::string& what, uint32_t needed, const Image& image) {
+  if (image.feature_level() >= needed) return {};
+  return Refuse(Refusal::kUnsupported, what + " needs feature level " + std::to_string(needed) + ", and the cluster is at " +
+                                           std::to_string(image.feature_level()) +
+                                           "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
+      .With("feature_level", image.feature_level())
+      .With("needed", needed);
+}
+
+Topic WithSettings(Topic topic, const std::map<std::string, std::string>& set, const std::vector<std::string>& reset) {
+  for (const auto& [name, value] : set) topic.configs.insert_or_assign(name, value);
+  for (const std::string& name : reset) topic.configs.erase(name);
+  return topic;
+}
+
+std::vector<std::string> WhenKeysAreKept(const Topic& topic) {
+  std::vector<std::string> sentences = {
+      "Only the newest record of each key stays. Older ones go for good, and a record without a value deletes its key.",
+      "New records without a key are refused. Those that are there stay until they are trimmed or expire.",
+      "Reading by key begins when the records that are there have been indexed."};
+  if (topic.partitions.size() > 1) {
+    sentences.emplace_back(
+        "If partitions were added, or chosen by producers, a key may stand in another partition than its own. Its newest record there "
+        "stays for readers, but is not found by key, and new records do not replace it.");
+  }
+  return sentences;
+}
+
+std::vector<std::string> WhenKeysAreNotKept() {
+  return {"Every record stays from now on, whatever its key. Those that were replaced do not come back.",
+          "Reading by key and conditions on keys are refused."};
+}
+
 }  // namespace
 
 bool KeepsKeys(const Topic& topic) { return CleanupOf(topic) != kDelete; }
 
-bool Inherits(const Topic& topic, std::string_view name) {
+bool Inherits(const Topic& topic, std::string_view name, const Image& image) {
   if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
-  if (name == "compression") return !KeepsKeys(topic);
+  if (name == "compression") return !KeepsKeys(topic) || image.feature_level() >= kChangingKeysLevel;
   return name != kCleanup;
 }
 
@@ -44,22 +79,14 @@ std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std:
 }
 
 Status CheckKeySettings(const std::map<std::string, std::string>& configs, const Image& image) {
-  for (const auto& [name, value] : configs) {
-    const uint32_t needed = LevelOf(name, value);
-    if (image.feature_level() >= needed) continue;
-    return Refuse(Refusal::kUnsupported, "setting " + name + " needs feature level " + std::to_string(needed) + ", and the cluster is at " +
-                                             std::to_string(image.feature_level()) +
-                                             "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
-        .With("feature_level", image.feature_level())
-        .With("needed", needed);
-  }
+  for (const auto& [name, value] : configs) FLOTILLA_RETURN_IF_ERROR(CheckLevel("setting " + name, LevelOf(name, value), image));
   return {};
 }
 
-Status CheckFitsCleanup(const std::map<std::string, std::string>& configs) {
+Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const Image& image) {
   const std::string_view cleanup = ValueIn(configs, kCleanup, kDelete);
   if (cleanup != kDelete && ValueIn(configs, "compression", "none") != "none") {
-    return Refused("compression", "compression is not for a topic that keeps keys: it stores records plain, to find each by its key");
+    FLOTILLA_RETURN_IF_ERROR(CheckLevel("compression in a topic that keeps keys", kChangingKeysLevel, image));
   }
   for (const char* name : {"retention_ms", "retention_bytes"}) {
     if (cleanup != kCompact || ValueIn(configs, name, "-1") == "-1") continue;
@@ -70,20 +97,31 @@ Status CheckFitsCleanup(const std::map<std::string, std::string>& configs) {
   return {};
 }
 
-Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic) {
-  std::map<std::string, std::string> after = set;
-  after.insert(topic.configs.begin(), topic.configs.end());
-  for (const std::string& name : reset) after.erase(name);
-  const std::string next(ValueIn(after, kCleanup, kDelete));
-  if ((next != kDelete) == KeepsKeys(topic)) return CheckFitsCleanup(after);
-  const std::string why =
-      KeepsKeys(topic)
-          ? " keeps keys, and that stays: whoever reads it by key would fail. To let old keys go, set cleanup=delete,compact. Otherwise"
-          : " does not keep keys, and that stays: its records may have no key, or one key in several partitions. Instead";
-  return Refused(
-      kCleanup,
-      "topic " + Quoted(topic.name) + why + " create another one with --set cleanup=" + next +
-          " and copy the records: flotilla consume OLD --json --until-end | jq -c 'del(.partition)' | flotilla produce NEW --jsonl");
+Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic,
+                          const Image& image) {
+  const Topic after = WithSettings(topic, set, reset);
+  if (KeepsKeys(after) != KeepsKeys(topic)) {
+    if (topic.topic_namespace != kDefaultNamespace)
+      return Refused(kCleanup, "the cluster's own topics do not keep keys; leave cleanup as it is");
+    FLOTILLA_RETURN_IF_ERROR(CheckLevel("changing whether a topic keeps keys", kChangingKeysLevel, image));
+  }
+  return CheckFitsCleanup({after.configs.begin(), after.configs.end()}, image);
+}
+
+std::vector<std::string> CleanupConsequences(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset,
+                                             const Topic& topic, const Image& image) {
+  const Topic after = WithSettings(topic, set, reset);
+  if (KeepsKeys(after) == KeepsKeys(topic)) return {};
+  std::vector<std::string> sentences = KeepsKeys(after) ? WhenKeysAreKept(after) : WhenKeysAreNotKept();
+  for (const char* name : {"retention_ms", "retention_bytes"}) {
+    const std::string value = EffectiveSetting(image, after, name).value;
+    if (value != "-1") {
+      sentences.push_back("The oldest records go by " + std::string(name) + "=" + value + ", also the only record of a key.");
+    } else if (EffectiveSetting(image, topic, name).value != "-1") {
+      sentences.push_back("Records no longer go by " + std::string(name) + ".");
+    }
+  }
+  return sentences;
 }
 
 Status CheckMayGrow(const Topic& topic) {

@@ -1,7 +1,7 @@
 // Topics that keep the newest record of each key: what is different about them in the metadata.
 //
-// A key belongs to one partition for ever, so that there is one newest record. So such a topic keeps its number of partitions, and is one
-// from its creation on. Older programs would not understand their logs: there are none below feature level 3.
+// A key belongs to one partition, so that there is one newest record. So such a topic keeps its number of partitions.
+// Older programs would not understand their logs: there are none below feature level 3.
 #pragma once
 
 #include <map>
@@ -18,19 +18,25 @@ namespace flotilla::metadata {
 inline constexpr uint32_t kKeyedTopicsLevel = 3;
 // And from which on their keys may expire, the cluster may say `cleanup` and `disk_warn_percent`, and topics may compress.
 inline constexpr uint32_t kExpiringKeysLevel = 4;
+// And from which on a topic may begin or cease to keep keys, and may compress while it does.
+inline constexpr uint32_t kChangingKeysLevel = 5;
 
 bool KeepsKeys(const Topic& topic);
 // Whether the cluster's value of the setting `name` holds where the topic has none of its own.
-bool Inherits(const Topic& topic, std::string_view name);
+bool Inherits(const Topic& topic, std::string_view name, const Image& image);
 // The settings of a new topic with the cluster's `cleanup` among them: a later change of that must not reach the topic.
 std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image);
 
 // UNSUPPORTED: settings that the cluster's feature level does not have.
 Status CheckKeySettings(const std::map<std::string, std::string>& configs, const Image& image);
-// INVALID_ARGUMENT: one of a topic's own settings would have no effect with its `cleanup`.
-Status CheckFitsCleanup(const std::map<std::string, std::string>& configs);
-// The same for the settings after a change; also when the topic would begin or cease to keep keys.
-Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic);
+// INVALID_ARGUMENT: one of a topic's own settings would have no effect with its `cleanup`. UNSUPPORTED: not at this level.
+Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const Image& image);
+// The same for the settings after a change, and for the change itself.
+Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic,
+                          const Image& image);
+// What people should know before a change by which the topic begins or ceases to keep keys. Empty for other changes.
+std::vector<std::string> CleanupConsequences(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset,
+                                             const Topic& topic, const Image& image);
 // INVALID_ARGUMENT.
 Status CheckMayGrow(const Topic& topic);
 

@@ -114,7 +114,7 @@ std::vector<PartitionAction> PlanChange(const Image& before, const Image& after,
   Plan plan;
   const Difference difference = Between(before, after);
   for (const PartitionChanged& change : difference.partitions) PlanPartition(change, after, self, &plan);
-  if (before.cluster_configs != after.cluster_configs) {
+  if (before.cluster_configs != after.cluster_configs || before.feature_level() != after.feature_level()) {
     before.topics.ForEach([&](const Uuid& id, const Shared<Topic>& topic) {
       if (const Topic* now = after.FindTopic(id)) PlanSettings(*topic, *now, self, &plan);
     });

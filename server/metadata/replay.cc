@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "server/metadata/keyed_topics.h"
 #include "server/metadata/limits.h"
 
 namespace flotilla::metadata {
@@ -234,6 +235,7 @@ Status ImageBuilder::Add(const record::TopicCreated& record) {
                                              .configs = ConfigsOf(record.configs()),
                                              .config_version = record.config_version(),
                                              .created_at_ms = record.created_at_ms()});
+  topic->key_epoch = record.key_epoch();
   if (shelved) topic->shelved = Shelved{.name = record.name()};
   image_.topic_names = image_.topic_names.With(std::move(name), *id);
   open_.emplace(*id, OpenTopic{std::move(topic), record.partition_count()});
@@ -382,16 +384,20 @@ Status ImageBuilder::Rename(Topic* topic, TopicName name) {
 Status ImageBuilder::Add(const record::ConfigChanged& record) {
   uint64_t* version = &image_.cluster_config_version;
   Configs* configs = &image_.cluster_configs;
+  Topic* topic = nullptr;
   if (!record.topic_id().empty()) {
     OpenTopic* open = Open(record.topic_id());
     if (open == nullptr) return DoesNotFit("the topic does not exist");
-    version = &open->topic->config_version;
-    configs = &open->topic->configs;
+    topic = open->topic.get();
+    version = &topic->config_version;
+    configs = &topic->configs;
   }
   if (source_ == RecordSource::kLog && record.config_version() != *version + 1) {
     return DoesNotFit("version " + Number(record.config_version()) + " of the settings does not follow " + Number(*version));
   }
+  const bool kept_keys = topic != nullptr && KeepsKeys(*topic);
   ChangeConfigs(record, configs);
+  if (topic != nullptr && KeepsKeys(*topic) != kept_keys) ++topic->key_epoch;
   *version = record.config_version();
   return {};
 }

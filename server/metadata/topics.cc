@@ -138,7 +138,7 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
   }
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.configs, image));
   const std::map<std::string, std::string> configs = request.system ? request.configs : WithClusterCleanup(request.configs, image);
-  FLOTILLA_RETURN_IF_ERROR(CheckFitsCleanup(configs));
+  FLOTILLA_RETURN_IF_ERROR(CheckFitsCleanup(configs, image));
   Decision decision{.records = {}, .outcome = {.topic = request.tag.validate_only ? Uuid() : context.fresh_id, .config_version = 1}};
   Record out;
   record::TopicCreated& record = *out.mutable_topic_created();
@@ -288,7 +288,7 @@ Result<Decision> Change(const ChangeConfig& request, const Image& image) {
   FLOTILLA_RETURN_IF_ERROR(CheckChange(request, *target));
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.set, image));
   const Topic* topic = request.topic ? image.FindTopic(target->topic) : nullptr;
-  if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckCleanupChange(request.set, request.reset, *topic));
+  if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckCleanupChange(request.set, request.reset, *topic, image));
   Decision decision{.records = {}, .outcome = {.topic = target->topic, .config_version = target->version}};
   record::ConfigChanged change = NewsIn(request, *target);
   if (change.set().empty() && change.reset().empty()) {

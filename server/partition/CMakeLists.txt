@@ -7,15 +7,20 @@ flotilla_library(
   SOURCES
     append_chains.cc
     batch.cc
+    clean_entries.cc
     clean_state.cc
     cleaner.cc
     codec.cc
     context.cc
     fetch.cc
     fetch_parts.cc
+    gather.cc
     joined_batches.cc
-          kept_records.cc
+    kept_places.cc
+    kept_records.cc
+    key_census.cc
     key_index.cc
+    key_mode.cc
     key_reads.cc
     key_upkeep.cc
     landmarks.cc

@@ -76,6 +76,9 @@ class CleanState {
   int64_t time_ms() const { return time_ms_; }
   // Who reads since `since_ms` and is at `offset` may have read a record before it was deleted, and will not meet the deletion any more.
   bool HasMissed(int64_t since_ms, Offset offset) const { return since_ms < forgotten_since_ms_ && offset < forgotten_end_; }
+  // One past the last deletion that was let go.
+  Offset forgotten_end() const { return forgotten_end_; }
+  size_t marks() const { return (last_ ? last_->marks.size() : 0) + (running_ ? running_->marks.size() : 0); }
 
   // --- entries, as they are applied
   void Append(size_t bytes, uint32_t deletions, int64_t append_timestamp_ms);
@@ -83,6 +86,8 @@ class CleanState {
   // DATA_LOSS: it does not follow what came before.
   Status Keep(LogIndex index, const KeptBatch& kept, size_t bytes);
   Status End(int64_t time_ms);
+  // The one that runs will not end: what it has kept counts for nothing.
+  void Abandon() { running_.reset(); }
 
   void EncodeTo(std::string* out) const;
   // CORRUPT_MESSAGE.

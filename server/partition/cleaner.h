@@ -1,6 +1,6 @@
 // Cleans a partition that keeps the newest record of each key: while this replica leads, it writes what clean_state.h describes, a step at
 // a time. A step reads some old records on a reader thread, leaves out those of which the key has a newer one, and proposes the others as
-// one small entry among those of producers. What nobody needs any more goes when the last step is applied, on every replica.
+// a few small entries among those of producers. What nobody needs any more goes when the last step is applied, on every replica.
 //
 // A cleaning begins when there is as much new as the last one has kept, so that a record is written about twice, however often the others
 // change. Where little is written time decides, the later the more there is to write: deletions are let go within a minute of their time in
@@ -8,6 +8,8 @@
 //
 // On a disk that is nearly full the steps are first made without writing, as a survey. A cleaning that cannot end would spend the room that
 // deletions need, and those are the only way to make it fit.
+//
+// It also writes what key_mode.h describes, when the topic begins or ceases to keep keys: so none of that comes between its own steps.
 #pragma once
 
 #include <algorithm>
@@ -21,6 +23,7 @@
 #include "raft/node/raft_host.h"
 #include "server/partition/clean_state.h"
 #include "server/partition/context.h"
+#include "server/partition/gather.h"
 #include "server/partition/retention.h"
 #include "server/partition/unapplied_keys.h"
 
@@ -56,9 +59,8 @@ struct CleanCounters {
   uint64_t records = 0;    // looked at
   uint64_t written_bytes = 0;
   uint64_t failures = 0;
+  Duration time = {};  // of turns that have ended
 };
-
-struct Gathered;
 
 class Cleaner final : private raft::ProposalSink {
  public:
@@ -85,16 +87,34 @@ class Cleaner final : private raft::ProposalSink {
     uint64_t bytes = 0;  // that the steps up to `next` would write
   };
 
+  // The cleaning or the indexing that is under way.
+  struct Task {
+    LogIndex begin;
+    Offset next;  // where the next step begins
+    Offset end;
+  };
+  // What its steps hand on to each other, while this replica leads in one term.
+  struct Progress {
+    Term term;
+    LogIndex task;
+    GatherCursor cursor;
+    std::shared_ptr<KeyCensus> census = {};
+  };
+
+  bool busy() const { return look_ || proposals_ != 0; }
+  bool Wanted() const;
   bool Due() const;
   bool Rested(int64_t pause_ms, uint64_t pace) const;
   void Look();
   void Leave();
   void Step();
-  void OnGathered(Term term, const Status& status, const Gathered& gathered);
-  // Where the next step begins.
-  Offset Next() const;
+  Task task() const;
+  void OnGathered(Term term, Result<Gathered> gathered);
+  // Whether memory knows of a newer record of its key.
+  bool IsReplaced(const Gathered::Record& old) const;
+  void Write(const Gathered& gathered);
   void AddToSurvey(Offset to, size_t bytes);
-  void Propose(storage::EntryKind kind, Bytes payload);
+  bool Propose(storage::EntryKind kind, Bytes payload);
   void Rest();
   void Fail(const Status& why);
   void OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) override;
@@ -103,53 +123,17 @@ class Cleaner final : private raft::ProposalSink {
   UnappliedKeys& unapplied_;
   const Retention& retention_;
   std::shared_ptr<bool> alive_;
-  bool busy_ = false;  // a reader is at work, or a proposal on its way
+  size_t proposals_ = 0;  // on their way
   bool has_turn_ = false;
-  std::optional<KeyIndex::Look> look_;
+  MonotonicTime turn_since_;
+  std::optional<KeyIndex::Look> look_;  // while a reader is at work
   raft::Tick look_at_ = 0;
-  // Where the next step of this cleaning finds its first record.
-  LogIndex place_in_;
-  Offset place_of_;
-  LogIndex place_;
+  std::optional<Progress> progress_;
   std::optional<Survey> survey_;
   LogIndex fits_;  // the cleaning that a survey found room for
   raft::Tick hurry_until_ = 0;
   CleanCounters counters_;
   Status obstacle_;
 };
-
-// --- What reader threads do
-
-struct GatherCall {
-  GroupId group;
-  Offset from;     // the first record to look at
-  Offset end;      // records before this one
-  LogIndex last;   // the entry where that was decided: all of them stand before it
-  LogIndex place;  // of the entry with the first; 0: not known
-  Offset log_start;
-  size_t records_max = limits::kCleanStepRecords;
-  bool rows_void = false;
-  // Of the cleaning before: records before `clean_point` are among what it kept.
-  Offset clean_point;
-  LogIndex kept_begin;
-  LogIndex kept_mark;
-  int64_t kept_ended_ms = 0;
-};
-
-struct Gathered {
-  struct Record {
-    RecordView record;
-    Origin origin;
-    Offset offset;
-    int64_t deleted_since_ms = 0;
-  };
-  std::vector<Record> records;  // that may be the newest of their keys
-  std::vector<Bytes> memory;    // what they stand in
-  Offset to;                    // everything before it was looked at
-  LogIndex place;               // of the entry with that
-  uint32_t trimmed = 0;
-  size_t looked = 0;  // records
-};
-Result<Gathered> Gather(const GatherCall& call, const storage::LogReader& log);
 
 }  // namespace flotilla::partition

@@ -88,6 +88,11 @@ std::string CompressZstd(ZSTD_CCtx* context, std::string_view input) {
 
 bool IsCodec(uint32_t number) { return number >= 1 && number <= 3; }
 
+Codec CodecNamed(std::string_view name) {
+  if (name == "lz4") return Codec::kLz4;
+  return name == "zstd" ? Codec::kZstd : Codec::kNone;
+}
+
 const char* CodecName(Codec codec) {
   switch (codec) {
     case Codec::kNone: return "none";

@@ -23,6 +23,8 @@ enum class Codec : uint8_t { kNone = 1, kLz4 = 2, kZstd = 3 };
 
 bool IsCodec(uint32_t number);
 const char* CodecName(Codec codec);
+// kNone for a name that is not known.
+Codec CodecNamed(std::string_view name);
 // UNKNOWN_CODEC (codec) for a number that is none.
 Result<Codec> CodecOf(uint32_t number);
 

@@ -20,8 +20,13 @@ struct PartitionConfig {
   size_t batch_bytes_max = kBatchRecordsBytesMax;
   TimestampType timestamp_type = TimestampType::kCreateTime;
   int64_t timestamp_ahead_ms_max = limits::kTimestampAheadMillisDefault;
-  // It keeps the newest record of each key, and lets go of the others. Never changes.
+  // It keeps the newest record of each key, and lets go of the others.
   bool keeps_keys = false;
+  // How often that has changed since the topic was made. The leader writes each change into the log (key_mode.h).
+  uint32_t key_epoch = 0;
+  // How cleanings write: see KeptHeader. Older programs read neither.
+  bool rows_stay = false;
+  Codec compression = Codec::kNone;
   // A deletion stays so long behind the clean point.
   int64_t tombstone_retention_ms = 24 * 60 * 60 * 1000;
   // Records go when they are so old, and the oldest ones while the log takes more than so much. Negative: for ever, without a limit.
@@ -31,6 +36,9 @@ struct PartitionConfig {
   bool shelved = false;
   // A topic of the cluster itself. Readers in groups depend on it, so it may use the disk's reserve.
   bool vital = false;
+
+  // Whether keys were kept at the first entry of the log. Never changes.
+  bool began_with_keys() const { return keeps_keys == (key_epoch % 2 == 0); }
 };
 
 // Of the broker; fixed.
@@ -48,6 +56,8 @@ struct PartitionOptions {
   raft::Tick cut_retry_ticks = 100;
   size_t clean_bytes = limits::kCleanBytes;
   size_t clean_step_records = limits::kCleanStepRecords;
+  size_t kept_entry_bytes = limits::kKeptEntryBytes;
+  size_t census_offsets_max = limits::kCensusOffsetsMax;
   // Where little is written, time lets cleanings begin: see cleaner.h.
   int64_t clean_pause_ms = 60 * 1000;
 };

@@ -30,4 +30,16 @@ Status Context::MayServe() const {
       .With("leader_epoch", leadership.term.value());
 }
 
+Status Context::KnowsKeys() const {
+  const KeyMode& mode = machine.key_mode();
+  if (mode.on()) return {};
+  if (mode.off() && !(KeyChangeDue() && config.keeps_keys)) {
+    return Refuse(Refusal::kUnsupported, "the topic does not keep keys; reading by key and conditions on a key need cleanup compact");
+  }
+  const uint64_t left = mode.indexing() ? mode.end - mode.next : machine.high_watermark() - machine.log_start();
+  return Status(Reason::kNotCaughtUp, "the topic has just begun to keep keys, and " + std::to_string(left) +
+                                          " records of this partition are not indexed yet; try again shortly")
+      .With("lag", left);
+}
+
 }  // namespace flotilla::partition

@@ -70,13 +70,16 @@ struct Context {
   PartitionConfig config;
   PartitionMachine& machine;
   raft::Tick now = 0;
-  // Of a partition that keeps keys.
   KeyReads* key_reads = nullptr;
   UnappliedKeys* unapplied_keys = nullptr;
 
   // OK when this replica may answer for the partition: it leads, surely. Otherwise NOT_LEADER
   // (leader_node_id, leader_epoch), NO_LEADER, or, of the only replica, the machine's fault. TOPIC_NOT_FOUND: it is shelved.
   Status MayServe() const;
+  // OK when the newest record of every key is known. UNSUPPORTED: the topic does not keep keys. NOT_CAUGHT_UP (lag): not yet.
+  Status KnowsKeys() const;
+  // The topic began or ceased to keep keys, and the log does not say so yet.
+  bool KeyChangeDue() const { return config.key_epoch > machine.key_mode().epoch; }
   Status MayWrite(Need need) const { return around.disks == nullptr ? Status() : around.disks->Admit(around.group, need); }
 };
 

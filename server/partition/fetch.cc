@@ -51,6 +51,12 @@ Status BrokenKept(const storage::Entry& entry, const Status& why) {
                                        std::to_string(entry.header.group.value()) + ": " + std::string(why.message()));
 }
 
+// Whether all that it keeps is before `offset`. Nothing is decompressed for that.
+bool EndsBy(const storage::Entry& kept, Offset offset) {
+  const Result<KeptHeader> header = DecodeKeptHeader(kept.payload.view());
+  return header.ok() && header->to <= offset;
+}
+
 // Whether there is a record at or after `offset`; the entries may all be without records.
 bool HoldsAfter(const std::vector<storage::Entry>& entries, Offset offset) { return entries.back().header.end_offset() > offset; }
 
@@ -117,7 +123,7 @@ Result<uint64_t> FetchPath::Admit(const FetchCall& call, uint64_t token, FetchSi
   Row& row = rows_.emplace_hint(rows_.end(), number, Row{.sink = &sink, .token = token, .call = call})->second;
   row.prove_end = call.min_bytes != 0;
   row.began = context_.handle.moment();
-  if (context_.machine.keys() != nullptr) row.since_ms = call.read_since_ms != 0 ? call.read_since_ms : context_.machine.clean().time_ms();
+  if (context_.machine.has_clean_state()) row.since_ms = call.read_since_ms != 0 ? call.read_since_ms : context_.machine.clean().time_ms();
   row.call.max_bytes = std::clamp<size_t>(row.call.max_bytes, 1, limits::kFetchBytesMax);
   row.call.min_bytes = std::clamp<size_t>(row.call.min_bytes, 1, row.call.max_bytes);
   counters_.waiting = rows_.size();
@@ -200,16 +206,16 @@ bool FetchPath::Start(Row* row, uint64_t number) {
   const Offset end = context_.machine.high_watermark();
   const Offset came_to = row->offset;
   if (const auto* time = std::get_if<AtTime>(&row->call.start)) {
-    const std::optional<Cleaning>* last = context_.machine.keys() == nullptr ? nullptr : &context_.machine.clean().last();
-    if (last == nullptr || !*last) {
+    const std::optional<Cleaning>& last = context_.machine.clean().last();
+    if (!last) {
       Ask(row, number, *time);
       return false;
     }
-    KeptTime wanted{.timestamp_ms = time->timestamp_ms, .cleaning = (*last)->begin, .end = (*last)->end, .from = {}, .last = {}};
+    KeptTime wanted{.timestamp_ms = time->timestamp_ms, .cleaning = last->begin, .end = last->end, .from = {}, .last = {}};
     wanted.last = context_.machine.applied() + 1;
-    if ((*last)->max_timestamp_ms >= time->timestamp_ms) {
+    if (last->max_timestamp_ms >= time->timestamp_ms) {
       // The last mark before which everything is older.
-      for (const Cleaning::Mark& mark : (*last)->marks) {
+      for (const Cleaning::Mark& mark : last->marks) {
         if (mark.before_ms < time->timestamp_ms) wanted.from = mark.index;
       }
     }
@@ -269,12 +275,10 @@ void FetchPath::Read(Row* row, uint64_t number) {
 
 // --- Where keys are kept
 
-bool FetchPath::AmongKept(const Row& row) const {
-  return context_.machine.keys() != nullptr && row.offset < context_.machine.clean().clean_point();
-}
+bool FetchPath::AmongKept(const Row& row) const { return row.offset < context_.machine.clean().clean_point(); }
 
 Status FetchPath::CheckMissed(const Row& row) const {
-  if (row.call.read_since_ms == 0 || context_.machine.keys() == nullptr) return {};
+  if (row.call.read_since_ms == 0) return {};
   if (!context_.machine.clean().HasMissed(row.call.read_since_ms, row.offset)) return {};
   return Refuse(Refusal::kReadTooLong, "it has been read for longer than deletions are kept (" +
                                            std::to_string(context_.config.tombstone_retention_ms) +
@@ -307,13 +311,13 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
   size_t bytes = 0;
   for (const storage::Entry& entry : entries) {
     row->place = entry.index() + 1;
-    if (!IsKept(entry.header)) continue;
+    if (!IsKept(entry.header) || EndsBy(entry, row->offset)) continue;
     const Result<KeptBatch> kept = DecodeKept(entry.payload);
     if (!kept.ok()) {
       Fail(number, BrokenKept(entry, kept.status()));
       return true;
     }
-    if (kept->header.pass != last.begin || kept->header.to <= row->offset) continue;
+    if (kept->header.pass != last.begin) continue;
     for (const KeptRun& run : kept->runs) {
       if (run.end_offset() <= row->offset || run.end_offset() <= context_.machine.log_start()) continue;
       const size_t takes = kKeptRunBytes + run.records.size();

@@ -11,6 +11,7 @@ namespace {
 
 // In the place of a batch header's version, so that nobody takes one for the other.
 constexpr uint8_t kVersion = 2;
+constexpr uint8_t kVersionWhereRowsStay = 3;
 
 Status Corrupt(const std::string& what) {
   return Status(Reason::kCorruptMessage, "kept records: " + what + "; these bytes are of no format known here");
@@ -37,26 +38,88 @@ Result<KeptRun> ReadRun(const Bytes& payload, ByteReader* in) {
   return run;
 }
 
+struct Front {
+  KeptHeader header;
+  uint32_t runs = 0;
+  uint32_t uncompressed_bytes = 0;
+};
+
+Result<Front> ReadFront(std::string_view payload) {
+  ByteReader in(payload);
+  const auto version = in.Little<uint8_t>();
+  if (version != kVersion && version != kVersionWhereRowsStay) return Corrupt("version " + std::to_string(version) + ", not 2 or 3");
+  Front front;
+  KeptHeader& header = front.header;
+  header.rows_stay = version == kVersionWhereRowsStay;
+  const auto codec = in.Little<uint8_t>();
+  if (header.rows_stay && !IsCodec(codec)) return Corrupt("unknown codec " + std::to_string(codec));
+  if (header.rows_stay) header.codec = static_cast<Codec>(codec);
+  in.Take(2);
+  front.runs = in.Little<uint32_t>();
+  header.pass = LogIndex{in.Little<uint64_t>()};
+  header.from = Offset{in.Little<uint64_t>()};
+  header.to = Offset{in.Little<uint64_t>()};
+  header.forgotten_end = Offset{in.Little<uint64_t>()};
+  header.forgotten_since_ms = in.Little<int64_t>();
+  header.forgotten = in.Little<uint32_t>();
+  front.uncompressed_bytes = in.Little<uint32_t>();
+  if (!in.ok() || header.to < header.from) return Corrupt(std::to_string(payload.size()) + " bytes");
+  return front;
+}
+
+Result<Bytes> Plain(const Bytes& stored, Codec codec, size_t bytes) {
+  if (codec == Codec::kNone) return stored;
+  if (bytes > limits::kUncompressedBytesMax + kKeptRunBytes) return Corrupt("they would grow to " + std::to_string(bytes) + " bytes");
+  RecordBuffer plain(bytes);
+  const Status status = Decompressor().Decompress(codec, stored.view(), plain.data(), plain.size());
+  if (!status.ok()) return Corrupt(std::string(status.message()));
+  return plain.AsBytes();
+}
+
+Result<KeptBatch> OpenNew(const storage::Entry& entry) {
+  const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
+  if (!header.ok()) return header.status();
+  const Result<Bytes> records = Plain(RecordsOf(entry.payload), header->codec, header->uncompressed_bytes);
+  if (!records.ok()) return records.status();
+  KeptBatch batch;
+  batch.header.from = entry.header.base_offset;
+  batch.header.to = entry.header.end_offset();
+  batch.runs.push_back({.base_offset = entry.header.base_offset,
+                        .record_count = entry.header.record_count,
+                        .leader_epoch = entry.term(),
+                        .deleted_since_ms = kDeletedNow,
+                        .header = *header,
+                        .records = *records});
+  return batch;
+}
+
 }  // namespace
 
+Result<KeptBatch> OpenEntry(const storage::Entry& entry) {
+  Result<KeptBatch> batch = IsKept(entry.header) ? DecodeKept(entry.payload) : OpenNew(entry);
+  if (batch.ok()) return batch;
+  return Status(Reason::kDataLoss, "entry " + std::to_string(entry.index().value()) + " of group " +
+                                       std::to_string(entry.header.group.value()) + ": " + std::string(batch.status().message()));
+}
+
+Result<KeptHeader> DecodeKeptHeader(std::string_view payload) {
+  const Result<Front> front = ReadFront(payload);
+  if (!front.ok()) return front.status();
+  return front->header;
+}
+
 Result<KeptBatch> DecodeKept(const Bytes& payload) {
-  ByteReader in(payload.view());
-  const auto version = in.Little<uint8_t>();
-  if (version != kVersion) return Corrupt("version " + std::to_string(version) + ", not " + std::to_string(kVersion));
-  in.Take(3);
-  const auto runs = in.Little<uint32_t>();
-  KeptBatch batch;
-  batch.header.pass = LogIndex{in.Little<uint64_t>()};
-  batch.header.from = Offset{in.Little<uint64_t>()};
-  batch.header.to = Offset{in.Little<uint64_t>()};
-  batch.header.forgotten_end = Offset{in.Little<uint64_t>()};
-  batch.header.forgotten_since_ms = in.Little<int64_t>();
-  batch.header.forgotten = in.Little<uint32_t>();
-  in.Take(4);
-  if (!in.ok() || batch.header.to < batch.header.from) return Corrupt(std::to_string(payload.size()) + " bytes");
+  const Result<Front> front = ReadFront(payload.view());
+  if (!front.ok()) return front.status();
+  const Result<Bytes> runs =
+      Plain(payload.Slice(kKeptHeaderBytes, payload.size() - kKeptHeaderBytes), front->header.codec, front->uncompressed_bytes);
+  if (!runs.ok()) return runs.status();
+  ByteReader in(runs->view());
+  KeptBatch batch{.header = front->header, .runs = {}};
+  batch.runs.reserve(std::min<size_t>(front->runs, runs->size() / kKeptRunBytes));
   Offset next = batch.header.from;
-  for (uint32_t i = 0; i < runs; ++i) {
-    Result<KeptRun> run = ReadRun(payload, &in);
+  for (uint32_t i = 0; i < front->runs; ++i) {
+    Result<KeptRun> run = ReadRun(*runs, &in);
     if (!run.ok()) return run.status();
     if (run->base_offset < next || run->end_offset() > batch.header.to) return Corrupt("runs out of order");
     next = run->end_offset();
@@ -67,7 +130,7 @@ Result<KeptBatch> DecodeKept(const Bytes& payload) {
 }
 
 void KeptWriter::Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms) {
-  const bool deletes = !record.has_value;
+  const bool deletes = record.deletes();
   const bool follows = records_ != 0 && offset == base_offset_ + records_ && origin == origin_ &&
                        !(deletes && deletes_ && deleted_since_ms != deleted_since_ms_);
   if (!follows) {
@@ -113,10 +176,14 @@ void KeptWriter::EndRun() {
 
 Bytes KeptWriter::Finish(const KeptHeader& header) && {
   EndRun();
+  const std::string frame = header.rows_stay && header.codec != Codec::kNone ? Compressor().Compress(header.codec, runs_) : "";
+  const bool compressed = !frame.empty() && frame.size() < runs_.size();
+  const std::string& stored = compressed ? frame : runs_;
   std::string out;
-  out.reserve(kKeptHeaderBytes + runs_.size());
-  AppendLittle<uint8_t>(kVersion, &out);
-  out.append(3, '\0');
+  out.reserve(kKeptHeaderBytes + stored.size());
+  AppendLittle<uint8_t>(header.rows_stay ? kVersionWhereRowsStay : kVersion, &out);
+  AppendLittle<uint8_t>(header.rows_stay ? static_cast<uint8_t>(compressed ? header.codec : Codec::kNone) : 0, &out);
+  out.append(2, '\0');
   AppendLittle<uint32_t>(count_, &out);
   AppendLittle<uint64_t>(header.pass.value(), &out);
   AppendLittle<uint64_t>(header.from.value(), &out);
@@ -124,8 +191,8 @@ Bytes KeptWriter::Finish(const KeptHeader& header) && {
   AppendLittle<uint64_t>(header.forgotten_end.value(), &out);
   AppendLittle<int64_t>(header.forgotten_since_ms, &out);
   AppendLittle<uint32_t>(header.forgotten, &out);
-  out.append(4, '\0');
-  out.append(runs_);
+  AppendLittle<uint32_t>(compressed ? static_cast<uint32_t>(runs_.size()) : 0, &out);
+  out.append(stored);
   return Bytes(std::move(out));
 }
 

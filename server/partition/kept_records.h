@@ -28,10 +28,14 @@ struct KeptHeader {
   LogIndex pass;  // of which cleaning: the index of its first entry
   Offset from;    // these offsets were looked at: [from, to)
   Offset to;
-  uint32_t forgotten = 0;  // keys of which nothing is kept any more
+  uint32_t forgotten = 0;  // not 0: there are keys of which nothing is kept any more
   // Of deletions among them: one past the last one, and since when the latest of them had been behind the clean point.
   Offset forgotten_end;
   int64_t forgotten_since_ms = 0;
+  // The rows of these keys stay as they are, and the records are found by their offsets (kept_places.h).
+  bool rows_stay = false;
+  // Of all runs together. Only with `rows_stay`.
+  Codec codec = Codec::kNone;
   bool operator==(const KeptHeader&) const = default;
 };
 
@@ -76,31 +80,31 @@ inline constexpr int64_t kDeletedNow = -1;
 // Whether it is an entry of this kind.
 inline bool IsKept(const storage::EntryHeader& header) { return header.kind == storage::EntryKind::kData && header.record_count == 0; }
 
-// CORRUPT_MESSAGE.
+// CORRUPT_MESSAGE. Runs are plain, however they were stored.
+Result<KeptHeader> DecodeKeptHeader(std::string_view payload);
 Result<KeptBatch> DecodeKept(const Bytes& payload);
 
-// Every record of an entry with its key, be it new or kept: `visit(record, offset)`. CORRUPT_MESSAGE.
+// The plain records of a kData entry. New records are one run of no cleaning. DATA_LOSS.
+Result<KeptBatch> OpenEntry(const storage::Entry& entry);
+
+// Calls `visit(record, offset)` for each record that has a key to be found by.
 template <typename Visit>
-Status ForEachRecordOf(const storage::Entry& entry, Visit visit) {
-  if (entry.header.kind != storage::EntryKind::kData) return {};
-  if (!IsKept(entry.header)) {
-    Offset offset = entry.header.base_offset;
-    for (RecordWalk walk(entry.payload.view().substr(kBatchHeaderBytes)); walk.Next(); ++offset) visit(walk.record(), offset);
-    return {};
-  }
-  const Result<KeptBatch> kept = DecodeKept(entry.payload);
-  if (!kept.ok()) return kept.status();
-  for (const KeptRun& run : kept->runs) {
+void ForEachKeyOf(const KeptBatch& batch, Visit visit) {
+  for (const KeptRun& run : batch.runs) {
     Offset offset = run.base_offset;
-    for (RecordWalk walk(run.records.view()); walk.Next(); ++offset) visit(walk.record(), offset);
+    for (RecordWalk walk(run.records.view()); walk.Next(); ++offset) {
+      if (walk.record().indexable()) visit(walk.record(), offset);
+    }
   }
-  return {};
 }
 
 class KeptWriter {
  public:
   // `deleted_since_ms`: of a record that deletes its key, as KeptRun has it.
   void Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms);
+  // Of the runs so far, plain.
+  size_t bytes() const { return runs_.size() + (records_ == 0 ? 0 : kKeptRunBytes + bytes_.size()); }
+  // The runs stay plain where the header's codec would not make them smaller.
   Bytes Finish(const KeptHeader& header) &&;
 
  private:

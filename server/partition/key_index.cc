@@ -69,16 +69,21 @@ void KeyIndex::Forget() {
   // Looks under way find nothing in rows that are void, and end by themselves.
 }
 
-void KeyIndex::Note(std::string_view key, const KeyPlace& place) {
+void KeyIndex::NoteNew(std::string_view key, const KeyPlace& place) {
+  if (const std::shared_ptr<KeyFilter> changes = changes_.lock()) changes->Add(key);
+  Note(key, place, place.index);
+}
+
+void KeyIndex::Note(std::string_view key, const KeyPlace& place, LogIndex applied) {
   const auto [found, fresh] = recent_.try_emplace(std::string(key));
   if (fresh || found->second.written) {
     unwritten_.push_back(found);
     unwritten_bytes_ += key.size() + kRowBytes;
   }
-  found->second = {.place = place, .written = false};
+  found->second = {.place = place, .noted_at = applied, .written = false};
 }
 
-bool KeyIndex::due() const { return unwritten_bytes_ >= limits::kKeyRowsBytes; }
+bool KeyIndex::due() const { return unwritten_bytes_ >= limits::kKeyRowsBytes || drops(); }
 
 bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* rows) {
   using Kind = storage::StateWrite::Kind;
@@ -128,7 +133,7 @@ void KeyIndex::Confirm(std::string_view mark) {
   if (void_ && voided_ && applied >= void_until_) void_ = voided_ = false;
   written_ = applied;
   const LogIndex spare = looks_.empty() ? written_ : std::min(written_, *looks_.begin());
-  std::erase_if(recent_, [spare](const auto& row) { return row.second.written && row.second.place.index <= spare; });
+  std::erase_if(recent_, [spare](const auto& row) { return row.second.written && row.second.noted_at <= spare; });
 }
 
 }  // namespace flotilla::partition

@@ -4,7 +4,10 @@
 // applied by noting its keys, without a look at what was there. What was noted lately is in memory; the rest are rows of the group in
 // the store, which reader threads look at. Rows are written a little later, and a restart applies again what was not written.
 //
-// A row can be of a record that is gone: who finds one compares it with the partition's clean state (IsAlive). Such rows are deleted when
+// A cleaning moves records and leaves their rows alone. So a row's index counts only behind the first entry of the last cleaning; other
+// records are found by their offsets (kept_places.h).
+//
+// A row can be of a record that is gone: who finds one compares it with the partition's clean state (KeyBounds). Such rows are deleted when
 // somebody comes by (key_upkeep.h).
 //
 // The group's executor, but for the functions about rows.
@@ -13,6 +16,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -20,6 +24,7 @@
 #include <vector>
 
 #include "server/partition/clean_state.h"
+#include "server/partition/key_filter.h"
 #include "storage/base/bytes.h"
 #include "storage/base/ids.h"
 #include "storage/log/log_store.h"
@@ -35,13 +40,18 @@ struct KeyPlace {
 
 // What a place has to be compared with.
 struct KeyBounds {
-  LogIndex begin;    // of the last cleaning: what stands before is kept behind it, or gone
-  Offset log_start;  // trimmed by hand up to here
-  bool IsAlive(const KeyPlace& place) const { return place.index > begin && place.offset >= log_start; }
+  LogIndex begin;        // of the last cleaning: what stands before is kept behind it, or gone
+  Offset log_start;      // trimmed up to here
+  Offset forgotten_end;  // deletions before it have had their time
+
+  bool HasValue(const KeyPlace& place) const { return !place.deleted && place.offset >= log_start; }
+  // Nothing older of the key is left either: its row may go.
+  bool IsGone(const KeyPlace& place) const { return place.offset < log_start || (place.deleted && place.offset < forgotten_end); }
 };
 
 // --- rows; any thread
 inline constexpr std::string_view kKeyRows = "k:";
+inline constexpr size_t kKeyPlaceBytes = 17;
 std::string KeyRowName(std::string_view key);
 Bytes EncodeKeyPlace(const KeyPlace& place);
 // CORRUPT_MESSAGE.
@@ -58,7 +68,11 @@ class KeyIndex {
   void Void();
 
   // --- entries, as they are applied
-  void Note(std::string_view key, const KeyPlace& place);
+  void NoteNew(std::string_view key, const KeyPlace& place);
+  // The entry at `applied` tells where an old record stands.
+  void Note(std::string_view key, const KeyPlace& place, LogIndex applied);
+  // Keys of new records are added to `filter` while it lives.
+  void TellChangesTo(const std::shared_ptr<KeyFilter>& filter) { changes_ = filter; }
   // Rows should be written.
   bool due() const;
   // Appends rows; how far they reach with those before: false when there are too many for one time.
@@ -69,6 +83,10 @@ class KeyIndex {
   const KeyPlace* Find(std::string_view key) const;
   // Keys of memory behind `after` that begin with `prefix`, at most `count` of them.
   std::vector<std::pair<std::string, KeyPlace>> From(std::string_view prefix, const std::optional<std::string>& after, size_t count) const;
+  template <typename Visit>
+  void ForEachInMemory(Visit visit) const {
+    for (const auto& [key, recent] : recent_) visit(key, recent.place);
+  }
   // The store has no rows that count.
   bool is_void() const { return void_; }
   Look BeginLook() { return looks_.insert(written_); }
@@ -89,6 +107,7 @@ class KeyIndex {
  private:
   struct Recent {
     KeyPlace place;
+    LogIndex noted_at;
     bool written = false;  // given out, if not confirmed
   };
   void Forget();
@@ -104,6 +123,7 @@ class KeyIndex {
   LogIndex marked_;   // rows up to here were given out
   LogIndex written_;  // and up to here they are in the store
   std::multiset<LogIndex> looks_;
+  std::weak_ptr<KeyFilter> changes_;
 };
 
 }  // namespace flotilla::partition

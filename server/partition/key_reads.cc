@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/partition/context.h"
+#include "server/partition/kept_places.h"
 #include "server/partition/kept_records.h"
 #include "server/partition/record_set.h"
 
@@ -16,21 +17,67 @@ constexpr uint32_t kTimesMax = 10;
 // Rows that one look goes over, also when their keys are deleted.
 constexpr size_t kRowsMax = 16 * 1024;
 constexpr size_t kPageBytes = 64 * limits::kKiB;
-
-Status NotThere(const storage::Entry& entry, Offset offset) {
-  return Status(Reason::kDataLoss, "entry " + std::to_string(entry.index().value()) + " of group " +
-                                       std::to_string(entry.header.group.value()) + " does not hold the record at offset " +
-                                       std::to_string(offset.value()) + ", as its key says");
-}
+// A call waits so long for a partition that is being indexed: for a small one that is enough.
+constexpr raft::Tick kIndexWaitTicks = 40;  // 2 s
 
 Bytes RecordIn(std::string_view set, uint64_t number) {
   RecordWalk walk(set.substr(FindRecord(set, static_cast<uint32_t>(number))));
   return walk.Next() ? Bytes::Copy(walk.record().bytes) : Bytes();
 }
 
+// Reads the records that rows point to. TRIMMED: one stands somewhere else by now.
+class RecordsByPlace {
+ public:
+  RecordsByPlace(const storage::LogReader& log, GroupId group, const Cleaning& last) : log_(log), group_(group), last_(last) {}
+
+  Result<KeyedRecord> Read(const KeyPlace& place) {
+    const KeptRun* run = RunWith(place.offset);
+    if (run == nullptr) {
+      FLOTILLA_RETURN_IF_ERROR(Open(place));
+      run = RunWith(place.offset);
+    }
+    if (run == nullptr) {
+      return Status(Reason::kDataLoss, "the log of group " + std::to_string(group_.value()) + " does not hold the record at offset " +
+                                           std::to_string(place.offset.value()) + ", as its key says");
+    }
+    return KeyedRecord{.offset = place.offset,
+                       .append_timestamp_ms = run->header.append_timestamp_ms,
+                       .record = RecordIn(run->records.view(), place.offset - run->base_offset)};
+  }
+
+ private:
+  const KeptRun* RunWith(Offset offset) const {
+    const auto run =
+        std::partition_point(runs_.begin(), runs_.end(), [offset](const KeptRun& each) { return each.end_offset() <= offset; });
+    return run != runs_.end() && run->base_offset <= offset ? &*run : nullptr;
+  }
+
+  Result<storage::Entry> EntryOf(const KeyPlace& place) const {
+    if (place.index <= last_.begin) return ReadKept(log_, group_, last_, place.offset);
+    const Result<std::vector<storage::Entry>> read = log_.Read(group_, place.index, place.index + 1, {.bytes = 1, .entries = 1});
+    if (!read.ok()) return read.status();
+    return read->front();
+  }
+
+  Status Open(const KeyPlace& place) {
+    const Result<storage::Entry> entry = EntryOf(place);
+    if (!entry.ok()) return entry.status();
+    Result<KeptBatch> batch = OpenEntry(*entry);
+    if (!batch.ok()) return batch.status();
+    runs_ = std::move(batch->runs);
+    return {};
+  }
+
+  const storage::LogReader& log_;
+  const GroupId group_;
+  const Cleaning& last_;
+  std::vector<KeptRun> runs_;  // of the entry that was read last: neighbours are often asked for one after the other
+};
+
 // Where the keys of a call stand as far as memory knows.
 struct Memory {
   KeyBounds bounds;
+  std::shared_ptr<const Cleaning> cleaning;
   bool rows_void = false;
   std::vector<std::optional<KeyPlace>> places;           // of a lookup: one per key
   std::vector<std::pair<std::string, KeyPlace>> recent;  // of a scan
@@ -40,7 +87,7 @@ struct Memory {
 class Looker {
  public:
   Looker(const storage::LogReader& log, GroupId group, const Memory& memory)
-      : log_(log), group_(group), memory_(memory), records_(log, group) {}
+      : log_(log), group_(group), memory_(memory), records_(log, group, *memory.cleaning) {}
 
   Result<KeyAnswer> operator()(const KeyLookup& call) {
     KeyAnswer answer;
@@ -96,7 +143,7 @@ class Looker {
     bool ended_;
   };
 
-  bool HasRecord(const KeyPlace& place) const { return !place.deleted && memory_.bounds.IsAlive(place); }
+  bool HasRecord(const KeyPlace& place) const { return memory_.bounds.HasValue(place); }
 
   // Rows and memory side by side, as one list; of a key in both, memory has the newer place. `upto` stays absent when that were all keys.
   Status FindKeys(const KeyScan& call, std::vector<std::pair<std::string, KeyPlace>>* found, std::optional<std::string>* upto) const {
@@ -121,13 +168,11 @@ class Looker {
     return {};
   }
 
-  // In the order of the log, so that an entry with many of them is read once. The first keys are answered, as many as there is room for.
+  // By offset, so that an entry with many of them is read once. The first keys are answered, as many as there is room for.
   Result<KeyAnswer> ReadAll(const std::vector<std::pair<std::string, KeyPlace>>& found, std::optional<std::string> upto, size_t bytes_max) {
     std::vector<size_t> order(found.size());
     std::iota(order.begin(), order.end(), size_t{0});
-    std::sort(order.begin(), order.end(), [&found](size_t a, size_t b) {
-      return std::pair(found[a].second.index, found[a].second.offset) < std::pair(found[b].second.index, found[b].second.offset);
-    });
+    std::sort(order.begin(), order.end(), [&found](size_t a, size_t b) { return found[a].second.offset < found[b].second.offset; });
     size_t end = found.size();
     std::map<size_t, KeyedRecord> records;
     for (const size_t number : order) {
@@ -176,43 +221,6 @@ Result<std::optional<KeyPlace>> StoredPlace(const storage::LogReader& log, Group
   return std::optional(*place);
 }
 
-// --- Records
-
-Result<storage::Entry> RecordsByPlace::EntryAt(LogIndex index) {
-  const auto known =
-      std::find_if(entries_.begin(), entries_.end(), [index](const storage::Entry& entry) { return entry.index() == index; });
-  if (known != entries_.end()) return *known;
-  Result<std::vector<storage::Entry>> read = log_.Read(group_, index, index + 1, {.bytes = 1, .entries = 1});
-  if (!read.ok()) return read.status();
-  if (entries_.size() == kEntriesMax) entries_.erase(entries_.begin());
-  entries_.push_back(read->front());
-  return read->front();
-}
-
-Result<KeyedRecord> RecordsByPlace::Read(const KeyPlace& place) {
-  const Result<storage::Entry> entry = EntryAt(place.index);
-  if (!entry.ok()) return entry.status();
-  KeyedRecord found{.offset = place.offset, .record = {}};
-  if (!IsKept(entry->header)) {
-    const Result<BatchHeader> header = DecodeBatchHeader(entry->payload.view());
-    if (!header.ok() || place.offset < entry->header.base_offset || place.offset >= entry->header.end_offset()) {
-      return NotThere(*entry, place.offset);
-    }
-    found.append_timestamp_ms = header->append_timestamp_ms;
-    found.record = RecordIn(entry->payload.view().substr(kBatchHeaderBytes), place.offset - entry->header.base_offset);
-    return found;
-  }
-  const Result<KeptBatch> kept = DecodeKept(entry->payload);
-  if (!kept.ok()) return NotThere(*entry, place.offset);
-  for (const KeptRun& run : kept->runs) {
-    if (place.offset < run.base_offset || place.offset >= run.end_offset()) continue;
-    found.append_timestamp_ms = run.header.append_timestamp_ms;
-    found.record = RecordIn(run.records.view(), place.offset - run.base_offset);
-    return found;
-  }
-  return NotThere(*entry, place.offset);
-}
-
 // --- Calls
 
 struct KeyReads::Done {
@@ -246,7 +254,8 @@ struct KeyReads::Job {
 void KeyReads::Admit(Call call, uint64_t token, KeySink& sink) {
   const uint64_t number = next_number_++;
   const Term term = context_.machine.leadership().term;
-  rows_.emplace_hint(rows_.end(), number, Row{.sink = &sink, .token = token, .call = std::move(call), .term = term});
+  rows_.emplace_hint(rows_.end(), number,
+                     Row{.sink = &sink, .token = token, .call = std::move(call), .term = term, .came_at = context_.now});
   Status status = context_.MayServe();
   if (status.ok() && rows_.size() > context_.options.fetch_calls_max) {
     status = Status(Reason::kOverloaded, std::to_string(rows_.size()) + " reads by key wait in this partition; try again shortly");
@@ -275,9 +284,13 @@ void KeyReads::Run(uint64_t number) {
   if (status.ok() && context_.machine.leadership().term != row.term) {
     status = Status(Reason::kNoLeader, "this replica lost the leadership meanwhile; ask again");
   }
+  if (status.ok()) status = context_.KnowsKeys();
+  if (status.reason() == Reason::kNotCaughtUp && context_.now < row.came_at + kIndexWaitTicks) return;  // Advance looks again
   if (!status.ok()) return Answer(number, {.status = status, .records = {}, .upto = {}});
-  KeyIndex& keys = *context_.machine.keys();
-  Memory memory{.bounds = context_.machine.key_bounds(), .rows_void = keys.is_void(), .places = {}, .recent = {}};
+  const std::optional<Cleaning>& last = context_.machine.clean().last();
+  if (last && last->begin != cleaning_->begin) cleaning_ = std::make_shared<const Cleaning>(*last);
+  KeyIndex& keys = context_.machine.keys();
+  Memory memory{.bounds = context_.machine.key_bounds(), .cleaning = cleaning_, .rows_void = keys.is_void(), .places = {}, .recent = {}};
   if (const auto* lookup = std::get_if<KeyLookup>(&row.call)) {
     if (context_.machine.applied() < lookup->applied) return;  // Advance looks again
     for (const std::string& key : lookup->keys) {
@@ -292,6 +305,7 @@ void KeyReads::Run(uint64_t number) {
   }
   row.stage = Stage::kAway;
   row.look = keys.BeginLook();
+  row.keys_since = context_.machine.key_mode().since;
   const Surroundings& around = context_.around;
   around.readers.Post(Job{.reads = this,
                           .alive = alive_,
@@ -307,9 +321,12 @@ void KeyReads::OnDone(uint64_t number, KeyAnswer answer) {
   const auto found = rows_.find(number);
   if (found == rows_.end()) return;
   Row& row = found->second;
-  context_.machine.keys()->EndLook(*std::exchange(row.look, std::nullopt));
+  context_.machine.keys().EndLook(*std::exchange(row.look, std::nullopt));
   // A cleaning came to its end, and the log was cut where the reader looked: the records stand behind it now.
-  if (answer.status.reason() == Reason::kTrimmed && ++row.times < kTimesMax) {
+  const bool moved = answer.status.reason() == Reason::kTrimmed && ++row.times < kTimesMax;
+  // Or the rows were deleted under the reader: the topic ceased to keep keys, or this replica was deposed and filled anew.
+  const bool voided = row.keys_since != context_.machine.key_mode().since || row.term != context_.machine.leadership().term;
+  if (moved || voided) {
     row.stage = Stage::kApplying;
     return Run(number);
   }
@@ -325,7 +342,7 @@ void KeyReads::Answer(uint64_t number, KeyAnswer answer) {
   const auto found = rows_.find(number);
   const Row row = std::move(found->second);
   rows_.erase(found);
-  if (row.look) context_.machine.keys()->EndLook(*row.look);
+  if (row.look) context_.machine.keys().EndLook(*row.look);
   row.sink->OnKeys(row.token, std::move(answer));
 }
 
@@ -345,7 +362,7 @@ void KeyReads::Forget(KeySink& sink) {
       ++row;
       continue;
     }
-    if (row->second.look) context_.machine.keys()->EndLook(*row->second.look);
+    if (row->second.look) context_.machine.keys().EndLook(*row->second.look);
     row = rows_.erase(row);
   }
 }

@@ -45,7 +45,7 @@ struct KeyScan {
 };
 
 struct KeyAnswer {
-  // NOT_LEADER, NO_LEADER, CANCELLED, OVERLOADED; of the only replica also DATA_LOSS, STORAGE_FAILED.
+  // NOT_LEADER, NO_LEADER, CANCELLED, OVERLOADED, UNSUPPORTED, NOT_CAUGHT_UP; of the only replica also DATA_LOSS, STORAGE_FAILED.
   Status status;
   // Of a lookup: of each key, in order; nothing where there is none or it is deleted. The last ones are missing when there is no room.
   // Of a scan: of keys that have one.
@@ -62,7 +62,7 @@ class KeySink {
 
 class KeyReads final : private raft::ReadSink {
  public:
-  // `context` outlives this, and is of a partition that keeps keys.
+  // `context` outlives this.
   explicit KeyReads(Context& context) : context_(context), alive_(std::make_shared<bool>(true)) {}
 
   void Lookup(KeyLookup call, uint64_t token, KeySink& sink) { Admit(std::move(call), token, sink); }
@@ -70,7 +70,7 @@ class KeyReads final : private raft::ReadSink {
   // The sink is gone.
   void Forget(KeySink& sink);
 
-  // The machine applied something, or leads no longer.
+  // The machine applied something, or leads no longer, or a tick has passed.
   void Advance();
   void Close(const Status& outcome);
   size_t waiting() const { return rows_.size(); }
@@ -86,6 +86,8 @@ class KeyReads final : private raft::ReadSink {
     Term term;           // in which it was taken
     uint32_t times = 0;  // that a cleaning was faster than the reader
     std::optional<KeyIndex::Look> look = {};
+    LogIndex keys_since = {};  // KeyMode::since when the look began
+    raft::Tick came_at = 0;
   };
   struct Job;   // on a reader
   struct Done;  // back on the executor
@@ -101,25 +103,10 @@ class KeyReads final : private raft::ReadSink {
   std::shared_ptr<bool> alive_;
   uint64_t next_number_ = 1;
   std::map<uint64_t, Row> rows_;
+  std::shared_ptr<const Cleaning> cleaning_ = std::make_shared<Cleaning>();  // a copy of the last one, for readers
 };
 
 // --- What reader threads do
-
-// The record at the place. TRIMMED: it stands somewhere else by now.
-class RecordsByPlace {
- public:
-  RecordsByPlace(const storage::LogReader& log, GroupId group) : log_(log), group_(group) {}
-  Result<KeyedRecord> Read(const KeyPlace& place);
-
- private:
-  // Entries read last: neighbours are often asked for one after the other.
-  static constexpr size_t kEntriesMax = 4;
-  Result<storage::Entry> EntryAt(LogIndex index);
-
-  const storage::LogReader& log_;
-  const GroupId group_;
-  std::vector<storage::Entry> entries_;
-};
 
 // The row of a key. Nothing: there is none.
 Result<std::optional<KeyPlace>> StoredPlace(const storage::LogReader& log, GroupId group, std::string_view key);

@@ -25,7 +25,7 @@ struct KeyUpkeep::Job {
   KeyUpkeep* upkeep;  // not touched here
   std::weak_ptr<bool> alive;
   bool rows;
-  LogIndex begin;
+  KeyBounds bounds;
   std::string after;
   GroupId group;
   const storage::LogReader* log;
@@ -34,7 +34,7 @@ struct KeyUpkeep::Job {
   void operator()() const {
     Found found;
     if (rows) {
-      found = LookAtRows(*log, group, begin, after);
+      found = LookAtRows(*log, group, bounds, after);
     } else if (const Result<std::optional<Bytes>> mark = log->GetState(group, KeyIndex::kMarkRow); mark.ok() && mark->has_value()) {
       found.mark = std::string((*mark)->view());
     }
@@ -42,27 +42,27 @@ struct KeyUpkeep::Job {
   }
 };
 
-KeyUpkeep::Found KeyUpkeep::LookAtRows(const storage::LogReader& log, GroupId group, LogIndex begin, const std::string& after) {
+KeyUpkeep::Found KeyUpkeep::LookAtRows(const storage::LogReader& log, GroupId group, const KeyBounds& bounds, const std::string& after) {
   Found found;
   const Result<std::vector<storage::LogReader::StateRow>> rows = log.ScanState(group, kKeyRows, after, kPageBytes);
   if (!rows.ok()) return found;
   for (const storage::LogReader::StateRow& row : *rows) {
     const Result<KeyPlace> place = DecodeKeyPlace(row.value.view());
-    if (place.ok() && place->index <= begin) found.dead.push_back(row.key.substr(kKeyRows.size()));
+    if (place.ok() && bounds.IsGone(*place)) found.dead.push_back(row.key.substr(kKeyRows.size()));
   }
   if (!rows->empty()) found.after = rows->back().key;
   return found;
 }
 
 void KeyUpkeep::OnTick() {
-  if (asking_) return;
-  KeyIndex& keys = *context_.machine.keys();
+  if (asking_ || context_.machine.key_mode().off()) return;
+  KeyIndex& keys = context_.machine.keys();
   if (keys.unconfirmed() && confirm_at_ <= context_.now) {
     confirm_at_ = context_.now + kConfirmTicks;
     return Ask(false);
   }
   const std::optional<Cleaning>& last = context_.machine.clean().last();
-  const bool caught_up = !keys.is_void() && !keys.drops();
+  const bool caught_up = context_.machine.key_mode().on() && !keys.is_void() && !keys.drops();
   if (!last || !caught_up) return;
   if (last->begin != swept_for_) {
     swept_for_ = last->begin;
@@ -73,12 +73,12 @@ void KeyUpkeep::OnTick() {
 
 void KeyUpkeep::Ask(bool rows) {
   asking_ = true;
-  if (rows) look_ = context_.machine.keys()->BeginLook();
+  if (rows) look_ = context_.machine.keys().BeginLook();
   const Surroundings& around = context_.around;
   around.readers.Post(Job{.upkeep = this,
                           .alive = alive_,
                           .rows = rows,
-                          .begin = swept_for_,
+                          .bounds = context_.machine.key_bounds(),
                           .after = after_.value_or(""),
                           .group = around.group,
                           .log = &around.log,
@@ -87,7 +87,7 @@ void KeyUpkeep::Ask(bool rows) {
 
 void KeyUpkeep::OnFound(bool rows, const Found& found) {
   asking_ = false;
-  KeyIndex& keys = *context_.machine.keys();
+  KeyIndex& keys = context_.machine.keys();
   if (!rows) return keys.Confirm(found.mark);
   // What was written meanwhile is in memory still.
   for (const std::string& key : found.dead) {

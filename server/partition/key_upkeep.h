@@ -28,7 +28,7 @@ class KeyUpkeep {
   struct Job;
   struct Done;
 
-  static Found LookAtRows(const storage::LogReader& log, GroupId group, LogIndex begin, const std::string& after);
+  static Found LookAtRows(const storage::LogReader& log, GroupId group, const KeyBounds& bounds, const std::string& after);
   void Ask(bool rows);
   void OnFound(bool rows, const Found& found);
 

@@ -1,5 +1,6 @@
 #include "server/partition/log_front.h"
 
+#include <algorithm>
 #include <vector>
 
 namespace flotilla::partition {
@@ -19,7 +20,8 @@ bool AmongKept(const LogFront& front) { return front.next < front.clean_point; }
 bool Goes(const MetBatch& batch, const LogFront& front, const FrontRule& rule) {
   if (batch.end <= rule.log_start) return true;
   if (batch.appended_ms > rule.doubtful_until_ms && batch.appended_ms <= rule.old_until_ms) return true;
-  return rule.retention_bytes >= 0 && front.gone_bytes + batch.bytes + static_cast<uint64_t>(rule.retention_bytes) <= front.kept_bytes;
+  const uint64_t all_bytes = front.kept_bytes + rule.plain_bytes.value_or(0);
+  return rule.retention_bytes >= 0 && front.gone_bytes + batch.bytes + static_cast<uint64_t>(rule.retention_bytes) <= all_bytes;
 }
 
 // False: the batch stays.
@@ -38,9 +40,16 @@ Status PassKept(const storage::Entry& entry, const FrontRule& rule, LogFront* fr
   if (!IsKept(entry.header)) return {};
   const Result<KeptBatch> kept = DecodeKept(entry.payload);
   if (!kept.ok()) return kept.status();
+  // Runs are compressed together: each counts with its share.
+  uint64_t stored_left = entry.payload.size() - kKeptHeaderBytes;
+  uint64_t plain_left = 0;
+  for (const KeptRun& run : kept->runs) plain_left += kKeptRunBytes + run.records.size();
   for (const KeptRun& run : kept->runs) {
+    const uint64_t plain = kKeptRunBytes + run.records.size();
     const MetBatch batch{
-        .end = run.end_offset(), .bytes = kKeptRunBytes + run.records.size(), .appended_ms = run.header.append_timestamp_ms};
+        .end = run.end_offset(), .bytes = stored_left * plain / std::max(plain_left, plain), .appended_ms = run.header.append_timestamp_ms};
+    stored_left -= batch.bytes;
+    plain_left -= plain;
     if (!Pass(batch, rule, front)) return {};
   }
   front->next = kept->header.to;
@@ -78,6 +87,10 @@ Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const stora
       front.place = entry.index() + 1;
       if (among_kept == AmongKept(front)) continue;
       front.place = front.cleaning + 1;  // new records were written while the cleaning ran
+      if (rule.plain_bytes) {
+        front.gone_end = front.clean_point;
+        return front;
+      }
       break;
     }
   }

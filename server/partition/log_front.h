@@ -38,6 +38,8 @@ struct FrontRule {
   int64_t old_until_ms = kNoTimestamp;
   // The oldest of what the cleaning kept go as long as so much of it stays. Negative: no limit.
   int64_t retention_bytes = -1;
+  // Where keys are kept no longer: the bytes of newer records, which count as staying. The walk ends at the clean point then.
+  std::optional<uint64_t> plain_bytes = {};
 };
 
 // Before the oldest record.

@@ -71,7 +71,7 @@ struct Partition::CutPlace {
 };
 
 Partition::Partition(const Surroundings& surroundings, const PartitionOptions& options, const PartitionConfig& config)
-    : machine_(options, *this, config.keeps_keys),
+    : machine_(options, *this, config.began_with_keys()),
       context_{.around = surroundings,
                .handle = GroupHandle(surroundings.host, surroundings.group),
                .options = options,
@@ -80,18 +80,19 @@ Partition::Partition(const Surroundings& surroundings, const PartitionOptions& o
       produce_(context_),
       fetch_(context_),
       retention_(context_),
+      key_reads_(context_),
+      cleaner_(context_, unapplied_keys_, retention_),
+      key_upkeep_(context_),
       alive_(std::make_shared<bool>(true)) {
-  if (!config.keeps_keys) return;
-  keyed_ = std::make_unique<Keyed>(context_, retention_);
-  context_.key_reads = &keyed_->reads;
-  context_.unapplied_keys = &keyed_->unapplied;
+  context_.key_reads = &key_reads_;
+  context_.unapplied_keys = &unapplied_keys_;
 }
 
 Partition::~Partition() {
   alive_.reset();
   produce_.Close(Status(Reason::kOutcomeUnknown, "this node closed the partition; the batch may have been appended"));
   fetch_.Close(Status(Reason::kCancelled, "this node closed the partition; ask another one"));
-  if (keyed_) keyed_->reads.Close(Status(Reason::kCancelled, "this node closed the partition; ask another one"));
+  key_reads_.Close(Status(Reason::kCancelled, "this node closed the partition; ask another one"));
   for (const auto& [number, waiting] : std::exchange(conditional_, {})) {
     waiting.sink->OnProduced(waiting.token, {.status = Status(Reason::kNoLeader, "this node closed the partition; nothing was appended")});
   }
@@ -131,10 +132,8 @@ void Partition::LookAround() {
   const bool leadership_moved = std::exchange(leadership_moved_, false);
   if (leadership_moved) produce_.OnLeadership();
   fetch_.Advance();
-  if (keyed_) {
-    keyed_->reads.Advance();
-    keyed_->cleaner.Advance();
-  }
+  key_reads_.Advance();
+  cleaner_.Advance();
   retention_.Advance();
   PlaceCut();
   if (leadership_moved && context_.around.leadership != nullptr) {
@@ -146,10 +145,9 @@ void Partition::Tick(raft::Tick now) {
   context_.now = now;
   produce_.OnTick();
   fetch_.OnTick();
-  if (keyed_) {
-    keyed_->cleaner.OnTick();
-    keyed_->upkeep.OnTick();
-  }
+  key_reads_.Advance();
+  cleaner_.OnTick();
+  key_upkeep_.OnTick();
   retention_.OnTick();
   if (cut_retry_at_ <= now) {
     cut_retry_at_ = raft::kNever;
@@ -161,9 +159,9 @@ void Partition::Tick(raft::Tick now) {
 // --- Keys
 
 Status Partition::Produce(ProduceCall call, uint64_t token, ProduceSink& sink) {
-  if (!call.key_condition || !keyed_) return produce_.Produce(std::move(call), token, sink);
+  if (!call.key_condition || !machine_.key_mode().on()) return produce_.Produce(std::move(call), token, sink);
   RecordWalk walk(call.batch.records.view());
-  KeyIndex& keys = *machine_.keys();
+  KeyIndex& keys = machine_.keys();
   const bool has_key = call.batch.codec == Codec::kNone && walk.Next() && walk.record().key;
   // Where memory knows it, or somebody will say no anyway, the store is not asked.
   if (!has_key || keys.is_void() || !context_.MayServe().ok() || keys.Find(*walk.record().key) != nullptr) {
@@ -178,7 +176,10 @@ Status Partition::Produce(ProduceCall call, uint64_t token, ProduceSink& sink) {
                               .group = around.group,
                               .log = &around.log,
                               .executor = &around.executor});
-  conditional_.emplace(number, ConditionalCall{.call = std::move(call), .token = token, .sink = &sink, .look = keys.BeginLook()});
+  conditional_.emplace(
+      number,
+      ConditionalCall{
+          .call = std::move(call), .token = token, .sink = &sink, .look = keys.BeginLook(), .keys_since = machine_.key_mode().since});
   return {};
 }
 
@@ -188,7 +189,9 @@ void Partition::OnKeyFound(uint64_t number, const Result<std::optional<KeyPlace>
   ConditionalCall waiting = std::move(found->second);
   conditional_.erase(found);
   Status status = place.status();
-  if (place.ok()) {
+  if (waiting.keys_since != machine_.key_mode().since) {  // the row is of an index that is gone
+    status = Produce(std::move(waiting.call), waiting.token, *waiting.sink);
+  } else if (place.ok()) {
     waiting.call.key_condition->stored = *place;
     status = produce_.Produce(std::move(waiting.call), waiting.token, *waiting.sink);
   } else if (GroupHandle::IsFault(status)) {
@@ -196,18 +199,8 @@ void Partition::OnKeyFound(uint64_t number, const Result<std::optional<KeyPlace>
     status = context_.handle.Stopped(status);
   }
   // What was applied while the store was asked is in memory until here.
-  machine_.keys()->EndLook(waiting.look);
+  machine_.keys().EndLook(waiting.look);
   if (!status.ok()) waiting.sink->OnProduced(waiting.token, {.status = status});
-}
-
-void Partition::Lookup(KeyLookup call, uint64_t token, KeySink& sink) {
-  if (keyed_) return keyed_->reads.Lookup(std::move(call), token, sink);
-  sink.OnKeys(token, {.status = Refuse(Refusal::kUnsupported, "the topic does not keep keys"), .records = {}, .upto = {}});
-}
-
-void Partition::Scan(KeyScan call, uint64_t token, KeySink& sink) {
-  if (keyed_) return keyed_->reads.Scan(std::move(call), token, sink);
-  sink.OnKeys(token, {.status = Refuse(Refusal::kUnsupported, "the topic does not keep keys"), .records = {}, .upto = {}});
 }
 
 void Partition::Forget(ProduceSink& sink) {
@@ -217,7 +210,7 @@ void Partition::Forget(ProduceSink& sink) {
       ++waiting;
       continue;
     }
-    machine_.keys()->EndLook(waiting->second.look);
+    machine_.keys().EndLook(waiting->second.look);
     waiting = conditional_.erase(waiting);
   }
 }
@@ -273,7 +266,7 @@ void Partition::Forget(TrimSink& sink) {
 // The logical start has moved; the entries before it may go, on every replica for itself. Which ones: a
 // reader finds it out.
 void Partition::PlaceCut() {
-  if (keyed_) {
+  if (machine_.has_clean_state()) {
     // A cleaning has placed it. What is trimmed goes with the next one: the log holds old records behind new ones.
     if (machine_.anchor() <= cut_at_) return;
     cut_at_ = machine_.anchor();
@@ -289,6 +282,7 @@ void Partition::PlaceCut() {
 
 void Partition::OnCutPlace(Offset log_start, const Result<storage::EntryHeader>& header) {
   cut_placing_ = false;
+  if (machine_.has_clean_state()) return;  // since a moment ago: cleanings place the cuts now
   // At the very end there is no such record yet: all that is applied may go.
   LogIndex anchor = machine_.applied();
   if (header.ok()) {
@@ -325,8 +319,8 @@ PartitionStatus Partition::status() const {
           .anchor = machine_.anchor(),
           .producers = machine_.producers().producers(),
           .checkpoints = machine_.checkpoints(),
-          .clean_point = keyed_ ? machine_.clean().clean_point() : Offset{},
-          .uncleaned_bytes = keyed_ ? machine_.clean().new_bytes() : 0,
+          .clean_point = machine_.clean().clean_point(),
+          .uncleaned_bytes = machine_.clean().new_bytes(),
           .produce = produce_.counters(),
           .fetch = fetch_.counters(),
           .fault = machine_.fault()};

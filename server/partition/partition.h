@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <utility>
 
 #include "server/partition/cleaner.h"
 #include "server/partition/context.h"
@@ -71,18 +72,16 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   Result<uint64_t> Fetch(const FetchCall& call, uint64_t token, FetchSink& sink) { return fetch_.Fetch(call, token, sink); }
   Result<uint64_t> Locate(const StartPosition& start, uint64_t token, FetchSink& sink) { return fetch_.Locate(start, token, sink); }
   void CancelFetch(uint64_t ticket) { fetch_.Cancel(ticket); }
-  // See key_reads.h. UNSUPPORTED: the partition does not keep keys.
-  void Lookup(KeyLookup call, uint64_t token, KeySink& sink);
-  void Scan(KeyScan call, uint64_t token, KeySink& sink);
+  // See key_reads.h.
+  void Lookup(KeyLookup call, uint64_t token, KeySink& sink) { key_reads_.Lookup(std::move(call), token, sink); }
+  void Scan(KeyScan call, uint64_t token, KeySink& sink) { key_reads_.Scan(std::move(call), token, sink); }
   // Records before `log_start` go, replicated; at once for readers, and from the disk soon after.
   // OFFSET_OUT_OF_RANGE above the high watermark. At or before the present start: nothing to do, OK.
   void Trim(Offset log_start, uint64_t token, TrimSink& sink);
   void Forget(ProduceSink& sink);
   void Forget(FetchSink& sink) { fetch_.Forget(sink); }
   void Forget(TrimSink& sink);
-  void Forget(KeySink& sink) {
-    if (keyed_) keyed_->reads.Forget(sink);
-  }
+  void Forget(KeySink& sink) { key_reads_.Forget(sink); }
 
   // --- time and the disk
   void Tick(raft::Tick now);
@@ -92,7 +91,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // The disk is about to be full: what the topic's settings let go goes at once.
   void HurryRetention() {
     retention_.Hurry();
-    if (keyed_) keyed_->cleaner.Hurry();
+    cleaner_.Hurry();
   }
 
   // --- views
@@ -108,7 +107,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // What is old here, and what goes next.
   const Retention& retention() const { return retention_; }
   // Null: the partition does not keep keys.
-  const Cleaner* cleaner() const { return keyed_ ? &keyed_->cleaner : nullptr; }
+  const Cleaner* cleaner() const { return machine_.key_mode().off() ? nullptr : &cleaner_; }
   // Not OK: this replica has stopped, and why.
   const Status& fault() const { return machine_.fault(); }
 
@@ -119,20 +118,13 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
     Offset log_start;  // asked for
     Term term;         // in which it was taken
   };
-  // What only a partition with keys has.
-  struct Keyed {
-    Keyed(Context& context, const Retention& retention) : reads(context), cleaner(context, unapplied, retention), upkeep(context) {}
-    UnappliedKeys unapplied;
-    KeyReads reads;
-    Cleaner cleaner;
-    KeyUpkeep upkeep;
-  };
   // A batch whose condition has to be looked up in the store.
   struct ConditionalCall {
     ProduceCall call;
     uint64_t token;
     ProduceSink* sink;
     KeyIndex::Look look;
+    LogIndex keys_since;  // KeyMode::since when the look began
   };
   struct KeyLook;  // of a conditional call: asked on a reader, answered here
   struct KeyFound;
@@ -163,7 +155,10 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   ProducePath produce_;
   FetchPath fetch_;
   Retention retention_;
-  std::unique_ptr<Keyed> keyed_;
+  UnappliedKeys unapplied_keys_;
+  KeyReads key_reads_;
+  Cleaner cleaner_;
+  KeyUpkeep key_upkeep_;
   uint64_t next_conditional_ = 1;
   std::map<uint64_t, ConditionalCall> conditional_;
   std::shared_ptr<bool> alive_;

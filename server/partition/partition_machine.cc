@@ -13,9 +13,20 @@ namespace {
 constexpr uint8_t kTrimVersion = 1;
 constexpr uint8_t kCheckpointVersion = 1;
 constexpr uint8_t kCheckpointWithKeysVersion = 2;
+constexpr uint8_t kCheckpointWithKeyModeVersion = 3;
 constexpr char kCheckpointKey[] = "checkpoint";
 
 Status Corrupt(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; these bytes are of no format known here"); }
+
+// The oldest that can say it: older programs read what they could have written.
+uint8_t VersionOf(const Checkpoint& checkpoint) {
+  if (checkpoint.key_mode.epoch != 0) return kCheckpointWithKeyModeVersion;
+  return checkpoint.clean ? kCheckpointWithKeysVersion : kCheckpointVersion;
+}
+
+KeyPlace PlaceOfRecord(const storage::Entry& entry, const RecordView& record, Offset offset) {
+  return {.index = entry.index(), .offset = offset, .deleted = !record.has_value};
+}
 
 }  // namespace
 
@@ -37,13 +48,15 @@ Result<Offset> DecodeTrim(std::string_view payload) {
 
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
   std::string out;
-  AppendLittle<uint8_t>(checkpoint.clean ? kCheckpointWithKeysVersion : kCheckpointVersion, &out);
+  const uint8_t version = VersionOf(checkpoint);
+  AppendLittle<uint8_t>(version, &out);
   AppendLittle<uint64_t>(checkpoint.applied.value(), &out);
   AppendLittle<uint64_t>(checkpoint.end_offset.value(), &out);
   AppendLittle<uint64_t>(checkpoint.log_start.value(), &out);
-  if (checkpoint.clean) {
+  if (version == kCheckpointWithKeyModeVersion) AppendKeyMode(checkpoint.key_mode, &out);
+  if (version != kCheckpointVersion) {
     std::string clean;
-    checkpoint.clean->EncodeTo(&clean);
+    if (checkpoint.clean) checkpoint.clean->EncodeTo(&clean);
     AppendSized(clean, &out);
   }
   checkpoint.producers.EncodeTo(&out);
@@ -53,24 +66,40 @@ Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
 Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits& limits) {
   ByteReader in(bytes);
   const auto version = in.Little<uint8_t>();
-  if (version != kCheckpointVersion && version != kCheckpointWithKeysVersion) {
-    return Corrupt("checkpoint: version " + std::to_string(version) + ", not " + std::to_string(kCheckpointVersion) + " or " +
-                   std::to_string(kCheckpointWithKeysVersion));
+  if (version < kCheckpointVersion || version > kCheckpointWithKeyModeVersion) {
+    return Corrupt("checkpoint: version " + std::to_string(version) + ", not 1 to " + std::to_string(kCheckpointWithKeyModeVersion));
   }
   const LogIndex applied{in.Little<uint64_t>()};
   const Offset end_offset{in.Little<uint64_t>()};
   const Offset log_start{in.Little<uint64_t>()};
+  Result<KeyMode> key_mode = KeyMode{.stage = version == kCheckpointVersion ? KeyMode::Stage::kOff : KeyMode::Stage::kOn};
+  if (version == kCheckpointWithKeyModeVersion) key_mode = TakeKeyMode(&in);
+  if (!key_mode.ok()) return key_mode.status();
+  const std::string_view clean_bytes = version == kCheckpointVersion ? std::string_view() : in.TakeSized();
   std::optional<CleanState> clean;
-  if (version == kCheckpointWithKeysVersion) {
-    Result<CleanState> decoded = CleanState::Decode(in.TakeSized());
+  if (!clean_bytes.empty() || !key_mode->off()) {
+    Result<CleanState> decoded = CleanState::Decode(clean_bytes);
     if (!decoded.ok()) return decoded.status();
     clean = *std::move(decoded);
   }
   Result<ProducerState> producers = ProducerState::Decode(in.Take(in.remaining()), limits);
   if (!in.ok()) return Corrupt("checkpoint: " + std::to_string(bytes.size()) + " bytes");
   if (!producers.ok()) return producers.status();
-  return Checkpoint{
-      .applied = applied, .end_offset = end_offset, .log_start = log_start, .producers = *std::move(producers), .clean = std::move(clean)};
+  return Checkpoint{.applied = applied,
+                    .end_offset = end_offset,
+                    .log_start = log_start,
+                    .producers = *std::move(producers),
+                    .clean = std::move(clean),
+                    .key_mode = *key_mode};
+}
+
+const CleanState& PartitionMachine::clean() const {
+  static const CleanState kNeverCleaned;
+  return state_.clean ? *state_.clean : kNeverCleaned;
+}
+
+KeyBounds PartitionMachine::key_bounds() const {
+  return {.begin = clean().last() ? clean().last()->begin : LogIndex{}, .log_start = log_start(), .forgotten_end = clean().forgotten_end()};
 }
 
 // --- Opening
@@ -83,9 +112,11 @@ void PartitionMachine::StartAt(const storage::LogAnchor& anchor) {
   counted_from_ = anchor.end_offset;
   bytes_since_checkpoint_ = 0;
   entries_since_checkpoint_ = 0;
-  if (!keys_) return;
+  keys_.Void();
+  kept_places_.Void();
+  if (!began_with_keys_) return;
   state_.clean.emplace();
-  keys_->Void();
+  state_.key_mode.stage = KeyMode::Stage::kOn;
 }
 
 void PartitionMachine::PlaceAnchor() {
@@ -93,7 +124,7 @@ void PartitionMachine::PlaceAnchor() {
 }
 
 LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const storage::LogReader& reader) {
-  if (keys_) keys_->Open(reader, state.group);
+  keys_.Open(reader, state.group);
   StartAt(state.bounds.start);
   const Result<std::optional<Bytes>> row = reader.GetState(state.group, kCheckpointKey);
   if (row.ok() && !row->has_value()) return applied_;
@@ -104,12 +135,15 @@ LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const
                  << " reason=" << checkpoint.status();
     return applied_;
   }
-  if (checkpoint->applied <= applied_ || checkpoint->clean.has_value() != keys_.has_value()) return applied_;
+  if (checkpoint->applied <= applied_ || !Fits(*checkpoint)) return applied_;
   applied_ = checkpoint->applied;
   state_ = *std::move(checkpoint);
   counted_from_ = state_.end_offset;
-  if (keys_) {
-    keys_->Open(reader, state.group);  // the rows go with the checkpoint
+  if (ever_kept_keys()) {  // the rows go with the checkpoint
+    keys_.Open(reader, state.group);
+    kept_places_ = {};
+  }
+  if (state_.clean) {
     PlaceAnchor();
     return applied_;
   }
@@ -131,15 +165,16 @@ Status PartitionMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsh
     return Status(Reason::kDataLoss, "a partition's snapshot ends at index " + std::to_string(checkpoint->applied.value()) +
                                          ", before its anchor " + std::to_string(meta.anchor.last.index.value()));
   }
-  if (checkpoint->clean.has_value() != keys_.has_value()) {
+  if (!Fits(*checkpoint)) {
     return Status(Reason::kDataLoss, "a partition's snapshot is of one that keeps its records in another way");
   }
   StartAt(meta.anchor);
   state_.applied = checkpoint->applied;
   // Where keys are kept, the log begins behind records that are still there.
-  state_.log_start = keys_ ? checkpoint->log_start : std::max(checkpoint->log_start, meta.anchor.end_offset);
+  state_.log_start = checkpoint->clean ? checkpoint->log_start : std::max(checkpoint->log_start, meta.anchor.end_offset);
   state_.producers = std::move(checkpoint->producers);
-  if (keys_) state_.clean = std::move(checkpoint->clean);
+  state_.clean = std::move(checkpoint->clean);
+  state_.key_mode = checkpoint->key_mode;
   observer_.OnAdvanced();
   return {};
 }
@@ -158,11 +193,13 @@ void PartitionMachine::Apply(std::span<const storage::Entry> entries, std::vecto
   }
   const bool checkpoint = CheckpointDue();
   // Rows of keys first: a checkpoint says that they are there.
-  const bool rows_follow = keys_ && (checkpoint || keys_->due()) && !keys_->WriteRows(applied_, rows);
+  const bool rows_follow = ever_kept_keys() && (checkpoint || keys_.due()) && !keys_.WriteRows(applied_, rows);
+  if (ever_kept_keys()) kept_places_.WriteRows(rows);
   if (checkpoint && !rows_follow) {
     rows->push_back({.kind = storage::StateWrite::Kind::kPut, .key = kCheckpointKey, .value = EncodeCheckpoint(state_)});
     bytes_since_checkpoint_ = 0;
     entries_since_checkpoint_ = 0;
+    key_mode_changed_ = false;
     ++checkpoints_;
   }
   observer_.OnAdvanced();
@@ -178,9 +215,10 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
       const Result<Offset> log_start = DecodeTrim(entry.payload.view());
       if (!log_start.ok()) return log_start.status();
       if (entry.index() > state_.applied) state_.log_start = std::max(state_.log_start, std::min(*log_start, state_.end_offset));
+      DropSpentCleanState();
       break;
     }
-    case storage::EntryKind::kControl: FLOTILLA_RETURN_IF_ERROR(ApplyCleanStep(entry)); break;
+    case storage::EntryKind::kControl: FLOTILLA_RETURN_IF_ERROR(ApplyControl(entry)); break;
   }
   applied_ = entry.index();
   state_.applied = std::max(state_.applied, applied_);
@@ -189,33 +227,89 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
   return {};
 }
 
+Status PartitionMachine::ApplyControl(const storage::Entry& entry) {
+  if (IsKeyChange(entry.payload.view())) return ApplyKeyChange(entry);
+  return IsFoundKeys(entry.payload.view()) ? ApplyFoundKeys(entry) : ApplyCleanStep(entry);
+}
+
+Status PartitionMachine::ApplyKeyChange(const storage::Entry& entry) {
+  const Result<KeyChange> change = DecodeKeyChange(entry.payload.view());
+  if (!change.ok()) return change.status();
+  KeyMode& mode = state_.key_mode;
+  if (change->epoch <= mode.epoch) return {};
+  mode.epoch = change->epoch;
+  if (change->keeps_keys != mode.off()) return {};  // the topic changed twice before a leader heard of it
+  key_mode_changed_ = true;
+  keys_.Void();
+  kept_places_.Void();
+  mode.since = entry.index();
+  if (!change->keeps_keys) {
+    mode.stage = KeyMode::Stage::kOff;
+    state_.clean->Abandon();
+    DropSpentCleanState();
+    return {};
+  }
+  mode.stage = KeyMode::Stage::kIndexing;
+  mode.end = entry.header.base_offset;
+  mode.next = std::min(state_.log_start, mode.end);
+  if (!state_.clean) state_.clean.emplace().Append(0, 0, state_.producers.time_ms());
+  return {};
+}
+
+void PartitionMachine::DropSpentCleanState() {
+  if (key_mode().off() && log_start() >= clean().clean_point()) state_.clean.reset();
+}
+
+Status PartitionMachine::ApplyFoundKeys(const storage::Entry& entry) {
+  const Result<FoundKeys> found = DecodeFoundKeys(entry.payload.view());
+  if (!found.ok()) return found.status();
+  if (NotesKeysOf(entry)) {
+    for (const auto& [key, place] : found->keys) keys_.Note(key, place, entry.index());
+  }
+  if (IsReplayed(entry)) return {};
+  KeyMode& mode = state_.key_mode;
+  if (!mode.indexing() || found->from != mode.next || found->to > mode.end)
+    return Corrupt("a list of keys that does not follow the one before");
+  mode.next = found->to;
+  if (mode.next != mode.end) return {};
+  mode.stage = KeyMode::Stage::kOn;
+  state_.clean->Begin(entry.index(), entry.header.base_offset, found->time_ms);
+  return {};
+}
+
 Status PartitionMachine::ApplyCleanStep(const storage::Entry& entry) {
-  if (!keys_) return Corrupt("a control entry, and partitions that do not keep keys have none");
   const Result<CleanStep> step = DecodeCleanStep(entry.payload.view());
   if (!step.ok()) return step.status();
-  if (entry.index() <= state_.applied) return {};
+  if (IsReplayed(entry)) return {};
+  if (!key_mode().on()) return Corrupt("a cleaning in a partition that does not keep keys");
   if (step->kind == CleanStep::Kind::kBegin) {
     state_.clean->Begin(entry.index(), entry.header.base_offset, step->time_ms);
     return {};
   }
+  if (clean().last()) kept_places_.Forget(*clean().last());
   FLOTILLA_RETURN_IF_ERROR(state_.clean->End(step->time_ms));
   PlaceAnchor();
   return {};
 }
 
-void PartitionMachine::NoteKey(LogIndex index, const RecordView& record, Offset offset) {
-  if (record.key) keys_->Note(*record.key, {.index = index, .offset = offset, .deleted = !record.has_value});
-}
-
 Status PartitionMachine::ApplyKept(const storage::Entry& entry) {
-  if (!keys_) return Corrupt("kept records in a partition that does not keep keys");
   const Result<KeptBatch> kept = DecodeKept(entry.payload);
   if (!kept.ok()) return kept.status();
-  for (const KeptRun& run : kept->runs) {
-    Offset offset = run.base_offset;
-    for (RecordWalk walk(run.records.view()); walk.Next(); ++offset) NoteKey(entry.index(), walk.record(), offset);
+  if (!IsReplayed(entry)) {
+    if (!key_mode().on()) return Corrupt("kept records in a partition that does not keep keys");
+    FLOTILLA_RETURN_IF_ERROR(state_.clean->Keep(entry.index(), *kept, entry.payload.size()));
   }
-  return entry.index() <= state_.applied ? Status() : state_.clean->Keep(entry.index(), *kept, entry.payload.size());
+  if (!NotesKeysOf(entry)) return {};
+  // A replica that began with a snapshot has not seen these records before.
+  if (IsReplayed(entry) || !kept->header.rows_stay) {
+    ForEachKeyOf(*kept, [&](const RecordView& record, Offset offset) {
+      keys_.Note(*record.key, PlaceOfRecord(entry, record, offset), entry.index());
+    });
+  }
+  for (const std::optional<Cleaning>* cleaning : {&clean().last(), &clean().running()}) {
+    if (*cleaning && (*cleaning)->begin == kept->header.pass) kept_places_.Note(**cleaning, entry.index(), *kept);
+  }
+  return {};
 }
 
 Status PartitionMachine::ApplyData(const storage::Entry& entry) {
@@ -226,16 +320,16 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
   applied_bytes_ += entry.payload.size();
   last_append_ms_ = header->append_timestamp_ms;
   uint32_t deletions = 0;
-  if (keys_) {
-    if (header->codec != Codec::kNone) return Corrupt("a compressed batch in a partition that keeps keys");
-    Offset offset = entry.header.base_offset;
-    for (RecordWalk walk(entry.payload.view().substr(kBatchHeaderBytes)); walk.Next(); ++offset) {
-      NoteKey(entry.index(), walk.record(), offset);
-      deletions += walk.record().has_value ? 0 : 1;
-    }
+  if (NotesKeysOf(entry)) {
+    const Result<KeptBatch> batch = OpenEntry(entry);
+    if (!batch.ok()) return batch.status();
+    ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {
+      keys_.NoteNew(*record.key, PlaceOfRecord(entry, record, offset));
+      deletions += record.has_value ? 0 : 1;
+    });
   }
-  if (entry.index() <= state_.applied) return {};
-  if (keys_) state_.clean->Append(entry.payload.size(), deletions, header->append_timestamp_ms);
+  if (IsReplayed(entry)) return {};
+  if (state_.clean) state_.clean->Append(entry.payload.size(), deletions, header->append_timestamp_ms);
   state_.producers.AdvanceTo(header->append_timestamp_ms);
   if (header->producer.producer_id == 0) return {};
   state_.producers.Apply({.producer = header->producer, .count = entry.header.record_count}, entry.header.base_offset);
@@ -245,7 +339,8 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
 // Not while entries are applied again that the state already holds: its parts are of different indexes then.
 bool PartitionMachine::CheckpointDue() const {
   if (applied_ < state_.applied) return false;
-  const size_t share = limits::kCheckpointShare * state_.producers.encoded_bytes();
+  if (key_mode_changed_) return true;  // the old rows of keys go with it
+  const size_t share = limits::kCheckpointShare * (state_.producers.encoded_bytes() + clean().marks() * sizeof(Cleaning::Mark));
   return bytes_since_checkpoint_ >= std::max(options_.checkpoint_bytes, share) ||
          (entries_since_checkpoint_ >= options_.checkpoint_entries && bytes_since_checkpoint_ >= share);
 }

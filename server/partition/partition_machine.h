@@ -7,7 +7,7 @@
 // up to checkpoint.applied are applied again for the watermark, and change nothing else.
 //
 // A partition that keeps the newest record of each key has more that is derived: how far it is cleaned (clean_state.h), and where the
-// newest record of each key stands (key_index.h).
+// newest record of each key stands (key_index.h). Entries let it begin and cease to be such a partition (key_mode.h).
 //
 // Apply is deterministic: no clock, no configuration, only entries.
 #pragma once
@@ -21,7 +21,9 @@
 #include "raft/node/state_machine.h"
 #include "server/partition/clean_state.h"
 #include "server/partition/config.h"
+#include "server/partition/kept_places.h"
 #include "server/partition/key_index.h"
+#include "server/partition/key_mode.h"
 #include "server/partition/producer_state.h"
 #include "storage/base/ids.h"
 #include "storage/base/status.h"
@@ -38,8 +40,9 @@ struct Checkpoint {
   Offset end_offset;
   Offset log_start;
   ProducerState producers;
-  // Of a partition with keys.
+  // While keys are kept, and afterwards until all that was cleaned is trimmed.
   std::optional<CleanState> clean = {};
+  KeyMode key_mode = {};
 };
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint);
 // CORRUPT_MESSAGE.
@@ -59,9 +62,8 @@ class PartitionMachine final : public raft::StateMachine {
   };
 
   // `observer` outlives the machine.
-  PartitionMachine(const PartitionOptions& options, Observer& observer, bool keeps_keys = false) : options_(options), observer_(observer) {
-    if (keeps_keys) keys_.emplace();
-  }
+  PartitionMachine(const PartitionOptions& options, Observer& observer, bool began_with_keys = false)
+      : options_(options), observer_(observer), began_with_keys_(began_with_keys) {}
 
   // --- views
   LogIndex applied() const { return applied_; }
@@ -81,11 +83,13 @@ class PartitionMachine final : public raft::StateMachine {
   // Not OK: an entry that this version cannot read, or the replica has stopped. Nothing moves any more.
   const Status& fault() const { return fault_; }
   uint64_t checkpoints() const { return checkpoints_; }
-  // Of a partition that keeps the newest record of each key; null: it does not.
-  KeyIndex* keys() { return keys_ ? &*keys_ : nullptr; }
-  const KeyIndex* keys() const { return keys_ ? &*keys_ : nullptr; }
-  const CleanState& clean() const { return *state_.clean; }
-  KeyBounds key_bounds() const { return {.begin = clean().last() ? clean().last()->begin : LogIndex{}, .log_start = log_start()}; }
+  const KeyMode& key_mode() const { return state_.key_mode; }
+  // Complete while key_mode() is on, empty while it is off.
+  KeyIndex& keys() { return keys_; }
+  // Whether old records may stand behind new ones in the log. If not, clean() is that of a partition that was never cleaned.
+  bool has_clean_state() const { return state_.clean.has_value(); }
+  const CleanState& clean() const;
+  KeyBounds key_bounds() const;
 
   // --- the cut
   // Everything up to here may go: the log's last entry whose records are all before log_start(), or an
@@ -107,8 +111,17 @@ class PartitionMachine final : public raft::StateMachine {
   Status ApplyOne(const storage::Entry& entry);
   Status ApplyData(const storage::Entry& entry);
   Status ApplyKept(const storage::Entry& entry);
+  Status ApplyControl(const storage::Entry& entry);
   Status ApplyCleanStep(const storage::Entry& entry);
-  void NoteKey(LogIndex index, const RecordView& record, Offset offset);
+  Status ApplyKeyChange(const storage::Entry& entry);
+  Status ApplyFoundKeys(const storage::Entry& entry);
+  // A snapshot's state holds the entry already: it is applied for the watermark, and for the rows of keys.
+  bool IsReplayed(const storage::Entry& entry) const { return entry.index() <= state_.applied; }
+  bool NotesKeysOf(const storage::Entry& entry) const { return !key_mode().off() && entry.index() > key_mode().since; }
+  bool ever_kept_keys() const { return began_with_keys_ || key_mode().epoch != 0; }
+  bool Fits(const Checkpoint& checkpoint) const { return checkpoint.key_mode.epoch != 0 || checkpoint.key_mode.on() == began_with_keys_; }
+  // Without keys, and with nothing left of what was cleaned, the log is a plain one again.
+  void DropSpentCleanState();
   // The log may begin behind the first entry of the last cleaning.
   void PlaceAnchor();
   bool CheckpointDue() const;
@@ -116,6 +129,7 @@ class PartitionMachine final : public raft::StateMachine {
 
   const PartitionOptions options_;
   Observer& observer_;
+  const bool began_with_keys_;
   LogIndex applied_;  // state_.end_offset is of here; the rest of state_ of state_.applied, which is not smaller
   Checkpoint state_;
   LogIndex anchor_;
@@ -127,7 +141,9 @@ class PartitionMachine final : public raft::StateMachine {
   uint64_t checkpoints_ = 0;
   Leadership leadership_;
   Status fault_;
-  std::optional<KeyIndex> keys_;
+  bool key_mode_changed_ = false;  // since the last checkpoint
+  KeyIndex keys_;
+  KeptPlaces kept_places_;
 };
 
 }  // namespace flotilla::partition

@@ -23,15 +23,9 @@ SequencedBatch SequenceOf(const ProduceCall& call) {
   return {.producer = call.producer, .count = call.batch.summary.records, .after = call.after};
 }
 
-bool OnlyDeletes(const PreparedBatch& batch) {
-  for (RecordWalk walk(batch.records.view()); walk.Next();) {
-    if (walk.record().has_value) return false;
-  }
-  return true;
-}
-
 Need NeedOf(const PreparedBatch& batch, const PartitionConfig& config) {
-  return config.vital || (config.keeps_keys && OnlyDeletes(batch)) ? Need::kUpkeep : Need::kRecords;
+  return config.vital || (config.keeps_keys && batch.codec == Codec::kNone && OnlyDeletes(batch.records.view())) ? Need::kUpkeep
+                                                                                                                 : Need::kRecords;
 }
 
 raft::Proposal MakeProposal(ProduceCall call, TimestampType type, int64_t now_ms) {
@@ -70,10 +64,6 @@ bool IsWithoutLeader(const Status& answer) {
 
 Status ProducePath::CheckLimits(const ProduceCall& call) const {
   const PartitionConfig& config = context_.config;
-  const bool keyed = context_.machine.keys() != nullptr;
-  if (keyed && call.batch.codec != Codec::kNone) {
-    return Status(Reason::kInvalidArgument, "a compressed batch; a topic that keeps keys stores records as they are");
-  }
   const NumberedBytes& largest = call.batch.summary.largest;
   if (largest.bytes > config.record_bytes_max) {
     return Refuse(Refusal::kRecordTooLarge, "record " + std::to_string(largest.record) + " takes " + std::to_string(largest.bytes) +
@@ -82,7 +72,7 @@ Status ProducePath::CheckLimits(const ProduceCall& call) const {
         .With("value", largest.bytes)
         .With("limit", config.record_bytes_max);
   }
-  const size_t batch_bytes_max = keyed ? std::min(config.batch_bytes_max, kKeptRecordsBytesMax) : config.batch_bytes_max;
+  const size_t batch_bytes_max = config.keeps_keys ? std::min(config.batch_bytes_max, kKeptRecordsBytesMax) : config.batch_bytes_max;
   if (call.batch.records.size() > batch_bytes_max) {
     return Status(Reason::kLimitExceeded, "a batch of " + std::to_string(call.batch.records.size()) + " bytes; the limit of the topic is " +
                                               std::to_string(batch_bytes_max) + "; send fewer records at a time")
@@ -106,22 +96,18 @@ Status ProducePath::CheckTimes(const RecordSetSummary& summary, int64_t now_ms) 
 
 Status ProducePath::CheckKey(const ProduceCall& call) const {
   RecordWalk walk(call.batch.records.view());
-  if (context_.machine.keys() == nullptr) {
-    return Refuse(Refusal::kUnsupported,
-                  "a condition on a key in a topic that does not keep keys; use expected_next_offset, or a topic with "
-                  "cleanup compact");
-  }
-  if (call.batch.summary.records != 1 || !walk.Next() || !walk.record().key) {
-    return Status(Reason::kInvalidArgument, "a condition on a key is for one record with a key; send it as an item of its own");
+  FLOTILLA_RETURN_IF_ERROR(context_.KnowsKeys());
+  if (call.batch.codec != Codec::kNone || call.batch.summary.records != 1 || !walk.Next() || !walk.record().key) {
+    return Status(Reason::kInvalidArgument, "a condition on a key is for one plain record with a key; send it as an item of its own");
   }
   if (!context_.unapplied_keys->Read(context_)) {
     return Status(Reason::kNoLeader, "the leader is still reading its log; try again shortly");
   }
   const std::string_view key = *walk.record().key;
   const KeyPlace* newest = context_.unapplied_keys->Find(key);
-  if (newest == nullptr) newest = context_.machine.keys()->Find(key);
+  if (newest == nullptr) newest = context_.machine.keys().Find(key);
   if (newest == nullptr && call.key_condition->stored) newest = &*call.key_condition->stored;
-  const bool exists = newest != nullptr && !newest->deleted && context_.machine.key_bounds().IsAlive(*newest);
+  const bool exists = newest != nullptr && context_.machine.key_bounds().HasValue(*newest);
   const std::optional<Offset>& expected = call.key_condition->offset;
   if (expected ? exists && newest->offset == *expected : !exists) return {};
   const std::string there = exists ? std::to_string(newest->offset.value()) : "none";
@@ -263,7 +249,7 @@ void ProducePath::Settle(uint64_t number, const Status& status, Offset base_offs
 bool ProducePath::Joins(const ProduceCall& call) const {
   // An entry has one producer and one codec, and a condition is about the log as it is now.
   const bool plain = call.producer.producer_id == 0 && call.batch.codec == Codec::kNone;
-  const bool conditional = call.expected_next_offset || call.fence || context_.config.keeps_keys;
+  const bool conditional = call.expected_next_offset || call.fence || call.key_condition || context_.config.keeps_keys;
   return plain && !conditional && call.acks == Acks::kQuorum && call.batch.records.size() <= limits::kJoinableBytesMax && Busy();
 }
 
@@ -333,7 +319,7 @@ void ProducePath::TakeRepeated(Calls::iterator call, const ProduceCall& repeated
   call->second.answer = {.status = {}, .base_offset = offset, .record_count = count, .deduplicated = true};
   call->second.term = context_.machine.leadership().term;
   // Nobody can tell any more: it is believed. Of what was cleaned only the newest records are there.
-  const Offset told = context_.machine.keys() == nullptr ? Offset{} : context_.machine.clean().clean_point();
+  const Offset told = context_.machine.clean().clean_point();
   if (offset < std::max(context_.machine.log_start(), told)) return AwaitFirstAttempt(call);
   const RepeatedBatch batch{
       .base_offset = offset, .count = count, .crc32c = repeated.batch.crc32c, .plain_crc32c = repeated.batch.plain_crc32c};

@@ -62,4 +62,11 @@ bool RecordWalk::Next() {
   return true;
 }
 
+bool OnlyDeletes(std::string_view set) {
+  for (RecordWalk walk(set); walk.Next();) {
+    if (walk.record().has_value) return false;
+  }
+  return true;
+}
+
 }  // namespace flotilla::partition

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string_view>
 
+#include "server/partition/limits.h"
 #include "storage/base/ids.h"
 
 namespace flotilla::partition {
@@ -20,6 +21,10 @@ struct RecordView {
   std::optional<std::string_view> key;
   bool has_value = false;  // without one it deletes its key
   int64_t timestamp_ms = kNoTimestamp;
+
+  // False only of records from before a topic kept keys. Nothing replaces these, and they delete nothing.
+  bool indexable() const { return key && key->size() <= limits::kKeyBytesMax; }
+  bool deletes() const { return !has_value && indexable(); }
 };
 
 class RecordWalk {
@@ -33,5 +38,8 @@ class RecordWalk {
   std::string_view rest_;
   RecordView record_;
 };
+
+// Whether no record of the set has a value.
+bool OnlyDeletes(std::string_view set);
 
 }  // namespace flotilla::partition

@@ -73,7 +73,7 @@ void Retention::Begin() {
   marks_ = Landmarks({.end = machine.log_start(), .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
   // What was here before has no landmarks yet, and nobody has counted it.
   measured_ = machine.counted_from() <= machine.log_start();
-  if (machine.keys() != nullptr) {
+  if (machine.has_clean_state()) {
     const uint64_t bytes = FrontOf(machine.clean()).kept_bytes + machine.clean().new_bytes();
     bytes_before_ = bytes - std::min(bytes, machine.applied_bytes());
     return;
@@ -81,9 +81,28 @@ void Retention::Begin() {
   if (!measured_) marks_.Reach({machine.counted_from(), 0, machine.producers().time_ms(), now}, spacing());
 }
 
+// When the log is a plain one again, landmarks begin anew: the sizes of the old ones count records that were replaced.
+void Retention::FollowCleanState() {
+  const PartitionMachine& machine = context_.machine;
+  if (machine.clean().last()) {
+    // May wrap around: applied_bytes() is added again.
+    uncleaned_ = {.from = machine.clean().clean_point(), .bytes_before = machine.clean().new_bytes() - machine.applied_bytes()};
+    return;
+  }
+  if (!uncleaned_) return;
+  const MonotonicTime now = context_.around.clock.Now();
+  marks_ = Landmarks({.end = uncleaned_->from, .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
+  bytes_before_ = uncleaned_->bytes_before;
+  marks_.Reach({machine.high_watermark(), bytes_before_ + machine.applied_bytes(), machine.producers().time_ms(), now}, spacing());
+  measured_ = true;
+  oldest_seen_of_.reset();
+  uncleaned_.reset();
+}
+
 void Retention::Advance() {
   const PartitionMachine& machine = context_.machine;
   if (!begun_) Begin();
+  FollowCleanState();
   marks_.Trim(machine.log_start());
   if (front_ && front_->cleaning != machine.key_bounds().begin) {
     front_.reset();
@@ -93,7 +112,7 @@ void Retention::Advance() {
   if (marks_.empty()) Hurry();  // somebody has to look at the oldest record
   const Clock& clock = context_.around.clock;
   // Where keys are kept, a snapshot moves the end over records that stay, and that were never applied here as new ones.
-  const int64_t newest_ms = machine.keys() != nullptr ? machine.clean().time_ms() : machine.last_append_ms();
+  const int64_t newest_ms = machine.has_clean_state() ? machine.clean().time_ms() : machine.last_append_ms();
   const int64_t appended_ms = AppendedBehind(marks_.end(), newest_ms, clock.WallMillis());
   marks_.Reach({machine.high_watermark(), bytes_before_ + machine.applied_bytes(), appended_ms, clock.Now()}, spacing());
 }
@@ -124,11 +143,14 @@ RetentionTime Retention::now() const {
 void Retention::OnTick() {
   const MonotonicTime time = context_.around.clock.Now();
   if (busy_ || time < look_at_ || !begun_) return;
+  // The settings are meant for the log as it will be: a limit of size counts other records where keys are kept.
+  if (context_.KeyChangeDue()) return;
+  if (uncleaned_) Advance();
   look_at_ = time + interval();
   const raft::StateMachine::Leadership& leadership = context_.machine.leadership();
   const bool leads = leadership.role == raft::Role::kLeader && leadership.surely && context_.machine.fault().ok();
   if (!leads || context_.config.shelved) return;
-  if (context_.machine.keys() != nullptr) return LookAtFront();
+  if (context_.machine.has_clean_state()) return LookAtFront();
   if (marks_.empty()) return;
   if (oldest_seen_of_ != marks_.start().end || !measured_) {
     return Ask({.first = marks_.start().end, .end = marks_.marks().front().end, .entries = measured_ ? 1 : kLooks, .measure = !measured_});
@@ -205,7 +227,8 @@ Retention::Sights Retention::LookAt(const storage::LogReader& log, GroupId group
     const storage::Entry& entry = read->front();
     const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
     if (!header.ok()) continue;
-    sights.entries.push_back({.end = entry.header.end_offset(), .appended_ms = header->append_timestamp_ms, .share = bytes});
+    const double own = static_cast<double>(entry.payload.size() * looks) / static_cast<double>(entries);
+    sights.entries.push_back({.end = entry.header.end_offset(), .appended_ms = header->append_timestamp_ms, .share = bytes + own});
     bytes += static_cast<double>(entry.payload.size());  // stands for those up to the next one
   }
   for (Sight& sight : sights.entries) sight.share /= std::max(bytes, 1.0);
@@ -217,8 +240,9 @@ void Retention::OnSeen(const Look& look, const Sights& sights) {
   if (look.measure && !measured_) {
     measured_ = true;
     const uint64_t counted = marks_.bytes();
-    bytes_before_ = sights.log_bytes - std::min(sights.log_bytes, counted);
-    marks_.AddBefore(bytes_before_);
+    const uint64_t uncounted = sights.log_bytes - std::min(sights.log_bytes, counted);
+    bytes_before_ += uncounted;
+    marks_.AddBefore(uncounted);
   }
   const std::vector<Landmark>& marks = marks_.marks();
   const auto at = std::find_if(marks.begin(), marks.end(), [&look](const Landmark& mark) { return mark.end == look.end; });
@@ -274,7 +298,10 @@ void Retention::LookAtFront() {
   const PartitionConfig& config = context_.config;
   if (config.retention_ms < 0 && config.retention_bytes < 0 && machine.log_start() == Offset{}) return;
   // A trim that failed is decided anew.
-  if (!front_ || front_->gone_end > machine.log_start()) front_ = FrontOf(machine.clean());
+  const bool plain = machine.key_mode().off();
+  if (!front_ || front_->gone_end > machine.log_start() || (plain && front_->next >= front_->clean_point))
+    front_ = FrontOf(machine.clean());
+  front_->place = std::max(front_->place, machine.anchor() + 1);  // the log may have been cut before keys were kept
   const RetentionTime time = now();
   // Landmarks know what this replica has had for long enough. Their sizes count replaced records, and are of no use here.
   const Offset old_end = JudgeRetention(marks_, {.retention_ms = config.retention_ms}, time).log_start;
@@ -284,7 +311,8 @@ void Retention::LookAtFront() {
                        .log_start = std::max(machine.log_start(), old_end),
                        .doubtful_until_ms = time.doubtful_until_ms,
                        .old_until_ms = config.retention_ms < 0 ? kNoTimestamp : time.wall_ms - kClockToleranceMillis - config.retention_ms,
-                       .retention_bytes = config.retention_bytes};
+                       .retention_bytes = config.retention_bytes,
+                       .plain_bytes = plain ? std::optional(machine.clean().new_bytes()) : std::nullopt};
   busy_ = true;
   around.readers.Post(FrontJob{.seen = {.retention = this, .alive = alive_, .config = config, .last = rule.last, .front = *front_},
                                .rule = rule,
@@ -295,7 +323,8 @@ void Retention::LookAtFront() {
 void Retention::OnFront(const FrontSeen& seen) {
   busy_ = false;
   const PartitionConfig& config = context_.config;
-  const bool same_rule = seen.config.retention_ms == config.retention_ms && seen.config.retention_bytes == config.retention_bytes;
+  const bool same_rule = seen.config.retention_ms == config.retention_ms && seen.config.retention_bytes == config.retention_bytes &&
+                         seen.config.key_epoch == config.key_epoch;
   if (!seen.front.ok() || !same_rule || !context_.MayServe().ok()) return;
   const LogFront& front = *seen.front;
   if (front.cleaning == context_.machine.key_bounds().begin) front_ = front;

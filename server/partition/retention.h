@@ -79,6 +79,7 @@ class Retention final : private raft::ProposalSink {
   static Sights LookAt(const storage::LogReader& log, GroupId group, const Look& look);
 
   void Begin();
+  void FollowCleanState();
   Landmarks::Spacing spacing() const;
   Duration interval() const;
   RetentionTime now() const;
@@ -100,6 +101,12 @@ class Retention final : private raft::ProposalSink {
   bool busy_ = false;                     // a reader looks, or a trim is on its way
   MonotonicTime look_at_;
   std::optional<LogFront> front_;  // where keys are kept
+  // While there is a clean point: where it is, and `bytes_before_` for landmarks that would begin there.
+  struct Uncleaned {
+    Offset from;
+    uint64_t bytes_before = 0;
+  };
+  std::optional<Uncleaned> uncleaned_;
 };
 
 }  // namespace flotilla::partition

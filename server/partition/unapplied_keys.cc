@@ -12,17 +12,23 @@ bool UnappliedKeys::Read(const Context& context) {
     read_ = applied;
     keys_.clear();
   }
+  // Under a steady load the log's end is never all applied.
+  if (keys_.size() >= prune_at_) {
+    std::erase_if(keys_, [applied](const auto& row) { return row.second.index <= applied; });
+    prune_at_ = std::max(kPruneKeysMin, 2 * keys_.size());
+  }
   const LogIndex end = handle.end().last.index;
   while (read_ < end) {
     auto entries = handle.TailEntries(read_ + 1, end + 1, limits::kMiB);
     if (!entries) entries = context.around.log.ReadCached(context.around.group, read_ + 1, end + 1, {});
     if (!entries || entries->empty()) return false;
     for (const storage::Entry& entry : *entries) {
-      const auto note = [&](const RecordView& record, Offset offset) {
-        if (!record.key) return;
+      // Kept records change nothing about which one is the newest.
+      const Result<KeptBatch> batch = entry.header.record_count == 0 ? Result<KeptBatch>(KeptBatch()) : OpenEntry(entry);
+      if (!batch.ok()) return false;
+      ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {
         keys_[std::string(*record.key)] = {.index = entry.index(), .offset = offset, .deleted = !record.has_value};
-      };
-      if (!ForEachRecordOf(entry, note).ok()) return false;
+      });
       read_ = entry.index();
     }
   }
@@ -30,6 +36,7 @@ bool UnappliedKeys::Read(const Context& context) {
 }
 
 const KeyPlace* UnappliedKeys::Find(std::string_view key) const {
+  if (keys_.empty()) return nullptr;
   const auto found = keys_.find(std::string(key));
   return found == keys_.end() ? nullptr : &found->second;
 }

@@ -20,9 +20,12 @@ class UnappliedKeys {
   const KeyPlace* Find(std::string_view key) const;
 
  private:
+  static constexpr size_t kPruneKeysMin = 1024;
+
   Term term_;
   LogIndex read_;  // up to here
   std::unordered_map<std::string, KeyPlace> keys_;
+  size_t prune_at_ = kPruneKeysMin;
 };
 
 }  // namespace flotilla::partition

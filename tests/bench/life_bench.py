@@ -1,22 +1,24 @@
 """Measures cleaning, reading by key, and how fast trimmed records leave the disk, on one node.
 
-    /usr/bin/python3 tests/bench/life_bench.py BUILD_DIRECTORY [--keys 1000000] [--free-gb 10]
+    /usr/bin/python3 tests/bench/life_bench.py BUILD_DIRECTORY [--keys 1000000] [--rounds 5] [--free-gb 10]
 
-The node's data is under TMPDIR, which needs room for --free-gb and 2 GB more. Counters are read from /metrics, which is renewed once
-a second: use enough keys that a cleaning takes several.
+The node's data is under TMPDIR, which needs room for --free-gb and 2 GB more. Produce is measured for two seconds beside a
+cleaning: use enough keys that one takes so long. 0 keys, or 0 GB, leaves that part out.
 """
 import argparse
 import json
 import os
 import pathlib
 import random
+import statistics
 import sys
 import time
-from typing import Any
+from typing import Any, Iterable, Sequence
 
 PARSER = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 PARSER.add_argument("build", type=pathlib.Path)
 PARSER.add_argument("--keys", type=int, default=1_000_000)
+PARSER.add_argument("--rounds", type=int, default=5)
 PARSER.add_argument("--free-gb", type=float, default=10)
 OPTIONS = PARSER.parse_args()
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -53,42 +55,73 @@ def memory_mb(cluster: Cluster) -> float:
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
-def watch_cleaning(cluster: Cluster) -> tuple[float, float]:
-    """Until no more records are looked at: when the last one was, and the most memory."""
-    records, last_at, memory = 0.0, time.monotonic(), 0.0
-    while time.monotonic() - last_at < 2.5:
-        memory = max(memory, memory_mb(cluster))
-        if (now := metric(cluster, "flotilla_cleaning_records_total")) != records:
-            records, last_at = now, time.monotonic()
-        time.sleep(0.1)
-    return last_at, memory
+def counter(cluster: Cluster, name: str) -> float:
+    return float(metric(cluster, f"flotilla_{name}_total", "table"))
 
 
-def begin_cleaning(cluster: Cluster, kept_bytes: float) -> None:
+class Cleaning:
+    """The next cleaning of the table, as the node counts it."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.before = {name: counter(cluster, name) for name in ("cleanings", "cleaning_records", "cleaning_seconds")}
+        self.least_mb = self.most_mb = memory_mb(cluster)
+
+    def gained(self, name: str) -> float:
+        return counter(self.cluster, name) - self.before[name]
+
+    def ended(self) -> bool:
+        self.most_mb = max(self.most_mb, memory_mb(self.cluster))
+        time.sleep(0.2)
+        return self.gained("cleanings") > 0
+
+    def records_per_second(self) -> float:
+        wait_until("the cleaning ends", self.ended, timeout_s=600)
+        return self.gained("cleaning_records") / self.gained("cleaning_seconds")
+
+
+def put_keys(cluster: Cluster, numbers: Iterable[int]) -> None:
+    put(cluster, "".join(f"{key_of(number)}={VALUE}\n" for number in numbers))
+
+
+def begin_cleaning(cluster: Cluster) -> Cleaning:
     """Overwrites one key until as much is new as was kept."""
-    missing = kept_bytes - metric(cluster, "flotilla_partition_uncleaned_bytes")
-    put(cluster, f"filler={'x' * FILLER_BYTES}\n" * (int(missing / FILLER_BYTES) + 4))
+    time.sleep(1.1)  # metrics are renewed once a second
+    cleaning = Cleaning(cluster)
+    table_bytes = OPTIONS.keys * (len(VALUE) + 16) + FILLER_BYTES  # with key and framing
+    missing = table_bytes - metric(cluster, "flotilla_partition_uncleaned_bytes", "table")
+    put(cluster, f"filler={'x' * FILLER_BYTES}\n" * (int(missing / FILLER_BYTES) + 2))
+    return cleaning
+
+
+def show_median(what: str, figures: Sequence[float], form: str) -> None:
+    show(what, f"{statistics.median(figures):{form}} ({min(figures):{form}} to {max(figures):{form}})")
+
+
+def measure_change(cluster: Cluster) -> None:
+    put_keys(cluster, range(OPTIONS.keys))
+    cleaning = Cleaning(cluster)
+    flotilla(cluster, "topic", "alter", "table", "--set", "cleanup=compact", "--yes")
+    show("a log becomes a table, records/s", f"{cleaning.records_per_second():,.0f}, with {cleaning.most_mb - cleaning.least_mb:.0f} MB")
 
 
 def measure_cleaning(cluster: Cluster) -> None:
-    put(cluster, "".join(f"{key_of(number)}={VALUE}\n" for number in range(OPTIONS.keys)))
-    watch_cleaning(cluster)
-    table_bytes = OPTIONS.keys * (len(VALUE) + 24)  # with key, time and framing
-    begin_cleaning(cluster, table_bytes)  # so that the next cleanings are about all keys
-    watch_cleaning(cluster)
-
-    records, memory = metric(cluster, "flotilla_cleaning_records_total"), memory_mb(cluster)
-    begin_cleaning(cluster, table_bytes)
-    began = time.monotonic()
-    ended, most = watch_cleaning(cluster)
-    records = metric(cluster, "flotilla_cleaning_records_total") - records
-    show("cleaning", f"{records / (ended - began):,.0f} records/s ({records:,.0f} in {ended - began:.1f} s)")
-    show("memory above what the node had", f"{most - memory:.0f} MB")
-
-    alone = perf(cluster, "other", "--seconds", "2")["records"]
-    begin_cleaning(cluster, table_bytes)
-    show("produce while cleaning, of what it is alone", f"{perf(cluster, 'other', '--seconds', '2')['records'] / alone:.2f}")
-    watch_cleaning(cluster)
+    rates, memories, shares, busy_rates = [], [], [], []
+    for _ in range(OPTIONS.rounds):
+        cleaning = begin_cleaning(cluster)
+        rates.append(cleaning.records_per_second())
+        memories.append(cleaning.most_mb - cleaning.least_mb)
+        alone = perf(cluster, "other", "--seconds", "2")["records"]
+        cleaning = begin_cleaning(cluster)
+        time.sleep(0.25)  # it begins within half a second
+        shares.append(perf(cluster, "other", "--seconds", "2")["records"] / alone)
+        busy_rates.append(cleaning.records_per_second())
+    show_median("cleaning where all stay, records/s", rates, ",.0f")
+    show_median("memory above what the node had, MB", memories, ".0f")
+    show_median("produce while cleaning, of what it is alone", shares, ".2f")
+    show_median("cleaning meanwhile, records/s", busy_rates, ",.0f")
+    put_keys(cluster, random.choices(range(OPTIONS.keys), k=OPTIONS.keys * 9 // 10))
+    show("cleaning where half go, records/s", f"{begin_cleaning(cluster).records_per_second():,.0f}")
 
 
 def measure_lookups(cluster: Cluster, keys_per_call: int) -> None:
@@ -109,12 +142,14 @@ def measure_gaps(cluster: Cluster) -> None:
     lines = "".join(f"{key_of(number)}={VALUE}\nsame=\n" for number in range(20_000))
     flotilla(cluster, "produce", "gaps", "--key-delimiter", "=", stdin=lines)
     wait_until("it is cleaned", lambda: metric(cluster, "flotilla_cleanings_total", "gaps"))
-    for topic, what in (("table", "without gaps"), ("gaps", "with a gap behind each")):
-        fetched = cluster.nodes[0].client.fetch(topic, max_bytes=100_000)
+    for topic, brief, what in (("table", False, "without gaps"), ("gaps", False, "a gap behind each"), ("gaps", True, "the same, brief")):
+        request = consume_pb2.FetchRequest(partitions=[{"topic": {"name": topic}}], max_bytes=100_000, brief_batches=brief)
+        fetched = cluster.nodes[0].client.consume.Fetch(request, timeout=30).partitions[0]
         show(f"a record on the wire, {what}", f"{fetched.ByteSize() / sum(batch.record_count for batch in fetched.batches):.0f} B")
 
 
-def measure_freeing(cluster: Cluster) -> None:
+def free_once(cluster: Cluster) -> tuple[float, float, float]:
+    """How long it takes, and the p99 of another topic before and meanwhile."""
     node = cluster.nodes[0]
     flotilla(cluster, "topic", "create", "large", "-p", "4")
     for _ in range(10):  # a command has two minutes
@@ -127,21 +162,36 @@ def measure_freeing(cluster: Cluster) -> None:
     flotilla(cluster, "topic", "alter", "large", "--retention", "1s")
     during = perf(cluster, "other", *steady)
     wait_until("the room is free", lambda: disk_bytes(node) < goal + during["bytes"], timeout_s=90)
-    show(f"97 % of {OPTIONS.free_gb:g} GB are free within", f"{time.monotonic() - began:.0f} s")
-    show("p99 of another topic, before and meanwhile", f"{before['latency_ms']['p99']:.1f} ms, {during['latency_ms']['p99']:.1f} ms")
+    seconds = time.monotonic() - began
+    flotilla(cluster, "topic", "delete", "large", "--now", "--yes")
+    return seconds, before["latency_ms"]["p99"], during["latency_ms"]["p99"]
+
+
+def measure_freeing(cluster: Cluster) -> None:
+    seconds, before, during = zip(*(free_once(cluster) for _ in range(OPTIONS.rounds)))
+    show_median(f"97 % of {OPTIONS.free_gb:g} GB are free within, s", seconds, ".0f")
+    show_median("p99 of another topic before, ms", before, ".1f")
+    show_median("p99 of another topic meanwhile, ms", during, ".1f")
+
+
+def measure_keys(cluster: Cluster) -> None:
+    flotilla(cluster, "topic", "create", "table", "-p", "1")
+    measure_change(cluster)
+    measure_gaps(cluster)
+    measure_cleaning(cluster)
+    measure_lookups(cluster, 1)
+    measure_lookups(cluster, 100)
 
 
 def main() -> None:
-    with Cluster(1) as cluster:
-        flotilla(cluster, "topic", "create", "table", "-p", "1", "--set", "cleanup=compact")
-        flotilla(cluster, "topic", "create", "other", "-p", "1")
-        measure_cleaning(cluster)
-        measure_lookups(cluster, 1)
-        measure_lookups(cluster, 100)
-        measure_gaps(cluster)
-    with Cluster(1) as cluster:
-        flotilla(cluster, "topic", "create", "other", "-p", "1")
-        measure_freeing(cluster)
+    for wanted, measure in ((OPTIONS.keys, measure_keys), (OPTIONS.free_gb, measure_freeing)):
+        if not wanted:
+            continue
+        with Cluster(1) as cluster:
+            flotilla(cluster, "topic", "create", "other", "-p", "1")
+            measure(cluster)
+            flotilla(cluster, "topic", "delete", "other", "--now", "--yes")
+            wait_until("the room is free", lambda: disk_bytes(cluster.nodes[0]) < 1e9, timeout_s=90)
 
 
 if __name__ == "__main__":

@@ -10,7 +10,8 @@ import grpc
 from brokers import error_of
 from calls import TIMEOUT_S, failing, text_of
 from flotilla.v1 import admin_pb2, consume_pb2, produce_pb2, records_pb2
-from nodes import cli
+from looks import flotilla, metric
+from nodes import cli, wait_until
 from scene import ClusterTest, main
 
 
@@ -125,10 +126,6 @@ class KeysTest(ClusterTest):
         with failing() as failure:
             self.client.admin.AddPartitions(admin_pb2.AddPartitionsRequest(topic=ref, partition_count=5), timeout=TIMEOUT_S)
         self.assert_error(failure.error, "INVALID_ARGUMENT", "keys would move")
-        change = admin_pb2.UpdateConfigRequest(resource={"topic": ref}, set_values={"cleanup": "delete"})
-        with failing() as failure:
-            self.client.admin.UpdateConfig(change, timeout=TIMEOUT_S)
-        self.assert_error(failure.error, "INVALID_ARGUMENT", "create another one")
         self.topic += "-plain"
         self.create_topic()
         self.assert_error(self.put(b"k", b"1", expected_key_absent=True).error, "UNSUPPORTED", "cleanup compact")
@@ -147,6 +144,59 @@ class KeysTest(ClusterTest):
         self.assertIn("TOPIC_NOT_FOUND", self.flotilla("get", "nothing-" + self.topic, "x", code=4).stderr)
         self.assertEqual(self.flotilla("scan", self.topic).stdout, "color\tblue\nsize\t7\n")
         self.assertEqual(self.flotilla("scan", self.topic, "--prefix", "s", "-f", "%k\\n").stdout, "size\n")
+
+    # --- changing what a topic keeps
+
+    def alter(self, setting, *more, code=0):
+        return self.flotilla("topic", "alter", self.topic, "--set", setting, *more, code=code).stderr
+
+    def test_a_log_becomes_a_table_and_a_log_again(self):
+        self.create_topic(3)
+        for value in (b"1", b"2"):
+            self.assert_written(self.put(b"abc", value))
+        self.assert_written(self.put(None, b"without a key", partition=0))
+        self.assert_written(self.put(b"abc", b"astray", partition=1))
+        self.assertIn("Older ones go for good", self.alter("cleanup=compact", "--dry-run"))
+        self.assertRegex(self.alter("cleanup=compact", code=2), "(?s)another partition than its own.*add --yes")
+        self.assertIn("UNSUPPORTED", self.flotilla("get", self.topic, "abc", code=1).stderr)
+
+        self.alter("cleanup=compact", "--yes")
+        wait_until("it is cleaned", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic) == 3)
+        self.assertEqual(self.scan(), {b"abc": b"2"})
+        self.assert_written(self.put(b"abc", b"3", expected_key_offset=1))
+
+        self.assertIn("Every record stays", self.alter("cleanup=delete", "--yes"))
+        self.flotilla("topic", "add-partitions", self.topic, "4")
+        wait_until("it takes records without a key", lambda: not self.put(None, b"new", partition=3).HasField("error"))
+        values = [record.value for records in self.client.read(self.topic).values() for _, record in records]
+        self.assertCountEqual(values, [b"2", b"without a key", b"astray", b"3", b"new"])
+
+    def test_the_leader_is_killed_while_a_compressed_log_becomes_a_table(self):
+        self.create_topic(1, config={"compression": "zstd"})
+        lines = "".join(f"{number % 30_000}={number:0100}\n" for number in range(150_000))
+        flotilla(self.cluster, "produce", self.topic, "--key-delimiter", "=", stdin=lines)
+        leader = self.cluster.leader_of(self.topic)
+        self.alter("cleanup=compact", "--yes")
+        time.sleep(0.25)
+        leader.kill()
+        self.cluster.heal()
+        wait_until("it is cleaned", lambda: self.client.fetch(self.topic).batches[0].base_offset == 120_000, timeout_s=60)
+        expected = {b"%d" % (number % 30_000): b"%0100d" % number for number in range(120_000, 150_000)}
+        self.assertTrue(self.scan(page_size=10_000) == self.table() == expected)
+        self.assert_written(self.put(b"7", b"x" * 1000, expected_key_offset=120_007))
+
+    def test_brief_batches_hold_the_same_records_in_fewer_bytes(self):
+        self.create_table()
+        self.assert_written(self.put(b"k", b"1"))
+        ref = {"name": self.topic}
+        whole = self.client.fetch(self.topic).batches[0]
+        for node in self.nodes:
+            consume = node.client.consume
+            fetched = consume.Fetch(consume_pb2.FetchRequest(partitions=[{"topic": ref}], brief_batches=True), timeout=TIMEOUT_S)
+            request = consume_pb2.SubscribeRequest(topics=[{"topic": ref}], until_end=True, brief_batches=True)
+            streamed = [batch for event in consume.Subscribe(request, timeout=TIMEOUT_S) for batch in event.batches.batches]
+            brief = records_pb2.RecordBatch(record_count=1, append_timestamp_ms=whole.append_timestamp_ms, records=whole.records)
+            self.assertEqual([*fetched.partitions[0].batches, *streamed], [brief, brief])
 
     # --- cleaning
 

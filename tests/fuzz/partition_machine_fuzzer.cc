@@ -94,7 +94,7 @@ FLOTILLA_FUZZ(input) {
     end = storage::AnchorAfter(entry.header);
     machine.Apply({&entry, 1}, &rows);
   }
-  for (const storage::StateWrite& row : rows) CHECK(DecodeCheckpoint(row.value.view(), {}).ok());
+  for (const storage::StateWrite& row : rows) CHECK(row.key != "checkpoint" || DecodeCheckpoint(row.value.view(), {}).ok());
   if (machine.fault().ok()) CHECK_LE(machine.log_start(), std::max(machine.high_watermark(), machine.log_start()));
   CheckTravels(machine, end);
 }

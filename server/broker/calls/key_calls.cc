@@ -94,6 +94,14 @@ v1::StoredRecord StoredOf(const partition::KeyedRecord& record, uint32_t partiti
   return stored;
 }
 
+// Before a topic kept keys, a key could be written into any partition. Scan shows what Lookup finds: the record in the key's own.
+void DropStrays(const metadata::Topic& topic, std::vector<std::optional<v1::StoredRecord>>* records) {
+  const auto partitions = static_cast<int32_t>(topic.partitions.size());
+  std::erase_if(*records, [partitions](const std::optional<v1::StoredRecord>& stored) {
+    return stored && PartitionForKey(stored->record().key(), partitions) != stored->partition();
+  });
+}
+
 }  // namespace
 
 KeyCalls::KeyCalls(const MemberContext& member, LeaderWaits& waits) : member_(member), waits_(waits) {
@@ -119,8 +127,7 @@ Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref) {
   if (!metadata::KeepsKeys(**topic)) {
     return Refuse(Refusal::kUnsupported,
                   "topic " + Quoted((*topic)->name) +
-                      " does not keep the newest record of each key; create one that does: flotilla topic create NAME "
-                      "--set cleanup=compact")
+                      " does not keep the newest record of each key; to change that: flotilla topic alter NAME --set cleanup=compact")
         .With("topic", (*topic)->name);
   }
   const Caller* caller = member_.board.CallerOf(id);
@@ -310,6 +317,9 @@ void KeyCalls::OnKeys(uint64_t token, partition::KeyAnswer answer) {
     for (const std::optional<partition::KeyedRecord>& record : answer->records) {
       out.records.push_back(record ? std::optional(StoredOf(*record, part->second.partition)) : std::nullopt);
     }
+    const Call& call = calls_.at(part->second.call);
+    if (const metadata::Topic* topic = member_.image().FindTopic(call.topic); topic != nullptr && call.scan)
+      DropStrays(*topic, &out.records);
     OnAnswer(token, std::move(out));
   });
 }

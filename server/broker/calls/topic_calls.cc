@@ -11,6 +11,7 @@
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/keyed_topics.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -244,14 +245,20 @@ void TopicCalls::UpdateConfig(uint64_t id, const v1::UpdateConfigRequest& reques
   change.set.insert(request.set_values().begin(), request.set_values().end());
   change.reset.assign(request.unset_names().begin(), request.unset_names().end());
   if (request.has_expected_version()) change.expected_version = request.expected_version();
-  decisions_.Submit(change, [this, id, resource = request.resource()](const metadata::Answer& answer) {
+  std::vector<std::string> consequences;
+  if (const Result<const metadata::Topic*> topic = FindTopic(request.resource().topic(), member_.image()); topic.ok()) {
+    consequences = metadata::CleanupConsequences(change.set, change.reset, **topic, member_.image());
+  }
+  decisions_.Submit(change, [this, id, resource = request.resource(), consequences](const metadata::Answer& answer) {
     if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-    AnswerConfig(id, resource, answer.version);
+    AnswerConfig(id, resource, answer.version, consequences);
   });
 }
 
-void TopicCalls::AnswerConfig(uint64_t id, const v1::ConfigResource& resource, LogIndex version) {
+void TopicCalls::AnswerConfig(uint64_t id, const v1::ConfigResource& resource, LogIndex version,
+                              const std::vector<std::string>& consequences) {
   v1::UpdateConfigResponse response;
+  response.mutable_consequences()->Add(consequences.begin(), consequences.end());
   const metadata::Image& image = member_.image();
   const metadata::Topic* topic = nullptr;
   if (resource.has_topic()) {

@@ -52,6 +52,9 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.timestamp_type = EffectiveSetting(image, topic, "timestamp_type").value == "append" ? partition::TimestampType::kAppendTime
                                                                                              : partition::TimestampType::kCreateTime;
   config.keeps_keys = metadata::KeepsKeys(topic);
+  config.key_epoch = topic.key_epoch;
+  config.rows_stay = image.feature_level() >= metadata::kChangingKeysLevel;
+  config.compression = partition::CodecNamed(EffectiveSetting(image, topic, "compression").value);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.shelved = topic.shelved.has_value();
   if (topic.topic_namespace == metadata::kSystemNamespace && topic.name == metadata::kAuditTopic) {

@@ -256,7 +256,7 @@ class SubscribeCall final : public RecordStreamCall<v1::SubscribeResponse, Encod
  private:
   Status Accept(const grpc::ByteBuffer& request) override {
     FLOTILLA_RETURN_IF_ERROR(Parse(edge_, request, &request_));
-    reader_ = ReaderOf(request_.accepted_codecs(), request_.receive_bytes_max());
+    reader_ = ReaderOfRequest(request_);
     return {};
   }
   std::unique_ptr<broker::EventStream> Open() override { return edge_.api.Subscribe(request_, caller_, *this); }
@@ -284,7 +284,7 @@ class ConsumeCall final : public RecordStreamCall<v1::ConsumeResponse, EncodeCon
   bool HasFurther() const override { return true; }
   Status Accept(const grpc::ByteBuffer& request) override {
     FLOTILLA_RETURN_IF_ERROR(Parse(edge_, request, &first_));
-    reader_ = ReaderOf(first_.start().accepted_codecs(), first_.start().receive_bytes_max());
+    reader_ = ReaderOfRequest(first_.start());
     return {};
   }
   std::unique_ptr<broker::EventStream> Open() override {

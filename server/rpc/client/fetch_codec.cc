@@ -25,6 +25,10 @@ struct EncodedBatch {
   const partition::FetchedBatch& batch;
 };
 
+struct BriefBatch {
+  const partition::FetchedBatch& batch;
+};
+
 struct EncodedSubscribeBatches {
   EncodedPartition partition;
 };
@@ -56,6 +60,20 @@ void Put(Out& out, const EncodedBatch& encoded) {
   out.Payload(compressed ? 16 : 15, batch.records);
 }
 
+// RawRecordBatch, with what is needed to read its records.
+template <typename Out>
+void Put(Out& out, const BriefBatch& brief) {
+  const partition::BatchHeader& header = brief.batch.header;
+  const bool compressed = header.codec != partition::Codec::kNone;
+  out.Varint(1, brief.batch.base_offset.value());
+  out.Varint(3, static_cast<uint64_t>(header.append_timestamp_ms));
+  if (header.timestamp_type != partition::TimestampType::kCreateTime) out.Varint(4, static_cast<uint64_t>(header.timestamp_type));
+  if (compressed) out.Varint(5, static_cast<uint64_t>(header.codec));
+  out.Varint(6, brief.batch.record_count);
+  out.Varint(7, header.uncompressed_bytes);
+  out.Payload(compressed ? 16 : 15, brief.batch.records);
+}
+
 // RawFetchedPartition.
 template <typename Out>
 void Put(Out& out, const EncodedPartition& encoded) {
@@ -64,7 +82,13 @@ void Put(Out& out, const EncodedPartition& encoded) {
   out.Varint(2, static_cast<uint64_t>(int64_t{fetched.partition}));
   out.Payload(3, encoded.error);
   out.Varint(4, fetched.start_offset.value());
-  for (const partition::FetchedBatch& batch : fetched.batches) out.Message(5, EncodedBatch{batch});
+  for (const partition::FetchedBatch& batch : fetched.batches) {
+    if (fetched.brief_batches) {
+      out.Message(5, BriefBatch{batch});
+    } else {
+      out.Message(5, EncodedBatch{batch});
+    }
+  }
   out.Varint(6, fetched.next_offset.value());
   out.Varint(7, fetched.log_start_offset.value());
   out.Varint(8, fetched.high_watermark.value());

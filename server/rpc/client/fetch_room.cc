@@ -39,6 +39,7 @@ MessageRoom::MessageRoom(const Reader& reader, const Limits& limits, Tools tools
 
 Result<MessageRoom::Left> MessageRoom::Fill(size_t bytes_max, broker::FetchedPartition* fetched) {
   std::vector<partition::FetchedBatch> batches = std::exchange(fetched->batches, {});
+  fetched->brief_batches = reader_.brief_batches;
   Place place{.fetched = fetched,
               .name = fetched->topic.topic_id() + fetched->topic.name() + "/" + std::to_string(fetched->partition),
               .at = fetched->start_offset,

@@ -23,9 +23,16 @@ namespace flotilla::rpc::client {
 struct Reader {
   partition::CodecSet codecs;
   size_t receive_bytes_max = 0;  // of one message; 0: not told
+  bool brief_batches = false;
 };
 // `receive_bytes_max` is not negative.
 Reader ReaderOf(const google::protobuf::RepeatedField<int>& accepted_codecs, int32_t receive_bytes_max);
+template <typename Request>
+Reader ReaderOfRequest(const Request& request) {
+  Reader reader = ReaderOf(request.accepted_codecs(), request.receive_bytes_max());
+  reader.brief_batches = request.brief_batches();
+  return reader;
+}
 
 class MessageRoom {
  public:

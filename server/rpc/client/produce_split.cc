@@ -108,18 +108,18 @@ struct Compression {
 Compression CompressionOf(const metadata::Topic& topic, const metadata::Image& image) {
   const std::string name = metadata::EffectiveSetting(image, topic, "compression").value;
   if (name == "none") return {};
-  return {.codec = name == "lz4" ? partition::Codec::kLz4 : partition::Codec::kZstd,
+  return {.codec = partition::CodecNamed(name),
           .batch_bytes_max = static_cast<size_t>(metadata::IntegerOf(metadata::EffectiveSetting(image, topic, "batch_bytes_max")))};
 }
 
 // --- Topics that keep the newest record of each key
 
-// As it will be stored: whoever cleans the partition looks at each record.
+// Its keys have to be checked, and the topic says how it is stored.
 Result<PreparedBatch> WithoutCodec(PreparedBatch batch, partition::Decompressor& decompressor) {
   if (batch.codec == partition::Codec::kNone) return batch;
   if (batch.uncompressed_bytes > partition::kBatchRecordsBytesMax) {
     return Status(Reason::kLimitExceeded, "a batch of " + std::to_string(batch.uncompressed_bytes) +
-                                              " bytes uncompressed, as a topic that keeps keys stores it; the limit is " +
+                                              " bytes uncompressed, as a topic that keeps keys reads it; the limit is " +
                                               std::to_string(partition::kBatchRecordsBytesMax) + ", send fewer records at a time")
         .With("value", batch.uncompressed_bytes)
         .With("limit", partition::kBatchRecordsBytesMax);
@@ -213,6 +213,8 @@ broker::ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& targe
   }
   for (ProducePart& part : split.parts) {
     if (part.batch.records.size() > target.compression.batch_bytes_max) continue;
+    // The leader looks into these before it takes them: for the condition, and because deletions may use a full disk's reserve.
+    if (part.key_condition || (metadata::KeepsKeys(target.topic) && partition::OnlyDeletes(part.batch.records.view()))) continue;
     part.batch = partition::CompressBatch(std::move(part.batch), target.compression.codec, compressor_);
   }
   return split;

@@ -221,7 +221,7 @@ class FetchCall final : public UnaryCall {
   Status Take(const grpc::ByteBuffer& request) override {
     FLOTILLA_RETURN_IF_ERROR(Parse(edge_, request, &request_));
     caller_ = CallerOf(edge_, context(), *visit_);
-    reader_ = ReaderOf(request_.accepted_codecs(), request_.receive_bytes_max());
+    reader_ = ReaderOfRequest(request_);
     if (request_.max_bytes() >= 0) {
       const auto wanted = request_.max_bytes() == 0 ? broker::limits::kFetchBytesDefault : static_cast<size_t>(request_.max_bytes());
       max_bytes_ = edge_.FetchBytesMax(std::min(wanted, broker::limits::kFetchBytesMax));

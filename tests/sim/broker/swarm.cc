@@ -126,6 +126,8 @@ void MakeTables(uint64_t seed, Swarm* swarm) {
   swarm->partition.clean_bytes = seed % 3 == 0 ? 1 : seed % 3 == 1 ? 500 : 5000;
   swarm->partition.clean_step_records = 1 + seed % 7;
   swarm->partition.clean_pause_ms = seed % 5 == 0 ? 60'000 : 1000;
+  swarm->partition.kept_entry_bytes = 1 + seed % 11 * 100;
+  swarm->partition.census_offsets_max = 2 + seed % 13;
 }
 
 // Clocks jump on one machine alone then (Nemesis): the majority is right.

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "flotilla/v1/admin.pb.h"
+#include "proto/partitioner.h"
 
 namespace flotilla::sim::broker {
 namespace {
@@ -19,6 +20,7 @@ std::string NameOf(uint64_t key) { return "key-" + std::to_string(key); }
 void TableKeeper::Start() {
   for (uint64_t i = 0; i < kKeys; ++i) keys_[NameOf(i)];
   partitions_ = static_cast<int32_t>(1 + random_.Below(2));
+  alters_ = random_.OneIn(2);
   CreateTopic();
 }
 
@@ -53,6 +55,7 @@ void TableKeeper::CreateTopic() {
 
 void TableKeeper::Work() {
   if (stopped_) return Settle();
+  if (alters_ && random_.OneIn(50)) AlterAnything();
   if (stream_ == 0) stream_ = world_.connections().OpenProduce(place_, AnyMachine(), *this);
   const std::string name = NameOf(random_.Below(kKeys));
   Key& key = keys_.at(name);
@@ -70,6 +73,29 @@ void TableKeeper::Work() {
   world_.events().After(About(20 * kMillisecond), [this] { Work(); });
 }
 
+void TableKeeper::AlterAnything() {
+  if (random_.OneIn(4)) return Alter("compression", random_.OneIn(3) ? "none" : random_.OneIn(2) ? "lz4" : "zstd");
+  Alter("cleanup", random_.OneIn(2) ? "delete" : random_.OneIn(2) ? "compact" : "delete,compact");
+}
+
+void TableKeeper::Alter(const std::string& name, const std::string& value) {
+  v1::UpdateConfigRequest request;
+  request.mutable_resource()->mutable_topic()->set_topic_id(topic_);
+  (*request.mutable_set_values())[name] = value;
+  world_.Tell(place_, "sets ", name, '=', value);
+  world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.AdminService/UpdateConfig", request.SerializeAsString(), kTimeout,
+                            [this, name](const CallOutcome& outcome) {
+                              if (outcome.ok())
+                                world_.tally().Add(name == "cleanup" ? "cleanup of a table set" : "compression of a table set");
+                            });
+}
+
+bool TableKeeper::IsWithoutKeys(const v1::Error& error) {
+  if (!alters_ || error.reason() != v1::ERROR_REASON_UNSUPPORTED) return false;
+  if (stopped_) Alter("cleanup", "compact");
+  return true;
+}
+
 // On the condition that the key is as it was seen last.
 void TableKeeper::Change(const std::string& name, Key& key, bool may_delete) {
   if (stream_ == 0) return;
@@ -83,7 +109,11 @@ void TableKeeper::Change(const std::string& name, Key& key, bool may_delete) {
   v1::Record& record = *item.mutable_batch()->mutable_records()->add_records();
   record.set_key(name);
   if (!key.deletes) record.set_value(std::to_string(key.writing) + '|' + std::string(random_.Below(100), 'x'));
-  if (key.absent) {
+  if (alters_ && !stopped_ && key.maybe.empty() && key.may_come.empty() && random_.OneIn(2)) {
+    // The stronger condition that nothing at all was written since: it needs no keys.
+    item.set_partition(PartitionForKey(name, partitions_));
+    item.set_expected_next_offset(std::max(ends_[item.partition()], often_.next[item.partition()]));
+  } else if (key.absent) {
     item.set_expected_key_absent(true);
   } else {
     item.set_expected_key_offset(key.offset);
@@ -115,6 +145,7 @@ void TableKeeper::OnAnswer(uint64_t stream, v1::ProduceStreamResponse answer) {
     world_.tally().Add("key changed on a condition");
     key.value = key.deletes ? 0 : value;
     key.offset = result->placements(0).base_offset();
+    ends_[result->placements(0).partition()] = key.offset + 1;
     key.maybe.clear();
     return;
   }
@@ -124,6 +155,7 @@ void TableKeeper::OnAnswer(uint64_t stream, v1::ProduceStreamResponse answer) {
     const bool exists = placement.has_current();
     return Learn(name, exists ? NumberIn(placement.current().record()) : 0, exists ? placement.current().offset() : -1, "KEY_CHANGED");
   }
+  if (error->reason() == v1::ERROR_REASON_OFFSET_MISMATCH || IsWithoutKeys(*error)) return;
   if (error->retry() == v1::RETRY_SAFE) {
     // The node may be one that is in no cluster: the next stream goes to any.
     if (sent_.empty() && random_.OneIn(4)) world_.connections().Close(std::exchange(stream_, 0));
@@ -287,7 +319,7 @@ void TableKeeper::Scan(const std::string& token, std::map<std::string, uint64_t>
                             [this, token, found](const CallOutcome& outcome) {
                               v1::ScanResponse response;
                               if (!outcome.ok() || !response.ParseFromString(outcome.response)) {
-                                if (outcome.error && outcome.error->retry() == v1::RETRY_NEVER) {
+                                if (outcome.error && outcome.error->retry() == v1::RETRY_NEVER && !IsWithoutKeys(*outcome.error)) {
                                   world_.verdict().Violated("keys can be listed", outcome.ToString());
                                 }
                                 world_.events().After(About(kAgainAfter), [this, token, found] { Scan(token, found); });

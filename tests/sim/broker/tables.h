@@ -2,6 +2,8 @@
 // are as it saw them, looks them up, lists them, and follows the topic as a reader. Nobody else writes there, so it knows what must be.
 //
 // Of a change without an answer it does not know whether it was done; whoever says what a key has must say one of what is possible.
+//
+// Some change the settings of their topic again and again, and go on writing while it does not keep keys.
 #pragma once
 
 #include <cstdint>
@@ -45,6 +47,10 @@ class TableKeeper final : public Client, private ProduceListener {
 
   void CreateTopic();
   void Work();
+  void Alter(const std::string& name, const std::string& value);
+  void AlterAnything();
+  // Whether the error says that the topic does not keep keys, and this client has asked for that. In the end it asks for keys again.
+  bool IsWithoutKeys(const v1::Error& error);
   void Change(const std::string& name, Key& key, bool may_delete);
   void Lookup(const std::string& name);
   // Somebody says that this is what the key has.
@@ -60,6 +66,8 @@ class TableKeeper final : public Client, private ProduceListener {
 
   std::string topic_;  // its id
   int32_t partitions_ = 1;
+  bool alters_ = false;
+  std::map<int32_t, int64_t> ends_;  // of partitions, as acknowledgements have shown them
   std::map<std::string, Key> keys_;
   uint64_t next_value_ = 1;
   std::map<int64_t, std::string> sent_;  // by correlation

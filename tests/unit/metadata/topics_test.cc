@@ -298,19 +298,26 @@ TEST(ConfigSchemaTest, EveryDefaultIsAValueOfItsKey) {
 
 // --- topics that keep the newest record of each key
 
-TEST_F(TopicsTest, WhatATopicKeepsIsChosenOnce) {
-  scene_.Create("prices", {.partitions = 2, .configs = {{"cleanup", "compact"}}});
-  scene_.Create("orders", {.partitions = 2});
-  EXPECT_TRUE(KeepsKeys(scene_.topic("prices")));
-  EXPECT_FALSE(KeepsKeys(scene_.topic("orders")));
-  const auto change = [&](const char* topic, const char* cleanup) {
-    return TextOf(Change({.topic = TopicSelector{.name = topic}, .set = {{"cleanup", cleanup}}}));
+TEST_F(TopicsTest, EachTimeThatATopicBeginsOrCeasesToKeepKeysIsCounted) {
+  scene_.Create("prices", {.partitions = 2});
+  const auto epoch_with = [&](const char* cleanup) {
+    EXPECT_TRUE(Change({.topic = TopicSelector{.name = "prices"}, .set = {{"cleanup", cleanup}}}).ok());
+    return scene_.topic("prices").key_epoch;
   };
-  EXPECT_THAT(change("prices", "delete"), HasSubstr("keeps keys, and that stays"));
-  EXPECT_THAT(change("orders", "compact"), HasSubstr("create another one with --set cleanup=compact and copy the records"));
-  EXPECT_TRUE(Change({.topic = TopicSelector{.name = "orders"}, .set = {{"cleanup", "delete"}}}).ok()) << "as it is";
-  EXPECT_EQ(ReasonOf(Change({.topic = TopicSelector{.name = "prices"}, .reset = {"cleanup"}})), "INVALID_ARGUMENT");
-  EXPECT_TRUE(Change({.topic = TopicSelector{.name = "prices"}, .set = {{"tombstone_retention_ms", "5"}}}).ok());
+  EXPECT_EQ(epoch_with("delete"), 0u);
+  EXPECT_EQ(epoch_with("compact"), 1u);
+  EXPECT_EQ(epoch_with("delete,compact"), 1u);
+  ASSERT_TRUE(Change({.topic = TopicSelector{.name = "prices"}, .reset = {"cleanup"}}).ok());
+  EXPECT_FALSE(KeepsKeys(scene_.topic("prices")));
+  EXPECT_EQ(scene_.topic("prices").key_epoch, 2u);
+}
+
+TEST_F(TopicsTest, PeopleHearBeforeThatTheClustersRetentionWillReachTheirKeys) {
+  ASSERT_TRUE(Change({.set = {{"topic.retention_ms", "60000"}}}).ok());
+  scene_.Create("prices", {.partitions = 1, .configs = {{"cleanup", "compact"}}});
+  const Topic& topic = scene_.topic("prices");
+  EXPECT_THAT(CleanupConsequences({}, {"cleanup"}, topic, scene_.image()), testing::Contains(HasSubstr("go by retention_ms=60000")));
+  EXPECT_TRUE(CleanupConsequences({{"cleanup", "compact"}}, {}, topic, scene_.image()).empty());
 }
 
 TEST_F(TopicsTest, WhatKeepsTheNewestOfEachKeyKeepsItHoweverOld) {

@@ -13,158 +13,13 @@
 #include "server/partition/cleaner.h"
 #include "server/partition/record_walk.h"
 #include "storage/base/random.h"
-#include "tests/unit/partition/partition_cluster.h"
+#include "tests/unit/partition/keys_scene.h"
 
-namespace flotilla::partition {
+namespace flotilla::partition::keys_scene {
 namespace {
 
 using testing::ElementsAre;
 using testing::IsEmpty;
-
-// "k=v", and "k" where the key was deleted.
-std::string TextOf(const RecordView& record) {
-  std::string text(record.key.value_or("?"));
-  if (!record.has_value) return text;
-  // The value is the second field of these records.
-  return text + "=" + std::string(record.bytes.substr(2 + record.key->size() + 2));
-}
-
-class Keys final : public KeySink {
- public:
-  std::map<uint64_t, KeyAnswer> answers;
-  void OnKeys(uint64_t token, KeyAnswer answer) override { CHECK(answers.emplace(token, std::move(answer)).second); }
-};
-
-PartitionOptions CleaningOften() {
-  PartitionOptions partition;
-  partition.clean_bytes = 1;
-  partition.clean_pause_ms = 100;
-  return partition;
-}
-
-PartitionCluster::Options Keeping(const PartitionOptions& partition = CleaningOften()) {
-  PartitionCluster::Options options{.partition = partition};
-  options.config.keeps_keys = true;
-  options.config.tombstone_retention_ms = 10'000;
-  return options;
-}
-
-class Scene {
- public:
-  explicit Scene(uint64_t nodes, const PartitionCluster::Options& options = Keeping()) : cluster(nodes, options) {
-    cluster.WaitForLeader();
-  }
-
-  uint64_t Put(const std::string& key, const std::string& value) { return Append(EncodeSet({{.key = key, .value = value}})); }
-  uint64_t Delete(const std::string& key) { return Append(EncodeSet({{.key = key}})); }
-  uint64_t Append(const std::string& set) {
-    const uint64_t at = leader();
-    const std::string done = Answered(at, cluster.Produce(at, set));
-    CHECK(done.starts_with("OK at ")) << done;
-    return std::stoull(done.substr(6));
-  }
-  // What became of a call. A follower that was away is heard of with time alone.
-  std::string Answered(uint64_t at, uint64_t token) {
-    cluster.Settle();
-    for (int ticks = 0; ticks < 100 && cluster.Produced(at, token) == "waiting"; ++ticks) cluster.Ticks(1);
-    return cluster.Produced(at, token);
-  }
-  uint64_t leader() {
-    cluster.Settle();
-    return cluster.WaitForLeader();
-  }
-
-  // All from an offset on, as "offset:k=v". Dies when the end is not reached, or a reader is sent back.
-  std::vector<std::string> ReadFrom(uint64_t offset, int64_t* since_ms = nullptr, size_t max_bytes = 300) {
-    std::vector<std::string> records;
-    for (uint64_t next = offset;;) {
-      const FetchResult result = Fetch(next, since_ms == nullptr ? 0 : *since_ms, max_bytes);
-      if (!result.status.ok()) return {std::string(RefusalName(RefusalOf(result.status)))};
-      if (since_ms != nullptr) *since_ms = result.read_since_ms;
-      uint64_t last = next;
-      for (const FetchedBatch& batch : result.batches) {
-        uint64_t at = batch.base_offset.value();
-        for (RecordWalk walk(batch.records.view()); walk.Next(); ++at) {
-          if (at >= next) records.push_back(std::to_string(at) + ":" + TextOf(walk.record()));
-        }
-        CHECK_GE(batch.base_offset.value() + batch.record_count, last);
-        last = at;
-      }
-      CHECK_GE(result.next_offset.value(), last);
-      if (result.next_offset == result.high_watermark) return records;
-      CHECK_GT(result.next_offset.value(), next) << "a reader does not get on";
-      next = result.next_offset.value();
-    }
-  }
-  FetchResult Fetch(uint64_t offset, int64_t since_ms = 0, size_t max_bytes = 300) {
-    const uint64_t at = leader();
-    const uint64_t token = cluster.Fetch(at, {.start = Offset{offset}, .max_bytes = max_bytes, .read_since_ms = since_ms});
-    cluster.Settle();
-    return cluster.node(at).sinks.fetched.at(token);
-  }
-
-  std::string Lookup(const std::string& key) {
-    cluster.partition(leader()).Lookup({.keys = {key}}, ++token_, keys);
-    cluster.Settle();
-    const KeyAnswer& answer = keys.answers.at(token_);
-    CHECK(answer.status.ok()) << answer.status;
-    return answer.records.front() ? TextOfRecord(*answer.records.front()) : "none";
-  }
-  std::vector<std::string> Scan(const std::string& prefix, size_t count = 100) {
-    std::vector<std::string> out;
-    std::optional<std::string> after;
-    do {
-      cluster.partition(leader()).Scan({.prefix = prefix, .after = after, .count = count}, ++token_, keys);
-      cluster.Settle();
-      const KeyAnswer& answer = keys.answers.at(token_);
-      CHECK(answer.status.ok()) << answer.status;
-      for (const auto& record : answer.records) out.push_back(TextOfRecord(*record));
-      after = answer.upto;
-    } while (after);
-    return out;
-  }
-  static std::string TextOfRecord(const KeyedRecord& record) {
-    std::string framed;
-    AppendField(1, std::string(record.record.view()), &framed);
-    RecordWalk walk(framed);
-    CHECK(walk.Next());
-    return std::to_string(record.offset.value()) + ":" + TextOf(walk.record());
-  }
-
-  std::string PutIf(const std::string& key, const std::string& value, std::optional<Offset> expected) {
-    const uint64_t at = leader();
-    const uint64_t token = cluster.Produce(
-        at, ProduceCall{.batch = Prepared(EncodeSet({{.key = key, .value = value}})), .key_condition = KeyCondition{.offset = expected}});
-    Answered(at, token);
-    const ProduceResult& result = cluster.node(at).sinks.produced.at(token);
-    if (!result.current) return cluster.Produced(at, token);
-    return cluster.Produced(at, token) + " " + TextOfRecord(*result.current);
-  }
-
-  void HandOverTo(uint64_t to) {
-    for (int tries = 0; tries < 20 && leader() != to; ++tries) {
-      const Status asked = cluster.host(leader()).TransferLeadership(kGroup, {NodeId{to}, 1});
-      LOG_IF(WARNING, !asked.ok()) << asked;
-      cluster.Ticks(20);
-    }
-  }
-
-  // Until the leader has cleaned all there is.
-  void Clean() {
-    for (int tick = 0; tick < 200; ++tick) {
-      Partition& partition = cluster.partition(leader());
-      if (partition.status().clean_point == partition.high_watermark()) return;
-      cluster.Ticks(5);
-    }
-    CHECK(false) << "nobody cleans";
-  }
-
-  Keys keys;  // outlives the cluster
-  PartitionCluster cluster;
-
- private:
-  uint64_t token_ = 0;
-};
 
 TEST(KeysTest, OnlyTheNewestRecordOfEachKeyStaysAndKeepsItsOffset) {
   Scene scene(1);
@@ -322,9 +177,90 @@ TEST(KeysTest, AReplicaThatWasAwayForSeveralCleaningsHasTheSame) {
   EXPECT_THAT(scene.Scan("").size(), 2u);
 }
 
-// --- Keys that expire
+// --- Many keys
 
-constexpr uint64_t kSecond = 20;  // ticks
+std::string NumberedKey(int number) { return "k" + std::to_string(10'000 + number); }
+
+// In batches of a hundred.
+void PutNumbered(Scene& scene, int count, const std::string& value) {
+  for (int first = 0; first < count; first += 100) {
+    std::vector<TestRecord> records;
+    for (int number = first; number < first + 100; ++number) records.push_back({.key = NumberedKey(number), .value = value});
+    scene.Append(EncodeSet(records));
+  }
+}
+
+std::vector<storage::LogReader::StateRow> RowsOf(Scene& scene, std::string_view prefix) {
+  scene.cluster.Ticks(5 * kSecond);  // rows wait for others to be written with
+  return *scene.cluster.node(1).store->ScanState(kGroup, prefix, "", limits::kMiB);
+}
+
+TEST(ManyKeysTest, ACleaningWritesRowsAgainOnlyForOlderPrograms) {
+  for (const bool rows_stay : {true, false}) {
+    PartitionCluster::Options options = Keeping();
+    options.config.rows_stay = rows_stay;
+    Scene scene(1, options);
+    PutNumbered(scene, 20'000, std::string(100, 'v'));
+    scene.Clean();
+    const KeyPlace place = *DecodeKeyPlace(RowsOf(scene, "k:k10007").at(0).value.view());
+    EXPECT_EQ(place.index < scene.cluster.partition(1).status().anchor, rows_stay);
+    scene.cluster.Restart(1);
+    EXPECT_EQ(scene.Scan("", 5000).size(), 20'000u);
+    EXPECT_EQ(scene.Lookup("k29999"), "19999:k29999=" + std::string(100, 'v'));
+  }
+}
+
+TEST(ManyKeysTest, RowsOfPlacesGoWithTheirCleaning) {
+  Scene scene(1);
+  for (int round = 0; round < 3; ++round) {
+    PutNumbered(scene, 500, std::string(5000, 'v'));
+    scene.Clean();
+    EXPECT_EQ(RowsOf(scene, "p:").size(), 3u) << "one for each MiB";
+  }
+}
+
+TEST(ManyKeysTest, WhatIsKeptIsCompressedAndCountsAsItIsStored) {
+  for (const Codec codec : {Codec::kLz4, Codec::kZstd}) {
+    PartitionCluster::Options options = Keeping();
+    options.config.compression = codec;
+    Scene scene(1, options);
+    PutNumbered(scene, 2000, std::string(100, 'v'));
+    const std::vector<std::string> all = scene.Scan("");
+    ASSERT_EQ(all.size(), 2000u);
+    scene.Clean();
+    EXPECT_LT(LogBytes(scene), 30'000u);
+    EXPECT_EQ(scene.Scan(""), all);
+    EXPECT_EQ(scene.ReadFrom(0), all);
+    options.config.retention_bytes = static_cast<int64_t>(LogBytes(scene) / 2);
+    scene.cluster.Configure(options.config);
+    scene.cluster.Ticks(5 * kSecond);
+    EXPECT_NEAR(static_cast<double>(scene.Scan("").size()), 1100, 200);
+  }
+}
+
+TEST(ManyKeysTest, ARecordOfTheLargestSizeIsKeptBehindSmallOnes) {
+  PartitionCluster::Options options = Keeping();
+  options.config.rows_stay = false;
+  options.config.record_bytes_max = limits::kRecordBytesMax;
+  Scene scene(1, options);
+  scene.Put("small", std::string(1000, 'x'));
+  scene.Put("large", std::string(kKeptRecordsBytesMax - 20, 'x'));
+  scene.Clean();
+  EXPECT_EQ(scene.ReadFrom(0).size(), 2u);
+}
+
+TEST(ManyKeysTest, DeletionsThatAreKeptForEverStay) {
+  PartitionCluster::Options options = Keeping();
+  options.config.tombstone_retention_ms = std::numeric_limits<int64_t>::max();
+  Scene scene(1, options);
+  scene.Delete("a");
+  scene.Clean();
+  scene.Put("b", "1");
+  scene.Clean();
+  EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a", "1:b=1"));
+}
+
+// --- Keys that expire
 
 PartitionCluster::Options Expiring(int64_t retention_ms, int64_t retention_bytes = -1) {
   PartitionCluster::Options options = Keeping();
@@ -333,8 +269,6 @@ PartitionCluster::Options Expiring(int64_t retention_ms, int64_t retention_bytes
   options.keep_entries_for_followers = 0;
   return options;
 }
-
-uint64_t LogBytes(Scene& scene) { return *scene.cluster.node(1).store->ApproximateBytes(kGroup); }
 
 TEST(ExpiringKeysTest, AKeyGoesWhenItsNewestRecordIsOldAndItsRoomIsFree) {
   Scene scene(3, Expiring(10'000));
@@ -499,6 +433,9 @@ void LiveThrough(uint64_t seed) {
   options.keep_entries_for_followers = random.OneIn(2) ? 0 : 1000;
   options.raft_tail_bytes = random.OneIn(2) ? 0 : 100'000;
   options.store.tail_bytes = random.OneIn(2) ? 0 : 100'000;
+  options.config.rows_stay = seed % 3 != 0;
+  options.partition.kept_entry_bytes = 1 + random.Below(400);
+  options.partition.census_offsets_max = 2 + random.Below(20);
   Scene scene(3, options);
   if (seed % 2 == 0) scene.cluster.disks.spare_bytes = limits::kMiB;  // cleanings begin with a survey
   std::map<std::string, std::string> truth;
@@ -570,4 +507,4 @@ TEST(KeysTest, WhoeverReadsBuildsTheSameTableWhateverHappens) {
 }
 
 }  // namespace
-}  // namespace flotilla::partition
+}  // namespace flotilla::partition::keys_scene

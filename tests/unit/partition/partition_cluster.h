@@ -131,6 +131,16 @@ class PartitionCluster final : private raft::Transport, private raft::GroupSink 
   void Boot(uint64_t id);
   void Restart(uint64_t id) { Kill(id), Boot(id); }
 
+  // --- the topic
+  const PartitionConfig& config() const { return options_.config; }
+  // On every node that runs, and on the others when they start.
+  void Configure(const PartitionConfig& config) {
+    options_.config = config;
+    for (uint64_t id = 1; id <= size(); ++id) {
+      if (up(id)) partition(id).Configure(config);
+    }
+  }
+
   // --- calls; the token of the answer
   uint64_t Produce(uint64_t id, ProduceCall call);
   uint64_t Produce(uint64_t id, const std::string& set) { return Produce(id, ProduceCall{.batch = Prepared(set)}); }
@@ -165,7 +175,7 @@ class PartitionCluster final : private raft::Transport, private raft::GroupSink 
   void OnGroup(GroupId, const Status& status) override { CHECK(status.ok()) << status; }
   bool Step();
 
-  const Options options_;
+  Options options_;
   std::vector<std::unique_ptr<PartitionNode>> nodes_;
   std::deque<std::pair<raft::Channel, raft::PeerMessage>> network_;
   std::set<std::pair<uint64_t, uint64_t>> cut_;

@@ -1,0 +1,24 @@
+// The payloads that one step of cleaning or indexing writes, made of the records that it gathered. Pure.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "server/partition/config.h"
+#include "server/partition/gather.h"
+
+namespace flotilla::partition {
+
+struct KeepRule {
+  LogIndex cleaning;
+  int64_t now_ms = 0;
+  size_t entry_bytes = limits::kKeptEntryBytes;
+};
+
+// Kept entries, at least one. Deletions that have had their time are left out. LIMIT_EXCEEDED: a record fits into no entry.
+Result<std::vector<Bytes>> MakeKeptEntries(const Gathered& gathered, const PartitionConfig& config, const KeepRule& rule);
+
+// A FoundKeys with the last place of each key.
+Bytes MakeKeyList(const Gathered& gathered, int64_t now_ms);
+
+}  // namespace flotilla::partition

@@ -1,0 +1,97 @@
+#include "server/partition/kept_places.h"
+
+#include <iterator>
+#include <utility>
+
+#include "storage/base/coding.h"
+
+namespace flotilla::partition {
+namespace {
+
+constexpr std::string_view kPlaceRows = "p:";
+constexpr size_t kWalkBytes = 128 * limits::kKiB;
+
+std::string PlaceRowName(LogIndex mark) {
+  std::string name(kPlaceRows);
+  AppendBig64(mark.value(), &name);
+  return name;
+}
+
+// The last entry that is known to begin at or before `offset`.
+LogIndex NearestEntry(const storage::LogReader& log, GroupId group, LogIndex mark, Offset offset) {
+  const Result<std::optional<Bytes>> row = log.GetState(group, PlaceRowName(mark));
+  if (!row.ok() || !row->has_value()) return mark;
+  LogIndex nearest = mark;
+  for (ByteReader in((*row)->view());;) {
+    const Offset from{in.Little<uint64_t>()};
+    const LogIndex index{in.Little<uint64_t>()};
+    if (!in.ok() || from > offset) return nearest;
+    nearest = index;
+  }
+}
+
+bool IsAbout(const storage::Entry& entry, const Cleaning& cleaning, Offset offset) {
+  if (!IsKept(entry.header)) return false;
+  const Result<KeptHeader> header = DecodeKeptHeader(entry.payload.view());
+  return header.ok() && header->pass == cleaning.begin && header->to > offset;
+}
+
+Status NothingKept(GroupId group, Offset offset) {
+  return Status(Reason::kDataLoss, "nothing in the log of group " + std::to_string(group.value()) + " says what is kept at offset " +
+                                       std::to_string(offset.value()));
+}
+
+}  // namespace
+
+void KeptPlaces::Note(const Cleaning& cleaning, LogIndex index, const KeptBatch& kept) {
+  const Cleaning::Mark* mark = cleaning.MarkFor(kept.header.from);
+  if (mark == nullptr) return;
+  if (mark->index != mark_) EndList();
+  mark_ = mark->index;
+  if (index != mark_ && !kept.runs.empty()) {
+    AppendLittle<uint64_t>(kept.header.from.value(), &list_);
+    AppendLittle<uint64_t>(index.value(), &list_);
+  }
+  if (kept.header.to == cleaning.end) EndList();
+}
+
+void KeptPlaces::EndList() {
+  if (!list_.empty()) unwritten_.push_back({.key = PlaceRowName(mark_), .value = Bytes(std::exchange(list_, {}))});
+}
+
+void KeptPlaces::Forget(const Cleaning& cleaning) {
+  for (const Cleaning::Mark& mark : cleaning.marks) {
+    unwritten_.push_back({.kind = storage::StateWrite::Kind::kDelete, .key = PlaceRowName(mark.index), .value = {}});
+  }
+}
+
+void KeptPlaces::Void() {
+  list_.clear();
+  unwritten_ = {{.kind = storage::StateWrite::Kind::kDeletePrefix, .key = std::string(kPlaceRows), .value = {}}};
+}
+
+void KeptPlaces::WriteRows(std::vector<storage::StateWrite>* rows) {
+  std::move(unwritten_.begin(), unwritten_.end(), std::back_inserter(*rows));
+  unwritten_.clear();
+}
+
+Result<storage::Entry> ReadKept(const storage::LogReader& log, GroupId group, const Cleaning& cleaning, Offset offset) {
+  const Cleaning::Mark* mark = cleaning.MarkFor(offset);
+  if (mark == nullptr) return NothingKept(group, offset);
+  LogIndex next = NearestEntry(log, group, mark->index, offset);
+  // Nearly always it is that very entry.
+  for (LogIndex end = next + 1; next < end;) {
+    const Result<std::vector<storage::Entry>> entries = log.Read(group, next, end, {.bytes = kWalkBytes});
+    if (!entries.ok()) return entries.status();
+    for (const storage::Entry& entry : *entries) {
+      if (IsAbout(entry, cleaning, offset)) return entry;
+    }
+    const Result<storage::LogBounds> bounds = log.Bounds(group);
+    if (!bounds.ok()) return bounds.status();
+    next = entries->back().index() + 1;
+    end = bounds->last_index() + 1;
+  }
+  return NothingKept(group, offset);
+}
+
+}  // namespace flotilla::partition

@@ -1,0 +1,74 @@
+#include "server/partition/key_census.h"
+
+#include <algorithm>
+#include <limits>
+
+namespace flotilla::partition {
+namespace {
+
+constexpr size_t kCensusPageBytes = 256 * limits::kKiB;
+// With more keys than so many censuses hold, passing over all rows for each of them costs more than looking keys up.
+constexpr uint64_t kCensusesMax = 8;
+
+}  // namespace
+
+KeyCensus::KeyCensus(const Scope& scope, KeyIndex& index)
+    : scope_(scope),
+      rows_void_(index.is_void()),
+      changed_(std::make_shared<KeyFilter>(scope.end - scope.from)),
+      counted_(scope.end - scope.from),
+      covered_end_(std::min(scope.end, scope.from + std::numeric_limits<uint32_t>::max())) {
+  index.TellChangesTo(changed_);
+  index.ForEachInMemory([this](std::string_view key, const KeyPlace& place) {
+    changed_->Add(key);  // the store may have an older row of it
+    Count(key, place.offset);
+  });
+}
+
+Status KeyCensus::ReadRows(const storage::LogReader& log, GroupId group) {
+  using Rows = std::vector<storage::LogReader::StateRow>;
+  const Result<Rows> rows = rows_void_ ? Result<Rows>(Rows()) : log.ScanState(group, kKeyRows, after_, kCensusPageBytes);
+  if (!rows.ok()) return rows.status();
+  for (const storage::LogReader::StateRow& row : *rows) {
+    const Result<KeyPlace> place = DecodeKeyPlace(row.value.view());
+    if (!place.ok()) return Status(Reason::kDataLoss, std::string(place.status().message()));
+    Count(std::string_view(row.key).substr(kKeyRows.size()), place->offset);
+  }
+  complete_ = rows->empty();
+  if (complete_) {
+    std::sort(newest_.begin(), newest_.end());
+  } else {
+    after_ = rows->back().key;
+  }
+  return {};
+}
+
+void KeyCensus::Count(std::string_view key, Offset newest) {
+  ++keys_;
+  if (scope_.indexed || newest >= scope_.end) counted_.Add(key);
+  if (!scope_.indexed || !Covers(newest)) return;
+  newest_.push_back(static_cast<uint32_t>(newest - scope_.from));
+  if (newest_.size() >= scope_.offsets_max) KeepLowerHalf();
+}
+
+void KeyCensus::KeepLowerHalf() {
+  const auto middle = newest_.begin() + static_cast<std::ptrdiff_t>(newest_.size() / 2);
+  std::nth_element(newest_.begin(), middle, newest_.end());
+  covered_end_ = scope_.from + *middle;
+  newest_.erase(middle, newest_.end());
+}
+
+KeyCensus::Verdict KeyCensus::Judge(std::string_view key, Offset offset) const {
+  if (!scope_.indexed) return counted_.MayHave(key) || changed_->MayHave(key) ? Verdict::kUnknown : Verdict::kStays;
+  if (!Covers(offset)) return Verdict::kUnknown;
+  if (std::binary_search(newest_.begin(), newest_.end(), offset - scope_.from)) {
+    return changed_->MayHave(key) ? Verdict::kUnknown : Verdict::kStays;
+  }
+  return counted_.MayHave(key) ? Verdict::kReplaced : Verdict::kUnknown;
+}
+
+bool KeyCensus::SpentAt(Offset offset) const {
+  return complete_ && scope_.indexed && offset != scope_.from && !Covers(offset) && keys_ <= kCensusesMax * scope_.offsets_max;
+}
+
+}  // namespace flotilla::partition

@@ -1,0 +1,49 @@
+// A set of keys of fixed size that may say yes to a key it was never given: a Bloom filter with three bits in one word.
+//
+// One thread adds at a time, and any other may ask meanwhile. It sees at least what was added before its work was posted.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <bit>
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <vector>
+
+namespace flotilla::partition {
+
+class KeyFilter {
+ public:
+  // Wrong in about one of a hundred answers with so many keys, up to two million of them.
+  explicit KeyFilter(uint64_t keys) : words_(std::bit_ceil(std::clamp(keys / kKeysPerWord, kWordsMin, kWordsMax))) {}
+
+  void Add(std::string_view key) {
+    const Place place = PlaceOf(key);
+    std::atomic<uint64_t>& word = words_[place.word];
+    word.store(word.load(std::memory_order_relaxed) | place.bits, std::memory_order_relaxed);
+  }
+  bool MayHave(std::string_view key) const {
+    const Place place = PlaceOf(key);
+    return (words_[place.word].load(std::memory_order_relaxed) & place.bits) == place.bits;
+  }
+
+ private:
+  static constexpr uint64_t kKeysPerWord = 4;
+  static constexpr uint64_t kWordsMin = 64;
+  static constexpr uint64_t kWordsMax = uint64_t{512} * 1024;  // 4 MiB
+
+  struct Place {
+    size_t word;
+    uint64_t bits;
+  };
+  Place PlaceOf(std::string_view key) const {
+    const uint64_t hash = std::hash<std::string_view>()(key);
+    const auto bit = [hash](int shift) { return uint64_t{1} << ((hash >> shift) % 64); };
+    return {.word = (hash >> 18) & (words_.size() - 1), .bits = bit(0) | bit(6) | bit(12)};
+  }
+
+  std::vector<std::atomic<uint64_t>> words_;
+};
+
+}  // namespace flotilla::partition
