@@ -163,7 +163,14 @@ void Group::CutLog() {
   }
   all.cut_tried_at = node_.now;
   all.cut_due = kNever;
-  if (all.ready->anchor.last.index > NeededByFollowers()) return;
+  if (all.ready->anchor.last.index > NeededByFollowers()) {
+    all.held_until = std::min(all.held_until, node_.now + node_.options.keep_for_followers_ticks);
+    if (node_.now < all.held_until) {
+      all.cut_due = all.held_until;
+      return;
+    }
+  }
+  all.held_until = kNever;
   all.ready_cut = true;
   WriteRows();  // what they reflect is about to leave the log
   core_.Compact(*all.ready);

@@ -34,6 +34,7 @@ std::vector<uint64_t> Group::Superseded(const AppendTask& task) {
     if (all.making) ids.push_back(all.making->meta.id);
     all.ready.reset();
     all.ready_cut = false;
+    all.held_until = kNever;
     all.making.reset();
     all.wanted_by.clear();
   }

@@ -42,8 +42,10 @@ struct HostOptions {
   // Snapshot chunks on their way at once, all groups together, and bytes of them per tick.
   uint32_t snapshot_chunks_inflight_max = 8;
   size_t snapshot_bytes_per_tick = 8 * limits::kMiB;
-  // A follower that needs entries holds back the cut of the log, but not for longer than this many entries.
+  // A follower that needs entries holds back the cut of the log, but not for longer than this many entries, or this many ticks:
+  // the entries may be large, and the follower away for days.
   uint64_t keep_entries_for_followers = 100'000;
+  Tick keep_for_followers_ticks = 200;
   // A snapshot transfer of which nothing was heard for so long begins anew, when the follower needs one still; what it had stored of
   // the snapshot is deleted there.
   Tick snapshot_timeout_ticks = 200;

@@ -50,7 +50,8 @@ struct SnapshotShelf {
   std::optional<storage::SnapshotMeta> ready;
   bool ready_cut = false;  // the task that makes `ready` current is on its way
   Tick cut_tried_at = kNever;
-  Tick cut_due = kNever;  // to be tried again, without waiting for anything else to happen
+  Tick cut_due = kNever;     // to be tried again, without waiting for anything else to happen
+  Tick held_until = kNever;  // followers hold back the cut up to then
   std::optional<Making> making;
   std::optional<Staging> staging;
   std::vector<uint64_t> retired;

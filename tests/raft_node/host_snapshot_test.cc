@@ -86,6 +86,17 @@ TEST_F(HostSnapshotTest, ALaggingFollowerHoldsBackTheCutUpToALimit) {
   EXPECT_EQ(cluster.core(1).log().first(), LogIndex{4});
 }
 
+TEST_F(HostSnapshotTest, AFollowerThatStaysAwayHoldsBackTheCutOnlyForAWhile) {
+  Start();
+  cluster.Isolate(3);
+  cluster.ProposeAll(1, {"a", "b"});
+  ASSERT_TRUE(cluster.host(1).TakeSnapshot(kGroup).ok());
+  cluster.Ticks(HostOptions().keep_for_followers_ticks - 5);
+  EXPECT_EQ(cluster.core(1).log().first(), LogIndex{1});
+  cluster.Ticks(10);
+  EXPECT_EQ(cluster.core(1).log().first(), LogIndex{4});
+}
+
 TEST_F(HostSnapshotTest, AFollowerThatCatchesUpLetsTheCutGoOn) {
   Start();
   cluster.Isolate(3);
