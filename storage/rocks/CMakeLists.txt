@@ -12,6 +12,7 @@ flotilla_library(
           kept_files.cc
           kept_space.cc
           loader.cc
+          log_filter.cc
           log_row.cc
           posix_file.cc
           reader.cc

@@ -164,7 +164,10 @@ Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles&
 }
 
 rocksdb::ColumnFamilyDescriptor Engine::DescribeFamily(const std::string& name, rocksdb::ColumnFamilyOptions common) {
-  if (IsLogFamily(name)) MakePointers(*files_.places, kept_, &common);
+  if (IsLogFamily(name)) {
+    FilterLogRows(trimmed_, *files_.places, kept_, &common);
+    ListPointers(&common);
+  }
   if (name == kFixedFamilies[kStateFamily]) TuneForLookups(&common);
   return {name, common};
 }

@@ -19,6 +19,7 @@
 #include "storage/rocks/batch_places.h"
 #include "storage/rocks/engine_observers.h"
 #include "storage/rocks/kept_files.h"
+#include "storage/rocks/log_filter.h"
 #include "storage/rocks/rocks_store.h"
 
 namespace flotilla::storage {
@@ -67,6 +68,7 @@ class Engine {
   std::span<rocksdb::ColumnFamilyHandle* const> logs() const { return std::span(handles_).subspan(kFirstLogFamily); }
   BatchPlaces& places() const { return *files_.places; }
   KeptFiles& kept() { return kept_; }
+  TrimmedRows& trimmed() { return trimmed_; }
 
   // Writes and syncs. The caller latches a failure.
   rocksdb::Status WriteSynced(rocksdb::WriteBatch* batch);
@@ -91,6 +93,7 @@ class Engine {
 
   EngineFiles files_;
   KeptFiles kept_;
+  TrimmedRows trimmed_;
   std::shared_ptr<rocksdb::Statistics> statistics_;
   std::unique_ptr<WalPins> pins_;
   std::shared_ptr<EngineListener> listener_;

@@ -6,7 +6,7 @@
 //
 //   view = group.GetView();  iterator = ...;  if (group.epoch() == view.epoch) the two belong together
 //
-// While a batch that removes entries is being written, `frozen` holds the database as it was before: then the two belong together until
+// While a batch that deletes entries is being written, `frozen` holds the database as it was before: then the two belong together until
 // the log's start moves, for the files of what was before it are deleted, whoever holds a snapshot.
 #pragma once
 
@@ -32,7 +32,7 @@ using FrozenDatabase = std::shared_ptr<const rocksdb::Snapshot>;
 // What the writer keeps of a group beside its state.
 struct GroupPlace {
   uint32_t family = 0;  // of the pool for logs; for its whole life
-  LogIndex reclaimed;   // entries up to here were removed from the disk
+  LogIndex reclaimed;   // a range deletion covers the entries up to here; log_filter.h drops the others
 };
 
 class Group {

@@ -18,6 +18,8 @@ constexpr std::chrono::seconds kSweepAfterWhenScarce{1};
 constexpr uint64_t kWasteShare = 8;
 constexpr uint64_t kWasteBytesMin = 256 * limits::kKiB;
 constexpr uint64_t kWalBytesMin = 4 * limits::kMiB;
+// Nor may removed entries take more than this part of what is free: a long log on a full disk is cleaned in small cuts.
+constexpr uint64_t kWasteShareOfFree = 64;
 
 uint64_t FileBytesIn(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
   const rocksdb::Range range(ToSlice(begin), ToSlice(end));
@@ -56,6 +58,7 @@ uint64_t RewrittenBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, co
 Janitor::Janitor(Engine& engine, const RocksStoreOptions& options, const StoreHooks& hooks, std::function<void(const ReclaimJob&)> done)
     : engine_(engine),
       pinned_bytes_max_(options.wal_bytes_max / 2),
+      reserve_bytes_(options.disk_reserve_bytes),
       done_(std::move(done)),
       sweep_after_(options.sweep_after),
       kept_space_(engine, hooks.amid_reclaim),
@@ -63,6 +66,7 @@ Janitor::Janitor(Engine& engine, const RocksStoreOptions& options, const StoreHo
       thread_([this] { Run(); }) {}
 
 void Janitor::Schedule(const ReclaimJob& job) {
+  if (job.kind == ReclaimJob::Kind::kTrim) engine_.trimmed().Set(job.group, job.upto);
   MutexLock lock(mutex_);
   std::erase_if(jobs_, [&](const ReclaimJob& old) { return old.group == job.group && old.kind == job.kind; });
   jobs_.push_back(job);
@@ -70,6 +74,7 @@ void Janitor::Schedule(const ReclaimJob& job) {
 }
 
 void Janitor::Forget(GroupId group) {
+  engine_.trimmed().Forget(group);
   MutexLock lock(mutex_);
   std::erase_if(jobs_, [group](const ReclaimJob& job) { return job.group == group; });
   while (running_ == group) changed_.Wait(mutex_);
@@ -145,13 +150,13 @@ void Janitor::Run() {
 
 void Janitor::Reclaim(const ReclaimJob& job) {
   const std::string begin = GroupPrefix(job.group);
+  if (job.kind == ReclaimJob::Kind::kTrim) {
+    DeleteFiles(engine_.log(job.family), begin, LogKey(job.group, job.upto + 1));
+    return Sweep(job, IsScarce(engine_.FreeBytes(), reserve_bytes_));
+  }
   bool deleted = true;
-  switch (job.kind) {
-    case ReclaimJob::Kind::kTrim: deleted = DeleteFiles(engine_.log(job.family), begin, LogKey(job.group, job.upto + 1)); break;
-    case ReclaimJob::Kind::kDestroy:
-      for (auto* family : {engine_.log(job.family), engine_.family(kStateFamily), engine_.family(kSnapshotsFamily)}) {
-        deleted = DeleteFiles(family, begin, GroupEnd(job.group)) && deleted;
-      }
+  for (auto* family : {engine_.log(job.family), engine_.family(kStateFamily), engine_.family(kSnapshotsFamily)}) {
+    deleted = DeleteFiles(family, begin, GroupEnd(job.group)) && deleted;
   }
   if (deleted) done_(job);
 }
@@ -177,14 +182,15 @@ void Janitor::SweepUp(const ReclaimJob& job) {
   }
   const std::string start = LogKey(job.group, job.upto + 1);
   const uint64_t living = StoredBytesIn(engine_.db(), log, start, end);
-  if (StoredBytesIn(engine_.db(), log, begin, start) > std::max(kWasteBytesMin, living / kWasteShare)) Compact(log, begin, start);
+  const uint64_t tolerated = std::min(living / kWasteShare, engine_.FreeBytes() / kWasteShareOfFree);
+  if (StoredBytesIn(engine_.db(), log, begin, start) > std::max(kWasteBytesMin, tolerated)) Compact(log, begin, start);
 }
 
 // Files in level 0 are not deleted by range; a compaction of the range drops them, at the price of the files
 // at its edges.
 void Janitor::Compact(rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
   rocksdb::DB& db = engine_.db();
-  // The removal has to be in a file, or what it removes is written again.
+  // The range deletion of a destroyed group has to be in a file, or what it removes is written again. And the WAL holds trimmed entries.
   if (!db.Flush(rocksdb::FlushOptions(), family).ok()) return;
   // A compaction that runs out of room ends the process.
   if (RewrittenBytes(db, family, begin, end) > engine_.FreeBytes() / 2) return;

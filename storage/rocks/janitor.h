@@ -1,11 +1,12 @@
 // Gives space back, beside the writer: files of trimmed and destroyed groups are deleted, and families that
 // keep old WAL files alive are flushed before the WAL reaches its limit.
 //
-// A job begins only after the batch that made it possible was synced. When its files are gone the writer is
-// told, and removes what is left of the range with the next batch.
+// A job begins only after the batch that made it possible was synced. When the files of a destroyed group are gone the writer is told,
+// and forgets the group with the next batch.
 //
-// That leaves removed entries in files that they share with living ones, and in the WAL. A sweep gets them out, a while later and for
-// many trims at a time, where they are enough to be worth the writing. Payloads in kept files go when their pointers have: kept_space.h.
+// That leaves removed entries in files that they share with living ones, and in the WAL. They go whenever such a file is written again
+// (log_filter.h). A sweep sees to that, a while later and for many trims at a time, where they are enough to be worth the writing.
+// Payloads in kept files go when their pointers have: kept_space.h.
 #pragma once
 
 #include <chrono>
@@ -37,7 +38,7 @@ struct ReclaimJob {
 
 class Janitor {
  public:
-  // `done` is called on the janitor's thread after kTrim and kDestroy; it only posts.
+  // `done` is called on the janitor's thread after kDestroy; it only posts.
   Janitor(Engine& engine, const RocksStoreOptions& options, const StoreHooks& hooks, std::function<void(const ReclaimJob&)> done);
   ~Janitor() { Stop(); }
 
@@ -48,7 +49,7 @@ class Janitor {
   // The WAL has grown to `position` bytes since the start: flushes what pins more than half of its limit.
   // `scarce`: the disk is nearly full, and everything is flushed.
   void CheckPins(uint64_t position, bool scarce) FLOTILLA_EXCLUDES(mutex_);
-  // The writer has removed what was left of the job's range.
+  // The job's whole files are deleted.
   void Sweep(const ReclaimJob& job, bool scarce) FLOTILLA_EXCLUDES(mutex_);
   // No job runs after it. Waiting ones are dropped: they are found again at the next start.
   void Stop() FLOTILLA_EXCLUDES(mutex_);
@@ -68,6 +69,7 @@ class Janitor {
 
   Engine& engine_;
   const uint64_t pinned_bytes_max_;
+  const uint64_t reserve_bytes_;
   const std::function<void(const ReclaimJob&)> done_;
   const Time::duration sweep_after_;
   KeptSpace kept_space_;

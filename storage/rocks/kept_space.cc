@@ -47,7 +47,8 @@ void KeptSpace::Release(const std::vector<uint64_t>& retired, const TablePointer
   pointers.ForEach([&](const PointerList::Item& item) {
     Use& use = uses[item.place.file];
     use.bytes += item.bytes;
-    ++use.payloads;
+    if (use.stretches == 0 || item.place.offset - use.end >= KeptFiles::kPageBytes) ++use.stretches;
+    use.end = item.end();
     pointed_bytes_ += item.bytes;
   });
   rest_until_ = Time::now() + std::clamp<Time::duration>(kRestFactor * (Time::now() - began), kRestMin, kRestMax);
@@ -78,9 +79,9 @@ void KeptSpace::Release(const std::vector<uint64_t>& retired, const TablePointer
 bool KeptSpace::HasSpaceToGive(uint64_t file, const Use& use) {
   const auto [judged, fresh] = judged_at_.try_emplace(file, use.bytes);
   if (!fresh && std::exchange(judged->second, use.bytes) == use.bytes) return false;
-  // A payload shares a page with its neighbours, on average.
-  const uint64_t slack = std::max(use.bytes / kThinningShare, use.payloads * KeptFiles::kPageBytes);
-  return use.payloads == 0 || engine_.kept().AllocatedBytes(file) > use.bytes + slack;
+  // A stretch shares a page with its neighbours, on average.
+  const uint64_t slack = std::max(use.bytes / kThinningShare, use.stretches * KeptFiles::kPageBytes);
+  return use.stretches == 0 || engine_.kept().AllocatedBytes(file) > use.bytes + slack;
 }
 
 void KeptSpace::PutOff(uint64_t file, const Status& why) {

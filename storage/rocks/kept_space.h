@@ -34,7 +34,8 @@ class KeptSpace {
  private:
   struct Use {
     uint64_t bytes = 0;
-    uint64_t payloads = 0;
+    uint64_t stretches = 0;  // of payloads that stand side by side
+    uint64_t end = 0;        // of the one that was counted last
   };
 
   void Release(const std::vector<uint64_t>& retired, const TablePointers& pointers);

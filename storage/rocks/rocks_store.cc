@@ -194,7 +194,8 @@ class RocksStoreImpl final : public RocksStore {
       for (const GroupId id : GroupsWithPointers(engine.db(), engine.log(family))) {
         const std::shared_ptr<Group> group = table_.Find(id);
         ReclaimJob job{.kind = ReclaimJob::Kind::kDestroy, .group = id, .family = family, .upto = {}};
-        if (group != nullptr && group->family() == family) job.kind = ReclaimJob::Kind::kTrim, job.upto = group->place().reclaimed;
+        if (group != nullptr && group->family() == family)
+          job.kind = ReclaimJob::Kind::kTrim, job.upto = group->GetView().bounds.start.last.index;
         janitor_.Sweep(job, /*scarce=*/false);
       }
     }

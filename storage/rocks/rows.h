@@ -73,7 +73,7 @@ struct IdentityRow {
 };
 struct BoundsRow {
   LogBounds bounds;
-  LogIndex reclaimed;  // entries up to here are gone from the disk too
+  LogIndex reclaimed;  // a range deletion covers the entries up to here
   bool operator==(const BoundsRow&) const = default;
 };
 

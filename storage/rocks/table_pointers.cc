@@ -1,7 +1,5 @@
 #include "storage/rocks/table_pointers.h"
 
-#include <rocksdb/compaction_filter.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -19,46 +17,6 @@ constexpr size_t kItemFileAt = kLogKeyBytes;
 constexpr size_t kItemOffsetAt = kItemFileAt + 8;
 constexpr size_t kItemSumAt = kItemOffsetAt + 8;  // of the payloads up to and with this one
 constexpr size_t kItemBytes = kItemSumAt + 8;
-
-class PointerFilter final : public rocksdb::CompactionFilter {
- public:
-  PointerFilter(const BatchPlaces& places, KeptFiles& kept) : places_(places), kept_(kept) {}
-
-  const char* Name() const override { return "flotilla.PointerFilter"; }
-
-  Decision FilterV2(int /*level*/, const rocksdb::Slice& /*key*/, ValueType /*type*/, const rocksdb::Slice& value, std::string* changed,
-                    std::string* /*skip_until*/) const override {
-    const LogRow row = ParseLogRow(value.ToStringView());
-    const std::optional<WalPlace> place = row.mark ? places_.Find(*row.mark) : std::nullopt;
-    if (!place || !kept_.Keep(place->file)) return Decision::kKeep;
-    changed->clear();
-    AppendRowPrefix(*place, changed);
-    changed->append(row.entry.substr(0, kEncodedHeaderBytes));
-    return Decision::kChangeValue;
-  }
-
- private:
-  const BatchPlaces& places_;
-  KeptFiles& kept_;
-};
-
-class PointerFilters final : public rocksdb::CompactionFilterFactory {
- public:
-  PointerFilters(const BatchPlaces& places, KeptFiles& kept) : places_(places), kept_(kept) {}
-
-  const char* Name() const override { return "flotilla.PointerFilters"; }
-  // Only a flush holds the WAL's file until its table is installed.
-  bool ShouldFilterTableFileCreation(rocksdb::TableFileCreationReason reason) const override {
-    return reason == rocksdb::TableFileCreationReason::kFlush;
-  }
-  std::unique_ptr<rocksdb::CompactionFilter> CreateCompactionFilter(const rocksdb::CompactionFilter::Context& /*context*/) override {
-    return std::make_unique<PointerFilter>(places_, kept_);
-  }
-
- private:
-  const BatchPlaces& places_;
-  KeptFiles& kept_;
-};
 
 class PointerLister final : public rocksdb::TablePropertiesCollector {
  public:
@@ -97,8 +55,7 @@ class PointerListers final : public rocksdb::TablePropertiesCollectorFactory {
 
 }  // namespace
 
-void MakePointers(const BatchPlaces& places, KeptFiles& kept, rocksdb::ColumnFamilyOptions* family) {
-  family->compaction_filter_factory = std::make_shared<PointerFilters>(places, kept);
+void ListPointers(rocksdb::ColumnFamilyOptions* family) {
   family->table_properties_collector_factories.push_back(std::make_shared<PointerListers>());
 }
 

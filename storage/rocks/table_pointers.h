@@ -1,5 +1,5 @@
-// Pointers in tables: a flush makes them of marked rows, and every table lists its own in a property. RocksDB has the properties of
-// all tables in memory, so what is pointed to is known without reading a row.
+// Pointers in tables: a flush makes them of marked rows (log_filter.h), and every table lists its own in a property. RocksDB has the
+// properties of all tables in memory, so what is pointed to is known without reading a row.
 #pragma once
 
 #include <rocksdb/db.h>
@@ -22,8 +22,8 @@
 
 namespace flotilla::storage {
 
-// For a family of logs. `places` and `kept` outlive the database.
-void MakePointers(const BatchPlaces& places, KeptFiles& kept, rocksdb::ColumnFamilyOptions* family);
+// For a family of logs.
+void ListPointers(rocksdb::ColumnFamilyOptions* family);
 
 // The pointers of one table in the order of their keys, also those that a newer row or a removal hides.
 class PointerList {

@@ -117,6 +117,7 @@ void TaskBatch::PutTask(const WriteTask& task, const TaskEffect& effect, GroupDr
   }
   const Family log = kFirstLogFamily + draft->place.family;
   if (!effect.trimmed.empty()) draft->removes = true;
+  if (draft->removes && task.replace_log) draft->deletes_rows = true;
   if (task.replace_log) {
     // Also when nothing is left to remove: what earlier tasks of this batch appended and trimmed is not followed by what comes now.
     DeleteRange(log, GroupPrefix(task.group), GroupEnd(task.group));
@@ -128,7 +129,7 @@ void TaskBatch::PutTask(const WriteTask& task, const TaskEffect& effect, GroupDr
   }
   if (!effect.overwritten.empty()) {
     DeleteRange(log, LogKey(task.group, effect.overwritten.first), LogKey(task.group, effect.overwritten.end));
-    draft->removes = true;
+    draft->removes = draft->deletes_rows = true;
     const LogIndex first = effect.overwritten.first;
     while (!draft->appended.empty() && draft->appended.back().index() >= first) draft->appended.pop_back();
     draft->tail_cut = std::min(draft->tail_cut, first);
@@ -165,7 +166,12 @@ void TaskBatch::PutEntries(const WriteTask& task, GroupDraft* draft) {
 }
 
 std::optional<BatchMark> TaskBatch::MarkOf(const Entry& entry, uint32_t family) const {
-  if (start_.mark_from_bytes == 0 || entry.payload.size() < start_.mark_from_bytes) return std::nullopt;
+  // Data without records of its own is a copy of older data. Copies are written side by side, so small ones waste no pages, and they are
+  // written on a full disk, where tables could not be compacted.
+  constexpr size_t kCopyBytesMin = limits::kKiB;
+  const bool copy = entry.header.kind == EntryKind::kData && entry.header.record_count == 0;
+  const size_t from_bytes = copy ? std::min(start_.mark_from_bytes, kCopyBytesMin) : start_.mark_from_bytes;
+  if (from_bytes == 0 || entry.payload.size() < from_bytes) return std::nullopt;
   // In a WriteBatch a row is a tag, the family, and key and value, each behind its length.
   constexpr size_t kFrontBytes = kRowPrefixBytes + kEncodedHeaderBytes;
   const size_t before_value = 1 + VarintBytes(engine_.log(family)->GetID()) + VarintBytes(kLogKeyBytes) + kLogKeyBytes +
@@ -216,16 +222,9 @@ void TaskBatch::DestroyRows(GroupId group, GroupDraft* draft) {
   destroyed_[group] = draft->place.family;
   pool_.Remove(draft->place.family);
   draft->before.reset();  // a group made after this one has none of its rows
-  draft->removes = true;
+  draft->removes = draft->deletes_rows = true;
   draft->appended.clear();
   draft->tail_cut = LogIndex{};
-}
-
-void TaskBatch::AddTrimReclaimed(GroupId group, LogIndex upto) {
-  GroupDraft& draft = DraftOf(group);
-  if (!draft.state || upto > draft.state->bounds.start.last.index || upto <= draft.place.reclaimed) return;
-  DeleteRange(kFirstLogFamily + draft.place.family, LogKey(group, draft.place.reclaimed), LogKey(group, upto + 1));
-  draft.place.reclaimed = upto;
 }
 
 void TaskBatch::AddDestroyReclaimed(GroupId group) {

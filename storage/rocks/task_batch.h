@@ -51,8 +51,9 @@ struct GroupDraft {
   GroupPlace place;
   GroupPlace place_before;
   LogIndex tail_cut = LogIndex{UINT64_MAX};
-  std::vector<Entry> appended;  // the log's end, from this batch
-  bool removes = false;
+  std::vector<Entry> appended;           // the log's end, from this batch
+  bool removes = false;                  // entries that readers could have seen are gone
+  bool deletes_rows = false;             // by this batch. Those of a trim go after it is published.
   std::optional<uint32_t> destroyed_in;  // the family that has files of a former life of it
 };
 
@@ -72,8 +73,7 @@ class TaskBatch {
   void Begin(Start start);
   // Decides and, when the task is sound, adds it.
   Status Add(const WriteTask& task);
-  // Entries of the group up to `upto` left the files: removes what is left of them.
-  void AddTrimReclaimed(GroupId group, LogIndex upto);
+  // The files of a destroyed group are deleted.
   void AddDestroyReclaimed(GroupId group);
 
   // Whether nothing would be written but the batch's number.

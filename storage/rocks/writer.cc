@@ -84,10 +84,7 @@ void Writer::Build(Lane& lane) {
        }});
   while (true) {
     Turns::Work work = turns_.Next(lane.turn, lane.bytes);
-    for (const ReclaimJob& job : work.reclaimed) {
-      if (job.kind == ReclaimJob::Kind::kTrim) lane.batch.AddTrimReclaimed(job.group, job.upto);
-      if (job.kind == ReclaimJob::Kind::kDestroy) lane.batch.AddDestroyReclaimed(job.group);
-    }
+    for (const ReclaimJob& job : work.reclaimed) lane.batch.AddDestroyReclaimed(job.group);
     lane.reclaimed = std::move(work.reclaimed);
     AddTasks(lane, std::move(work.tasks));
     lane.last = work.stop;
@@ -151,7 +148,8 @@ rocksdb::Status Writer::WriteAndPassOnceSynced(Lane& lane) {
 void Writer::FreezeWhatLosesEntries(Lane& lane) {
   FrozenDatabase frozen;
   for (const auto& [id, draft] : lane.batch.drafts()) {
-    if (!draft.removes) continue;
+    // No snapshot without need: when one is released, RocksDB writes all tables again that it has only moved so far.
+    if (!draft.deletes_rows) continue;
     // The snapshot has to hold all that is published, and only that of the group.
     turns_.WaitUntilPublished(lane.turn - 1);
     const std::shared_ptr<Group> group = parts_.table.Find(id);

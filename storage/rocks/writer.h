@@ -8,7 +8,7 @@
 //   build    take from the queue, refuse what grows when the disk is full, decide, add to the batch
 //   publish  readers see it, and who submitted it is told: never before the sync and its evidence, and in the order of the turns
 //
-// A batch that removes something, or makes or destroys a group, waits until the one ahead of it is published.
+// A batch that deletes entries, or makes or destroys a group, waits until the one ahead of it is published.
 #pragma once
 
 #include <array>
@@ -76,7 +76,7 @@ class Writer {
   Status Submit(WriteTask task, WriteSink& sink);
   // From the next batch on, payloads of this size and more may stay in the WAL. 0: none. Any thread.
   void MarkPayloadsFrom(size_t bytes) { mark_from_bytes_ = bytes; }
-  // The files of the job are gone. Any thread.
+  // The files of a destroyed group are gone. Any thread.
   void Reclaimed(const ReclaimJob& job) { turns_.PushReclaimed(job); }
   void Count(StoreCounters* counters) const;
   void CountSyncs(SyncCounters* counters) const;

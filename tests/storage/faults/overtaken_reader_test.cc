@@ -26,7 +26,7 @@ class OvertakenReaderTest : public DiskTest {
   void WaitForTheJanitor(uint64_t tables_before) {
     EXPECT_TRUE(WaitUntil([&] { return Tables() + 3 < tables_before; })) << Tables() << " of " << tables_before;
   }
-  // What removes entries is written and not synced yet: readers have a snapshot from before it. The next one of them is overtaken.
+  // What removes entries is written and not synced yet: readers see the log as it was before. The next one of them is overtaken.
   void OvertakeTheNextReader(WriteTask task) {
     ASSERT_TRUE(WaitUntil([&] { return Tables() > 6; }));
     files_->HoldSyncs();

@@ -229,6 +229,25 @@ TEST_P(WriteOnceTest, AGroupThatStaysDoesNotHoldTheSpaceOfOneThatIsTrimmed) {
   ExpectAllAcknowledged();
 }
 
+TEST_P(WriteOnceTest, SmallCopiesStayInTheWalAndHoldNoSpaceBesideThem) {
+  Make();
+  ASSERT_THAT(Write({.group = kNeighbour, .create = GroupIdentity{}}), IsOk());
+  constexpr size_t kCopyBytes = 2000;
+  for (int step = 0; step < 20; ++step) {
+    std::vector<Entry> copies;
+    for (int i = 0; i < 100; ++i) {
+      copies.push_back(
+          neighbour_.Data(Noise(kCopyBytes), {.records = 0, .min_timestamp_ms = kNoTimestamp, .max_timestamp_ms = kNoTimestamp}));
+    }
+    ASSERT_THAT(Write({.group = kNeighbour, .entries = copies}), IsOk());
+    for (int i = 0; i < 10; ++i) ASSERT_THAT(Append(Noise(20'000)), IsOk());
+  }
+  Reopen();
+  ExpectKeptToFallTo(2000 * kCopyBytes * 12 / 10);
+  EXPECT_GT(KeptBytes(), 1500 * kCopyBytes);
+  EXPECT_TRUE(store_->Read(kNeighbour, LogIndex{1}, LogIndex{2001}, {.bytes = limits::kGiB}).ok());
+}
+
 TEST_P(WriteOnceTest, ADestroyedGroupLeavesNothingAlthoughNobodyWrites) {
   options_.wal_bytes_max = limits::kGiB;
   Make();

@@ -126,6 +126,40 @@ TEST_F(RocksStoreTest, ATrimGivesSpaceBack) {
   EXPECT_EQ(store_->Bounds(kGroup)->first_index(), LogIndex{201});
 }
 
+TEST_F(RocksStoreTest, ATrimIsSweptWithoutWritingWhatLivesAgain) {
+  options_.sweep_after = std::chrono::milliseconds(10);
+  Open();
+  Create(kGroup);
+  EntryMaker make(kGroup);
+  std::vector<LogAnchor> anchors;
+  for (int i = 0; i < 800; ++i) {
+    ASSERT_TRUE(Write({.group = kGroup, .entries = {make.Data(std::string(16 * limits::kKiB, 'x'))}}).ok());
+    anchors.push_back(make.at());
+    if (i % 100 == 99 && i > 400) {
+      ASSERT_TRUE(Write({.group = kGroup, .snapshot = SnapshotMeta{.anchor = anchors[i - 400]}}).ok());
+    }
+  }
+  EXPECT_TRUE(Eventually([&] { return TableBytes() < 7 * limits::kMiB; })) << TableBytes();
+  EXPECT_LT(store_->Counters().compacted_bytes, 3 * limits::kMiB);
+  Reopen();
+  EXPECT_EQ(store_->Read(kGroup, LogIndex{401}, LogIndex{801}, {.bytes = limits::kGiB})->size(), 400U);
+}
+
+TEST_F(RocksStoreTest, AnOldTrimTakesNothingOfALogThatBeganAnew) {
+  Open();
+  Create(kGroup);
+  for (int life = 0; life < 2; ++life) {
+    EntryMaker make(kGroup);
+    for (int i = 0; i < 50; ++i) ASSERT_TRUE(Write({.group = kGroup, .entries = {make.Data(std::string(32 * limits::kKiB, 'x'))}}).ok());
+    if (life == 1) break;
+    ASSERT_TRUE(Write({.group = kGroup, .snapshot = SnapshotMeta{.anchor = make.at()}}).ok());
+    ASSERT_TRUE(Write({.group = kGroup, .destroy = true}).ok());
+    Create(kGroup);
+  }
+  Reopen();
+  EXPECT_TRUE(store_->Read(kGroup, LogIndex{1}, LogIndex{51}, {.bytes = limits::kGiB}).ok());
+}
+
 TEST_F(RocksStoreTest, ADestroyedGroupCanBeMadeAgainAtOnce) {
   Open();
   Create(kGroup);
