@@ -18,7 +18,7 @@ namespace flotilla::metadata {
 inline constexpr uint32_t kKeyedTopicsLevel = 3;
 // And from which on their keys may expire, the cluster may say `cleanup` and `disk_warn_percent`, and topics may compress.
 inline constexpr uint32_t kExpiringKeysLevel = 4;
-// And from which on a topic may begin or cease to keep keys, and may compress while it does.
+// And from which on a topic may begin or cease to keep keys, may compress while it does, and is cleaned in segments.
 inline constexpr uint32_t kChangingKeysLevel = 5;
 
 bool KeepsKeys(const Topic& topic);

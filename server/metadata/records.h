@@ -24,7 +24,7 @@ using Batch = record::MetadataBatch;
 //      topics that keep the newest record of each key
 //   4  users, permissions and quotas; locks, small keys and fences; topics that compress, and topics with keys that expire;
 //      data directories of format 2
-//   5  topics begin and cease to keep keys; those that keep keys compress, and are cleaned without writing the rows of keys again
+//   5  topics begin and cease to keep keys; those that keep keys compress, and are cleaned in segments that leave their rows alone
 inline constexpr FeatureRange kSupportedFeatures{.min = 1, .max = 5};
 
 // From which on deleted topics are kept for a while.

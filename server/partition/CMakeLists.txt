@@ -7,6 +7,7 @@ flotilla_library(
   SOURCES
     append_chains.cc
     batch.cc
+    clean_codec.cc
     clean_entries.cc
     clean_state.cc
     cleaner.cc
@@ -18,6 +19,7 @@ flotilla_library(
     joined_batches.cc
     kept_places.cc
     kept_records.cc
+    kept_segments.cc
     key_census.cc
     key_index.cc
     key_mode.cc

@@ -61,7 +61,7 @@ class KeptEntries {
 
 Result<std::vector<Bytes>> MakeKeptEntries(const Gathered& gathered, const PartitionConfig& config, const KeepRule& rule) {
   KeptHeader first;
-  first.pass = rule.cleaning;
+  first.pass = rule.segment;
   first.from = gathered.from;
   first.forgotten = gathered.trimmed ? 1 : 0;
   first.rows_stay = config.rows_stay;

@@ -10,7 +10,7 @@
 namespace flotilla::partition {
 
 struct KeepRule {
-  LogIndex cleaning;
+  LogIndex segment;
   int64_t now_ms = 0;
   size_t entry_bytes = limits::kKeptEntryBytes;
 };

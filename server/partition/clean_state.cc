@@ -3,88 +3,57 @@
 #include <algorithm>
 #include <utility>
 
-#include "storage/base/coding.h"
-
 namespace flotilla::partition {
 namespace {
 
-constexpr uint8_t kStepVersion = 1;
-// A mark for so many bytes of kept records: a reader who comes from nowhere reads as much before what he wants.
-constexpr uint64_t kBytesPerMark = limits::kMiB;
-
-Status Corrupt(const std::string& what) {
-  return Status(Reason::kCorruptMessage, "cleaning: " + what + "; these bytes are of no format known here");
-}
-
-void PutCleaning(const Cleaning& cleaning, std::string* out) {
-  AppendLittle<uint64_t>(cleaning.begin.value(), out);
-  AppendLittle<uint64_t>(cleaning.end.value(), out);
-  AppendLittle<uint64_t>(cleaning.next.value(), out);
-  AppendLittle<uint64_t>(cleaning.bytes, out);
-  AppendLittle<uint64_t>(cleaning.forgotten, out);
-  AppendLittle<int64_t>(cleaning.oldest_deletion_ms, out);
-  AppendLittle<int64_t>(cleaning.max_timestamp_ms, out);
-  AppendLittle<uint64_t>(cleaning.forgotten_end.value(), out);
-  AppendLittle<int64_t>(cleaning.forgotten_since_ms, out);
-  AppendLittle<int64_t>(cleaning.ended_ms, out);
-  AppendLittle<uint32_t>(static_cast<uint32_t>(cleaning.marks.size()), out);
-  for (const Cleaning::Mark& mark : cleaning.marks) {
-    AppendLittle<uint64_t>(mark.from.value(), out);
-    AppendLittle<uint64_t>(mark.index.value(), out);
-    AppendLittle<int64_t>(mark.before_ms, out);
-  }
-}
-
-Cleaning TakeCleaning(ByteReader* in) {
-  Cleaning cleaning;
-  cleaning.begin = LogIndex{in->Little<uint64_t>()};
-  cleaning.end = Offset{in->Little<uint64_t>()};
-  cleaning.next = Offset{in->Little<uint64_t>()};
-  cleaning.bytes = in->Little<uint64_t>();
-  cleaning.forgotten = in->Little<uint64_t>();
-  cleaning.oldest_deletion_ms = in->Little<int64_t>();
-  cleaning.max_timestamp_ms = in->Little<int64_t>();
-  cleaning.forgotten_end = Offset{in->Little<uint64_t>()};
-  cleaning.forgotten_since_ms = in->Little<int64_t>();
-  cleaning.ended_ms = in->Little<int64_t>();
-  const auto marks = in->Little<uint32_t>();
-  for (uint32_t i = 0; i < marks && in->ok(); ++i) {
-    Cleaning::Mark mark;
-    mark.from = Offset{in->Little<uint64_t>()};
-    mark.index = LogIndex{in->Little<uint64_t>()};
-    mark.before_ms = in->Little<int64_t>();
-    cleaning.marks.push_back(mark);
-  }
-  return cleaning;
-}
+Status OutOfTurn(const std::string& what) { return Status(Reason::kDataLoss, what + " does not follow what the cleaning did before"); }
 
 }  // namespace
 
-Bytes EncodeCleanStep(const CleanStep& step) {
-  std::string out;
-  AppendLittle<uint8_t>(kStepVersion, &out);
-  AppendLittle<uint8_t>(static_cast<uint8_t>(step.kind), &out);
-  AppendLittle<int64_t>(step.time_ms, &out);
-  return Bytes(std::move(out));
+// --- Views
+
+const Segment* CleanState::SegmentOf(const KeptHeader& header) const {
+  if (running_ && running_->open && running_->open->begin == header.pass) return &*running_->open;
+  const Segment* segment = kept_.Find(header.from);
+  return segment != nullptr && segment->begin == header.pass ? segment : nullptr;
 }
 
-Result<CleanStep> DecodeCleanStep(std::string_view payload) {
-  ByteReader in(payload);
-  const auto version = in.Little<uint8_t>();
-  const auto kind = in.Little<uint8_t>();
-  const auto time_ms = in.Little<int64_t>();
-  if (!in.ok() || !in.AtEnd() || version != kStepVersion) return Corrupt("an entry of " + std::to_string(payload.size()) + " bytes");
-  if (kind != static_cast<uint8_t>(CleanStep::Kind::kBegin) && kind != static_cast<uint8_t>(CleanStep::Kind::kEnd)) {
-    return Corrupt("step " + std::to_string(kind));
+int64_t CleanState::oldest_deletion_ms() const {
+  int64_t oldest_ms = 0;
+  for (const Segment& segment : kept_.all()) {
+    if (segment.oldest_deletion_ms != 0 && (oldest_ms == 0 || segment.oldest_deletion_ms < oldest_ms)) {
+      oldest_ms = segment.oldest_deletion_ms;
+    }
   }
-  return CleanStep{.kind = static_cast<CleanStep::Kind>(kind), .time_ms = time_ms};
+  return oldest_ms;
 }
 
-const Cleaning::Mark* Cleaning::MarkFor(Offset offset) const {
-  if (offset >= end) return nullptr;
-  const auto behind = std::upper_bound(marks.begin(), marks.end(), offset, [](Offset at, const Mark& mark) { return at < mark.from; });
-  return behind == marks.begin() ? nullptr : &*std::prev(behind);
+std::optional<Offset> CleanState::FirstUnclean() const {
+  const std::optional<Segment>& open = running_->open;
+  for (Offset at; at < running_->end;) {
+    const Segment* segment = open && open->from <= at && at < open->end ? &*open : kept_.Find(at);
+    if (segment == nullptr || !running_->Wrote(*segment)) return at;
+    at = segment->end;
+  }
+  return std::nullopt;
 }
+
+Offset CleanState::OldestUnclean() const {
+  const Segment* oldest = nullptr;
+  for (const Segment& segment : kept_.all()) {
+    if (!running_->Wrote(segment) && (oldest == nullptr || segment.front < oldest->front)) oldest = &segment;
+  }
+  const bool plain_is_left = clean_point() < running_->end;
+  return oldest == nullptr || (plain_is_left && kept_.plain_front() < oldest->front) ? clean_point() : oldest->from;
+}
+
+size_t CleanState::marks() const {
+  size_t marks = running_ && running_->open ? running_->open->marks.size() : 0;
+  for (const Segment& segment : kept_.all()) marks += segment.marks.size();
+  return marks;
+}
+
+// --- Entries
 
 void CleanState::Append(size_t bytes, uint32_t deletions, int64_t append_timestamp_ms) {
   new_bytes_ += bytes;
@@ -92,78 +61,78 @@ void CleanState::Append(size_t bytes, uint32_t deletions, int64_t append_timesta
   time_ms_ = std::max(time_ms_, append_timestamp_ms);
 }
 
+Status CleanState::Step(const CleanStep& step, LogIndex index, Offset end, std::vector<LogIndex>* spent) {
+  switch (step.kind) {
+    case CleanStep::Kind::kBegin: Begin(index, end, step.time_ms); break;
+    case CleanStep::Kind::kEndSegment: return EndSegment(step.rest, spent);
+    case CleanStep::Kind::kBeginSegment: return BeginSegment(index, step.from);
+    case CleanStep::Kind::kEnd: return End(step.time_ms, spent);
+  }
+  return {};
+}
+
 void CleanState::Begin(LogIndex index, Offset end, int64_t time_ms) {
   if (running_) return;  // leaders go on with the one that runs
-  running_.emplace();
-  running_->begin = index;
-  running_->end = end;
+  running_ = {.begin = index, .end = end, .open = Segment{.begin = index, .front = index}};
   begun_ms_ = time_ms;
   new_bytes_ = 0;
   new_deletions_ = 0;
 }
 
+Status CleanState::BeginSegment(LogIndex index, Offset from) {
+  const Segment* old = kept_.Find(from);
+  if (!running_ || running_->open || from >= running_->end || from != (old == nullptr ? clean_point() : old->from)) {
+    return OutOfTurn("a segment from offset " + std::to_string(from.value()));
+  }
+  running_->open = {.begin = index, .from = from, .end = from, .front = index};
+  return {};
+}
+
 Status CleanState::Keep(LogIndex index, const KeptBatch& kept, size_t bytes) {
   const KeptHeader& header = kept.header;
-  if (!running_ || running_->begin != header.pass || running_->next != header.from || header.to > running_->end) {
-    return Status(Reason::kDataLoss, "kept records of offsets " + std::to_string(header.from.value()) + " to " +
-                                         std::to_string(header.to.value()) + " do not follow what was kept before");
+  Segment* open = running_ && running_->open ? &*running_->open : nullptr;
+  if (open == nullptr || open->begin != header.pass || open->end != header.from || header.to > running_->end) {
+    return OutOfTurn("what is kept of offsets " + std::to_string(header.from.value()) + " to " + std::to_string(header.to.value()));
   }
-  Cleaning& now = *running_;
-  if (now.marks.empty() || now.bytes / kBytesPerMark != (now.bytes + bytes) / kBytesPerMark) {
-    now.marks.push_back({.from = header.from, .index = index, .before_ms = now.max_timestamp_ms});
+  if (open->marks.empty() || open->bytes / Segment::kBytesPerMark != (open->bytes + bytes) / Segment::kBytesPerMark) {
+    open->marks.push_back({.from = header.from, .index = index, .before_ms = open->max_timestamp_ms});
   }
-  now.next = header.to;
-  now.bytes += bytes;
-  now.forgotten += header.forgotten;
-  now.forgotten_end = std::max(now.forgotten_end, header.forgotten_end);
-  now.forgotten_since_ms = std::max(now.forgotten_since_ms, header.forgotten_since_ms);
+  open->end = header.to;
+  open->bytes += bytes;
+  open->forgotten += header.forgotten;
+  open->forgotten_end = std::max(open->forgotten_end, header.forgotten_end);
+  open->forgotten_since_ms = std::max(open->forgotten_since_ms, header.forgotten_since_ms);
   for (const KeptRun& run : kept.runs) {
-    now.max_timestamp_ms = std::max(now.max_timestamp_ms, run.max_timestamp_ms);
+    open->max_timestamp_ms = std::max(open->max_timestamp_ms, run.max_timestamp_ms);
     if (run.deleted_since_ms == 0) continue;
-    const int64_t since_ms = run.deleted_since_ms == kDeletedNow ? Cleaning::kNever : run.deleted_since_ms;
-    now.oldest_deletion_ms = now.oldest_deletion_ms == 0 ? since_ms : std::min(now.oldest_deletion_ms, since_ms);
+    const int64_t since_ms = run.deleted_since_ms == kDeletedNow ? Segment::kNever : run.deleted_since_ms;
+    open->oldest_deletion_ms = open->oldest_deletion_ms == 0 ? since_ms : std::min(open->oldest_deletion_ms, since_ms);
   }
   return {};
 }
 
-Status CleanState::End(int64_t time_ms) {
-  if (!running_ || running_->next != running_->end) return Status(Reason::kDataLoss, "a cleaning ends that has not come to its end");
-  // Later than every time that a reader was given before.
-  time_ms_ = std::max(time_ms, time_ms_ + 1);
-  last_ = std::exchange(running_, std::nullopt);
-  last_->ended_ms = time_ms_;
-  if (last_->oldest_deletion_ms == Cleaning::kNever) last_->oldest_deletion_ms = time_ms_;
-  forgotten_end_ = std::max(forgotten_end_, last_->forgotten_end);
-  forgotten_since_ms_ = std::max(forgotten_since_ms_, last_->forgotten_since_ms);
+Status CleanState::EndSegment(LogIndex rest, std::vector<LogIndex>* spent) {
+  Segment* open = running_ && running_->open ? &*running_->open : nullptr;
+  // Only an empty log has an empty segment.
+  if (open == nullptr || (open->from == open->end && open->end != running_->end) || rest > open->begin) {
+    return OutOfTurn("the end of a segment");
+  }
+  forgotten_end_ = std::max(forgotten_end_, open->forgotten_end);
+  forgotten_since_ms_ = std::max(forgotten_since_ms_, open->forgotten_since_ms);
+  if (open->end == running_->end) rest = running_->begin + 1;
+  kept_ = kept_.With(std::move(*open), rest, spent);
+  running_->open.reset();
   return {};
 }
 
-void CleanState::EncodeTo(std::string* out) const {
-  AppendLittle<int64_t>(begun_ms_, out);
-  AppendLittle<uint64_t>(new_bytes_, out);
-  AppendLittle<uint64_t>(new_deletions_, out);
-  AppendLittle<int64_t>(time_ms_, out);
-  AppendLittle<uint64_t>(forgotten_end_.value(), out);
-  AppendLittle<int64_t>(forgotten_since_ms_, out);
-  AppendLittle<uint8_t>(static_cast<uint8_t>((last_ ? 1 : 0) | (running_ ? 2 : 0)), out);
-  if (last_) PutCleaning(*last_, out);
-  if (running_) PutCleaning(*running_, out);
-}
-
-Result<CleanState> CleanState::Decode(std::string_view bytes) {
-  ByteReader in(bytes);
-  CleanState state;
-  state.begun_ms_ = in.Little<int64_t>();
-  state.new_bytes_ = in.Little<uint64_t>();
-  state.new_deletions_ = in.Little<uint64_t>();
-  state.time_ms_ = in.Little<int64_t>();
-  state.forgotten_end_ = Offset{in.Little<uint64_t>()};
-  state.forgotten_since_ms_ = in.Little<int64_t>();
-  const auto parts = in.Little<uint8_t>();
-  if ((parts & 1) != 0) state.last_ = TakeCleaning(&in);
-  if ((parts & 2) != 0) state.running_ = TakeCleaning(&in);
-  if (!in.ok() || !in.AtEnd() || parts > 3) return Corrupt(std::to_string(bytes.size()) + " bytes");
-  return state;
+Status CleanState::End(int64_t time_ms, std::vector<LogIndex>* spent) {
+  if (!running_ || FirstUnclean()) return OutOfTurn("the end");
+  if (running_->open) FLOTILLA_RETURN_IF_ERROR(EndSegment({}, spent));
+  // Later than every time that a reader was given before. Only now is nothing older of a deleted key left in any segment.
+  time_ms_ = std::max(time_ms, time_ms_ + 1);
+  kept_ = kept_.Ended(time_ms_);
+  running_.reset();
+  return {};
 }
 
 }  // namespace flotilla::partition

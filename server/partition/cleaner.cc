@@ -25,6 +25,14 @@ constexpr uint64_t kWasteShare = 5;
 // Rows of keys and the framing of entries add about this part to what a cleaning writes.
 constexpr uint64_t kOverheadShare = 3;
 constexpr raft::Tick kHurryTicks = 60;  // 3 s
+// On a disk that is nearly full a segment takes this part of what can be spared: the log may be cut only after a few of them.
+constexpr uint64_t kSpareShare = 8;
+// The store gives the room of a cut back within about this time there.
+constexpr raft::Tick kReclaimTicks = 20;  // 1 s
+// A segment below this part of its size is small, and takes its neighbour in.
+constexpr uint64_t kSmallShare = 8;
+// Steps follow each other for so long, then a tick is left to producers: without it they lose a quarter of their speed on two cores.
+constexpr raft::Tick kWorkTicks = 2;
 
 }  // namespace
 
@@ -47,7 +55,7 @@ void Cleaner::Hurry() { hurry_until_ = context_.now + kHurryTicks; }
 bool Cleaner::Rested(int64_t pause_ms, uint64_t pace) const {
   const CleanState& clean = context_.machine.clean();
   const int64_t now_ms = context_.around.clock.WallMillis();
-  const uint64_t all = (clean.last() ? clean.last()->bytes : 0) + clean.new_bytes();
+  const uint64_t all = clean.kept().bytes() + clean.new_bytes();
   const int64_t pause = std::max(pause_ms, static_cast<int64_t>(all / pace));
   return now_ms < clean.begun_ms() || now_ms - clean.begun_ms() >= pause;  // also after a clock that was ahead
 }
@@ -56,11 +64,11 @@ bool Cleaner::Due() const {
   const CleanState& clean = context_.machine.clean();
   const PartitionOptions& options = context_.options;
   const PartitionConfig& config = context_.config;
-  const uint64_t kept = clean.last() ? clean.last()->bytes : 0;
+  const uint64_t kept = clean.kept().bytes();
   const uint64_t trimmed = retention_.trimmed_bytes();
   if (clean.new_bytes() >= std::max<uint64_t>(options.clean_bytes, kept - std::min(kept, trimmed))) return true;
 
-  const int64_t oldest_ms = clean.last() ? clean.last()->oldest_deletion_ms : 0;
+  const int64_t oldest_ms = clean.oldest_deletion_ms();
   const bool expired = oldest_ms != 0 && context_.around.clock.WallMillis() - oldest_ms >= config.tombstone_retention_ms;
   const bool deletions = expired || clean.new_deletions() != 0;
   const uint64_t all = kept + clean.new_bytes();
@@ -105,22 +113,62 @@ void Cleaner::Look() {
     look_at_ = context_.now;  // a turn must not lie idle while many wait for one
     return;
   }
-  if (context_.machine.key_mode().indexing()) {
-    const Status room = context_.MayWrite(Need::kRecords);
-    return room.ok() ? Step() : Fail(room);
-  }
+  if (!context_.machine.key_mode().indexing()) return Clean();
+  const Status room = context_.MayWrite(Need::kRecords);
+  return room.ok() ? Step() : Fail(room);
+}
+
+void Cleaner::Clean() {
   const CleanState& clean = context_.machine.clean();
-  if (!clean.running() || clean.running()->next == clean.running()->end) {
-    const CleanStep step{.kind = clean.running() ? CleanStep::Kind::kEnd : CleanStep::Kind::kBegin,
-                         .time_ms = context_.around.clock.WallMillis()};
-    if (!Propose(storage::EntryKind::kControl, EncodeCleanStep(step)) || step.kind == CleanStep::Kind::kBegin) return;
-    ++counters_.cleanings;
+  if (!clean.running()) {
+    Propose({.kind = CleanStep::Kind::kBegin});
+    return;
+  }
+  const Cleaning& running = *clean.running();
+  if (!clean.FirstUnclean()) {
+    if (Propose({.kind = CleanStep::Kind::kEnd})) ++counters_.cleanings;
     return Leave();  // also when the next one is due already: others may wait
   }
+  if (!running.open) {
+    if (next_segment_at_ <= context_.now) Propose({.kind = CleanStep::Kind::kBeginSegment, .from = clean.OldestUnclean()});
+    return;
+  }
+  if (SegmentIsDone(running)) return EndSegment(*running.open);
   if (const Status room = context_.MayWrite(Need::kUpkeep); !room.ok()) return Fail(room);
-  const std::optional<uint64_t> spare = context_.around.disks == nullptr ? std::nullopt : context_.around.disks->SpareBytes();
-  if (spare && fits_ != clean.running()->begin) survey_ = Survey{.next = clean.running()->next, .spare_bytes = *spare};
-  Step();
+  const std::optional<uint64_t> spare = SpareBytes();
+  if (spare && !context_.config.cleans_in_segments && fits_ != running.begin) {
+    survey_ = Survey{.next = running.open->end, .spare_bytes = *spare};
+  }
+  if (!Yields()) Step();
+}
+
+bool Cleaner::Yields() {
+  if (context_.now > yield_at_) yield_at_ = context_.now + kWorkTicks;
+  return context_.now == yield_at_;
+}
+
+std::optional<uint64_t> Cleaner::SpareBytes() const {
+  return context_.around.disks == nullptr ? std::nullopt : context_.around.disks->SpareBytes();
+}
+
+bool Cleaner::SegmentIsDone(const Cleaning& running) const {
+  const Segment& open = *running.open;
+  if (open.end == running.end) return true;
+  if (open.end == open.from || !context_.config.cleans_in_segments) return false;
+  const uint64_t bytes_max = std::min(context_.options.segment_bytes, SpareBytes().value_or(UINT64_MAX) / kSpareShare);
+  if (open.bytes >= bytes_max) return true;
+  const KeptSegments& kept = context_.machine.clean().kept();
+  const Segment* next = kept.Find(open.end);
+  if (open.end != (next == nullptr ? kept.end() : next->from)) return false;
+  // What follows may stand late in the log, or be clean already. Its copy frees nothing then, but keeps the segments few.
+  const uint64_t again = next != nullptr && running.Wrote(*next) ? next->bytes : 0;
+  return std::max(open.bytes, again) >= bytes_max / kSmallShare;
+}
+
+void Cleaner::EndSegment(const Segment& open) {
+  const bool knows_rest = progress_ && progress_->term == context_.machine.leadership().term && progress_->cursor.next == open.end;
+  if (SpareBytes()) next_segment_at_ = context_.now + kReclaimTicks;
+  Propose({.kind = CleanStep::Kind::kEndSegment, .rest = knows_rest ? progress_->cursor.place : LogIndex{}});
 }
 
 // After a failure: something is full, or in the way.
@@ -165,34 +213,37 @@ struct Cleaner::Job {
 
 Cleaner::Task Cleaner::task() const {
   const KeyMode& mode = context_.machine.key_mode();
-  if (mode.indexing()) return {.begin = mode.since, .next = mode.next, .end = mode.end};
-  const Cleaning& running = *context_.machine.clean().running();
-  return {.begin = running.begin, .next = survey_ ? survey_->next : running.next, .end = running.end};
+  if (mode.indexing()) return {.begin = mode.since, .segment = mode.since, .next = mode.next, .first = mode.next, .end = mode.end};
+  const CleanState& clean = context_.machine.clean();
+  const Cleaning& running = *clean.running();
+  const Offset next = survey_ ? survey_->next : running.open->end;
+  const Offset first = survey_ ? next : clean.FirstUnclean().value_or(next);
+  return {.begin = running.begin, .segment = running.open->begin, .next = next, .first = first, .end = running.end};
 }
 
 void Cleaner::Step() {
   PartitionMachine& machine = context_.machine;
   const Term term = machine.leadership().term;
-  const auto [begin, next, end] = task();
+  const auto [begin, segment, next, first, end] = task();
+  if (context_.handle.stable() + 1 < segment) return;  // the followers' disks were faster; the next tick looks again
   if (!progress_ || progress_->term != term || progress_->task != begin) progress_ = {.term = term, .task = begin, .cursor = {next}};
   if (progress_->cursor.next != next) progress_->cursor = {next};
-  if (progress_->census == nullptr || progress_->census->SpentAt(next)) {
+  if (progress_->census == nullptr || progress_->census->SpentAt(first)) {
     const KeyCensus::Scope scope{
-        .from = next, .end = end, .indexed = machine.key_mode().on(), .offsets_max = context_.options.census_offsets_max};
+        .from = first, .end = end, .indexed = machine.key_mode().on(), .offsets_max = context_.options.census_offsets_max};
     progress_->census = std::make_shared<KeyCensus>(scope, machine.keys());
   }
   GatherCall call{.group = context_.around.group,
                   .from = progress_->cursor,
                   .end = end,
-                  .last = begin,
+                  .last = segment,
                   .log_start = machine.log_start(),
                   .records_max = context_.options.clean_step_records,
-                  .rows_void = machine.keys().is_void(),
-                  .clean_point = machine.clean().clean_point()};
-  if (const std::optional<Cleaning>& last = machine.clean().last()) {
-    call.kept_begin = last->begin;
-    call.kept_ended_ms = last->ended_ms;
-    if (const Cleaning::Mark* mark = last->MarkFor(next)) call.kept_mark = mark->index;
+                  .rows_void = machine.keys().is_void()};
+  const KeptSegments& kept = machine.clean().kept();
+  if (const Segment* source = kept.Find(next)) {
+    call.source = {.begin = source->begin, .place = kept.PlaceOf(next), .ended_ms = source->ended_ms};
+    call.end = source->end;
   }
   look_ = machine.keys().BeginLook();
   const Surroundings& around = context_.around;
@@ -235,7 +286,7 @@ void Cleaner::Write(const Gathered& gathered) {
     return;
   }
   const Result<std::vector<Bytes>> payloads = MakeKeptEntries(
-      gathered, context_.config, {.cleaning = task().begin, .now_ms = now_ms, .entry_bytes = context_.options.kept_entry_bytes});
+      gathered, context_.config, {.segment = task().segment, .now_ms = now_ms, .entry_bytes = context_.options.kept_entry_bytes});
   if (!payloads.ok()) return Fail(payloads.status());
   size_t bytes = 0;
   for (const Bytes& payload : *payloads) bytes += payload.size();
@@ -260,6 +311,11 @@ void Cleaner::AddToSurvey(Offset to, size_t bytes) {
     fits_ = running.begin;
   }
   Step();
+}
+
+bool Cleaner::Propose(CleanStep step) {
+  step.time_ms = context_.around.clock.WallMillis();
+  return Propose(storage::EntryKind::kControl, EncodeCleanStep(step));
 }
 
 bool Cleaner::Propose(storage::EntryKind kind, Bytes payload) {

@@ -1,13 +1,14 @@
 // Cleans a partition that keeps the newest record of each key: while this replica leads, it writes what clean_state.h describes, a step at
 // a time. A step reads some old records on a reader thread, leaves out those of which the key has a newer one, and proposes the others as
-// a few small entries among those of producers. What nobody needs any more goes when the last step is applied, on every replica.
+// a few small entries among those of producers. What nobody needs any more goes with the end of each segment, on every replica.
 //
 // A cleaning begins when there is as much new as the last one has kept, so that a record is written about twice, however often the others
 // change. Where little is written time decides, the later the more there is to write: deletions are let go within a minute of their time in
 // a small partition.
 //
-// On a disk that is nearly full the steps are first made without writing, as a survey. A cleaning that cannot end would spend the room that
-// deletions need, and those are the only way to make it fit.
+// Each segment takes up what stands first in the log, so that the log can be cut behind it. On a disk that is nearly full segments are
+// small, and each waits for the room of the one before. Where older programs allow no segments, the steps are first made without writing,
+// as a survey: a cleaning that cannot end would spend the room that deletions need, and those are the only way to make it fit.
 //
 // It also writes what key_mode.h describes, when the topic begins or ceases to keep keys: so none of that comes between its own steps.
 #pragma once
@@ -90,7 +91,9 @@ class Cleaner final : private raft::ProposalSink {
   // The cleaning or the indexing that is under way.
   struct Task {
     LogIndex begin;
-    Offset next;  // where the next step begins
+    LogIndex segment;  // the entry before those that its steps write
+    Offset next;       // where the next step begins
+    Offset first;      // no later step looks at records before this one
     Offset end;
   };
   // What its steps hand on to each other, while this replica leads in one term.
@@ -107,6 +110,12 @@ class Cleaner final : private raft::ProposalSink {
   bool Rested(int64_t pause_ms, uint64_t pace) const;
   void Look();
   void Leave();
+  void Clean();
+  // Whether this tick belongs to others.
+  bool Yields();
+  std::optional<uint64_t> SpareBytes() const;
+  bool SegmentIsDone(const Cleaning& running) const;
+  void EndSegment(const Segment& open);
   void Step();
   Task task() const;
   void OnGathered(Term term, Result<Gathered> gathered);
@@ -114,6 +123,7 @@ class Cleaner final : private raft::ProposalSink {
   bool IsReplaced(const Gathered::Record& old) const;
   void Write(const Gathered& gathered);
   void AddToSurvey(Offset to, size_t bytes);
+  bool Propose(CleanStep step);
   bool Propose(storage::EntryKind kind, Bytes payload);
   void Rest();
   void Fail(const Status& why);
@@ -132,6 +142,8 @@ class Cleaner final : private raft::ProposalSink {
   std::optional<Survey> survey_;
   LogIndex fits_;  // the cleaning that a survey found room for
   raft::Tick hurry_until_ = 0;
+  raft::Tick next_segment_at_ = 0;
+  raft::Tick yield_at_ = 0;
   CleanCounters counters_;
   Status obstacle_;
 };

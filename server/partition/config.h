@@ -24,9 +24,10 @@ struct PartitionConfig {
   bool keeps_keys = false;
   // How often that has changed since the topic was made. The leader writes each change into the log (key_mode.h).
   uint32_t key_epoch = 0;
-  // How cleanings write: see KeptHeader. Older programs read neither.
+  // How cleanings write: see KeptHeader and CleanStep. Older programs read none of the three.
   bool rows_stay = false;
   Codec compression = Codec::kNone;
+  bool cleans_in_segments = false;
   // A deletion stays so long behind the clean point.
   int64_t tombstone_retention_ms = 24 * 60 * 60 * 1000;
   // Records go when they are so old, and the oldest ones while the log takes more than so much. Negative: for ever, without a limit.
@@ -57,6 +58,7 @@ struct PartitionOptions {
   size_t clean_bytes = limits::kCleanBytes;
   size_t clean_step_records = limits::kCleanStepRecords;
   size_t kept_entry_bytes = limits::kKeptEntryBytes;
+  uint64_t segment_bytes = limits::kSegmentBytes;
   size_t census_offsets_max = limits::kCensusOffsetsMax;
   // Where little is written, time lets cleanings begin: see cleaner.h.
   int64_t clean_pause_ms = 60 * 1000;

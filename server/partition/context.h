@@ -41,7 +41,7 @@ class DiskGate {
   virtual ~DiskGate() = default;
   // DISK_FULL: this node or a majority of the group has no room for that.
   virtual Status Admit(GroupId group, Need need) = 0;
-  // What upkeep may still write to this node's disk. Nothing: the disk is far from full.
+  // What upkeep may still write, as far as this node knows the disks. Nothing: they are far from full.
   virtual std::optional<uint64_t> SpareBytes() const = 0;
 };
 

@@ -87,6 +87,32 @@ Result<std::optional<Offset>> FindTime(const storage::LogReader& log, GroupId gr
   return std::optional(FindInBatch(*batch, timestamp_ms));
 }
 
+// The same in a segment, whose entries stand before `last`.
+Result<std::optional<Offset>> FindTimeIn(const Segment& segment, const storage::LogReader& log, GroupId group, int64_t timestamp_ms,
+                                         LogIndex last) {
+  LogIndex at = segment.front + 1;
+  for (const Segment::Mark& mark : segment.marks) {
+    if (mark.before_ms < timestamp_ms) at = std::max(at, mark.index);  // everything before it is older
+  }
+  while (at < last) {
+    const Result<std::vector<storage::Entry>> entries = log.Read(group, at, last, {});
+    if (!entries.ok()) return entries.status();
+    for (const storage::Entry& entry : *entries) {
+      at = entry.index() + 1;
+      if (!IsKept(entry.header)) continue;
+      const Result<KeptBatch> kept = DecodeKept(entry.payload);
+      if (!kept.ok()) return BrokenKept(entry, kept.status());
+      if (kept->header.pass != segment.begin) continue;
+      for (const KeptRun& run : kept->runs) {
+        if (run.end_offset() <= segment.from || run.max_timestamp_ms < timestamp_ms) continue;
+        return std::optional(std::max(segment.from, FindInBatch(BatchOf(run), timestamp_ms)));
+      }
+      if (kept->header.to == segment.end) return std::optional<Offset>();
+    }
+  }
+  return std::optional<Offset>();
+}
+
 }  // namespace
 
 Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor) {
@@ -206,20 +232,9 @@ bool FetchPath::Start(Row* row, uint64_t number) {
   const Offset end = context_.machine.high_watermark();
   const Offset came_to = row->offset;
   if (const auto* time = std::get_if<AtTime>(&row->call.start)) {
-    const std::optional<Cleaning>& last = context_.machine.clean().last();
-    if (!last) {
-      Ask(row, number, *time);
-      return false;
-    }
-    KeptTime wanted{.timestamp_ms = time->timestamp_ms, .cleaning = last->begin, .end = last->end, .from = {}, .last = {}};
-    wanted.last = context_.machine.applied() + 1;
-    if (last->max_timestamp_ms >= time->timestamp_ms) {
-      // The last mark before which everything is older.
-      for (const Cleaning::Mark& mark : last->marks) {
-        if (mark.before_ms < time->timestamp_ms) wanted.from = mark.index;
-      }
-    }
-    Ask(row, number, wanted);
+    const KeptSegments& kept = context_.machine.clean().kept();
+    const KeptTime among_kept{.timestamp_ms = time->timestamp_ms, .kept = kept, .last = context_.machine.applied() + 1};
+    Ask(row, number, kept.empty() ? Wanted(*time) : Wanted(among_kept));
     return false;
   }
   row->offset = log_start;
@@ -288,20 +303,21 @@ Status FetchPath::CheckMissed(const Row& row) const {
 }
 
 void FetchPath::PlaceAmongKept(Row* row) {
-  const Cleaning& last = *context_.machine.clean().last();
-  if (places_of_ != last.begin) {
-    places_of_ = last.begin;
+  const KeptSegments& kept = context_.machine.clean().kept();
+  if (places_of_ != kept.revision()) {
+    places_of_ = kept.revision();
     places_.clear();
     places_order_.clear();
   }
-  if (row->cleaning == last.begin && row->place != LogIndex{}) return;
-  row->cleaning = last.begin;
+  if (row->revision == kept.revision() && row->place != LogIndex{}) return;
+  row->revision = kept.revision();
   const auto known = places_.find(row->offset);
-  row->place = known != places_.end() ? known->second : last.MarkFor(row->offset)->index;
+  row->place = known != places_.end() ? known->second : kept.PlaceOf(row->offset);
 }
 
 bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::Entry>& entries) {
-  const Cleaning& last = *context_.machine.clean().last();
+  const KeptSegments& segments = context_.machine.clean().kept();
+  const Segment& segment = *segments.Find(row->offset);
   if (entries.empty()) {
     Fail(number, Status(Reason::kDataLoss, "nothing in the log of group " + std::to_string(context_.around.group.value()) +
                                                " says what is kept at offset " + std::to_string(row->offset.value())));
@@ -317,7 +333,7 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
       Fail(number, BrokenKept(entry, kept.status()));
       return true;
     }
-    if (kept->header.pass != last.begin) continue;
+    if (kept->header.pass != segment.begin) continue;
     for (const KeptRun& run : kept->runs) {
       if (run.end_offset() <= row->offset || run.end_offset() <= context_.machine.log_start()) continue;
       const size_t takes = kKeptRunBytes + run.records.size();
@@ -331,9 +347,8 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
     }
     if (row->place == entry.index()) break;
     row->offset = kept->header.to;
-    // What follows stands as it was written, from behind the cleaning's first entry on.
-    if (row->offset == last.end) {
-      row->place = last.begin + 1;
+    if (row->offset == segment.end) {
+      row->place = segments.PlaceOf(row->offset);
       break;
     }
   }
@@ -348,25 +363,15 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
 }
 
 Result<std::optional<Offset>> FetchPath::FindKeptTime(const storage::LogReader& log, GroupId group, const KeptTime& wanted) {
-  for (LogIndex at = wanted.from; at != LogIndex{} && at < wanted.last;) {
-    const Result<std::vector<storage::Entry>> entries = log.Read(group, at, wanted.last, {});
-    if (!entries.ok()) return entries.status();
-    for (const storage::Entry& entry : *entries) {
-      at = entry.index() + 1;
-      if (!IsKept(entry.header)) continue;
-      const Result<KeptBatch> kept = DecodeKept(entry.payload);
-      if (!kept.ok()) return BrokenKept(entry, kept.status());
-      if (kept->header.pass != wanted.cleaning) continue;
-      for (const KeptRun& run : kept->runs) {
-        if (run.max_timestamp_ms >= wanted.timestamp_ms) return std::optional(FindInBatch(BatchOf(run), wanted.timestamp_ms));
-      }
-      if (kept->header.to == wanted.end) at = wanted.last;
-    }
+  for (const Segment& segment : wanted.kept.all()) {
+    if (segment.max_timestamp_ms < wanted.timestamp_ms) continue;
+    Result<std::optional<Offset>> found = FindTimeIn(segment, log, group, wanted.timestamp_ms, wanted.last);
+    if (!found.ok() || found->has_value()) return found;
   }
   const Result<std::optional<Offset>> found = FindTime(log, group, wanted.timestamp_ms);
   // Old entries may still be there whose records nobody is given any more.
   if (!found.ok() || !found->has_value()) return found;
-  return std::optional(std::max(**found, wanted.end));
+  return std::optional(std::max(**found, wanted.kept.end()));
 }
 
 // A leader that was deposed and has not heard of it would show the past: a process that was frozen, say.
@@ -539,6 +544,9 @@ void FetchPath::OnTime(Row* row, uint64_t number, const Result<std::optional<Off
   const Offset log_start = std::min(context_.machine.log_start(), end);
   if (offset.ok()) {
     row->offset = std::clamp(offset->value_or(end), log_start, end);
+  } else if (offset.status().reason() == Reason::kTrimmed && !context_.machine.clean().kept().empty()) {
+    row->stage = Stage::kStarting;  // the records stand in another segment by now
+    return Run(number);
   } else if (offset.status().reason() == Reason::kTrimmed) {
     row->offset = log_start;  // found, and cut off before it was read: what follows is younger
   } else {
@@ -561,9 +569,9 @@ void FetchPath::OnEntries(Row* row, uint64_t number, const Result<std::vector<st
   Status status = context_.MayServe();
   if (status.ok()) status = CheckRange(row->offset);
   if (!status.ok()) return Fail(number, status);
-  // A cleaning came to its end meanwhile, and what was read counts no longer.
+  // A segment came to its end meanwhile, and what was read counts no longer.
   const bool among_kept = AmongKept(*row);
-  if (among_kept && row->cleaning != context_.machine.clean().last()->begin) {
+  if (among_kept && row->revision != context_.machine.clean().kept().revision()) {
     row->place = {};
     return Run(number);
   }

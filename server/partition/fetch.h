@@ -144,8 +144,8 @@ class FetchPath final : public raft::ReadSink {
     LogIndex read_end = {};  // of the last read, exclusive: what was applied then, and how many bytes that was
     uint64_t read_bytes = 0;
     uint64_t wake_bytes = 0;  // kParked: when the machine has applied so many
-    // Where keys are kept: the cleaning among whose entries `place` is, as of which it was looked up; and the log's time when it came.
-    LogIndex cleaning = {};
+    // Where keys are kept: the revision of the segments under which `place` was looked up, and the log's time when the call came.
+    LogIndex revision = {};
     int64_t since_ms = 0;
   };
   // What a reader is asked for, and what it answers.
@@ -157,9 +157,7 @@ class FetchPath final : public raft::ReadSink {
   // A time among the records that a cleaning has kept, or behind them.
   struct KeptTime {
     int64_t timestamp_ms;
-    LogIndex cleaning;
-    Offset end;
-    LogIndex from;  // 0: all that was kept is older
+    KeptSegments kept;
     LogIndex last;
   };
   using Wanted = std::variant<AtTime, KeptTime, Offset, EntriesWanted>;
@@ -181,7 +179,7 @@ class FetchPath final : public raft::ReadSink {
   bool FindPlace(Row* row, uint64_t number);
   std::optional<std::vector<storage::Entry>> ReadMemory(const EntriesWanted& wanted);
   void TakeEntries(Row* row, uint64_t number, const std::vector<storage::Entry>& entries);
-  // Records before the clean point: what the last cleaning has kept of them.
+  // Records before the clean point: what cleanings have kept of them.
   bool AmongKept(const Row& row) const;
   void PlaceAmongKept(Row* row);
   // False: there is none among these, and the row has moved on.
@@ -212,7 +210,7 @@ class FetchPath final : public raft::ReadSink {
   std::multimap<raft::Tick, uint64_t> by_deadline_;  // parked
   std::unordered_map<Offset, LogIndex> places_;
   std::deque<Offset> places_order_;
-  LogIndex places_of_;  // the last cleaning when they were noted
+  LogIndex places_of_;  // the revision of the segments when they were noted
   Offset log_start_seen_;
   FetchCounters counters_;
 };

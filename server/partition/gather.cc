@@ -21,7 +21,7 @@ class Gatherer {
     if (at().open != nullptr) FLOTILLA_RETURN_IF_ERROR(TakeOpen());
     while (!Done()) {
       // What was trimmed before keys were kept is not in the log.
-      if (!AmongKept() && at().next < call_.log_start) {
+      if (!call_.source && at().next < call_.log_start) {
         out_.trimmed = true;
         at() = {.next = std::min(call_.log_start, call_.end)};
         continue;
@@ -29,17 +29,17 @@ class Gatherer {
       FLOTILLA_RETURN_IF_ERROR(FindPlace());
       FLOTILLA_RETURN_IF_ERROR(ReadOn());
     }
+    if (at().next == call_.end) at() = {.next = call_.end};  // what follows may stand anywhere
     return std::move(out_);
   }
 
  private:
   GatherCursor& at() { return out_.to; }
-  bool AmongKept() const { return out_.to.next < call_.clean_point; }
   bool Full() const { return taken_bytes_ >= limits::kCleanStepBytes || out_.looked >= call_.records_max; }
   bool Done() const { return Full() || read_bytes_ >= limits::kCleanReadBytes || out_.to.next >= call_.end; }
 
   Status FindPlace() {
-    if (at().place == LogIndex{} && AmongKept()) at().place = call_.kept_mark;
+    if (at().place == LogIndex{} && call_.source) at().place = call_.source->place;
     if (at().place == LogIndex{}) {
       const Result<storage::EntryHeader> header = log_.FindOffset(call_.group, at().next);
       if (!header.ok()) return header.status();
@@ -63,10 +63,10 @@ class Gatherer {
 
   // One that cannot be read counts, so that opening it tells why.
   bool HoldsNext(const storage::Entry& entry) const {
-    if (!AmongKept()) return entry.header.record_count != 0 && entry.header.end_offset() > out_.to.next;
+    if (!call_.source) return entry.header.record_count != 0 && entry.header.end_offset() > out_.to.next;
     if (!IsKept(entry.header)) return false;
     const Result<KeptHeader> header = DecodeKeptHeader(entry.payload.view());
-    return !header.ok() || (header->pass == call_.kept_begin && header->to > out_.to.next);
+    return !header.ok() || (header->pass == call_.source->begin && header->to > out_.to.next);
   }
 
   Status Take(const storage::Entry& entry) {
@@ -84,15 +84,13 @@ class Gatherer {
 
   Status TakeOpen() {
     const KeptBatch& batch = *out_.memory.emplace_back(at().open);
-    const bool kept = AmongKept();
+    const int64_t ended_ms = call_.source ? call_.source->ended_ms : 0;
     for (const KeptRun& run : batch.runs) {
       if (run.end_offset() <= at().next) continue;
-      FLOTILLA_RETURN_IF_ERROR(TakeRun(run, kept && run.deleted_since_ms == kDeletedNow ? call_.kept_ended_ms : run.deleted_since_ms));
+      FLOTILLA_RETURN_IF_ERROR(TakeRun(run, run.deleted_since_ms == kDeletedNow && ended_ms != 0 ? ended_ms : run.deleted_since_ms));
       if (Full() && at().next < run.end_offset()) return {};
     }
     at() = {.next = batch.header.to, .place = at().place + 1};
-    // What comes next stands among new records then, which begin before this entry.
-    if (kept != AmongKept()) at().place = {};
     return {};
   }
 

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "server/partition/kept_records.h"
@@ -20,18 +21,21 @@ struct GatherCursor {
 };
 
 struct GatherCall {
+  // The segment that holds the records.
+  struct Source {
+    LogIndex begin;
+    LogIndex place;  // of an entry at or before the first of them
+    int64_t ended_ms = 0;
+  };
+
   GroupId group;
   GatherCursor from;
   Offset end;     // records before this one
-  LogIndex last;  // the entry where that was decided: all of them stand before it
+  LogIndex last;  // all of them stand before this entry
   Offset log_start;
   size_t records_max = limits::kCleanStepRecords;
   bool rows_void = false;
-  // Of the cleaning before: records before `clean_point` are among what it kept.
-  Offset clean_point;
-  LogIndex kept_begin = {};
-  LogIndex kept_mark = {};
-  int64_t kept_ended_ms = 0;
+  std::optional<Source> source = {};  // nothing: they stand as they were written
 };
 
 struct Gathered {

@@ -1,5 +1,6 @@
 #include "server/partition/kept_places.h"
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
 
@@ -30,10 +31,10 @@ LogIndex NearestEntry(const storage::LogReader& log, GroupId group, LogIndex mar
   }
 }
 
-bool IsAbout(const storage::Entry& entry, const Cleaning& cleaning, Offset offset) {
+bool IsAbout(const storage::Entry& entry, const Segment& segment, Offset offset) {
   if (!IsKept(entry.header)) return false;
   const Result<KeptHeader> header = DecodeKeptHeader(entry.payload.view());
-  return header.ok() && header->pass == cleaning.begin && header->to > offset;
+  return header.ok() && header->pass == segment.begin && header->to > offset;
 }
 
 Status NothingKept(GroupId group, Offset offset) {
@@ -43,8 +44,8 @@ Status NothingKept(GroupId group, Offset offset) {
 
 }  // namespace
 
-void KeptPlaces::Note(const Cleaning& cleaning, LogIndex index, const KeptBatch& kept) {
-  const Cleaning::Mark* mark = cleaning.MarkFor(kept.header.from);
+void KeptPlaces::Note(const Segment& segment, LogIndex index, const KeptBatch& kept) {
+  const Segment::Mark* mark = segment.MarkFor(kept.header.from);
   if (mark == nullptr) return;
   if (mark->index != mark_) EndList();
   mark_ = mark->index;
@@ -52,16 +53,15 @@ void KeptPlaces::Note(const Cleaning& cleaning, LogIndex index, const KeptBatch&
     AppendLittle<uint64_t>(kept.header.from.value(), &list_);
     AppendLittle<uint64_t>(index.value(), &list_);
   }
-  if (kept.header.to == cleaning.end) EndList();
 }
 
 void KeptPlaces::EndList() {
   if (!list_.empty()) unwritten_.push_back({.key = PlaceRowName(mark_), .value = Bytes(std::exchange(list_, {}))});
 }
 
-void KeptPlaces::Forget(const Cleaning& cleaning) {
-  for (const Cleaning::Mark& mark : cleaning.marks) {
-    unwritten_.push_back({.kind = storage::StateWrite::Kind::kDelete, .key = PlaceRowName(mark.index), .value = {}});
+void KeptPlaces::Forget(const std::vector<LogIndex>& marks) {
+  for (const LogIndex mark : marks) {
+    unwritten_.push_back({.kind = storage::StateWrite::Kind::kDelete, .key = PlaceRowName(mark), .value = {}});
   }
 }
 
@@ -75,16 +75,17 @@ void KeptPlaces::WriteRows(std::vector<storage::StateWrite>* rows) {
   unwritten_.clear();
 }
 
-Result<storage::Entry> ReadKept(const storage::LogReader& log, GroupId group, const Cleaning& cleaning, Offset offset) {
-  const Cleaning::Mark* mark = cleaning.MarkFor(offset);
+Result<storage::Entry> ReadKept(const storage::LogReader& log, GroupId group, const KeptSegments& kept, Offset offset) {
+  const Segment* segment = kept.Find(offset);
+  const Segment::Mark* mark = segment == nullptr ? nullptr : segment->MarkFor(offset);
   if (mark == nullptr) return NothingKept(group, offset);
-  LogIndex next = NearestEntry(log, group, mark->index, offset);
+  LogIndex next = std::max(kept.PlaceOf(offset), NearestEntry(log, group, mark->index, offset));
   // Nearly always it is that very entry.
   for (LogIndex end = next + 1; next < end;) {
     const Result<std::vector<storage::Entry>> entries = log.Read(group, next, end, {.bytes = kWalkBytes});
     if (!entries.ok()) return entries.status();
     for (const storage::Entry& entry : *entries) {
-      if (IsAbout(entry, cleaning, offset)) return entry;
+      if (IsAbout(entry, *segment, offset)) return entry;
     }
     const Result<storage::LogBounds> bounds = log.Bounds(group);
     if (!bounds.ok()) return bounds.status();

@@ -7,7 +7,7 @@
 //   ...
 //   Result<KeptBatch> batch = DecodeKept(entry.payload);     // runs of records, with gaps between them
 //
-// Grammar: README.md. Pure; any thread.
+// Grammar: KEYS.md. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +25,7 @@ namespace flotilla::partition {
 
 // What an entry with kept records says beside them.
 struct KeptHeader {
-  LogIndex pass;  // of which cleaning: the index of its first entry
+  LogIndex pass;  // of which segment: the index of the entry that began it
   Offset from;    // these offsets were looked at: [from, to)
   Offset to;
   uint32_t forgotten = 0;  // not 0: there are keys of which nothing is kept any more

@@ -28,6 +28,7 @@ std::string KeyRowName(std::string_view key) {
 
 Bytes EncodeKeyPlace(const KeyPlace& place) {
   std::string out;
+  out.reserve(kKeyPlaceBytes);
   AppendLittle<uint64_t>(place.index.value(), &out);
   AppendLittle<uint64_t>(place.offset.value(), &out);
   AppendLittle<uint8_t>(place.deleted ? 1 : 0, &out);

@@ -4,7 +4,7 @@
 // applied by noting its keys, without a look at what was there. What was noted lately is in memory; the rest are rows of the group in
 // the store, which reader threads look at. Rows are written a little later, and a restart applies again what was not written.
 //
-// A cleaning moves records and leaves their rows alone. So a row's index counts only behind the first entry of the last cleaning; other
+// A cleaning moves records and leaves their rows alone. So a row's index counts only while that entry has to be in the log; other
 // records are found by their offsets (kept_places.h).
 //
 // A row can be of a record that is gone: who finds one compares it with the partition's clean state (KeyBounds). Such rows are deleted when
@@ -23,8 +23,8 @@
 #include <string_view>
 #include <vector>
 
-#include "server/partition/clean_state.h"
 #include "server/partition/key_filter.h"
+#include "server/partition/limits.h"
 #include "storage/base/bytes.h"
 #include "storage/base/ids.h"
 #include "storage/log/log_store.h"
@@ -40,7 +40,6 @@ struct KeyPlace {
 
 // What a place has to be compared with.
 struct KeyBounds {
-  LogIndex begin;        // of the last cleaning: what stands before is kept behind it, or gone
   Offset log_start;      // trimmed up to here
   Offset forgotten_end;  // deletions before it have had their time
 

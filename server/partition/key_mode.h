@@ -4,7 +4,7 @@
 //
 // The leader writes a KeyChange when its topic has a newer `key_epoch` than the log, so a leader with old metadata takes none back. From
 // there on the keys of new records are noted. Those of older records the leader reads and writes into the log as lists, without their
-// values. The last list is the first entry of a cleaning. Grammar: README.md.
+// values. The last list is the first entry of a cleaning. Grammar: KEYS.md.
 #pragma once
 
 #include <cstdint>

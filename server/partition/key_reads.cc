@@ -12,7 +12,7 @@
 namespace flotilla::partition {
 namespace {
 
-// Each time a cleaning came to its end while a reader was at work; they take seconds at least.
+// Each time the log was cut behind a segment while a reader was at work.
 constexpr uint32_t kTimesMax = 10;
 // Rows that one look goes over, also when their keys are deleted.
 constexpr size_t kRowsMax = 16 * 1024;
@@ -28,7 +28,7 @@ Bytes RecordIn(std::string_view set, uint64_t number) {
 // Reads the records that rows point to. TRIMMED: one stands somewhere else by now.
 class RecordsByPlace {
  public:
-  RecordsByPlace(const storage::LogReader& log, GroupId group, const Cleaning& last) : log_(log), group_(group), last_(last) {}
+  RecordsByPlace(const storage::LogReader& log, GroupId group, const KeptSegments& kept) : log_(log), group_(group), kept_(kept) {}
 
   Result<KeyedRecord> Read(const KeyPlace& place) {
     const KeptRun* run = RunWith(place.offset);
@@ -53,7 +53,7 @@ class RecordsByPlace {
   }
 
   Result<storage::Entry> EntryOf(const KeyPlace& place) const {
-    if (place.index <= last_.begin) return ReadKept(log_, group_, last_, place.offset);
+    if (place.index <= kept_.front()) return ReadKept(log_, group_, kept_, place.offset);
     const Result<std::vector<storage::Entry>> read = log_.Read(group_, place.index, place.index + 1, {.bytes = 1, .entries = 1});
     if (!read.ok()) return read.status();
     return read->front();
@@ -70,14 +70,14 @@ class RecordsByPlace {
 
   const storage::LogReader& log_;
   const GroupId group_;
-  const Cleaning& last_;
+  const KeptSegments& kept_;
   std::vector<KeptRun> runs_;  // of the entry that was read last: neighbours are often asked for one after the other
 };
 
 // Where the keys of a call stand as far as memory knows.
 struct Memory {
   KeyBounds bounds;
-  std::shared_ptr<const Cleaning> cleaning;
+  KeptSegments kept;
   bool rows_void = false;
   std::vector<std::optional<KeyPlace>> places;           // of a lookup: one per key
   std::vector<std::pair<std::string, KeyPlace>> recent;  // of a scan
@@ -87,7 +87,7 @@ struct Memory {
 class Looker {
  public:
   Looker(const storage::LogReader& log, GroupId group, const Memory& memory)
-      : log_(log), group_(group), memory_(memory), records_(log, group, *memory.cleaning) {}
+      : log_(log), group_(group), memory_(memory), records_(log, group, memory.kept) {}
 
   Result<KeyAnswer> operator()(const KeyLookup& call) {
     KeyAnswer answer;
@@ -287,10 +287,12 @@ void KeyReads::Run(uint64_t number) {
   if (status.ok()) status = context_.KnowsKeys();
   if (status.reason() == Reason::kNotCaughtUp && context_.now < row.came_at + kIndexWaitTicks) return;  // Advance looks again
   if (!status.ok()) return Answer(number, {.status = status, .records = {}, .upto = {}});
-  const std::optional<Cleaning>& last = context_.machine.clean().last();
-  if (last && last->begin != cleaning_->begin) cleaning_ = std::make_shared<const Cleaning>(*last);
   KeyIndex& keys = context_.machine.keys();
-  Memory memory{.bounds = context_.machine.key_bounds(), .cleaning = cleaning_, .rows_void = keys.is_void(), .places = {}, .recent = {}};
+  Memory memory{.bounds = context_.machine.key_bounds(),
+                .kept = context_.machine.clean().kept(),
+                .rows_void = keys.is_void(),
+                .places = {},
+                .recent = {}};
   if (const auto* lookup = std::get_if<KeyLookup>(&row.call)) {
     if (context_.machine.applied() < lookup->applied) return;  // Advance looks again
     for (const std::string& key : lookup->keys) {
@@ -322,7 +324,7 @@ void KeyReads::OnDone(uint64_t number, KeyAnswer answer) {
   if (found == rows_.end()) return;
   Row& row = found->second;
   context_.machine.keys().EndLook(*std::exchange(row.look, std::nullopt));
-  // A cleaning came to its end, and the log was cut where the reader looked: the records stand behind it now.
+  // A segment came to its end, and the log was cut where the reader looked: the records stand in that segment now.
   const bool moved = answer.status.reason() == Reason::kTrimmed && ++row.times < kTimesMax;
   // Or the rows were deleted under the reader: the topic ceased to keep keys, or this replica was deposed and filled anew.
   const bool voided = row.keys_since != context_.machine.key_mode().since || row.term != context_.machine.leadership().term;

@@ -103,7 +103,6 @@ class KeyReads final : private raft::ReadSink {
   std::shared_ptr<bool> alive_;
   uint64_t next_number_ = 1;
   std::map<uint64_t, Row> rows_;
-  std::shared_ptr<const Cleaning> cleaning_ = std::make_shared<Cleaning>();  // a copy of the last one, for readers
 };
 
 // --- What reader threads do

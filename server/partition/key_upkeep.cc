@@ -1,5 +1,6 @@
 #include "server/partition/key_upkeep.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace flotilla::partition {
@@ -61,12 +62,13 @@ void KeyUpkeep::OnTick() {
     confirm_at_ = context_.now + kConfirmTicks;
     return Ask(false);
   }
-  const std::optional<Cleaning>& last = context_.machine.clean().last();
+  const KeptSegments& kept = context_.machine.clean().kept();
   const bool caught_up = context_.machine.key_mode().on() && !keys.is_void() && !keys.drops();
-  if (!last || !caught_up) return;
-  if (last->begin != swept_for_) {
-    swept_for_ = last->begin;
-    after_ = last->forgotten == 0 ? std::nullopt : std::optional<std::string>("");
+  if (!caught_up) return;
+  if (kept.settled() && kept.revision() != swept_for_) {
+    swept_for_ = kept.revision();
+    const bool forgot = std::any_of(kept.all().begin(), kept.all().end(), [](const Segment& segment) { return segment.forgotten != 0; });
+    if (forgot) after_ = "";
   }
   if (after_) Ask(true);
 }

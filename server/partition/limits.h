@@ -75,6 +75,8 @@ inline constexpr size_t kCleanReadBytes = 4 * kMiB;
 inline constexpr size_t kCleanStepRecords = 8 * 1024;
 // A step is written as entries of this size: a lookup reads one of them whole.
 inline constexpr size_t kKeptEntryBytes = 32 * kKiB;
+// A cleaning gives room back after each segment of this size. On a disk that is nearly full they are smaller.
+inline constexpr uint64_t kSegmentBytes = 256 * kMiB;
 // Offsets of newest records that a cleaning has in memory, 4 bytes each (key_census.h).
 inline constexpr size_t kCensusOffsetsMax = 8 * 1024 * 1024;
 // Records in one answer to who reads by key: every stub receives it.

@@ -15,12 +15,10 @@ struct MetBatch {
   int64_t appended_ms = 0;
 };
 
-bool AmongKept(const LogFront& front) { return front.next < front.clean_point; }
-
 bool Goes(const MetBatch& batch, const LogFront& front, const FrontRule& rule) {
   if (batch.end <= rule.log_start) return true;
   if (batch.appended_ms > rule.doubtful_until_ms && batch.appended_ms <= rule.old_until_ms) return true;
-  const uint64_t all_bytes = front.kept_bytes + rule.plain_bytes.value_or(0);
+  const uint64_t all_bytes = front.kept.bytes() + rule.plain_bytes.value_or(0);
   return rule.retention_bytes >= 0 && front.gone_bytes + batch.bytes + static_cast<uint64_t>(rule.retention_bytes) <= all_bytes;
 }
 
@@ -36,12 +34,13 @@ bool Pass(const MetBatch& batch, const FrontRule& rule, LogFront* front) {
   return true;
 }
 
-Status PassKept(const storage::Entry& entry, const FrontRule& rule, LogFront* front) {
+Status PassKept(const storage::Entry& entry, const Segment& segment, const FrontRule& rule, LogFront* front) {
   if (!IsKept(entry.header)) return {};
   const Result<KeptBatch> kept = DecodeKept(entry.payload);
   if (!kept.ok()) return kept.status();
-  // Runs are compressed together: each counts with its share.
-  uint64_t stored_left = entry.payload.size() - kKeptHeaderBytes;
+  if (kept->header.pass != segment.begin) return {};
+  // Runs are compressed together: each counts with its share of the entry.
+  uint64_t stored_left = entry.payload.size();
   uint64_t plain_left = 0;
   for (const KeptRun& run : kept->runs) plain_left += kKeptRunBytes + run.records.size();
   for (const KeptRun& run : kept->runs) {
@@ -52,7 +51,7 @@ Status PassKept(const storage::Entry& entry, const FrontRule& rule, LogFront* fr
     plain_left -= plain;
     if (!Pass(batch, rule, front)) return {};
   }
-  front->next = kept->header.to;
+  front->next = std::max(front->next, kept->header.to);
   return {};
 }
 
@@ -68,27 +67,23 @@ Status PassNew(const storage::Entry& entry, const FrontRule& rule, LogFront* fro
 
 }  // namespace
 
-LogFront FrontOf(const CleanState& clean) {
-  if (!clean.last()) return {.place = LogIndex{1}};
-  const Cleaning& last = *clean.last();
-  return {.cleaning = last.begin, .clean_point = last.end, .kept_bytes = last.bytes, .place = last.begin + 1};
-}
+LogFront FrontOf(const KeptSegments& kept) { return {.kept = kept, .place = kept.PlaceOf(Offset{})}; }
 
 Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const storage::LogReader& log) {
   front.oldest_append_ms.reset();
   for (size_t read_bytes = 0; front.place <= rule.last && read_bytes < limits::kCleanReadBytes;) {
     const Result<std::vector<storage::Entry>> entries = log.Read(rule.group, front.place, rule.last + 1, {.bytes = kReadBytes});
     if (!entries.ok()) return entries.status();
-    const bool among_kept = AmongKept(front);
+    const Segment* segment = front.kept.Find(front.next);
     for (const storage::Entry& entry : *entries) {
       read_bytes += entry.bytes();
-      FLOTILLA_RETURN_IF_ERROR(among_kept ? PassKept(entry, rule, &front) : PassNew(entry, rule, &front));
+      FLOTILLA_RETURN_IF_ERROR(segment != nullptr ? PassKept(entry, *segment, rule, &front) : PassNew(entry, rule, &front));
       if (front.oldest_append_ms) return front;
       front.place = entry.index() + 1;
-      if (among_kept == AmongKept(front)) continue;
-      front.place = front.cleaning + 1;  // new records were written while the cleaning ran
-      if (rule.plain_bytes) {
-        front.gone_end = front.clean_point;
+      if (segment == nullptr || front.next < segment->end) continue;
+      front.place = front.kept.PlaceOf(front.next);
+      if (rule.plain_bytes && front.next == front.kept.end()) {
+        front.gone_end = front.next;
         return front;
       }
       break;

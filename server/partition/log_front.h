@@ -1,25 +1,23 @@
 // The oldest records of a partition that keeps keys, walked by offset for as long as they may go.
 //
-//   Result<LogFront> front = AdvanceFront(FrontOf(machine.clean()), rule, log);      // on a reader
+//   Result<LogFront> front = AdvanceFront(FrontOf(machine.clean().kept()), rule, log);      // on a reader
 //   if (front->gone_end > log_start) ... trim ...
 //
-// In such a log old records stand behind new ones, so landmarks cannot be looked between. The walk reads what the last cleaning kept, and
+// In such a log old records stand behind new ones, so landmarks cannot be looked between. The walk reads what cleanings have kept, and
 // then what came since. It stops at the first batch that stays: its cost is that of what goes.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 
-#include "server/partition/clean_state.h"
+#include "server/partition/kept_records.h"
+#include "server/partition/kept_segments.h"
 #include "storage/log/log_store.h"
 
 namespace flotilla::partition {
 
 struct LogFront {
-  // Of the last cleaning. After the next one the walk begins anew.
-  LogIndex cleaning = {};
-  Offset clean_point = {};
-  uint64_t kept_bytes = 0;
+  KeptSegments kept = {};  // with another revision the walk begins anew
 
   Offset next = {};         // everything before it was passed
   LogIndex place = {};      // the entry where the walk goes on
@@ -36,15 +34,15 @@ struct FrontRule {
   // A batch is old when its append time is in (doubtful_until_ms, old_until_ms].
   int64_t doubtful_until_ms = kNoTimestamp;
   int64_t old_until_ms = kNoTimestamp;
-  // The oldest of what the cleaning kept go as long as so much of it stays. Negative: no limit.
+  // The oldest of what cleanings kept go as long as so much of it stays. Negative: no limit.
   int64_t retention_bytes = -1;
   // Where keys are kept no longer: the bytes of newer records, which count as staying. The walk ends at the clean point then.
   std::optional<uint64_t> plain_bytes = {};
 };
 
 // Before the oldest record.
-LogFront FrontOf(const CleanState& clean);
-// Reads about limits::kCleanReadBytes at most. TRIMMED: another cleaning has ended meanwhile. DATA_LOSS.
+LogFront FrontOf(const KeptSegments& kept);
+// Reads about limits::kCleanReadBytes at most. TRIMMED: another segment has ended meanwhile. DATA_LOSS.
 Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const storage::LogReader& log);
 
 }  // namespace flotilla::partition

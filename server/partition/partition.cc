@@ -321,6 +321,9 @@ PartitionStatus Partition::status() const {
           .checkpoints = machine_.checkpoints(),
           .clean_point = machine_.clean().clean_point(),
           .uncleaned_bytes = machine_.clean().new_bytes(),
+          .kept_bytes = machine_.clean().kept().bytes(),
+          .cleaning = machine_.clean().running().has_value(),
+          .segments = machine_.clean().kept().all().size(),
           .produce = produce_.counters(),
           .fetch = fetch_.counters(),
           .fault = machine_.fault()};

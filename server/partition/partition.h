@@ -47,6 +47,9 @@ struct PartitionStatus {
   uint64_t checkpoints = 0;
   Offset clean_point;            // of a partition with keys: before it only the newest records are left
   uint64_t uncleaned_bytes = 0;  // of records that no cleaning is about yet
+  uint64_t kept_bytes = 0;       // of what cleanings have kept
+  bool cleaning = false;         // one has begun and not ended
+  size_t segments = 0;           // of kept records
   ProduceCounters produce;
   FetchCounters fetch;
   Status fault;

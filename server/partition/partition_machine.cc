@@ -98,9 +98,7 @@ const CleanState& PartitionMachine::clean() const {
   return state_.clean ? *state_.clean : kNeverCleaned;
 }
 
-KeyBounds PartitionMachine::key_bounds() const {
-  return {.begin = clean().last() ? clean().last()->begin : LogIndex{}, .log_start = log_start(), .forgotten_end = clean().forgotten_end()};
-}
+KeyBounds PartitionMachine::key_bounds() const { return {.log_start = log_start(), .forgotten_end = clean().forgotten_end()}; }
 
 // --- Opening
 
@@ -119,9 +117,7 @@ void PartitionMachine::StartAt(const storage::LogAnchor& anchor) {
   state_.key_mode.stage = KeyMode::Stage::kOn;
 }
 
-void PartitionMachine::PlaceAnchor() {
-  if (state_.clean && state_.clean->last()) anchor_ = std::max(anchor_, std::min(applied_, state_.clean->last()->begin));
-}
+void PartitionMachine::PlaceAnchor() { anchor_ = std::max(anchor_, std::min(applied_, clean().kept().front())); }
 
 LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const storage::LogReader& reader) {
   keys_.Open(reader, state.group);
@@ -280,14 +276,12 @@ Status PartitionMachine::ApplyFoundKeys(const storage::Entry& entry) {
 Status PartitionMachine::ApplyCleanStep(const storage::Entry& entry) {
   const Result<CleanStep> step = DecodeCleanStep(entry.payload.view());
   if (!step.ok()) return step.status();
+  if (step->kind != CleanStep::Kind::kBegin) kept_places_.EndList();
   if (IsReplayed(entry)) return {};
   if (!key_mode().on()) return Corrupt("a cleaning in a partition that does not keep keys");
-  if (step->kind == CleanStep::Kind::kBegin) {
-    state_.clean->Begin(entry.index(), entry.header.base_offset, step->time_ms);
-    return {};
-  }
-  if (clean().last()) kept_places_.Forget(*clean().last());
-  FLOTILLA_RETURN_IF_ERROR(state_.clean->End(step->time_ms));
+  std::vector<LogIndex> spent;
+  FLOTILLA_RETURN_IF_ERROR(state_.clean->Step(*step, entry.index(), entry.header.base_offset, &spent));
+  kept_places_.Forget(spent);
   PlaceAnchor();
   return {};
 }
@@ -306,9 +300,7 @@ Status PartitionMachine::ApplyKept(const storage::Entry& entry) {
       keys_.Note(*record.key, PlaceOfRecord(entry, record, offset), entry.index());
     });
   }
-  for (const std::optional<Cleaning>* cleaning : {&clean().last(), &clean().running()}) {
-    if (*cleaning && (*cleaning)->begin == kept->header.pass) kept_places_.Note(**cleaning, entry.index(), *kept);
-  }
+  if (const Segment* segment = clean().SegmentOf(kept->header)) kept_places_.Note(*segment, entry.index(), *kept);
   return {};
 }
 
@@ -340,7 +332,7 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
 bool PartitionMachine::CheckpointDue() const {
   if (applied_ < state_.applied) return false;
   if (key_mode_changed_) return true;  // the old rows of keys go with it
-  const size_t share = limits::kCheckpointShare * (state_.producers.encoded_bytes() + clean().marks() * sizeof(Cleaning::Mark));
+  const size_t share = limits::kCheckpointShare * (state_.producers.encoded_bytes() + clean().marks() * sizeof(Segment::Mark));
   return bytes_since_checkpoint_ >= std::max(options_.checkpoint_bytes, share) ||
          (entries_since_checkpoint_ >= options_.checkpoint_entries && bytes_since_checkpoint_ >= share);
 }

@@ -122,7 +122,7 @@ class PartitionMachine final : public raft::StateMachine {
   bool Fits(const Checkpoint& checkpoint) const { return checkpoint.key_mode.epoch != 0 || checkpoint.key_mode.on() == began_with_keys_; }
   // Without keys, and with nothing left of what was cleaned, the log is a plain one again.
   void DropSpentCleanState();
-  // The log may begin behind the first entry of the last cleaning.
+  // The log may begin behind what segments have replaced.
   void PlaceAnchor();
   bool CheckpointDue() const;
   void EnterFault(Status reason);

@@ -74,7 +74,7 @@ void Retention::Begin() {
   // What was here before has no landmarks yet, and nobody has counted it.
   measured_ = machine.counted_from() <= machine.log_start();
   if (machine.has_clean_state()) {
-    const uint64_t bytes = FrontOf(machine.clean()).kept_bytes + machine.clean().new_bytes();
+    const uint64_t bytes = machine.clean().kept().bytes() + machine.clean().new_bytes();
     bytes_before_ = bytes - std::min(bytes, machine.applied_bytes());
     return;
   }
@@ -84,7 +84,7 @@ void Retention::Begin() {
 // When the log is a plain one again, landmarks begin anew: the sizes of the old ones count records that were replaced.
 void Retention::FollowCleanState() {
   const PartitionMachine& machine = context_.machine;
-  if (machine.clean().last()) {
+  if (!machine.clean().kept().empty()) {
     // May wrap around: applied_bytes() is added again.
     uncleaned_ = {.from = machine.clean().clean_point(), .bytes_before = machine.clean().new_bytes() - machine.applied_bytes()};
     return;
@@ -104,7 +104,7 @@ void Retention::Advance() {
   if (!begun_) Begin();
   FollowCleanState();
   marks_.Trim(machine.log_start());
-  if (front_ && front_->cleaning != machine.key_bounds().begin) {
+  if (front_ && !IsCurrent(*front_)) {
     front_.reset();
     Hurry();
   }
@@ -299,19 +299,21 @@ void Retention::LookAtFront() {
   if (config.retention_ms < 0 && config.retention_bytes < 0 && machine.log_start() == Offset{}) return;
   // A trim that failed is decided anew.
   const bool plain = machine.key_mode().off();
-  if (!front_ || front_->gone_end > machine.log_start() || (plain && front_->next >= front_->clean_point))
-    front_ = FrontOf(machine.clean());
+  const KeptSegments& kept = machine.clean().kept();
+  if (!front_ || front_->gone_end > machine.log_start() || (plain && front_->next >= kept.end())) front_ = FrontOf(kept);
   front_->place = std::max(front_->place, machine.anchor() + 1);  // the log may have been cut before keys were kept
   const RetentionTime time = now();
   // Landmarks know what this replica has had for long enough. Their sizes count replaced records, and are of no use here.
   const Offset old_end = JudgeRetention(marks_, {.retention_ms = config.retention_ms}, time).log_start;
   const Surroundings& around = context_.around;
+  // In the middle of a cleaning a key may stand in two segments, and must not count twice.
+  const int64_t retention_bytes = plain || kept.settled() ? config.retention_bytes : -1;
   const FrontRule rule{.group = around.group,
                        .last = std::min(machine.applied(), context_.handle.stable()),
                        .log_start = std::max(machine.log_start(), old_end),
                        .doubtful_until_ms = time.doubtful_until_ms,
                        .old_until_ms = config.retention_ms < 0 ? kNoTimestamp : time.wall_ms - kClockToleranceMillis - config.retention_ms,
-                       .retention_bytes = config.retention_bytes,
+                       .retention_bytes = retention_bytes,
                        .plain_bytes = plain ? std::optional(machine.clean().new_bytes()) : std::nullopt};
   busy_ = true;
   around.readers.Post(FrontJob{.seen = {.retention = this, .alive = alive_, .config = config, .last = rule.last, .front = *front_},
@@ -327,7 +329,7 @@ void Retention::OnFront(const FrontSeen& seen) {
                          seen.config.key_epoch == config.key_epoch;
   if (!seen.front.ok() || !same_rule || !context_.MayServe().ok()) return;
   const LogFront& front = *seen.front;
-  if (front.cleaning == context_.machine.key_bounds().begin) front_ = front;
+  if (IsCurrent(front)) front_ = front;
   if (front.gone_end > context_.machine.log_start()) return MoveStart(front.gone_end);
   if (front.oldest_append_ms) {
     marks_.BeginAt(*front.oldest_append_ms);
@@ -337,9 +339,14 @@ void Retention::OnFront(const FrontSeen& seen) {
   }
 }
 
+bool Retention::IsCurrent(const LogFront& front) const {
+  const KeptSegments& kept = context_.machine.clean().kept();
+  return front.kept.revision() == kept.revision() && front.kept.settled() == kept.settled();
+}
+
 uint64_t Retention::trimmed_bytes() const {
   const PartitionMachine& machine = context_.machine;
-  return front_ && front_->cleaning == machine.key_bounds().begin && front_->gone_end <= machine.log_start() ? front_->gone_bytes : 0;
+  return front_ && IsCurrent(*front_) && front_->gone_end <= machine.log_start() ? front_->gone_bytes : 0;
 }
 
 // --- What is to come
@@ -352,7 +359,7 @@ Retention::Outlook Retention::outlook() const {
   if (retention_ms < 0 || retention_ms > std::numeric_limits<int64_t>::max() - outlook.oldest_append_ms) return outlook;
   outlook.next_expiry_ms = outlook.oldest_append_ms + retention_ms;
   outlook.next_expiry_bytes = marks_.BytesUntil(outlook.oldest_append_ms + kHourMillis);
-  if (front_) outlook.next_expiry_bytes = std::min(outlook.next_expiry_bytes, front_->kept_bytes + context_.machine.clean().new_bytes());
+  if (front_) outlook.next_expiry_bytes = std::min(outlook.next_expiry_bytes, front_->kept.bytes() + context_.machine.clean().new_bytes());
   return outlook;
 }
 

@@ -80,6 +80,8 @@ class Retention final : private raft::ProposalSink {
 
   void Begin();
   void FollowCleanState();
+  // Whether it walks the segments as they are now.
+  bool IsCurrent(const LogFront& front) const;
   Landmarks::Spacing spacing() const;
   Duration interval() const;
   RetentionTime now() const;

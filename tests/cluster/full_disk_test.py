@@ -1,6 +1,7 @@
 """Disks that are really full, each a small file system in memory: what is refused, what goes on, and how the room comes back."""
 import os
 import pathlib
+import random
 import shutil
 import subprocess
 import tempfile
@@ -16,6 +17,10 @@ from scene import ClusterTest, main
 MIB = 1 << 20
 RESERVE = 32 * MIB
 VALUE = b"x" * 500_000
+
+
+def in_pieces(items, count):
+    return [items[at:at + count] for at in range(0, len(items), count)]
 
 
 class SmallDisk(Place):
@@ -100,12 +105,65 @@ class FullDiskTest(ClusterTest):
         wait_until("only what lives is left", lambda: max(map(disk_bytes, self.nodes)) < 26 * MIB, timeout_s=60)
         self.fill()
         self.assert_error(self.put(0, VALUE).error, "DISK_FULL")
-        self.assert_written(self.put(0))
-        wait_until("health says that it is not enough", lambda: "CLEANING_STALLED" in problems(self.cluster))
         for key in range(38):
             self.assert_written(self.put(key))
         self.wait_until_it_takes_records()
         self.assertEqual(flotilla(self.cluster, "scan", self.topic, "-f", "%k "), "0 38 39 ")
+
+    def clean_without_room_for_a_copy(self, keys, batch_records, **config):
+        """60 MB stay, and the disks can spare a fifth of that."""
+        self.create_topic(config={"cleanup": "compact", **config})
+        values = random.Random(1)
+
+        def write(numbers):
+            table = {number: values.randbytes(2500).hex() for number in numbers}
+            records = [{"key": b"%d" % key, "value": value.encode()} for key, value in table.items()]
+            for some in in_pieces(records, 500):
+                items = [{"batch": {"records": {"records": batch}}} for batch in in_pieces(some, batch_records)]
+                request = produce_pb2.ProduceRequest(topic={"name": self.topic}, items=items)
+                for result in self.client.produce.Produce(request, timeout=TIMEOUT_S).results:
+                    self.assert_written(result)
+            return table
+
+        table = write(range(keys))
+        self.fill()  # so that nothing is left to clean
+        wait_until("only what lives is left", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
+        for disk in self.disks:
+            disk.empty()
+        self.wait_until_it_takes_records()
+        table.update(write(range(0, keys, 2)))
+        self.assertGreater(min(map(disk_bytes, self.nodes)), 1.4 * 60e6)
+        self.fill()
+        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
+        self.assertTrue(flotilla(self.cluster, "scan", self.topic) == "".join(sorted(f"{key}\t{value}\n" for key, value in table.items())))
+        self.wait_until_it_takes_records()
+
+    def test_a_table_is_cleaned_without_room_for_a_copy(self):
+        self.clean_without_room_for_a_copy(12_000, batch_records=100)
+
+    def test_so_is_one_whose_batches_are_too_small_to_stay_in_the_wal(self):
+        self.clean_without_room_for_a_copy(21_000, batch_records=4, compression="zstd")
+
+    def test_a_log_that_has_no_room_for_its_index_says_so_and_becomes_a_table_later(self):
+        self.create_topic()
+        self.assert_written(self.put(0, b"first"))
+        self.fill()
+        self.assert_error(self.put(0, VALUE).error, "DISK_FULL")
+        flotilla(self.cluster, "topic", "alter", self.topic, "--set", "cleanup=compact", "--yes")
+        wait_until("health says so", lambda: "CLEANING_STALLED" in problems(self.cluster))
+        for disk in self.disks:
+            disk.empty()
+        wait_until("it goes on", lambda: "CLEANING_STALLED" not in problems(self.cluster))
+        self.assertEqual(flotilla(self.cluster, "get", self.topic, "0"), "first\n")
+
+    def test_room_comes_back_while_a_replica_is_away(self):
+        self.create_topic()
+        away = self.cluster.others(self.cluster.leader_of(self.topic))[0]
+        away.kill()
+        for _ in range(120):
+            self.assert_written(self.cluster.others(away)[0].client.write(self.topic, VALUE))
+        flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
+        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
 
     def test_a_leader_with_room_refuses_when_its_followers_have_none(self):
         self.create_topic()
@@ -121,6 +179,7 @@ class FullDiskTest(ClusterTest):
     def test_after_a_restart_everybody_names_the_disk(self):
         self.create_topic()
         self.assert_written(self.put(0, b"first"))
+        self.cluster.wait_until_healthy()  # a replica cannot be made on a full disk
         for node in self.nodes:
             node.kill()
         self.fill(leave=RESERVE // 4)

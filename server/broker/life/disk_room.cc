@@ -38,8 +38,10 @@ Status DiskRoom::Admit(GroupId group, partition::Need need) {
 uint64_t DiskRoom::UpkeepFloorBytes() const { return reserve_bytes_ / 2 + reserve_bytes_ / kMarginShare; }
 
 std::optional<uint64_t> DiskRoom::SpareBytes() const {
-  if (!free_bytes_ || *free_bytes_ >= 2 * reserve_bytes_) return std::nullopt;
-  return *free_bytes_ - std::min(*free_bytes_, UpkeepFloorBytes());
+  uint64_t free_bytes = free_bytes_.value_or(UINT64_MAX);
+  if (!others_.empty()) free_bytes = std::min(free_bytes, reserve_bytes_);  // they write what this node does
+  if (free_bytes >= 2 * reserve_bytes_) return std::nullopt;
+  return free_bytes - std::min(free_bytes, UpkeepFloorBytes());
 }
 
 Status DiskRoom::CheckOwn(Room needed) const {

@@ -53,7 +53,7 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
                                                                                              : partition::TimestampType::kCreateTime;
   config.keeps_keys = metadata::KeepsKeys(topic);
   config.key_epoch = topic.key_epoch;
-  config.rows_stay = image.feature_level() >= metadata::kChangingKeysLevel;
+  config.rows_stay = config.cleans_in_segments = image.feature_level() >= metadata::kChangingKeysLevel;
   config.compression = partition::CodecNamed(EffectiveSetting(image, topic, "compression").value);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.shelved = topic.shelved.has_value();

@@ -128,6 +128,7 @@ void MakeTables(uint64_t seed, Swarm* swarm) {
   swarm->partition.clean_pause_ms = seed % 5 == 0 ? 60'000 : 1000;
   swarm->partition.kept_entry_bytes = 1 + seed % 11 * 100;
   swarm->partition.census_offsets_max = 2 + seed % 13;
+  if (seed % 4 != 0) swarm->partition.segment_bytes = 1 + seed % 17 * 200;
 }
 
 // Clocks jump on one machine alone then (Nemesis): the majority is right.

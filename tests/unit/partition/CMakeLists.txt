@@ -13,5 +13,6 @@ flotilla_test(partition_produce_test SOURCES produce_test.cc LIBRARIES flotilla_
 flotilla_test(partition_fetch_test SOURCES fetch_test.cc LIBRARIES flotilla_partition_cluster)
 flotilla_test(partition_retention_test SOURCES retention_test.cc landmarks_test.cc LIBRARIES flotilla_partition_cluster)
 flotilla_test(partition_machine_test SOURCES partition_machine_test.cc LIBRARIES flotilla_partition_cluster)
-flotilla_test(partition_keys_test SOURCES keys_test.cc key_census_test.cc cleanup_change_test.cc LIBRARIES flotilla_partition_cluster)
+flotilla_test(partition_keys_test SOURCES keys_test.cc key_census_test.cc cleanup_change_test.cc segments_test.cc
+              LIBRARIES flotilla_partition_cluster)
 flotilla_test(partition_clean_state_test SOURCES clean_state_test.cc LIBRARIES flotilla_partition_cluster)

@@ -4,6 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <iomanip>
+#include <sstream>
+
 #include "storage/base/random.h"
 #include "tests/unit/partition/records.h"
 
@@ -78,20 +81,76 @@ TEST(KeptRecordsTest, DamageIsNoticedOrHarmless) {
   }
 }
 
-TEST(CleanStateTest, ACleaningCountsWhenItHasComeToItsEnd) {
+Status Step(CleanState* state, uint64_t index, const CleanStep& step) {
+  std::vector<LogIndex> spent;
+  return state->Step(*DecodeCleanStep(EncodeCleanStep(step).view()), LogIndex{index}, Offset{}, &spent);
+}
+Status End(CleanState* state, int64_t time_ms) { return Step(state, 0, {.kind = CleanStep::Kind::kEnd, .time_ms = time_ms}); }
+Status EndSegment(CleanState* state, uint64_t rest) {
+  return Step(state, 0, {.kind = CleanStep::Kind::kEndSegment, .rest = LogIndex{rest}});
+}
+Status BeginSegment(CleanState* state, uint64_t index, uint64_t from) {
+  return Step(state, index, {.kind = CleanStep::Kind::kBeginSegment, .from = Offset{from}});
+}
+Status Keep(CleanState* state, uint64_t index, const KeptHeader& header, const std::vector<Kept>& records = {}) {
+  const Bytes payload = PayloadOf(header, records);
+  return state->Keep(LogIndex{index}, *DecodeKept(payload), payload.size());
+}
+
+// Entries 7 to 9 have cleaned offsets 0 to 20. Entry 30 begins the next cleaning, up to offset 40.
+CleanState CleanedOnce() {
   CleanState state;
   state.Append(100, 1, 1000);
   state.Begin(LogIndex{7}, Offset{20}, 2000);
+  CHECK(Keep(&state, 9, HeaderOf(0, 20), {{3, "a", ""}, {5, "b"}}).ok());
+  CHECK(End(&state, 2100).ok());
+  state.Begin(LogIndex{30}, Offset{40}, 3000);
+  return state;
+}
+
+std::string BytesOf(const CleanState& state) {
+  std::string bytes;
+  state.EncodeTo(&bytes);
+  return bytes;
+}
+
+TEST(CleanStateTest, ACleaningCountsWhenItHasComeToItsEnd) {
+  CleanState state;
+  state.Begin(LogIndex{7}, Offset{20}, 2000);
+  EXPECT_FALSE(End(&state, 2100).ok());
+  ASSERT_TRUE(Keep(&state, 9, HeaderOf(0, 20), {{3, "a", ""}, {5, "b"}}).ok());
+  EXPECT_FALSE(Keep(&state, 10, HeaderOf(0, 20)).ok()) << "twice the same";
   EXPECT_EQ(state.clean_point(), Offset{0});
-  EXPECT_FALSE(CleanState(state).End(2100).ok());
-  const Bytes payload = PayloadOf(HeaderOf(0, 20), {{3, "a", ""}, {5, "b"}});
-  ASSERT_TRUE(state.Keep(LogIndex{9}, *DecodeKept(payload), payload.size()).ok());
-  EXPECT_FALSE(state.Keep(LogIndex{10}, *DecodeKept(payload), payload.size()).ok()) << "twice the same";
-  ASSERT_TRUE(state.End(2100).ok());
+  ASSERT_TRUE(End(&state, 2100).ok());
   EXPECT_EQ(state.clean_point(), Offset{20});
-  EXPECT_EQ(state.last()->oldest_deletion_ms, 2100);
-  EXPECT_EQ(state.last()->MarkFor(Offset{4})->index, LogIndex{9});
-  EXPECT_EQ(state.last()->MarkFor(Offset{20}), nullptr);
+  EXPECT_EQ(state.oldest_deletion_ms(), 2100);
+  EXPECT_EQ(state.kept().PlaceOf(Offset{4}), LogIndex{9});
+  EXPECT_EQ(state.kept().Find(Offset{20}), nullptr);
+  EXPECT_EQ(state.kept().front(), LogIndex{7});
+}
+
+TEST(CleanStateTest, SegmentsTakeUpWhatStandsFirstAndTheLogMayBeCutBehindIt) {
+  CleanState state = CleanedOnce();
+  ASSERT_TRUE(Keep(&state, 31, HeaderOf(0, 4, 30)).ok());
+  ASSERT_TRUE(EndSegment(&state, 9).ok());
+  EXPECT_EQ(state.kept().front(), LogIndex{7}) << "entry 8 may hold new records";
+  EXPECT_EQ(state.OldestUnclean(), Offset{20});
+  EXPECT_FALSE(BeginSegment(&state, 33, 21).ok()) << "in the middle of something";
+  ASSERT_TRUE(BeginSegment(&state, 33, 20).ok());
+  ASSERT_TRUE(Keep(&state, 34, HeaderOf(20, 30, 33), {{25, "b", ""}}).ok());
+  ASSERT_TRUE(EndSegment(&state, 15).ok());
+  EXPECT_EQ(state.kept().front(), LogIndex{8});
+  EXPECT_EQ(state.OldestUnclean(), Offset{4});
+  ASSERT_TRUE(BeginSegment(&state, 36, 4).ok());
+  ASSERT_TRUE(Keep(&state, 37, HeaderOf(4, 20, 36)).ok());
+  EXPECT_FALSE(End(&state, 3500).ok()) << "offsets 30 to 40 are left";
+  ASSERT_TRUE(EndSegment(&state, 0).ok());
+  EXPECT_EQ(state.kept().front(), LogIndex{14});
+  ASSERT_TRUE(BeginSegment(&state, 39, 30).ok());
+  ASSERT_TRUE(Keep(&state, 40, HeaderOf(30, 40, 39)).ok());
+  ASSERT_TRUE(End(&state, 4000).ok());
+  EXPECT_EQ(state.kept().front(), LogIndex{30});
+  EXPECT_EQ(state.oldest_deletion_ms(), 4000) << "not since its segment ended: the key's value was still there";
 }
 
 TEST(CleanStateTest, WhoBeganBeforeADeletionWasCleanAndMeetsItNoMoreHasMissedIt) {
@@ -101,16 +160,15 @@ TEST(CleanStateTest, WhoBeganBeforeADeletionWasCleanAndMeetsItNoMoreHasMissedIt)
   const auto clean = [&state](uint64_t begin, KeptHeader header, int64_t time_ms) {
     state.Begin(LogIndex{begin}, Offset{10}, time_ms);
     header.pass = LogIndex{begin};
-    const Bytes payload = PayloadOf(header, {});
-    ASSERT_TRUE(state.Keep(LogIndex{begin + 1}, *DecodeKept(payload), payload.size()).ok());
-    ASSERT_TRUE(state.End(time_ms).ok());
+    ASSERT_TRUE(Keep(&state, begin + 1, header).ok());
+    ASSERT_TRUE(End(&state, time_ms).ok());
   };
   clean(5, HeaderOf(0, 10), 900);  // a clock that is behind
   const int64_t late_ms = state.time_ms();
   EXPECT_GT(late_ms, early_ms);
   KeptHeader header = HeaderOf(0, 10);
   header.forgotten_end = Offset{4};
-  header.forgotten_since_ms = state.last()->ended_ms;
+  header.forgotten_since_ms = state.kept().all().front().ended_ms;
   clean(15, header, 90'000);
   EXPECT_TRUE(state.HasMissed(early_ms, Offset{3}));
   EXPECT_FALSE(state.HasMissed(early_ms, Offset{4})) << "it has met the deletion";
@@ -118,19 +176,30 @@ TEST(CleanStateTest, WhoBeganBeforeADeletionWasCleanAndMeetsItNoMoreHasMissedIt)
 }
 
 TEST(CleanStateTest, ItIsTheSameAfterItsBytes) {
-  CleanState state;
-  state.Append(100, 1, 1000);
-  state.Begin(LogIndex{7}, Offset{20}, 2000);
-  const Bytes payload = PayloadOf(HeaderOf(0, 20), {{3, "a", ""}, {5, "b"}});
-  ASSERT_TRUE(state.Keep(LogIndex{9}, *DecodeKept(payload), payload.size()).ok());
-  ASSERT_TRUE(state.End(2100).ok());
-  state.Begin(LogIndex{30}, Offset{40}, 3000);
-  std::string bytes;
-  state.EncodeTo(&bytes);
-  const Result<CleanState> again = CleanState::Decode(bytes);
-  ASSERT_TRUE(again.ok()) << again.status();
-  EXPECT_EQ(*again, state);
-  EXPECT_FALSE(CleanState::Decode(bytes.substr(1)).ok());
+  CleanState state = CleanedOnce();
+  const auto travels = [&state] {
+    const Result<CleanState> again = CleanState::Decode(BytesOf(state));
+    return again.ok() && *again == state && !CleanState::Decode(BytesOf(state).substr(1)).ok();
+  };
+  EXPECT_TRUE(travels());
+  ASSERT_TRUE(Keep(&state, 31, HeaderOf(0, 4, 30)).ok());
+  ASSERT_TRUE(EndSegment(&state, 9).ok());
+  EXPECT_TRUE(travels());
+  ASSERT_TRUE(BeginSegment(&state, 33, 20).ok());
+  EXPECT_TRUE(travels());
+  state.Abandon();
+  EXPECT_TRUE(travels());
+}
+
+TEST(CleanStateTest, WithoutSegmentsItHasTheBytesOfFeatureLevel4) {
+  std::ostringstream hex;
+  for (const char byte : BytesOf(CleanedOnce())) hex << std::hex << std::setw(2) << std::setfill('0') << (byte & 0xff);
+  EXPECT_EQ(hex.str(),
+            "b80b00000000000000000000000000000000000000000000340800000000000000000000000000000000000000000000030700000000000000140000"
+            "00000000001400000000000000f50000000000000000000000000000003408000000000000f401000000000000000000000000000000000000000000"
+            "003408000000000000010000000000000000000000090000000000000000000000000000801e00000000000000280000000000000000000000000000"
+            "000000000000000000000000000000000000000000000000000000000000000080000000000000000000000000000000000000000000000000000000"
+            "00");
 }
 
 }  // namespace

@@ -188,6 +188,7 @@ class ChangingLife {
     options.partition.census_offsets_max = 4 + random_.Below(60);
     options.partition.checkpoint_entries = random_.OneIn(2) ? 3 : 1000;
     options.partition.cut_retry_ticks = 10;
+    if (!random_.OneIn(4)) options.partition.segment_bytes = 1 + random_.Below(2000);
     options.keep_entries_for_followers = random_.OneIn(2) ? 0 : 1000;
     return options;
   }

@@ -38,7 +38,7 @@ inline PartitionOptions CleaningOften() {
 inline PartitionCluster::Options Keeping(const PartitionOptions& partition = CleaningOften()) {
   PartitionCluster::Options options{.partition = partition};
   options.config.keeps_keys = true;
-  options.config.rows_stay = true;
+  options.config.rows_stay = options.config.cleans_in_segments = true;
   options.config.tombstone_retention_ms = 10'000;
   return options;
 }
@@ -168,7 +168,7 @@ class Scene {
   void Clean() {
     for (int tick = 0; tick < 1000; ++tick) {
       Partition& partition = cluster.partition(leader());
-      if (partition.status().clean_point == partition.high_watermark()) return;
+      if (partition.status().clean_point == partition.high_watermark() && !partition.status().cleaning) return;
       cluster.Ticks(5);
     }
     CHECK(false) << "nobody cleans";

@@ -234,7 +234,8 @@ TEST(ManyKeysTest, WhatIsKeptIsCompressedAndCountsAsItIsStored) {
     options.config.retention_bytes = static_cast<int64_t>(LogBytes(scene) / 2);
     scene.cluster.Configure(options.config);
     scene.cluster.Ticks(5 * kSecond);
-    EXPECT_NEAR(static_cast<double>(scene.Scan("").size()), 1100, 200);
+    // At least half stays, and more because the limit does not count the log's own headers.
+    EXPECT_THAT(scene.Scan("").size(), testing::AllOf(testing::Ge(1000u), testing::Lt(1500u)));
   }
 }
 
@@ -329,7 +330,7 @@ TEST(ExpiringKeysTest, AReplicaThatWasFilledAnewTakesNoYoungKeyForOld) {
 }
 
 TEST(ExpiringKeysTest, TheSizeLimitCountsOnlyTheNewestRecords) {
-  Scene scene(1, Expiring(-1, 10'000));
+  Scene scene(1, Expiring(-1, 10'500));
   const std::string value(1000, 'x');
   scene.Put("quiet", "1");
   for (int i = 0; i < 50; ++i) scene.Put("busy", value);
@@ -372,15 +373,17 @@ TEST(KeysOnAFullDiskTest, ACleaningWithoutRoomSaysSoAndIsTriedAgain) {
   EXPECT_EQ(cleaner.counters().cleanings, 1u);
 }
 
-TEST(KeysOnAFullDiskTest, ACleaningWritesNothingUntilEnoughIsDeletedThatItFits) {
-  Scene scene(1);
-  scene.cluster.disks.spare_bytes = 500'000;
-  for (const char* key : {"a", "b", "c", "d"}) scene.Put(key, std::string(200'000, 'x'));
+TEST(KeysOnAFullDiskTest, WithoutSegmentsACleaningWritesNothingUntilEnoughIsDeletedThatItFits) {
+  PartitionCluster::Options options = Keeping();
+  options.config.cleans_in_segments = false;
+  Scene scene(1, options);
+  scene.cluster.disks.spare_bytes = 1'000'000;  // more than a step takes
+  for (const char* key : {"a", "b", "c", "d", "e", "f"}) scene.Put(key, std::string(200'000, 'x'));
   scene.cluster.Ticks(10 * kSecond);
   const Cleaner& cleaner = *scene.cluster.partition(1).cleaner();
   EXPECT_EQ(cleaner.obstacle().reason(), Reason::kDiskFull);
   EXPECT_LT(cleaner.counters().written_bytes, 100u);
-  for (const char* key : {"a", "b", "d"}) scene.Delete(key);
+  for (const char* key : {"a", "b", "d", "e", "f"}) scene.Delete(key);
   scene.cluster.Ticks(10 * kSecond);
   EXPECT_LT(LogBytes(scene), 210'000u);
   EXPECT_EQ(scene.Scan("").size(), 1u);
@@ -433,11 +436,12 @@ void LiveThrough(uint64_t seed) {
   options.keep_entries_for_followers = random.OneIn(2) ? 0 : 1000;
   options.raft_tail_bytes = random.OneIn(2) ? 0 : 100'000;
   options.store.tail_bytes = random.OneIn(2) ? 0 : 100'000;
-  options.config.rows_stay = seed % 3 != 0;
+  options.config.rows_stay = options.config.cleans_in_segments = seed % 3 != 0;
+  if (seed % 5 != 0) options.partition.segment_bytes = 1 + random.Below(1000);
   options.partition.kept_entry_bytes = 1 + random.Below(400);
   options.partition.census_offsets_max = 2 + random.Below(20);
   Scene scene(3, options);
-  if (seed % 2 == 0) scene.cluster.disks.spare_bytes = limits::kMiB;  // cleanings begin with a survey
+  if (seed % 2 == 0) scene.cluster.disks.spare_bytes = limits::kMiB;  // cleanings begin with a survey, or pause between segments
   std::map<std::string, std::string> truth;
   Follower often;
   Follower seldom;

@@ -1,0 +1,198 @@
+// The bytes of what clean_state.h declares. Grammar: KEYS.md.
+#include <utility>
+
+#include "server/partition/clean_state.h"
+#include "storage/base/coding.h"
+
+namespace flotilla::partition {
+namespace {
+
+constexpr uint8_t kStepVersion = 1;
+
+// What follows the numbers of a CleanState. Older programs know the first two, which say that each cleaning is one segment.
+constexpr uint8_t kHasLast = 1;
+constexpr uint8_t kHasRunning = 2;
+constexpr uint8_t kHasList = 4;
+constexpr uint8_t kHasOpen = 8;
+
+Status Unknown(const std::string& what) {
+  return Status(Reason::kCorruptMessage, "cleaning: " + what + "; these bytes are of no format known here");
+}
+
+// A segment without `from` and `front`, and the line of its cleaning.
+struct Written {
+  Segment segment;
+  Offset line;
+};
+
+void PutSegment(const Segment& segment, Offset line, std::string* out) {
+  AppendLittle<uint64_t>(segment.begin.value(), out);
+  AppendLittle<uint64_t>(line.value(), out);
+  AppendLittle<uint64_t>(segment.end.value(), out);
+  AppendLittle<uint64_t>(segment.bytes, out);
+  AppendLittle<uint64_t>(segment.forgotten, out);
+  AppendLittle<int64_t>(segment.oldest_deletion_ms, out);
+  AppendLittle<int64_t>(segment.max_timestamp_ms, out);
+  AppendLittle<uint64_t>(segment.forgotten_end.value(), out);
+  AppendLittle<int64_t>(segment.forgotten_since_ms, out);
+  AppendLittle<int64_t>(segment.ended_ms, out);
+  AppendLittle<uint32_t>(static_cast<uint32_t>(segment.marks.size()), out);
+  for (const Segment::Mark& mark : segment.marks) {
+    AppendLittle<uint64_t>(mark.from.value(), out);
+    AppendLittle<uint64_t>(mark.index.value(), out);
+    AppendLittle<int64_t>(mark.before_ms, out);
+  }
+}
+
+Written TakeSegment(ByteReader* in) {
+  Segment segment;
+  segment.front = segment.begin = LogIndex{in->Little<uint64_t>()};
+  const Offset line{in->Little<uint64_t>()};
+  segment.end = Offset{in->Little<uint64_t>()};
+  segment.bytes = in->Little<uint64_t>();
+  segment.forgotten = in->Little<uint64_t>();
+  segment.oldest_deletion_ms = in->Little<int64_t>();
+  segment.max_timestamp_ms = in->Little<int64_t>();
+  segment.forgotten_end = Offset{in->Little<uint64_t>()};
+  segment.forgotten_since_ms = in->Little<int64_t>();
+  segment.ended_ms = in->Little<int64_t>();
+  const auto marks = in->Little<uint32_t>();
+  for (uint32_t i = 0; i < marks && in->ok(); ++i) {
+    segment.marks.push_back(
+        {.from = Offset{in->Little<uint64_t>()}, .index = LogIndex{in->Little<uint64_t>()}, .before_ms = in->Little<int64_t>()});
+  }
+  return {.segment = std::move(segment), .line = line};
+}
+
+void PutListed(const Segment& segment, std::string* out) {
+  PutSegment(segment, segment.end, out);
+  AppendLittle<uint64_t>(segment.from.value(), out);
+  AppendLittle<uint64_t>(segment.front.value(), out);
+}
+
+Segment TakeListed(ByteReader* in) {
+  Segment segment = TakeSegment(in).segment;
+  segment.from = Offset{in->Little<uint64_t>()};
+  segment.front = LogIndex{in->Little<uint64_t>()};
+  return segment;
+}
+
+struct Cleanings {
+  KeptSegments kept;
+  std::optional<Cleaning> running;
+};
+
+bool AreWhole(const KeptSegments& kept, const std::optional<Cleaning>& running) {
+  if (running && !(running->open && running->open->begin == running->begin)) return false;
+  return kept.empty() || (kept.all().size() == 1 && kept.settled() && kept.front() == kept.revision());
+}
+
+void PutWhole(const KeptSegments& kept, const std::optional<Cleaning>& running, std::string* out) {
+  AppendLittle<uint8_t>(static_cast<uint8_t>((kept.empty() ? 0 : kHasLast) | (running ? kHasRunning : 0)), out);
+  if (!kept.empty()) PutSegment(kept.all().front(), kept.end(), out);
+  if (running) PutSegment(*running->open, running->end, out);
+}
+
+Cleanings TakeWhole(uint8_t parts, ByteReader* in) {
+  Cleanings taken;
+  if ((parts & kHasLast) != 0) {
+    const Segment last = TakeSegment(in).segment;
+    taken.kept = KeptSegments({last}, last.begin);
+  }
+  if ((parts & kHasRunning) != 0) {
+    const Written open = TakeSegment(in);
+    taken.running = {.begin = open.segment.begin, .end = open.line, .open = open.segment};
+  }
+  return taken;
+}
+
+void PutList(const KeptSegments& kept, const std::optional<Cleaning>& running, std::string* out) {
+  AppendLittle<uint8_t>(static_cast<uint8_t>(kHasList | (running ? kHasRunning : 0) | (running && running->open ? kHasOpen : 0)), out);
+  AppendLittle<uint64_t>(kept.plain_front().value(), out);
+  AppendLittle<uint32_t>(static_cast<uint32_t>(kept.all().size()), out);
+  for (const Segment& segment : kept.all()) PutListed(segment, out);
+  if (!running) return;
+  AppendLittle<uint64_t>(running->begin.value(), out);
+  AppendLittle<uint64_t>(running->end.value(), out);
+  if (running->open) PutListed(*running->open, out);
+}
+
+Cleanings TakeList(uint8_t parts, ByteReader* in) {
+  const LogIndex plain_front{in->Little<uint64_t>()};
+  std::vector<Segment> segments;
+  for (auto left = in->Little<uint32_t>(); left != 0 && in->ok(); --left) segments.push_back(TakeListed(in));
+  Cleanings taken{.kept = KeptSegments(std::move(segments), plain_front), .running = {}};
+  if ((parts & kHasRunning) == 0) return taken;
+  taken.running = {.begin = LogIndex{in->Little<uint64_t>()}, .end = Offset{in->Little<uint64_t>()}};
+  if ((parts & kHasOpen) != 0) taken.running->open = TakeListed(in);
+  return taken;
+}
+
+bool HasNoGap(const KeptSegments& kept) {
+  Offset next;
+  for (const Segment& segment : kept.all()) {
+    if (segment.from != next || segment.end < segment.from) return false;
+    next = segment.end;
+  }
+  return true;
+}
+
+}  // namespace
+
+Bytes EncodeCleanStep(const CleanStep& step) {
+  std::string out;
+  AppendLittle<uint8_t>(kStepVersion, &out);
+  AppendLittle<uint8_t>(static_cast<uint8_t>(step.kind), &out);
+  AppendLittle<int64_t>(step.time_ms, &out);
+  if (step.kind == CleanStep::Kind::kEndSegment) AppendLittle<uint64_t>(step.rest.value(), &out);
+  if (step.kind == CleanStep::Kind::kBeginSegment) AppendLittle<uint64_t>(step.from.value(), &out);
+  return Bytes(std::move(out));
+}
+
+Result<CleanStep> DecodeCleanStep(std::string_view payload) {
+  ByteReader in(payload);
+  const auto version = in.Little<uint8_t>();
+  CleanStep step{.kind = static_cast<CleanStep::Kind>(in.Little<uint8_t>()), .time_ms = in.Little<int64_t>()};
+  if (step.kind == CleanStep::Kind::kEndSegment) step.rest = LogIndex{in.Little<uint64_t>()};
+  if (step.kind == CleanStep::Kind::kBeginSegment) step.from = Offset{in.Little<uint64_t>()};
+  if (!in.ok() || !in.AtEnd() || version != kStepVersion) return Unknown("an entry of " + std::to_string(payload.size()) + " bytes");
+  if (step.kind < CleanStep::Kind::kBegin || step.kind > CleanStep::Kind::kBeginSegment) {
+    return Unknown("step " + std::to_string(static_cast<int>(step.kind)));
+  }
+  return step;
+}
+
+void CleanState::EncodeTo(std::string* out) const {
+  AppendLittle<int64_t>(begun_ms_, out);
+  AppendLittle<uint64_t>(new_bytes_, out);
+  AppendLittle<uint64_t>(new_deletions_, out);
+  AppendLittle<int64_t>(time_ms_, out);
+  AppendLittle<uint64_t>(forgotten_end_.value(), out);
+  AppendLittle<int64_t>(forgotten_since_ms_, out);
+  // The oldest form that can say it: older programs read what they could have written.
+  if (AreWhole(kept_, running_)) return PutWhole(kept_, running_, out);
+  PutList(kept_, running_, out);
+}
+
+Result<CleanState> CleanState::Decode(std::string_view bytes) {
+  ByteReader in(bytes);
+  CleanState state;
+  state.begun_ms_ = in.Little<int64_t>();
+  state.new_bytes_ = in.Little<uint64_t>();
+  state.new_deletions_ = in.Little<uint64_t>();
+  state.time_ms_ = in.Little<int64_t>();
+  state.forgotten_end_ = Offset{in.Little<uint64_t>()};
+  state.forgotten_since_ms_ = in.Little<int64_t>();
+  const auto parts = in.Little<uint8_t>();
+  const bool listed = (parts & kHasList) != 0;
+  Cleanings cleanings = listed ? TakeList(parts, &in) : TakeWhole(parts, &in);
+  const int known = listed ? kHasList | kHasRunning | kHasOpen : kHasLast | kHasRunning;
+  if (!in.ok() || !in.AtEnd() || (parts & ~known) != 0 || !HasNoGap(cleanings.kept)) {
+    return Unknown(std::to_string(bytes.size()) + " bytes");
+  }
+  state.kept_ = std::move(cleanings.kept);
+  state.running_ = std::move(cleanings.running);
+  return state;
+}
+
+}  // namespace flotilla::partition
