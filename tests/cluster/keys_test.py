@@ -200,6 +200,13 @@ class KeysTest(ClusterTest):
 
     # --- cleaning
 
+    def test_the_size_of_a_table_is_not_all_that_was_ever_written(self):
+        self.create_table()
+        for _ in range(40):
+            self.assert_written(self.put(b"k", b"x" * 500_000))
+        request = admin_pb2.ListPartitionsRequest(topic={"name": self.topic})
+        wait_until("it is small", lambda: 0 < self.client.admin.ListPartitions(request, timeout=TIMEOUT_S).partitions[0].size_bytes < 5e6)
+
     def test_nodes_are_killed_while_they_clean(self):
         """Many changes to four hundred keys: what stays is a part of them, and has everything."""
         self.create_table()

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/metadata/keyed_topics.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {
@@ -68,7 +69,9 @@ std::string TextOf(const DiskForecast& forecast, const metadata::Image& image) {
     const metadata::Topic* topic = image.FindTopic(filler.topic);
     if (topic == nullptr) continue;
     topics += (topics.empty() ? "" : ", ") + metadata::NameFor(*topic) + " (" + Size(filler.bytes_per_day) + " a day)";
-    if (first.empty() && topic->topic_namespace == metadata::kDefaultNamespace) first = topic->name;
+    if (first.empty() && topic->topic_namespace == metadata::kDefaultNamespace) {
+      first = topic->name + (metadata::KeepsKeys(*topic) ? " --set cleanup=delete,compact" : "");
+    }
   }
   return "node " + std::to_string(forecast.node.value()) + "'s disk is full in " + HoursOrDays(forecast.full_in_ms) +
          " at the pace of the last hours; it is filled by " + topics + "; let old records go: flotilla topic alter " +

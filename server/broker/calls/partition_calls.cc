@@ -142,9 +142,7 @@ v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, con
   details.set_leader_answered(true);
   details.set_log_start_offset(static_cast<int64_t>(group.log_start_offset()));
   details.set_high_watermark(static_cast<int64_t>(group.high_watermark()));
-  // A log that was not measured yet is new: what was appended is what is in it, unless that has gone.
-  const uint64_t appended = group.log_start_offset() == 0 ? group.applied_bytes() : 0;
-  details.set_size_bytes(static_cast<int64_t>(group.log_bytes() != 0 ? group.log_bytes() : appended));
+  details.set_size_bytes(static_cast<int64_t>(group.log_bytes()));
   details.set_oldest_append_time_ms(group.oldest_append_time_ms());
   details.set_next_expiry_time_ms(group.next_expiry_time_ms());
   details.set_next_expiry_bytes(static_cast<int64_t>(group.next_expiry_bytes()));

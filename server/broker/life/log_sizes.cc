@@ -23,10 +23,16 @@ bool WorthTelling(uint64_t told, uint64_t bytes) {
 
 }  // namespace
 
-void GrowthPace::Look(uint64_t applied, Duration passed) {
-  const uint64_t grown = applied - std::min(applied, std::exchange(applied_, applied));
+void GrowthPace::Look(uint64_t applied, Duration passed) { Grow(Count::kApplied, applied, passed); }
+
+void GrowthPace::LookAtTable(uint64_t bytes, Duration passed) {
+  Grow(Count::kPeak, count_ == Count::kPeak ? std::max(bytes_, bytes) : bytes, passed);
+}
+
+void GrowthPace::Grow(Count count, uint64_t bytes, Duration passed) {
+  const uint64_t grown = bytes - std::min(bytes, std::exchange(bytes_, bytes));
   // What was here before did not come within the last seconds.
-  if (!std::exchange(begun_, true)) return;
+  if (std::exchange(count_, count) != count) return;
   const double seconds = std::chrono::duration<double>(passed).count();
   if (seconds <= 0) return;
   bytes_per_second_ += (static_cast<double>(grown) / seconds - bytes_per_second_) * (1 - std::exp(-seconds / kPaceSeconds));
@@ -46,7 +52,14 @@ void LogSizes::BeginRound() {
   to_ask_.clear();
   std::map<GroupId, GrowthPace> paces;
   replicas_.ForEachOpen([&](GroupId group, const partition::Partition& partition) {
-    paces.emplace(group, paces_[group]).first->second.Look(partition.applied_bytes(), time_.tick() * static_cast<int64_t>(kRoundTicks));
+    GrowthPace& pace = paces.emplace(group, paces_[group]).first->second;
+    const Duration passed = time_.tick() * static_cast<int64_t>(kRoundTicks);
+    if (partition.config().keeps_keys) {
+      const partition::PartitionStatus status = partition.status();
+      pace.LookAtTable(status.kept_bytes + status.uncleaned_bytes, passed);
+    } else {
+      pace.Look(partition.applied_bytes(), passed);
+    }
     const raft::RaftCore* core = host_.Find(group);
     if (core != nullptr && core->role() == raft::Role::kLeader) to_ask_.push_back(group);
   });

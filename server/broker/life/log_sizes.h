@@ -24,11 +24,16 @@ class GrowthPace {
  public:
   // `applied`: in all, so far.
   void Look(uint64_t applied, Duration passed);
+  // Of a log that keeps keys and takes `bytes` now. Cleanings take back what replaces old records, so only a new peak is growth.
+  void LookAtTable(uint64_t bytes, Duration passed);
   uint64_t bytes_per_day() const { return static_cast<uint64_t>(bytes_per_second_ * 24 * 60 * 60); }
 
  private:
-  uint64_t applied_ = 0;
-  bool begun_ = false;
+  enum class Count : uint8_t { kNothing, kApplied, kPeak };
+  void Grow(Count count, uint64_t bytes, Duration passed);
+
+  Count count_ = Count::kNothing;
+  uint64_t bytes_ = 0;
   double bytes_per_second_ = 0;
 };
 

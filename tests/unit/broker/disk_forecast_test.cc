@@ -61,6 +61,23 @@ TEST_F(DiskForecastTest, WhatSettingsLetGoFillsNothing) {
   EXPECT_THAT(Forecast(), IsEmpty());
 }
 
+TEST_F(DiskForecastTest, TheCommandForATableIsOneThatItTakes) {
+  scene_.Create("prices", {.partitions = 1, .configs = {{"cleanup", "compact"}}});
+  growth_[group("prices")] = {.bytes_per_day = 10 * kGiB};
+  EXPECT_THAT(TextOf(Forecast().at(0), scene_.image()), HasSubstr("topic alter prices --set cleanup=delete,compact --retention 7d"));
+}
+
+TEST(GrowthPaceTest, ATableGrowsOnlyByNewKeys) {
+  GrowthPace overwritten;
+  GrowthPace growing;
+  for (uint64_t i = 0; i < uint64_t{24} * 360; ++i) {
+    overwritten.LookAtTable(kGiB + i % 100 * 10'000'000, std::chrono::seconds(10));
+    growing.LookAtTable(kGiB + i * 10'000'000, std::chrono::seconds(10));
+  }
+  EXPECT_LT(overwritten.bytes_per_day(), 10e6);
+  EXPECT_NEAR(static_cast<double>(growing.bytes_per_day()), 86.4e9, 2e9);
+}
+
 TEST(GrowthPaceTest, ABurstIsSpreadOverHoursAndWhatWasThereBeforeDoesNotCount) {
   GrowthPace pace;
   pace.Look(1000 * kGiB, std::chrono::seconds(10));
