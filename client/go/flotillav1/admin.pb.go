@@ -2976,8 +2976,11 @@ type UpdateConfigResponse struct {
 	Version int64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The metadata version with the change. Which nodes have it: Node.metadata_version.
 	MetadataVersion int64 `protobuf:"varint,3,opt,name=metadata_version,json=metadataVersion,proto3" json:"metadata_version,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When the topic begins or ceases to keep keys (`cleanup`): what that does to its records and its clients, as sentences for people.
+	// With `validate_only` they are told before. Empty for other changes.
+	Consequences  []string `protobuf:"bytes,4,rep,name=consequences,proto3" json:"consequences,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateConfigResponse) Reset() {
@@ -3029,6 +3032,13 @@ func (x *UpdateConfigResponse) GetMetadataVersion() int64 {
 		return x.MetadataVersion
 	}
 	return 0
+}
+
+func (x *UpdateConfigResponse) GetConsequences() []string {
+	if x != nil {
+		return x.Consequences
+	}
+	return nil
 }
 
 var File_flotilla_v1_admin_proto protoreflect.FileDescriptor
@@ -3252,11 +3262,12 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x0eSetValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
-	"\x11_expected_version\"\x8f\x01\n" +
+	"\x11_expected_version\"\xb3\x01\n" +
 	"\x14UpdateConfigResponse\x122\n" +
 	"\aentries\x18\x01 \x03(\v2\x18.flotilla.v1.ConfigEntryR\aentries\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x03R\aversion\x12)\n" +
-	"\x10metadata_version\x18\x03 \x01(\x03R\x0fmetadataVersion*{\n" +
+	"\x10metadata_version\x18\x03 \x01(\x03R\x0fmetadataVersion\x12\"\n" +
+	"\fconsequences\x18\x04 \x03(\tR\fconsequences*{\n" +
 	"\x0fPartitionFilter\x12 \n" +
 	"\x1cPARTITION_FILTER_UNSPECIFIED\x10\x00\x12%\n" +
 	"!PARTITION_FILTER_UNDER_REPLICATED\x10\x01\x12\x1f\n" +

@@ -45,8 +45,12 @@ type FetchRequest struct {
 	// (0): not told; then batches are cut to 3 MiB, which every stub receives, and a larger record is sent as it is. Smallest:
 	// 64 KiB; less is taken as that.
 	ReceiveBytesMax int32 `protobuf:"varint,6,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Batches come without `leader_epoch`, `min_timestamp_ms`, `max_timestamp_ms`, `crc32c` and what names their producer, and
+	// without `codec` and `timestamp_type` where the default holds. That saves about 25 bytes a batch, which counts in a topic that
+	// keeps keys: there each gap begins a batch. Default: all fields.
+	BriefBatches  bool `protobuf:"varint,7,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FetchRequest) Reset() {
@@ -119,6 +123,13 @@ func (x *FetchRequest) GetReceiveBytesMax() int32 {
 		return x.ReceiveBytesMax
 	}
 	return 0
+}
+
+func (x *FetchRequest) GetBriefBatches() bool {
+	if x != nil {
+		return x.BriefBatches
+	}
+	return false
 }
 
 // One partition to read.
@@ -271,8 +282,8 @@ type FetchedPartition struct {
 	// Where this answer begins, now that `start` is looked up. The first batch may begin earlier, as it is
 	// stored: skip the records before.
 	StartOffset int64 `protobuf:"varint,4,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	// Batches in order, without a gap; in a topic that keeps keys offsets may be missing between batches, and never inside one. One that
-	// is larger than the client receives comes in parts, each a batch of its own.
+	// Batches in order, without a gap; in a topic that keeps keys, or did, offsets may be missing between batches, and never inside one.
+	// One that is larger than the client receives comes in parts, each a batch of its own.
 	Batches []*RecordBatch `protobuf:"bytes,5,rep,name=batches,proto3" json:"batches,omitempty"`
 	// Where to go on: one past the last record of `batches`, or `start_offset`; in a topic that keeps keys also beyond records that went.
 	NextOffset int64 `protobuf:"varint,6,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
@@ -418,6 +429,8 @@ type SubscribeRequest struct {
 	// In a compacted topic: a partition without `read_since_ms` counts as read since this subscription began, so that
 	// READ_TOO_LONG is told. Default: nothing is checked for it.
 	CheckReadTime bool `protobuf:"varint,9,opt,name=check_read_time,json=checkReadTime,proto3" json:"check_read_time,omitempty"`
+	// As FetchRequest.brief_batches.
+	BriefBatches  bool `protobuf:"varint,10,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -511,6 +524,13 @@ func (x *SubscribeRequest) GetSkipTrimmed() bool {
 func (x *SubscribeRequest) GetCheckReadTime() bool {
 	if x != nil {
 		return x.CheckReadTime
+	}
+	return false
+}
+
+func (x *SubscribeRequest) GetBriefBatches() bool {
+	if x != nil {
+		return x.BriefBatches
 	}
 	return false
 }
@@ -1658,7 +1678,7 @@ var File_flotilla_v1_consume_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\n" +
-	"\x19flotilla/v1/consume.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\xa3\x02\n" +
+	"\x19flotilla/v1/consume.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\xc8\x02\n" +
 	"\fFetchRequest\x12;\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1b.flotilla.v1.FetchPartitionR\n" +
@@ -1667,7 +1687,8 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\vmax_wait_ms\x18\x03 \x01(\x05H\x00R\tmaxWaitMs\x88\x01\x01\x12\x1b\n" +
 	"\tmax_bytes\x18\x04 \x01(\x05R\bmaxBytes\x12;\n" +
 	"\x0faccepted_codecs\x18\x05 \x03(\x0e2\x12.flotilla.v1.CodecR\x0eacceptedCodecs\x12*\n" +
-	"\x11receive_bytes_max\x18\x06 \x01(\x05R\x0freceiveBytesMaxB\x0e\n" +
+	"\x11receive_bytes_max\x18\x06 \x01(\x05R\x0freceiveBytesMax\x12#\n" +
+	"\rbrief_batches\x18\a \x01(\bR\fbriefBatchesB\x0e\n" +
 	"\f_max_wait_ms\"\xce\x01\n" +
 	"\x0eFetchPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
@@ -1692,7 +1713,7 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\b \x01(\x03R\rhighWatermark\x12\x1b\n" +
 	"\tcaught_up\x18\t \x01(\bR\bcaughtUp\x12\"\n" +
 	"\rread_since_ms\x18\n" +
-	" \x01(\x03R\vreadSinceMs\"\x8e\x03\n" +
+	" \x01(\x03R\vreadSinceMs\"\xb3\x03\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1b.flotilla.v1.SubscribeTopicR\x06topics\x12\x1b\n" +
 	"\tuntil_end\x18\x02 \x01(\bR\buntilEnd\x12&\n" +
@@ -1702,7 +1723,9 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\vmax_wait_ms\x18\x06 \x01(\x05R\tmaxWaitMs\x12*\n" +
 	"\x11receive_bytes_max\x18\a \x01(\x05R\x0freceiveBytesMax\x12!\n" +
 	"\fskip_trimmed\x18\b \x01(\bR\vskipTrimmed\x12&\n" +
-	"\x0fcheck_read_time\x18\t \x01(\bR\rcheckReadTimeB\x0f\n" +
+	"\x0fcheck_read_time\x18\t \x01(\bR\rcheckReadTime\x12#\n" +
+	"\rbrief_batches\x18\n" +
+	" \x01(\bR\fbriefBatchesB\x0f\n" +
 	"\r_credit_bytes\"\xb3\x01\n" +
 	"\x0eSubscribeTopic\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +

@@ -72,14 +72,15 @@ type ConsumeServiceClient interface {
 	// Finds the newest record of each key, in a topic that keeps them (`cleanup` is `compact` or `delete,compact`). The answer is not older
 	// than the call.
 	//
-	// Errors of single keys stand in their results: NO_LEADER, PERMISSION_DENIED; of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT,
-	// LIMIT_EXCEEDED, UNSUPPORTED (the topic keeps no keys). Retry: safe, it only reads.
+	// Errors of single keys stand in their results: NO_LEADER, NOT_CAUGHT_UP (the topic has just begun to keep keys),
+	// PERMISSION_DENIED; of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the topic keeps no keys). Retry:
+	// safe, it only reads.
 	Lookup(ctx context.Context, in *LookupRequest, opts ...grpc.CallOption) (*LookupResponse, error)
 	// Lists the newest records of all keys that begin with a prefix, in the order of their bytes, in pages. What is written meanwhile
 	// may be in it or not; each key is in it once at most.
 	//
-	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic keeps no keys), NO_LEADER. Retry: safe, it
-	// only reads.
+	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic keeps no keys), NO_LEADER, NOT_CAUGHT_UP.
+	// Retry: safe, it only reads.
 	Scan(ctx context.Context, in *ScanRequest, opts ...grpc.CallOption) (*ScanResponse, error)
 }
 
@@ -204,14 +205,15 @@ type ConsumeServiceServer interface {
 	// Finds the newest record of each key, in a topic that keeps them (`cleanup` is `compact` or `delete,compact`). The answer is not older
 	// than the call.
 	//
-	// Errors of single keys stand in their results: NO_LEADER, PERMISSION_DENIED; of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT,
-	// LIMIT_EXCEEDED, UNSUPPORTED (the topic keeps no keys). Retry: safe, it only reads.
+	// Errors of single keys stand in their results: NO_LEADER, NOT_CAUGHT_UP (the topic has just begun to keep keys),
+	// PERMISSION_DENIED; of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the topic keeps no keys). Retry:
+	// safe, it only reads.
 	Lookup(context.Context, *LookupRequest) (*LookupResponse, error)
 	// Lists the newest records of all keys that begin with a prefix, in the order of their bytes, in pages. What is written meanwhile
 	// may be in it or not; each key is in it once at most.
 	//
-	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic keeps no keys), NO_LEADER. Retry: safe, it
-	// only reads.
+	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic keeps no keys), NO_LEADER, NOT_CAUGHT_UP.
+	// Retry: safe, it only reads.
 	Scan(context.Context, *ScanRequest) (*ScanResponse, error)
 	mustEmbedUnimplementedConsumeServiceServer()
 }

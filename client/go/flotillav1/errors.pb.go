@@ -238,7 +238,8 @@ const (
 	// FAILED_PRECONDITION. A change of members is under way, or the leader has not committed in its own term
 	// yet. Wait.
 	ErrorReason_ERROR_REASON_CONFIGURATION_PENDING ErrorReason = 125
-	// FAILED_PRECONDITION. The replica lags too far behind for this. Metadata: node_id, lag.
+	// FAILED_PRECONDITION. The replica lags too far behind for this. Metadata: node_id, lag. Or a partition has begun to keep keys,
+	// and has not indexed all of its older records yet. Metadata: lag.
 	ErrorReason_ERROR_REASON_NOT_CAUGHT_UP ErrorReason = 126
 	// INVALID_ARGUMENT. A change of members that would leave no voter, or names a replica that is not one.
 	ErrorReason_ERROR_REASON_ILLEGAL_CONFIGURATION ErrorReason = 127

@@ -2545,7 +2545,9 @@ type ConsumeStart struct {
 	// What the client can receive in one message, bytes, as in FetchRequest.
 	ReceiveBytesMax int32 `protobuf:"varint,9,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
 	// As PollRequest.rack. Open the stream at a node of that rack.
-	Rack          string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
+	Rack string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
+	// As FetchRequest.brief_batches.
+	BriefBatches  bool `protobuf:"varint,11,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2648,6 +2650,13 @@ func (x *ConsumeStart) GetRack() string {
 		return x.Rack
 	}
 	return ""
+}
+
+func (x *ConsumeStart) GetBriefBatches() bool {
+	if x != nil {
+		return x.BriefBatches
+	}
+	return false
 }
 
 // What the broker says on a Consume stream.
@@ -3099,7 +3108,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\aresumed\x18\x05 \x03(\v2\x1a.flotilla.v1.HeldPartitionR\aresumed\x12.\n" +
 	"\x05seeks\x18\x06 \x03(\v2\x18.flotilla.v1.GroupOffsetR\x05seeks\x12,\n" +
 	"\x12credit_bytes_total\x18\a \x01(\x03R\x10creditBytesTotal\x12\x14\n" +
-	"\x05leave\x18\b \x01(\bR\x05leave\"\xf7\x02\n" +
+	"\x05leave\x18\b \x01(\bR\x05leave\"\x9c\x03\n" +
 	"\fConsumeStart\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -3112,7 +3121,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x0faccepted_codecs\x18\b \x03(\x0e2\x12.flotilla.v1.CodecR\x0eacceptedCodecs\x12*\n" +
 	"\x11receive_bytes_max\x18\t \x01(\x05R\x0freceiveBytesMax\x12\x12\n" +
 	"\x04rack\x18\n" +
-	" \x01(\tR\x04rackB\x0f\n" +
+	" \x01(\tR\x04rack\x12#\n" +
+	"\rbrief_batches\x18\v \x01(\bR\fbriefBatchesB\x0f\n" +
 	"\r_credit_bytes\"\xe5\x03\n" +
 	"\x0fConsumeResponse\x12<\n" +
 	"\bassigned\x18\x01 \x01(\v2\x1e.flotilla.v1.AssignedPartitionH\x00R\bassigned\x12:\n" +

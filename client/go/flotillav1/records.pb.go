@@ -518,8 +518,8 @@ type RecordBatch struct {
 	// The largest timestamp of the records, as `min_timestamp_ms`.
 	MaxTimestampMs *int64 `protobuf:"varint,9,opt,name=max_timestamp_ms,json=maxTimestampMs,proto3,oneof" json:"max_timestamp_ms,omitempty"`
 	// CRC-32C (Castagnoli) of the content of `records` (the serialized RecordSet, without tag and length) or of
-	// `compressed_records`, as sent. Absent in a request: the broker adds it. Always set when read. Errors:
-	// CRC_MISMATCH, with both values; nothing of the batch is appended.
+	// `compressed_records`, as sent. Absent in a request: the broker adds it. Set when read, except with
+	// `brief_batches`. Errors: CRC_MISMATCH, with both values; nothing of the batch is appended.
 	Crc32C *uint32 `protobuf:"fixed32,10,opt,name=crc32c,proto3,oneof" json:"crc32c,omitempty"`
 	// The producer, as ProduceService.InitProducer gave it, from 1. 0: none, the batch is not deduplicated.
 	ProducerId int64 `protobuf:"varint,11,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
