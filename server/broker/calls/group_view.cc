@@ -71,10 +71,9 @@ std::optional<internal::v1::GroupDescription> DescribeGroup(const MemberContext&
     described.set_oldest_append_time_ms(outlook.oldest_append_ms);
     described.set_next_expiry_time_ms(outlook.next_expiry_ms);
     described.set_next_expiry_bytes(outlook.next_expiry_bytes);
-    // The store's estimate knows little of what is still in memory. Everything that was applied is there until a trim or a cleaning.
-    if (offsets.log_start_offset == Offset{} && offsets.clean_point == Offset{}) {
-      described.set_log_bytes(std::max(described.log_bytes(), partition->applied_bytes()));
-    }
+    // The store's estimate comes late, and knows little of what is still in memory. What was neither trimmed nor cleaned away is there.
+    const uint64_t there = offsets.clean_point == Offset{} ? partition->applied_bytes() : offsets.kept_bytes + offsets.uncleaned_bytes;
+    if (offsets.log_start_offset == Offset{}) described.set_log_bytes(std::max(described.log_bytes(), there));
   }
   return described;
 }
