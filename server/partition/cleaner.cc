@@ -20,8 +20,9 @@ constexpr int64_t kLeftoversPauses = 10;
 // A cleaning that gives back space that somebody asked for, or that the disk needs, waits for this part of the pause only.
 constexpr int64_t kUrgentPauseShare = 12;
 constexpr uint64_t kUrgentPace = 16 * limits::kKiB;
-// It is worth its cost when this part of the log is too much.
+// It is worth its cost, however large the partition is, when this part of the log is too much.
 constexpr uint64_t kWasteShare = 5;
+constexpr uint64_t kAnyPace = UINT64_MAX;
 // Rows of keys and the framing of entries add about this part to what a cleaning writes.
 constexpr uint64_t kOverheadShare = 3;
 constexpr raft::Tick kHurryTicks = 60;  // 3 s
@@ -75,7 +76,8 @@ bool Cleaner::Due() const {
   const bool hurried = context_.now < hurry_until_;
   const bool too_large = config.retention_bytes >= 0 && all > static_cast<uint64_t>(config.retention_bytes);
   const uint64_t waste = trimmed + (hurried || too_large ? clean.new_bytes() : 0);
-  if (waste > all / kWasteShare || (hurried && deletions)) return Rested(options.clean_pause_ms / kUrgentPauseShare, kUrgentPace);
+  if (waste > all / kWasteShare) return Rested(options.clean_pause_ms / kUrgentPauseShare, kAnyPace);
+  if (hurried && deletions) return Rested(options.clean_pause_ms / kUrgentPauseShare, kUrgentPace);
   if (deletions) return Rested(options.clean_pause_ms, kDeletionsPace);
   return (clean.new_bytes() != 0 || trimmed != 0) && Rested(kLeftoversPauses * options.clean_pause_ms, kLeftoversPace);
 }

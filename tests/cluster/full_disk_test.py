@@ -165,6 +165,18 @@ class FullDiskTest(ClusterTest):
         flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
         wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
 
+    def test_retention_frees_a_follower_that_has_no_room_for_the_trim(self):
+        self.create_topic()
+        self.cluster.wait_until_healthy()
+        small = self.cluster.others(self.cluster.leader_of(self.topic))[0]
+        small.place.fill(leave=2 * RESERVE)
+        for _ in range(160):
+            self.assert_written(self.put(0, VALUE))
+        wait_until("it falls behind", lambda: "UNDER_REPLICATED" in problems(self.cluster))
+        flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
+        wait_until("its room is back", lambda: disk_bytes(small) < 10 * MIB, timeout_s=60)
+        self.cluster.wait_until_healthy()
+
     def test_a_leader_with_room_refuses_when_its_followers_have_none(self):
         self.create_topic()
         self.assert_written(self.put(0, b"first"))
