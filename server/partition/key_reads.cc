@@ -15,7 +15,7 @@ namespace {
 // Each time the log was cut behind a segment while a reader was at work.
 constexpr uint32_t kTimesMax = 10;
 // Rows that one look goes over, also when their keys are deleted.
-constexpr size_t kRowsMax = 16 * 1024;
+constexpr size_t kRowsMax = size_t{16} * 1024;
 constexpr size_t kPageBytes = 64 * limits::kKiB;
 // A call waits so long for a partition that is being indexed: for a small one that is enough.
 constexpr raft::Tick kIndexWaitTicks = 40;  // 2 s

@@ -22,7 +22,7 @@ constexpr Duration kEvery = seconds(15);
 constexpr Duration kEveryMin = milliseconds(500);
 // Entries that are looked at between two landmarks. After two looks a week's landmarks are close.
 constexpr uint64_t kLooks = 16;
-constexpr int64_t kHourMillis = 60 * 60 * 1000;
+constexpr int64_t kHourMillis = int64_t{60} * 60 * 1000;
 
 bool IsToldOld(int64_t appended_ms, int64_t retention_ms, const RetentionTime& now) {
   return appended_ms > now.doubtful_until_ms && now.wall_ms - appended_ms - kClockToleranceMillis >= retention_ms;

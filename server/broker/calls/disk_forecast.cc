@@ -9,8 +9,8 @@
 namespace flotilla::broker {
 namespace {
 
-constexpr int64_t kHourMillis = 60 * 60 * 1000;
-constexpr int64_t kWeekMillis = 7 * 24 * kHourMillis;
+constexpr int64_t kHourMillis = int64_t{60} * 60 * 1000;
+constexpr int64_t kWeekMillis = kHourMillis * 24 * 7;
 constexpr size_t kFillersMax = 3;
 // Less than a megabyte an hour fills nothing.
 constexpr int64_t kWorthTellingBytes = int64_t{7} * 24 << 20;

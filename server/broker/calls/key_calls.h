@@ -59,7 +59,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
 
   void Lookup(uint64_t id, const v1::LookupRequest& request);
   void Scan(uint64_t id, const v1::ScanRequest& request);
-  Result<Call> NewCall(uint64_t id, const v1::TopicRef& topic);
+  Result<Call> NewCall(uint64_t id, const v1::TopicRef& ref);
   void AddPart(uint64_t id, uint32_t partition, std::vector<int> keys);
   void BeginScan(uint64_t id);
 

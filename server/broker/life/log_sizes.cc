@@ -13,7 +13,7 @@ constexpr uint64_t kWorthTellingBytes = 1 << 20;
 
 // Of the pace: what was appended so long ago counts for a third.
 constexpr double kPaceSeconds = 3 * 60 * 60;
-constexpr int64_t kDayMillis = 24 * 60 * 60 * 1000;
+constexpr int64_t kDayMillis = int64_t{24} * 60 * 60 * 1000;
 constexpr int64_t kWeekMillis = 7 * kDayMillis;
 
 bool WorthTelling(uint64_t told, uint64_t bytes) {

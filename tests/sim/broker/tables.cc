@@ -219,7 +219,7 @@ void TableKeeper::Lookup(const std::string& name) {
 
 // --- Readers
 
-void TableKeeper::Follow(Follower& follower, std::function<void()> then) {
+void TableKeeper::Follow(Follower& follower, const std::function<void()>& then) {
   follower.polling = true;
   v1::FetchRequest request;
   for (int32_t i = 0; i < partitions_; ++i) {
@@ -308,7 +308,7 @@ void TableKeeper::ReadAnew() {
   });
 }
 
-void TableKeeper::Scan(const std::string& token, std::map<std::string, uint64_t> found) {
+void TableKeeper::Scan(const std::string& token, const std::map<std::string, uint64_t>& found) {
   missing_ = "a table is not listed";
   v1::ScanRequest request;
   request.mutable_topic()->set_topic_id(topic_);
@@ -331,7 +331,7 @@ void TableKeeper::Scan(const std::string& token, std::map<std::string, uint64_t>
                                   world_.verdict().Violated("each key is listed once", record.record().key());
                                 }
                               }
-                              if (!response.next_page_token().empty()) return Scan(response.next_page_token(), std::move(all));
+                              if (!response.next_page_token().empty()) return Scan(response.next_page_token(), all);
                               Compare(all, "Scan");
                               world_.tally().Add("table compared");
                               if (stream_ != 0) world_.connections().Close(std::exchange(stream_, 0));

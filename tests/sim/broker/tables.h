@@ -55,10 +55,10 @@ class TableKeeper final : public Client, private ProduceListener {
   void Lookup(const std::string& name);
   // Somebody says that this is what the key has.
   void Learn(const std::string& name, uint64_t value, int64_t offset, const char* how);
-  void Follow(Follower& follower, std::function<void()> then);
+  void Follow(Follower& follower, const std::function<void()>& then);
   void Settle();
   void ReadAnew();
-  void Scan(const std::string& token, std::map<std::string, uint64_t> found);
+  void Scan(const std::string& token, const std::map<std::string, uint64_t>& found);
   void Compare(const std::map<std::string, uint64_t>& table, const char* whose);
 
   void OnAnswer(uint64_t stream, v1::ProduceStreamResponse answer) override;

@@ -235,6 +235,7 @@ TEST_P(WriteOnceTest, SmallCopiesStayInTheWalAndHoldNoSpaceBesideThem) {
   constexpr size_t kCopyBytes = 2000;
   for (int step = 0; step < 20; ++step) {
     std::vector<Entry> copies;
+    copies.reserve(100);
     for (int i = 0; i < 100; ++i) {
       copies.push_back(
           neighbour_.Data(Noise(kCopyBytes), {.records = 0, .min_timestamp_ms = kNoTimestamp, .max_timestamp_ms = kNoTimestamp}));

@@ -66,7 +66,7 @@ TEST(KeysTest, ADeletedKeyGoesAfterItsTimeAndTheEndIsReachedAllTheSame) {
   EXPECT_EQ(scene.Lookup("b"), "none");
   scene.Clean();
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a=1", "2:b"));
-  scene.cluster.Ticks(20 * 80);  // its 10 s, and the pause of a minute between cleanings
+  scene.cluster.Ticks(80 * kSecond);  // its 10 s, and the pause of a minute between cleanings
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a=1"));
   EXPECT_EQ(scene.Fetch(1).next_offset, Offset{3});
   EXPECT_THAT(scene.Scan(""), ElementsAre("0:a=1"));
@@ -82,7 +82,7 @@ TEST(KeysTest, WhoReadsForTooLongIsToldToBeginAnew) {
   EXPECT_THAT(scene.ReadFrom(0, &since_ms), ElementsAre("0:a=1"));
   scene.Delete("a");
   scene.Put("b", "1");
-  scene.cluster.Ticks(20 * 80);
+  scene.cluster.Ticks(80 * kSecond);
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("2:b=1"));
   EXPECT_THAT(scene.ReadFrom(1, &since_ms), ElementsAre("READ_TOO_LONG"));
   EXPECT_THAT(scene.ReadFrom(1), ElementsAre("2:b=1"));  // who does not say since when reads on
@@ -139,7 +139,7 @@ TEST(KeysTest, TimesAreFoundAmongWhatWasKept) {
   Scene scene(1);
   const int64_t begin = scene.cluster.clock.wall_ms;
   for (int i = 0; i < 6; ++i) {
-    scene.cluster.Append(1, EncodeSet({{.key = "k" + std::to_string(i % 4), .value = "v", .timestamp_ms = begin + i * 10}}));
+    scene.cluster.Append(1, EncodeSet({{.key = "k" + std::to_string(i % 4), .value = "v", .timestamp_ms = begin + int64_t{i} * 10}}));
   }
   scene.Clean();
   const auto at = [&](int64_t time_ms) {
@@ -164,7 +164,7 @@ TEST(KeysTest, AReplicaThatWasAwayForSeveralCleaningsHasTheSame) {
   scene.Delete("gone");
   for (int round = 0; round < 3; ++round) {
     for (int i = 0; i < 20; ++i) scene.Put("a", std::to_string(i));
-    scene.cluster.Ticks(20 * 70);
+    scene.cluster.Ticks(70 * kSecond);
   }
   scene.Clean();
   const std::vector<std::string> all = scene.ReadFrom(0);
@@ -420,6 +420,7 @@ class Follower {
 
 std::vector<std::string> ValuesOf(const std::map<std::string, std::string>& table) {
   std::vector<std::string> values;
+  values.reserve(table.size());
   for (const auto& [key, value] : table) values.push_back(value);
   return values;
 }
