@@ -214,6 +214,14 @@ struct StoreCounters : SyncCounters {
   uint64_t compacted_bytes = 0;
 };
 
+// What a store that is short of disk space cannot do at present. It retries by itself.
+struct SpaceProblems {
+  uint64_t unreclaimed_bytes = 0;  // of deleted data, about, that could not be freed
+  std::string reclaim_error;       // why; empty: nothing is stuck
+  bool ballast_missing = false;    // the space that is set aside for a restart on a full disk is used up
+  bool operator==(const SpaceProblems&) const = default;
+};
+
 // A node's store.
 class LogStore : public LogReader, public LogWriter {
  public:
@@ -222,6 +230,8 @@ class LogStore : public LogReader, public LogWriter {
   virtual SyncCounters Syncs() const = 0;
   // The failure that latched, or OK.
   virtual Status health() const = 0;
+  // Does not touch the disk. A store that frees space as it deletes has none.
+  virtual SpaceProblems space_problems() const { return {}; }
 };
 
 }  // namespace flotilla::storage
