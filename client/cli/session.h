@@ -81,6 +81,7 @@ class Session {
   bool ShouldEnd();
   // What was printed did not arrive, or not all of it.
   bool output_lost() const { return abandoned_ || !around_.out; }
+  bool in_is_terminal() const { return around_.in_is_terminal; }
   bool err_is_terminal() const { return around_.err_is_terminal; }
   bool color() const;
   const std::string& config_directory() const { return around_.config_directory; }
