@@ -324,9 +324,9 @@ std::unique_ptr<EventStream> Broker::WatchMetadata(const v1::WatchMetadataReques
   return member_->Watch(request, caller, sink);
 }
 
-std::unique_ptr<ByteStream> Broker::OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {
+std::unique_ptr<ByteStream> Broker::OpenStream(std::string_view method, const std::string& request, const Caller& caller, ByteSink& sink) {
   const Status status = Available();
-  if (status.ok()) return member_->OpenStream(method, request, sink);
+  if (status.ok()) return member_->OpenStream(method, request, caller, sink);
   sink.OnEnd(status);
   return nullptr;
 }

@@ -71,7 +71,8 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   std::unique_ptr<EventStream> Subscribe(const v1::SubscribeRequest& request, const Caller& caller, SubscribeSink& sink) override;
   std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink) override;
   std::unique_ptr<EventStream> WatchMetadata(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink) override;
-  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink) override;
+  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller,
+                                         ByteSink& sink) override;
 
   // --- PeerApi
   internal::v1::NodeIdentity Identity() const override;

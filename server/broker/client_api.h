@@ -194,7 +194,8 @@ class ClientApi {
   virtual std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink) = 0;
   virtual std::unique_ptr<EventStream> WatchMetadata(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink) = 0;
   // The streams of CoordinationService; `method` as in Call. Null: it has ended already.
-  virtual std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink) = 0;
+  virtual std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller,
+                                                 ByteSink& sink) = 0;
 };
 
 }  // namespace flotilla::broker

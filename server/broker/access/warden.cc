@@ -10,7 +10,7 @@ namespace flotilla::broker {
 
 Status Warden::CheckCall(std::string_view principal, std::string_view method, std::string_view request) const {
   const metadata::Image& image = *metadata_.image();
-  if (principal.empty() || security::ModeOf(image) != security::Mode::kOn) return {};
+  if (!Enforces(principal)) return {};
   const security::Rule* rule = security::FindRule(method);
   // Without a rule it is a step between nodes, of a call that had one.
   if (rule == nullptr || (principal == security::kNode && rule->Has(security::kForNodes))) return {};
@@ -22,11 +22,19 @@ Status Warden::CheckCall(std::string_view principal, std::string_view method, st
 
 Status Warden::CheckTopic(std::string_view principal, security::Action action, const Uuid& topic) const {
   const metadata::Image& image = *metadata_.image();
-  if (principal.empty() || security::ModeOf(image) != security::Mode::kOn) return {};
+  if (!Enforces(principal)) return {};
   const metadata::Topic* found = image.FindTopic(topic);
   // Clients can name no others; the node reads and writes its own topics for them.
   if (found == nullptr || found->topic_namespace != metadata::kDefaultNamespace) return {};
   return gate_.Final(security::Permit(image, principal, {.action = action, .kind = security::Kind::kTopic, .name = found->name}));
+}
+
+Status Warden::Check(std::string_view principal, const security::Need& need) const {
+  return Enforces(principal) ? gate_.Final(security::Permit(*metadata_.image(), principal, need)) : Status();
+}
+
+bool Warden::Enforces(std::string_view principal) const {
+  return !principal.empty() && security::ModeOf(*metadata_.image()) == security::Mode::kOn;
 }
 
 std::shared_ptr<Usage> Warden::Use(const Caller& caller, const Uuid& topic) {

@@ -16,7 +16,8 @@
 
 namespace flotilla::security {
 class Gate;
-}
+struct Need;
+}  // namespace flotilla::security
 namespace flotilla::v1 {
 class TopicUsage;
 }
@@ -39,6 +40,10 @@ class Warden {
   // UNAUTHENTICATED, PERMISSION_DENIED; NO_LEADER instead while the image may be too old.
   Status CheckCall(std::string_view principal, std::string_view method, std::string_view request) const;
   Status CheckTopic(std::string_view principal, security::Action action, const Uuid& topic) const;
+  // For a resource that the request does not name, such as a lock that its session holds.
+  Status Check(std::string_view principal, const security::Need& need) const;
+  // Whether the principal's calls are authorized at all. False for the node's own work, and unless the mode is on.
+  bool Enforces(std::string_view principal) const;
 
   // Notes that the caller uses the topic now; bytes are added to the result. Null: nobody wants to know.
   std::shared_ptr<Usage> Use(const Caller& caller, const Uuid& topic);

@@ -125,7 +125,7 @@ void ConsumeCalls::GrantCredit(uint64_t id, const v1::GrantCreditRequest& reques
       Refuse(Refusal::kSubscriptionNotFound, "subscription " + Quoted(request.subscription_id()) + " has ended; open a new one")
           .With("subscription_id", request.subscription_id());
   if (*node == member_.self) {
-    const std::optional<int64_t> total = grant_(request.subscription_id(), request.total_bytes());
+    const std::optional<int64_t> total = grant_(request, member_.board.PrincipalOf(id));
     if (!total) return member_.board.Fail(id, gone);
     v1::GrantCreditResponse response;
     response.set_total_bytes(*total);
@@ -136,6 +136,7 @@ void ConsumeCalls::GrantCredit(uint64_t id, const v1::GrantCreditRequest& reques
   internal::v1::ForwardCallRequest forward;
   forward.mutable_context()->set_origin_node_id(member_.self.value());
   forward.mutable_context()->set_target_node_id(node->value());
+  forward.mutable_context()->set_principal(member_.board.PrincipalOf(id));
   forward.mutable_context()->set_timeout_ms(limits::kPeerCallTimeout / std::chrono::milliseconds(1));
   forward.set_method(std::string(kGrantCredit));
   forward.set_request(request.SerializeAsString());

@@ -13,8 +13,8 @@ namespace flotilla::broker {
 
 class ConsumeCalls final : public CallService, private ReadSink {
  public:
-  // `grant`: gives credit to a subscription of this node; nothing when there is no such one.
-  using Grant = std::function<std::optional<int64_t>(const std::string& subscription, int64_t total_bytes)>;
+  // `grant`: gives credit to a subscription of this node; nothing when there is no such one, or `principal` may not use it.
+  using Grant = std::function<std::optional<int64_t>(const v1::GrantCreditRequest& request, const std::string& principal)>;
   ConsumeCalls(const MemberContext& member, Grant grant);
   ~ConsumeCalls() override;
 

@@ -46,6 +46,7 @@ class Subscription final : public EventStream, private ReadSink {
   Offset StopReading(const metadata::PartitionKey& key);
 
   const std::string& id() const { return id_; }
+  const std::string& principal() const { return caller_.principal; }
   // All that was ever granted; the total now in force.
   int64_t Grant(int64_t total_bytes);
   void Ready() override;

@@ -130,9 +130,12 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       recovery_calls_(Context(), decisions_),
       replication_calls_(Context(), decisions_),
       consume_calls_(Context(),
-                     [this](const std::string& id, int64_t total) {
-                       const auto found = subscriptions_.find(id);
-                       return found == subscriptions_.end() ? std::nullopt : std::optional(found->second->Grant(total));
+                     [this](const v1::GrantCreditRequest& request, const std::string& principal) -> std::optional<int64_t> {
+                       const auto found = subscriptions_.find(request.subscription_id());
+                       if (found == subscriptions_.end()) return std::nullopt;
+                       // Ids can be guessed, so another user's subscription looks like one that has ended.
+                       if (warden_.Enforces(principal) && found->second->principal() != principal) return std::nullopt;
+                       return found->second->Grant(request.total_bytes());
                      }),
       key_calls_(Context(), waits_),
       producer_calls_(Context(), decisions_),

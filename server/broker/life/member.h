@@ -121,8 +121,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::unique_ptr<EventStream> Subscribe(const v1::SubscribeRequest& request, const Caller& caller, SubscribeSink& sink);
   std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink);
   std::unique_ptr<EventStream> Watch(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink);
-  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {
-    return path_calls_.OpenStream(method, request, sink);
+  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller, ByteSink& sink) {
+    return path_calls_.OpenStream(method, request, caller, sink);
   }
   std::unique_ptr<ForwardSession> OpenForward(ForwardSink& sink);
 

@@ -153,11 +153,12 @@ void PathCalls::OnListed(uint64_t call, const Result<std::string>& answer) {
   listings_.erase(call);
 }
 
-std::unique_ptr<ByteStream> PathCalls::OpenStream(std::string_view method, const std::string& request, ByteSink& sink) {
+std::unique_ptr<ByteStream> PathCalls::OpenStream(std::string_view method, const std::string& request, const Caller& caller,
+                                                  ByteSink& sink) {
   std::unique_ptr<PathStream> stream;
   if (method == "/flotilla.v1.CoordinationService/Watch") stream = watches_.NewWatch(sink);
   if (method == "/flotilla.v1.CoordinationService/ObserveLeader") stream = NewLeaderStream(streams_, sink);
-  if (method == "/flotilla.v1.CoordinationService/KeepAliveStream") stream = NewKeepAliveStream(streams_, sink);
+  if (method == "/flotilla.v1.CoordinationService/KeepAliveStream") stream = NewKeepAliveStream(streams_, sink, caller.principal);
   if (stream == nullptr) {
     sink.OnEnd(Refuse(Refusal::kUnsupported, "this broker has no stream " + Quoted(method)));
     return nullptr;

@@ -24,7 +24,7 @@ class PathCalls final : public CallService {
             Random random);
 
   // See ClientApi::OpenStream.
-  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, ByteSink& sink);
+  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller, ByteSink& sink);
   void Tick() override;
   // The node stops: streams and calls that wait go to other nodes.
   void EndAll(const Status& why);

@@ -66,8 +66,13 @@ class LeaderStream final : public PathStream {
 
 }  // namespace
 
-PathStream::PathStream(Roll& roll, ByteSink& sink)
-    : roll_(roll), heartbeat_(roll.options.heartbeat), number_(roll.next_number++), sink_(sink), sent_at_(roll.time.now()) {
+PathStream::PathStream(Roll& roll, ByteSink& sink, std::string principal)
+    : roll_(roll),
+      heartbeat_(roll.options.heartbeat),
+      number_(roll.next_number++),
+      sink_(sink),
+      principal_(std::move(principal)),
+      sent_at_(roll.time.now()) {
   roll_.open.emplace(number_, this);
 }
 
@@ -98,8 +103,8 @@ void PathStream::End(const Status& status) {
   sink_.OnEnd(IsUnanswered(status) ? Status(Reason::kNoLeader, "this node cannot reach the coordinator; ask another one") : status);
 }
 
-std::unique_ptr<PathStream> NewKeepAliveStream(PathStream::Roll& roll, ByteSink& sink) {
-  return std::make_unique<KeepAliveStream>(roll, sink);
+std::unique_ptr<PathStream> NewKeepAliveStream(PathStream::Roll& roll, ByteSink& sink, const std::string& principal) {
+  return std::make_unique<KeepAliveStream>(roll, sink, principal);
 }
 
 std::unique_ptr<PathStream> NewLeaderStream(PathStream::Roll& roll, ByteSink& sink) { return std::make_unique<LeaderStream>(roll, sink); }

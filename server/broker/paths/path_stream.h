@@ -25,7 +25,8 @@ class PathStream : public ByteStream {
     std::map<uint64_t, PathStream*> open = {};
   };
 
-  PathStream(Roll& roll, ByteSink& sink);
+  // The coordinator authorizes the stream's requests as `principal`. Empty: they are the node's own.
+  PathStream(Roll& roll, ByteSink& sink, std::string principal = {});
   ~PathStream() override { roll_.open.erase(number_); }
 
   // Takes the client's first message.
@@ -54,12 +55,13 @@ class PathStream : public ByteStream {
  private:
   const uint64_t number_;
   ByteSink& sink_;
+  const std::string principal_;
   bool writing_ = false;
   bool ended_ = false;
   raft::Tick sent_at_;
 };
 
-std::unique_ptr<PathStream> NewKeepAliveStream(PathStream::Roll& roll, ByteSink& sink);
+std::unique_ptr<PathStream> NewKeepAliveStream(PathStream::Roll& roll, ByteSink& sink, const std::string& principal);
 std::unique_ptr<PathStream> NewLeaderStream(PathStream::Roll& roll, ByteSink& sink);
 
 // CORRUPT_MESSAGE.
@@ -67,7 +69,7 @@ Status ParseRequest(const std::string& bytes, google::protobuf::MessageLite* req
 
 template <typename Response>
 void PathStream::Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
-  roll_.relay.AskWithin(kCoordinatorSilenceMax, {.method = method, .request = request.SerializeAsString()},
+  roll_.relay.AskWithin(kCoordinatorSilenceMax, {.method = method, .request = request.SerializeAsString(), .principal = principal_},
                         [&open = roll_.open, own = number_, then](const Result<std::string>& answer) {
                           const auto stream = open.find(own);
                           if (stream == open.end() || stream->second->ended_) return;

@@ -25,6 +25,7 @@ void Relay::AskFor(uint64_t call, Question question, CallDone done) {
 
 void Relay::AskWithin(Duration timeout, Question question, CallDone done) {
   Caller node;
+  node.principal = question.principal;
   node.deadline = member_.time.clock().Now() + timeout;
   Begin({.question = std::move(question), .caller = node, .done = std::move(done)});
 }

@@ -42,10 +42,11 @@ class Relay {
     std::string_view method;
     std::string request;
     bool repeatable = true;
+    std::string principal = {};  // for AskWithin: the user on whose behalf the node asks
   };
   // For a call of the board, within its deadline. `done` once, perhaps before this returns, also when that call is over by then.
   void AskFor(uint64_t call, Question question, CallDone done);
-  // The same on the node's own behalf.
+  // The same without a call of the board.
   void AskWithin(Duration timeout, Question question, CallDone done);
   // AskFor, and the answer is that of the call.
   void PassOn(uint64_t call, Question question);

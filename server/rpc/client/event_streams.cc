@@ -360,7 +360,7 @@ class PlainStreamCall : public EventStreamCall, public broker::ByteSink {
     request_ = ToBytes(request).view();
     return {};
   }
-  std::unique_ptr<broker::EventStream> Open() final { return edge_.api.OpenStream(method_, std::exchange(request_, {}), *this); }
+  std::unique_ptr<broker::EventStream> Open() final { return edge_.api.OpenStream(method_, std::exchange(request_, {}), caller_, *this); }
   Result<std::optional<grpc::ByteBuffer>> Encode() final { return std::optional(ToByteBuffer(flotilla::Bytes(std::move(event_)))); }
 
   const std::string& method_;

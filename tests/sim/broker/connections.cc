@@ -544,8 +544,8 @@ uint64_t Connections::Watch(Place client, Machine& machine, const v1::WatchMetad
 
 uint64_t Connections::Open(Place client, Machine& machine, std::string_view method, const std::string& request, ByteListener& listener) {
   using Port = WatchPort<flotilla::broker::ByteSink, std::string, ByteListener>;
-  return OpenWatch<Port>(client, machine, listener, [&machine, name = std::string(method), request](Port& port) {
-    return machine.broker().OpenStream(name, request, port);
+  return OpenWatch<Port>(client, machine, listener, [client, &machine, name = std::string(method), request](Port& port) {
+    return machine.broker().OpenStream(name, request, CallerOf(client, machine, 3600 * kSecond), port);
   });
 }
 

@@ -196,7 +196,8 @@ class FakeBroker final : public broker::ClientApi {
     log.Add("consume " + first.start().group());
     return std::make_unique<Echo>(*this, sink);
   }
-  std::unique_ptr<broker::ByteStream> OpenStream(std::string_view, const std::string&, broker::ByteSink& sink) override {
+  std::unique_ptr<broker::ByteStream> OpenStream(std::string_view, const std::string&, const broker::Caller&,
+                                                 broker::ByteSink& sink) override {
     sink.OnEnd({});
     return nullptr;
   }
