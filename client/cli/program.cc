@@ -72,14 +72,17 @@ bool NamesAProfile(const std::vector<std::string>& arguments) {
   return false;
 }
 
-// An identity on the command line counts before one of either kind in the environment.
-void TakeIdentityFromEnvironment(GlobalOptions& options) {
+// An identity on the command line outranks one of any kind in the environment.
+void TakeIdentityFromEnvironment(const CLI::App& app, GlobalOptions& options) {
   const auto take = [](const char* variable, std::string& value) {
     if (const char* found = std::getenv(variable)) value = found;
   };
   if (!options.api_key_file.empty()) return;
   if (options.user.empty()) {
-    take("FLOTILLA_API_KEY", options.api_key);
+    // Brokers prefer a key or token to a certificate, so one from the environment would hide --cert.
+    const bool cert_given = std::count(app.parse_order().begin(), app.parse_order().end(), app.get_option("--cert")) != 0;
+    if (options.password_file.empty() && cert_given && !options.tls.cert_file.empty()) return;
+    if (options.password_file.empty()) take("FLOTILLA_API_KEY", options.api_key);
     take("FLOTILLA_USER", options.user);
   }
   if (options.api_key.empty()) take("FLOTILLA_PASSWORD", options.password);
@@ -122,7 +125,7 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
     FindOutputFormat(arguments, session.options);
     return session.FailUsage(ExplainMistake(app, arguments, error) + "; see --help");
   }
-  if (heeds_environment) TakeIdentityFromEnvironment(session.options);
+  if (heeds_environment) TakeIdentityFromEnvironment(app, session.options);
   if (TalksToACluster(app)) {
     if (const client::Error error = CompleteOptions(session); !error.ok()) return session.Fail(error);
   }
