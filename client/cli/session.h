@@ -57,6 +57,10 @@ struct Surroundings {
   std::string config_directory = {};
   // Asks without showing the answer. "": there is nobody to ask.
   std::function<std::string(const std::string& question)> ask_secret = [](const std::string&) { return std::string(); };
+  // The descriptor behind `out` if that is a pipe, else -1.
+  int out_pipe = -1;
+  // Makes `in` end, also while a read waits for it. Any thread.
+  std::function<void()> end_input = [] {};
 };
 
 class Session {
@@ -72,7 +76,11 @@ class Session {
 
   // The standard input, to be read as text.
   TextSource input() { return {.in = around_.in, .name = "", .error = around_.in_error, .interrupted = around_.interrupted}; }
+  // Makes the standard input end, also while a read waits for it. Any thread.
+  void EndInput() const { around_.end_input(); }
   std::ostream& out() { return around_.out; }
+  // The descriptor behind out() if that is a pipe, else -1.
+  int out_pipe() const { return around_.out_pipe; }
   bool json() const { return options.output == OutputFormat::kJson; }
   bool wide() const { return options.output == OutputFormat::kWide; }
   bool interrupted() const { return around_.interrupted(); }

@@ -31,6 +31,8 @@ class MessageLite;
 
 namespace flotilla::client {
 
+class Discovery;
+
 inline constexpr int kDefaultPort = 9650;
 
 struct ClientOptions {
@@ -92,6 +94,7 @@ class Client {
 
   // --- for producers and consumers
   ClusterView& view() { return view_; }
+  Discovery& discovery() { return *discovery_; }
   const Clock& clock() const { return clock_; }
   std::shared_ptr<Connection> ConnectionTo(const std::string& address);
   // Runs it on the client's own thread, after what was posted before; there it may wait.
@@ -106,6 +109,7 @@ class Client {
   const SystemClock clock_;
   ClusterView view_;
   const std::shared_ptr<Identity> identity_;  // null: no secret
+  const std::shared_ptr<Discovery> discovery_;
 
   std::mutex mutex_;
   std::map<std::string, std::shared_ptr<Connection>> connections_;  // guarded by mutex_

@@ -33,6 +33,12 @@ class ClusterView {
   void Avoid(const std::string& address);
   void Reached(const std::string& address);
 
+  // The addresses that nodes advertise, without the bootstrap addresses. They are used only once they are verified.
+  std::vector<std::string> Advertised() const;
+  // Replaces the addresses that have answered as this cluster.
+  void SetVerified(std::vector<std::string> addresses);
+  const std::vector<std::string>& bootstrap() const { return bootstrap_; }
+
   std::optional<int32_t> PartitionCount(std::string_view topic) const;
   void Forget(std::string_view topic);
   // Where to send what is for this partition: its leader, else any node. Empty only when no broker was given.
@@ -57,6 +63,7 @@ class ClusterView {
   const std::vector<std::string> bootstrap_;
   mutable Mutex mutex_;
   std::map<int32_t, std::string> nodes_ FLOTILLA_GUARDED_BY(mutex_);  // client addresses
+  std::vector<std::string> verified_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, Topic, std::less<>> topics_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, MonotonicTime, std::less<>> avoided_until_ FLOTILLA_GUARDED_BY(mutex_);
   bool single_node_ FLOTILLA_GUARDED_BY(mutex_) = false;

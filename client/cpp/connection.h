@@ -28,6 +28,8 @@ struct ConnectionOptions {
   Duration keepalive_timeout = std::chrono::seconds(5);
   // The largest message that is received. Brokers are told, and cut batches to it.
   size_t receive_bytes_max = size_t{64} << 20;
+  // The "host:port" that calls name and TLS verifies, when a connection goes to one IP address of that host. Default: the address.
+  std::string authority = {};
 };
 // The same as gRPC and the protos count it.
 inline int32_t ReceiveBytesMax(const ConnectionOptions& options) {
