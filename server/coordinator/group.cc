@@ -271,6 +271,7 @@ void Group::Admit(const MemberCall& call, Now now) {
 
 void Group::Update(Member* member, const MemberCall& call, bool reads_itself, Now now) {
   member->heard = now.monotonic;
+  member->principal = call.principal;
   internal::v1::MemberRow& row = member->row;
   if (row.reads_itself() != reads_itself) {
     row.set_reads_itself(reads_itself);

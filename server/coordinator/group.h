@@ -71,6 +71,7 @@ struct MemberCall {
   std::vector<std::string> topics = {};
   Duration session = {};
   std::string rack = {};
+  std::string principal = {};
 };
 
 struct PollCall {
@@ -126,6 +127,8 @@ class Group {
   struct Member {
     internal::v1::MemberRow row;
     MonotonicTime heard;
+    // The user of its last Poll or JoinGroup at this coordinator. Empty: not known.
+    std::string principal;
     // What it has in hand: one past the last record, by partition; since when, by the wall clock.
     std::map<PartitionId, Offset> in_hand;
     int64_t busy_since_ms = 0;

@@ -48,7 +48,8 @@ coordinator::MemberCall MemberCallOf(const Request& request, const Caller* calle
           .address = AddressText(caller),
           .topics = {request.topics().begin(), request.topics().end()},
           .session = SessionOf(request),
-          .rack = request.rack()};
+          .rack = request.rack(),
+          .principal = caller == nullptr ? std::string() : caller->principal};
 }
 // `metadata` outlives the view.
 coordinator::ClusterView ViewOf(const metadata::MetadataMachine& metadata);

@@ -55,6 +55,8 @@ class Joins {
   // Says what there is, once it is committed and sure.
   void End(uint64_t id, const std::vector<coordinator::HeldPartition>& held, coordinator::Group* group);
   void Fail(uint64_t id, const Status& status);
+  // Fails the pending calls whose caller has lost a permission.
+  void Reauthorize();
   // Those for which `which` holds: what is done to one may end others.
   std::vector<uint64_t> Find(const std::function<bool(const Join&)>& which) const;
   // The client can read it: the group has a place there, and this node knows the topic.
@@ -64,6 +66,7 @@ class Joins {
   Coordinators& coordinators_;
   GroupPlaces& places_;
   std::map<uint64_t, Join> joins_;
+  LogIndex authorized_at_;  // version of the metadata
 };
 
 }  // namespace flotilla::broker

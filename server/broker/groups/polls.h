@@ -77,6 +77,8 @@ class Polls final {
   void End(uint64_t id);
   void Answer(uint64_t id);
   void Fail(uint64_t id, const Status& status);
+  // Fails the pending polls whose caller has lost a permission.
+  void Reauthorize();
   void EndOthersOf(uint64_t id, const Poll& poll);
   coordinator::Group* GroupOf(const Poll& poll);
   v1::PollNotice& Notice(Poll* poll, v1::PollNoticeKind kind, const coordinator::PartitionId& partition);
@@ -92,6 +94,7 @@ class Polls final {
   Backlogs backlogs_;
   raft::Tick clear_backlogs_at_ = 0;
   std::map<uint64_t, Poll> polls_;
+  LogIndex authorized_at_;  // version of the metadata
 };
 
 }  // namespace flotilla::broker
