@@ -299,6 +299,7 @@ void KeyReads::Run(uint64_t number) {
       const KeyPlace* place = keys.Find(key);
       memory.places.push_back(place == nullptr ? std::nullopt : std::optional(*place));
     }
+    if (lookup->checked && lookup->checked->compaction_revision == memory.kept.revision()) memory.places = {lookup->checked->place};
   } else {
     const auto& scan = std::get<KeyScan>(row.call);
     const size_t most = scan.count + 1000;

@@ -32,10 +32,18 @@ struct KeyedRecord {
   Bytes record;  // serialized, without tag and length
 };
 
+// The record that a condition on a key was checked against.
+struct CheckedRecord {
+  KeyPlace place;
+  LogIndex compaction_revision;  // while this holds, the log has the record
+};
+
 struct KeyLookup {
   std::vector<std::string> keys;
   size_t bytes_max = limits::kKeyAnswerBytesMax;  // of records, about; the first one comes in any case
   LogIndex applied = {};                          // what stands up to there has to be seen, too
+  // For a single key: the answer is this record although the key has a newer one, unless compaction may have removed it.
+  std::optional<CheckedRecord> checked = {};
 };
 struct KeyScan {
   std::string prefix;

@@ -23,6 +23,28 @@ SequencedBatch SequenceOf(const ProduceCall& call) {
   return {.producer = call.producer, .count = call.batch.summary.records, .after = call.after};
 }
 
+// Of a call with a condition on its key.
+std::string_view OnlyKeyOf(const ProduceCall& call) {
+  RecordWalk walk(call.batch.records.view());
+  CHECK(walk.Next());
+  return *walk.record().key;
+}
+
+// Absent: the key has no record.
+struct KeyOffsets {
+  std::optional<Offset> expected;
+  std::optional<Offset> actual;
+};
+
+Status KeyChanged(const KeyOffsets& offsets) {
+  const std::string expected = offsets.expected ? std::to_string(offsets.expected->value()) : "none";
+  const std::string actual = offsets.actual ? std::to_string(offsets.actual->value()) : "none";
+  return Refuse(Refusal::kKeyChanged, "the key's newest record is " + (offsets.actual ? "at offset " + actual : actual) + ", and not " +
+                                          (offsets.expected ? "at " + expected : expected) + " as expected; look at it and decide anew")
+      .With("expected", expected)
+      .With("actual", actual);
+}
+
 Need NeedOf(const PreparedBatch& batch, const PartitionConfig& config) {
   return config.vital || (config.keeps_keys && batch.codec == Codec::kNone && OnlyDeletes(batch.records.view())) ? Need::kUpkeep
                                                                                                                  : Need::kRecords;
@@ -94,6 +116,14 @@ Status ProducePath::CheckTimes(const RecordSetSummary& summary, int64_t now_ms) 
       .With("record", summary.latest.record);
 }
 
+KeyPlace ProducePath::NewestOfKey(const ProduceCall& call) const {
+  const std::string_view key = OnlyKeyOf(call);
+  const KeyPlace* newest = context_.unapplied_keys->Find(key);
+  if (newest == nullptr) newest = context_.machine.keys().Find(key);
+  if (newest != nullptr) return *newest;
+  return call.key_condition->stored.value_or(KeyPlace{.index = {}, .offset = {}, .deleted = true});
+}
+
 Status ProducePath::CheckKey(const ProduceCall& call) const {
   RecordWalk walk(call.batch.records.view());
   FLOTILLA_RETURN_IF_ERROR(context_.KnowsKeys());
@@ -103,19 +133,9 @@ Status ProducePath::CheckKey(const ProduceCall& call) const {
   if (!context_.unapplied_keys->Read(context_)) {
     return Status(Reason::kNoLeader, "the leader is still reading its log; try again shortly");
   }
-  const std::string_view key = *walk.record().key;
-  const KeyPlace* newest = context_.unapplied_keys->Find(key);
-  if (newest == nullptr) newest = context_.machine.keys().Find(key);
-  if (newest == nullptr && call.key_condition->stored) newest = &*call.key_condition->stored;
-  const bool exists = newest != nullptr && context_.machine.key_bounds().HasValue(*newest);
-  const std::optional<Offset>& expected = call.key_condition->offset;
-  if (expected ? exists && newest->offset == *expected : !exists) return {};
-  const std::string there = exists ? std::to_string(newest->offset.value()) : "none";
-  const std::string wanted = expected ? std::to_string(expected->value()) : "none";
-  return Refuse(Refusal::kKeyChanged, "the key's newest record is " + (exists ? "at offset " + there : there) + ", and not " +
-                                          (expected ? "at " + wanted : wanted) + " as expected; look at it and decide anew")
-      .With("expected", wanted)
-      .With("actual", there);
+  const KeyPlace newest = NewestOfKey(call);
+  const std::optional<Offset> actual = context_.machine.key_bounds().HasValue(newest) ? std::optional(newest.offset) : std::nullopt;
+  return actual == call.key_condition->offset ? Status() : KeyChanged({.expected = call.key_condition->offset, .actual = actual});
 }
 
 SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_t now_ms) const {
@@ -173,11 +193,8 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
     ++counters_.refused;
     if (IsWithoutLeader(verdict.status)) chains_.Break(chain);
     if (RefusalOf(verdict.status) == Refusal::kKeyChanged) {
-      RecordWalk walk(call.batch.records.view());
-      walk.Next();
-      waiting->second.key = std::string(*walk.record().key);
-    }
-    if (linked) {
+      RefuseChangedKey(waiting, call);
+    } else if (linked) {
       RefuseSurely(number, verdict.status);
     } else {
       Fail(waiting, verdict.status);
@@ -459,11 +476,6 @@ void ProducePath::Close(const Status& outcome) {
 void ProducePath::RefuseSurely(uint64_t number, const Status& refusal) {
   const auto call = calls_.find(number);
   const Refusal kind = RefusalOf(refusal);
-  if (kind == Refusal::kKeyChanged) {
-    call->second.refusal = refusal;
-    // What it was refused for may not be committed yet: once it is, it is told.
-    return context_.key_reads->Lookup({.keys = {call->second.key}, .applied = context_.handle.end().last.index}, number, *this);
-  }
   const bool by_log = kind == Refusal::kOutOfOrder || kind == Refusal::kUnknownProducer || kind == Refusal::kOffsetMismatch ||
                       kind == Refusal::kSequenceReused || kind == Refusal::kLockFenced;
   if (!by_log) return Fail(call, refusal);
@@ -481,11 +493,20 @@ void ProducePath::OnRead(uint64_t token, const Status& status, LogIndex /*index*
   Fail(call, Status(Reason::kNoLeader, "this replica lost the leadership while it made sure of it; nothing was appended"));
 }
 
+void ProducePath::RefuseChangedKey(Calls::iterator call, const ProduceCall& refused) {
+  call->second.expected_key_offset = refused.key_condition->offset;
+  const CheckedRecord checked{.place = NewestOfKey(refused), .compaction_revision = context_.machine.clean().kept().revision()};
+  context_.key_reads->Lookup({.keys = {std::string(OnlyKeyOf(refused))}, .applied = context_.handle.end().last.index, .checked = checked},
+                             call->first, *this);
+}
+
 void ProducePath::OnKeys(uint64_t token, KeyAnswer answer) {
   const auto call = calls_.find(token);
   if (call == calls_.end() || call->second.answered) return;
   if (!answer.status.ok()) return Fail(call, answer.status);
-  Answer(call, {.status = call->second.refusal, .current = answer.records.empty() ? std::nullopt : std::move(answer.records.front())});
+  std::optional<KeyedRecord> current = answer.records.empty() ? std::nullopt : std::move(answer.records.front());
+  const std::optional<Offset> actual = current ? std::optional(current->offset) : std::nullopt;
+  Answer(call, {.status = KeyChanged({.expected = call->second.expected_key_offset, .actual = actual}), .current = std::move(current)});
 }
 
 void ProducePath::Fail(Calls::iterator call, const Status& status) { Answer(call, {.status = status}); }

@@ -126,7 +126,7 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
     bool answered = false;
     // To be said once it is sure that this replica leads.
     Status refusal = {};
-    std::string key = {};  // of a KeyCondition
+    std::optional<Offset> expected_key_offset = {};  // of a KeyCondition that failed
   };
   struct CompareJob;                          // on a reader
   struct Compared;                            // back on the executor
@@ -134,6 +134,8 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
 
   Status CheckLimits(const ProduceCall& call) const;
   Status CheckTimes(const RecordSetSummary& summary, int64_t now_ms) const;
+  // The newest record of the key that the call's condition is about; a tombstone when there is none.
+  KeyPlace NewestOfKey(const ProduceCall& call) const;
   // KEY_CHANGED (expected, actual).
   Status CheckKey(const ProduceCall& call) const;
   // What to do with the call; the offset of a duplicate.
@@ -157,6 +159,8 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   // Refuses by what this replica has in its log. A leader that was deposed and has not heard of it lacks what the next one has: it
   // makes sure first.
   void RefuseSurely(uint64_t number, const Status& refusal);
+  // Answers KEY_CHANGED with the record that the call was refused for, once that is committed.
+  void RefuseChangedKey(Calls::iterator call, const ProduceCall& refused);
   void OnRead(uint64_t token, const Status& status, LogIndex index) override;
   // The newest record of a key that is another one than expected.
   void OnKeys(uint64_t token, KeyAnswer answer) override;

@@ -135,6 +135,21 @@ TEST(KeysTest, OfTwoWhoChangeTheSameOnlyOneSucceeds) {
   EXPECT_EQ(Scene::TextOfRecord(*scene.cluster.node(leader).sinks.produced.at(tokens[2]).current), "1:a=1");
 }
 
+TEST(KeysTest, KeyChangedShowsTheRecordThatTheConditionFailedOn) {
+  Scene scene(3);
+  const uint64_t leader = scene.leader();
+  scene.cluster.Produce(leader, ProduceCall{.batch = Prepared(EncodeSet({{.key = "a", .value = "1"}}))});
+  const uint64_t refused = scene.cluster.Produce(
+      leader, ProduceCall{.batch = Prepared(EncodeSet({{.key = "a", .value = "2"}})), .key_condition = KeyCondition{.offset = {}}});
+  scene.cluster.Produce(leader, ProduceCall{.batch = Prepared(EncodeSet({{.key = "a"}}))});
+  ASSERT_EQ(scene.Answered(leader, refused), "KEY_CHANGED");
+  const ProduceResult& result = scene.cluster.node(leader).sinks.produced.at(refused);
+  EXPECT_THAT(std::string(result.status.message()), testing::HasSubstr("is at offset 0, and not none"));
+  ASSERT_TRUE(result.current.has_value());
+  EXPECT_EQ(Scene::TextOfRecord(*result.current), "0:a=1");
+  EXPECT_EQ(scene.Lookup("a"), "none");
+}
+
 TEST(KeysTest, TimesAreFoundAmongWhatWasKept) {
   Scene scene(1);
   const int64_t begin = scene.cluster.clock.wall_ms;
