@@ -386,7 +386,9 @@ void ConsumerCore::TakeRecords(const std::shared_ptr<Subscription>& from, Result
   if (partition.returned < 0) partition.returned = message->start_offset;
   partition.received = message->next_offset;
   partition.read_since_ms = message->read_since_ms;
-  const bool at_end = options_.until_end && partition.end >= 0 && partition.received >= partition.end;
+  // The end of a compacted partition moves when compaction overtakes the reader: only the broker knows where it is.
+  const bool compacted = message->read_since_ms != 0;
+  const bool at_end = options_.until_end && !compacted && partition.end >= 0 && partition.received >= partition.end;
   Push({.kind = ConsumerEvent::Kind::kRecords,
         .partition = it->first.partition,
         .next_offset = message->next_offset,

@@ -40,6 +40,7 @@ flotilla_library(
     data/forward_session.cc
     data/partition_reads.cc
     data/produce_session.cc
+    data/read_end.cc
     data/subscription.cc
     groups/backlogs.cc
     groups/coordinators.cc

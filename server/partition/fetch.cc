@@ -602,7 +602,8 @@ FetchResult FetchPath::Empty(const Row& row) const {
           .leader_epoch = context_.machine.leadership().term,
           .caught_up = false,
           .batches = {},
-          .read_since_ms = row.since_ms};
+          .read_since_ms = row.since_ms,
+          .compaction_revision = context_.machine.clean().kept().revision()};
 }
 
 void FetchPath::Fail(uint64_t number, const Status& status) {

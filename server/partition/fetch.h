@@ -80,6 +80,8 @@ struct FetchResult {
   std::vector<FetchedBatch> batches;
   // Of a partition that keeps keys: since when who goes on there reads. 0: it does not, or it is empty.
   int64_t read_since_ms = 0;
+  // Changes whenever compaction removes records, and is the same on all replicas. 0: it never has, or the leader is too old to say.
+  LogIndex compaction_revision = {};
 };
 
 class FetchSink {

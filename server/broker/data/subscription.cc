@@ -250,8 +250,8 @@ void Subscription::OnLocated(size_t index, ReadAnswer answer) {
   if (!answer.status.ok()) return Fail(index, answer.status);
   cursor.offset = cursor.next = answer.result.start_offset;
   cursor.log_start = answer.result.log_start_offset;
-  cursor.end = answer.result.high_watermark;
-  cursor.behind = cursor.next < cursor.end;
+  cursor.end = ReadEnd(answer.result);
+  cursor.behind = cursor.next < cursor.end.offset();
   cursor.surely = true;
   NoteLeader(&cursor, answer);
   cursor.stage = Stage::kIdle;
@@ -275,7 +275,7 @@ void Subscription::SendStarted() {
     offsets.set_partition(static_cast<int32_t>(cursor.key.partition));
     offsets.set_offset(static_cast<int64_t>(cursor.offset.value()));
     offsets.set_log_start_offset(static_cast<int64_t>(cursor.log_start.value()));
-    offsets.set_high_watermark(static_cast<int64_t>(cursor.end.value()));
+    offsets.set_high_watermark(static_cast<int64_t>(cursor.end.offset().value()));
   }
   // It is the first of all: what was noted while places were looked up comes behind it.
   events_.push_front(std::move(event));
@@ -370,12 +370,7 @@ void Subscription::OnMessage(size_t index, ReadAnswer answer) {
   if (!answer.status.ok()) return Fail(index, answer.status);
   NoteLeader(&cursor, answer);
   partition::FetchResult& result = answer.result;
-  if (until_end_) {
-    const size_t beyond =
-        std::erase_if(result.batches, [&](const partition::FetchedBatch& batch) { return batch.base_offset >= cursor.end; });
-    if (beyond != 0)
-      result.next_offset = result.batches.empty() ? cursor.end : result.batches.back().base_offset + result.batches.back().record_count;
-  }
+  if (until_end_) cursor.end.Bound(cursor.next, &result);
   cursor.behind = result.next_offset < result.high_watermark;
   cursor.surely = result.caught_up;
   cursor.log_start = result.log_start_offset;
@@ -418,7 +413,7 @@ void Subscription::NoteLeader(Cursor* cursor, const ReadAnswer& answer) {
 // At an end that has to be told?
 void Subscription::NoteEnd(size_t index) {
   Cursor& cursor = cursors_[index];
-  if (until_end_ && cursor.next >= cursor.end) {
+  if (until_end_ && cursor.next >= cursor.end.offset()) {
     cursor.stage = Stage::kOver;
     ++over_;
     v1::SubscribeResponse event;

@@ -14,6 +14,7 @@
 #include "server/broker/client_api.h"
 #include "server/broker/data/fetch_session.h"
 #include "server/broker/data/partition_reads.h"
+#include "server/broker/data/read_end.h"
 #include "server/broker/data/stream_buffers.h"
 
 namespace flotilla::broker {
@@ -76,7 +77,7 @@ class Subscription final : public EventStream, private ReadSink {
     Offset offset;  // asked for, looked up
     Offset log_start;
     Offset next;  // after what was sent or is ready
-    Offset end;   // with until_end
+    ReadEnd end;  // with until_end
     bool located = false;
     bool behind = true;  // not read to the end: its next read brings a message at once
     size_t held = 0;     // for what is being read or ready

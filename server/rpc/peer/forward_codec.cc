@@ -570,8 +570,12 @@ struct PutResult {
   void operator()(std::monostate) const {}
   void operator()(const ProduceResult& result) const { PutMessage(out, 4, result); }
   void operator()(const FetchResult& result) const {
-    if (asked == Asked::kLocate) return PutMessage(out, 6, LookupOf(result));
-    PutMessage(out, 5, result);
+    if (asked == Asked::kLocate) {
+      PutMessage(out, 6, LookupOf(result));
+    } else {
+      PutMessage(out, 5, result);
+    }
+    out.Varint(7, result.compaction_revision.value());
   }
 };
 
@@ -659,6 +663,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
   Bytes error;
   LeaderHint leader;
   Lookup lookup;
+  LogIndex compaction_revision;
   while (in.Next()) {
     switch (in.field()) {
       case 1: answer.id = in.Varint(); break;
@@ -670,6 +675,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
         ReadMessage(in, &lookup);
         answer.result = ResultOf(lookup);
         break;
+      case 7: compaction_revision = LogIndex{in.Varint()}; break;
       default: in.Skip();
     }
   }
@@ -679,6 +685,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
   if (!error.empty()) answer.status = ToStatus(parsed);
   answer.leader = leader.node;
   answer.leader_epoch = leader.epoch;
+  if (auto* fetched = std::get_if<FetchResult>(&answer.result)) fetched->compaction_revision = compaction_revision;
   CopySmallShare(encoded.size(), &answer);
   return answer;
 }
