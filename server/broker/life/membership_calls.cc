@@ -206,10 +206,27 @@ bool MembershipCalls::TakeLeaders(const google::protobuf::RepeatedPtrField<inter
 
 void MembershipCalls::OnLeader(GroupId /*group*/) { report_at_ = std::min(report_at_, member_.time.now() + kSoonTicks); }
 
+// A leader's death is reported by its followers. When they are dead as well, or there are none, only the metadata shows it.
+void MembershipCalls::ForgetDeadLeaders() {
+  const metadata::Image& image = member_.image();
+  const auto is_alive = [&image](NodeId id) {
+    const metadata::Node* node = image.FindNode(id);
+    return node != nullptr && node->alive;
+  };
+  image.groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {
+    const Leader leader = member_.leaders.Of(group);
+    if (leader.node.value() == 0 || leader.node == member_.self || is_alive(leader.node) || member_.replicas.HearsLeader(group)) return;
+    const std::vector<ReplicaId>& replicas = image.FindPartition(group)->replicas;
+    const auto alive = std::count_if(replicas.begin(), replicas.end(), [&](const ReplicaId& replica) { return is_alive(replica.node); });
+    if (static_cast<size_t>(alive) <= replicas.size() / 2) member_.leaders.Lost(group, leader.epoch);
+  });
+}
+
 // Of groups that it does not hear of for itself, this node knows who leads as long as nobody's word was lost or overtaken.
 void MembershipCalls::LookForLeaders() {
   if (look_at_ > member_.time.now()) return;
   look_at_ = member_.time.now() + kLookTicks;
+  ForgetDeadLeaders();
   bool missing = false;
   member_.image().groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {
     missing |= member_.leaders.Of(group).node.value() == 0 && !member_.replicas.HearsLeader(group);

@@ -39,6 +39,7 @@ class MembershipCalls final : public CallService, public ReplicaListener {
   void Join(uint64_t id, const internal::v1::JoinRequest& request);
   void Report(uint64_t id, const internal::v1::ReportRequest& request);
   void Settle(uint64_t id, const internal::v1::SettleReplicasRequest& request);
+  void ForgetDeadLeaders();
   void LookForLeaders();
   void SendReport();
   internal::v1::ReportRequest MakeReport(bool full);
