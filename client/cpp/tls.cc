@@ -41,7 +41,9 @@ std::string TlsTrouble(std::string_view said, const TlsKeys* keys) {
   if (!has("Socket closed") && !has("Connection reset")) return "";
   if (keys->files.certificate.empty())
     return "it closes the connection: it may want a client's certificate (--cert and --key), and we have none";
-  return "it closes the connection: it may not accept our certificate, that of " + keys->files.name;
+  std::string refused = "it closes the connection: it may not accept our certificate, that of " + keys->files.name;
+  if (tls::CheckIssuer(keys->files.certificate, keys->files.authorities).ok()) return refused;
+  return refused + ", which was not issued by the brokers' authority (--ca)";
 }
 
 }  // namespace flotilla::client

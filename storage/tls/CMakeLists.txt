@@ -2,6 +2,6 @@
 find_package(OpenSSL REQUIRED)
 flotilla_library(
   flotilla_tls
-  SOURCES certificate.cc digests.cc issue.cc key_files.cc key_watch.cc revocation.cc trust.cc
+  SOURCES certificate.cc chain.cc digests.cc issue.cc key_files.cc key_watch.cc revocation.cc trust.cc
   PUBLIC flotilla_base
   PRIVATE OpenSSL::Crypto)

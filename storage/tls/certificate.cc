@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <span>
 
 #include "storage/tls/openssl.h"
 
@@ -19,6 +20,17 @@ struct FreeStack {
   void operator()(STACK_OF(X509) * stack) const { sk_X509_free(stack); }
 };
 using Stack = std::unique_ptr<STACK_OF(X509), FreeStack>;
+
+// An authority that was renewed with its key may be there twice: the first that fits is taken, so the later end goes first.
+Stack LatestFirst(std::span<const CertificatePtr> authorities) {
+  std::vector<X509*> by_end;
+  by_end.reserve(authorities.size());
+  for (const CertificatePtr& authority : authorities) by_end.push_back(authority.get());
+  std::sort(by_end.begin(), by_end.end(), [](X509* a, X509* b) { return EndOf(a) > EndOf(b); });
+  Stack stack(sk_X509_new_null());
+  for (X509* authority : by_end) sk_X509_push(stack.get(), authority);
+  return stack;
+}
 
 Status Wrong(std::string text) { return Status(Reason::kInvalidArgument, std::move(text)); }
 
@@ -144,16 +156,8 @@ Status CheckIssuer(const std::string& certificates, const std::string& authoriti
 
 Result<std::vector<CertificatePtr>> PathToAuthority(const std::vector<CertificatePtr>& chain,
                                                     const std::vector<CertificatePtr>& authorities) {
-  // An authority that was renewed with its key may be there twice: the first that fits is taken, so the later end goes first.
-  std::vector<X509*> by_end;
-  by_end.reserve(authorities.size());
-  for (const CertificatePtr& authority : authorities) by_end.push_back(authority.get());
-  std::sort(by_end.begin(), by_end.end(),
-            [](X509* a, X509* b) { return SecondsOf(X509_get0_notAfter(a)) > SecondsOf(X509_get0_notAfter(b)); });
-  const Stack trusted(sk_X509_new_null());
-  for (X509* authority : by_end) sk_X509_push(trusted.get(), authority);
-  const Stack between(sk_X509_new_null());
-  for (size_t i = 1; i < chain.size(); ++i) sk_X509_push(between.get(), chain[i].get());
+  const Stack trusted = LatestFirst(authorities);
+  const Stack between = LatestFirst(std::span(chain).subspan(1));
 
   int why = 0;
   // Up to a root where there is one, so that what the root says of an authority in between counts.

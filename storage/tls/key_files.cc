@@ -12,6 +12,7 @@
 #include <optional>
 
 #include "storage/tls/certificate.h"
+#include "storage/tls/chain.h"
 
 namespace flotilla::tls {
 namespace {
@@ -61,7 +62,9 @@ class Reader {
     if (file == File::kKey && (status.st_mode & S_IROTH) != 0) {
       std::array<char, 8> mode{};
       std::snprintf(mode.data(), mode.size(), "%04o", status.st_mode & 07777);
-      Add(file, Kind::kWrong, std::string("may be read by everybody on this machine (mode ") + mode.data() + "); chmod o= takes that away");
+      Add(file, Kind::kWrong,
+          std::string("may be read by everybody on this machine (mode ") + mode.data() +
+              "); chmod o= takes that away, and for a Kubernetes secret `defaultMode: 0440` with the pod's fsGroup");
     }
     return text;
   }
@@ -94,7 +97,8 @@ class Reader {
     if (!found.ok()) return Add(File::kCertificate, Kind::kWrong, std::string(found.status().message()));
     CheckPurpose(found->front());
     CheckTime(found->front());
-    if (use_ != Use::kServer && !checked_.keys.authorities.empty()) {
+    // The authorities are those of the other side. Only nodes have the same as their callers.
+    if (use_ == Use::kPeers && !checked_.keys.authorities.empty()) {
       if (const Status issued = CheckIssuer(*certificate, checked_.keys.authorities); !issued.ok()) {
         Add(File::kCertificate, Kind::kWrong, std::string(issued.message()) + "; others would refuse it");
       }
@@ -106,7 +110,19 @@ class Reader {
     }
     checked_.keys.certificate = *certificate;
     checked_.keys.name = found->front().name;
-    checked_.keys.end_s = std::min(checked_.keys.end_s, found->front().end_s);
+    CheckItsChain();
+  }
+
+  void CheckItsChain() {
+    const bool authorities_named = std::any_of(checked_.problems.begin(), checked_.problems.end(),
+                                               [](const KeyProblem& problem) { return problem.file == File::kAuthorities; });
+    KeyMaterial& keys = checked_.keys;
+    CheckedChain chain = CheckChain({.certificates = keys.certificate, .authorities = keys.authorities}, use_, now_s_);
+    keys.end_s = std::min(keys.end_s, chain.end_s);
+    for (KeyProblem& problem : chain.problems) {
+      const bool repeated = authorities_named && problem.file == File::kAuthorities && problem.kind == Kind::kUntimely;
+      if (!repeated) checked_.problems.push_back(std::move(problem));
+    }
   }
 
   void CheckPurpose(const Certificate& own) {

@@ -32,7 +32,7 @@ struct KeyMaterial {
   std::string key;
   // Of the certificate.
   std::string name;
-  // When the certificate ends, or the last of the authorities if that is earlier. Seconds since 1970.
+  // When the first certificate of the chain ends, or the last of the authorities if that is earlier. Seconds since 1970.
   int64_t end_s = 0;
   // When the last of the authorities ends.
   int64_t authorities_end_s = 0;

@@ -44,6 +44,7 @@ bool PemHasEnded();
 
 std::string SerialText(const ASN1_INTEGER* serial);
 int64_t SecondsOf(const ASN1_TIME* time);
+inline int64_t EndOf(const X509* certificate) { return SecondsOf(X509_get0_notAfter(certificate)); }
 Certificate Describe(X509* certificate);
 
 // All of a PEM text, in its order; at least one. INVALID_ARGUMENT, to follow "FILE " as a sentence does.

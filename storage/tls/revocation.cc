@@ -1,5 +1,6 @@
 #include "storage/tls/revocation.h"
 
+#include <array>
 #include <utility>
 
 #include "storage/tls/certificate.h"
@@ -48,6 +49,21 @@ void CountUp(X509_CRL* list) {
   const IntegerPtr number(ASN1_INTEGER_new());
   CHECK_EQ(ASN1_INTEGER_set_uint64(number.get(), static_cast<uint64_t>(ASN1_INTEGER_get(old.get())) + 1), 1);
   CHECK_EQ(X509_CRL_add1_ext_i2d(list, NID_crl_number, number.get(), 0, X509V3_ADD_REPLACE), 1);
+}
+
+// RFC 5280 §5.2.1 demands it: it tells apart authorities of one name. One without a key identifier of its own is named by its key's hash.
+void NameAuthorityKey(X509* authority, X509_CRL* list) {
+  const std::unique_ptr<AUTHORITY_KEYID, FreedBy<&AUTHORITY_KEYID_free>> identifier(AUTHORITY_KEYID_new());
+  if (const ASN1_OCTET_STRING* const own = X509_get0_subject_key_id(authority)) {
+    identifier->keyid = ASN1_OCTET_STRING_dup(own);
+  } else {
+    std::array<unsigned char, EVP_MAX_MD_SIZE> hash{};
+    unsigned size = 0;
+    CHECK_EQ(X509_pubkey_digest(authority, EVP_sha1(), hash.data(), &size), 1);
+    identifier->keyid = ASN1_OCTET_STRING_new();
+    CHECK_EQ(ASN1_OCTET_STRING_set(identifier->keyid, hash.data(), static_cast<int>(size)), 1);
+  }
+  CHECK_EQ(X509_CRL_add1_ext_i2d(list, NID_authority_key_identifier, identifier.get(), 0, X509V3_ADD_REPLACE), 1);
 }
 
 }  // namespace
@@ -110,6 +126,7 @@ Result<std::string> Revoke(const Issued& authority, const std::string& list, con
   CHECK_EQ(X509_CRL_set1_lastUpdate(fresh, now.get()), 1);
   CHECK_EQ(X509_CRL_set1_nextUpdate(fresh, X509_get0_notAfter(signer)), 1);
   CountUp(fresh);
+  NameAuthorityKey(signer, fresh);
   if (X509_CRL_sign(fresh, ReadKey(authority.key).get(), EVP_sha256()) <= 0) {
     ERR_clear_error();
     return NoList("the authority's key does not sign with SHA-256; revoke with the tool that made the authority");

@@ -99,7 +99,9 @@ void Trust::UpdateRules() {
 
 Status Trust::Check(const Shown& shown) const {
   const std::shared_ptr<const Verdict> verdict = VerdictOn(shown);
-  if (!verdict->issued) return Refused(verdict->whose + " is of an authority that is no longer trusted; connect again with a new one");
+  if (!verdict->issued) {
+    return Refused(verdict->whose + " is of an authority that is no longer trusted, or not for this use; connect again with another one");
+  }
   if (verdict->revoked) return Refused(verdict->whose + " was revoked; connect again with a new one");
   if (verdict->end_s <= clock_.WallMillis() / 1000) {
     return Refused(verdict->whose + " ended on " + DateText(verdict->end_s) + "; connect again with a new one");
@@ -140,7 +142,7 @@ Trust::Verdict Trust::Judge(const Shown& shown, const Rules& rules) {
   verdict.end_s = own.end_s;
   for (size_t i = 1; i < path->size(); ++i) {
     X509* const issuer = (*path)[i].get();
-    verdict.end_s = std::min(verdict.end_s, SecondsOf(X509_get0_notAfter(issuer)));
+    verdict.end_s = std::min(verdict.end_s, EndOf(issuer));
     verdict.revoked = verdict.revoked || rules.Revokes(issuer, (*path)[i - 1].get());
   }
   return verdict;

@@ -170,7 +170,7 @@ class TlsTest(TlsScene):
         cases = {
             "plain text": ({}, 6, "this port speaks TLS"),
             "no certificate": (ours(), 3, "it may want a client's certificate"),
-            "another authority's client": ({**others.environment("app"), **ours()}, 2, "was not issued by that authority"),
+            "another authority's client": ({**others.environment("app"), **ours()}, 3, "not issued by the brokers' authority"),
             "another authority's cluster": (others.environment("app"), 3, "was not signed by the authority"),
             "another name": ({**ours("app"), "FLOTILLA_TLS_NAME": "n9"}, 3, "does not carry the name n9"),
         }

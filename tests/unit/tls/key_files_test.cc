@@ -82,7 +82,8 @@ TEST_F(KeyFilesTest, AGroupMayReadAKeyAndEverybodyMayNot) {
     EXPECT_THAT(Problems(Use::kPeers), IsEmpty()) << mode;
   }
   ASSERT_EQ(::chmod(files_.key.c_str(), 0644), 0);
-  EXPECT_THAT(Problems(Use::kPeers), ElementsAre("tls.key may be read by everybody on this machine (mode 0644); chmod o= takes that away"));
+  EXPECT_THAT(Problems(Use::kPeers), ElementsAre("tls.key may be read by everybody on this machine (mode 0644); chmod o= takes that away, "
+                                                 "and for a Kubernetes secret `defaultMode: 0440` with the pod's fsGroup"));
 }
 
 TEST_F(KeyFilesTest, AClientsCertificateIsNoneOfANode) {
