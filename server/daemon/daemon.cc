@@ -269,6 +269,7 @@ Status RunningNode::StartServers() {
                                         .credentials = client_port.plain,
                                         .tls = client_port.tls,
                                         .check = client_port.check,
+                                        .node_check = client_port.node_check,
                                         .inflight_bytes_max = config_.limits.inflight_bytes,
                                         .streams_max = config_.limits.max_streams,
                                         .connections_max = connections_max_,

@@ -30,7 +30,7 @@ std::string EndWarning(const tls::KeyMaterial& keys, const std::string& port, in
            "; make a new one (flotilla cert init) and change over to it as the RUNBOOK says";
   }
   const std::string when = (left <= 0 ? " ended on " : " ends on ") + tls::DateText(keys.end_s);
-  return "CERTIFICATE_ENDS: the certificate of its " + port + " port (" + keys.name + "), or the authority's," + when +
+  return "CERTIFICATE_ENDS: the certificate of its " + port + " port (" + keys.name + "), or of an authority in its chain," + when +
          "; make new ones (flotilla cert) and put them in the place of the old files: no restart is needed";
 }
 
@@ -98,21 +98,26 @@ void NodeSecurity::Run() {
   }
 }
 
-NodeSecurity::Port NodeSecurity::PortWith(const tls::KeyWatch& keys, const tls::Trust& trust, rpc::CallerCertificate wanted) const {
+NodeSecurity::Port NodeSecurity::PortWith(const tls::KeyWatch& keys, const tls::Trust& trust, rpc::CallerCertificate wanted,
+                                          const tls::KeyWatch* also_trusted) const {
   return {.plain = config_.tls.mode == TlsMode::kRequired ? nullptr : rpc::InsecurePeerCredentials().server,
-          .tls = rpc::TlsServerCredentials(keys, wanted),
+          .tls = rpc::TlsServerCredentials(keys, wanted, also_trusted),
           .check = rpc::CheckAgainst(trust),
           .identity_demanded = config_.tls.mode == TlsMode::kRequired && wanted != rpc::CallerCertificate::kNotAsked};
 }
 
 NodeSecurity::Port NodeSecurity::client_port() const {
   if (clients_ == nullptr) return {.plain = rpc::InsecurePeerCredentials().server, .tls = nullptr};
-  return PortWith(*clients_, *trusted_clients_, WantedBy(config_.tls.client_auth));
+  // Nodes call here too, with their peer certificates: the package drains a node before an upgrade.
+  const bool own_authority = !config_.tls.peer_ca.empty();
+  Port port = PortWith(*clients_, *trusted_clients_, WantedBy(config_.tls.client_auth), own_authority ? peers_.get() : nullptr);
+  if (own_authority) port.node_check = rpc::CheckAgainst(*trusted_peers_);
+  return port;
 }
 
 NodeSecurity::Port NodeSecurity::peer_port() const {
   if (peers_ == nullptr) return {.plain = rpc::InsecurePeerCredentials().server, .tls = nullptr};
-  return PortWith(*peers_, *trusted_peers_, rpc::CallerCertificate::kDemanded);
+  return PortWith(*peers_, *trusted_peers_, rpc::CallerCertificate::kDemanded, nullptr);
 }
 
 std::shared_ptr<rpc::ChannelSecurity> NodeSecurity::to_peers() const {
@@ -152,9 +157,10 @@ void NodeSecurity::Collect(http::MetricWriter& writer) {
   for (const auto& [port, watch, trust] :
        {std::tuple{"client", clients_.get(), trusted_clients_.get()}, std::tuple{"peer", peers_.get(), trusted_peers_.get()}}) {
     const http::Labels labels = {{"port", port}};
-    writer.Gauge("flotilla_certificate_end_timestamp_seconds",
-                 "When the certificate that a port uses ends, or its authority if that is earlier, in seconds since 1970; 0: no TLS.",
-                 labels, watch == nullptr ? 0 : static_cast<double>(watch->keys()->end_s));
+    writer.Gauge(
+        "flotilla_certificate_end_timestamp_seconds",
+        "When the certificate that a port uses ends, or an authority in its chain if that is earlier, in seconds since 1970; 0: no TLS.",
+        labels, watch == nullptr ? 0 : static_cast<double>(watch->keys()->end_s));
     writer.Gauge("flotilla_certificate_reload_success",
                  "0 while the files of a port hold something that it cannot use: it goes on with the old.", labels,
                  watch == nullptr || (watch->up_to_date() && trust->up_to_date()) ? 1 : 0);

@@ -40,6 +40,8 @@ class NodeSecurity final : public http::MetricSource {
     std::shared_ptr<grpc::ServerCredentials> tls;
     // For every call, and again while it is open.
     rpc::CertificateCheck check = nullptr;
+    // Of the client port, where nodes have an authority of their own: for their certificates.
+    rpc::CertificateCheck node_check = nullptr;
     // The handshake may let strangers in, and the configuration does not want them served.
     bool identity_demanded = false;
   };
@@ -54,7 +56,7 @@ class NodeSecurity final : public http::MetricSource {
 
  private:
   NodeSecurity(const config::Config& config, const Clock& clock) : config_(config), clock_(clock) {}
-  Port PortWith(const tls::KeyWatch& keys, const tls::Trust& trust, rpc::CallerCertificate wanted) const;
+  Port PortWith(const tls::KeyWatch& keys, const tls::Trust& trust, rpc::CallerCertificate wanted, const tls::KeyWatch* also_trusted) const;
   void Run();
 
   const config::Config config_;

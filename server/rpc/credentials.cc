@@ -43,8 +43,9 @@ Status CheckOtherSide(const tls::Trust& trust, const grpc::AuthContext& context)
 // that is what this gives to C++.
 class WatchedCredentials final : public grpc::ServerCredentials {
  public:
-  WatchedCredentials(const tls::KeyWatch& keys, CallerCertificate wanted)
+  WatchedCredentials(const tls::KeyWatch& keys, CallerCertificate wanted, const tls::KeyWatch* also_trusted)
       : keys_(keys),
+        also_trusted_(also_trusted),
         core_(grpc_ssl_server_credentials_create_with_options(
             grpc_ssl_server_credentials_create_options_using_config_fetcher(RequestOf(wanted), &Fetch, this))) {}
   ~WatchedCredentials() override { grpc_server_credentials_release(core_); }
@@ -64,18 +65,23 @@ class WatchedCredentials final : public grpc::ServerCredentials {
 
   grpc_ssl_certificate_config_reload_status Give(grpc_ssl_server_certificate_config** config) {
     const std::shared_ptr<const tls::KeyMaterial> keys = keys_.keys();
+    const std::shared_ptr<const tls::KeyMaterial> also = also_trusted_ == nullptr ? nullptr : also_trusted_->keys();
     const MutexLock lock(mutex_);
-    if (keys == given_) return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
+    if (keys == given_ && also == also_given_) return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
     const grpc_ssl_pem_key_cert_pair pair{.private_key = keys->key.c_str(), .cert_chain = keys->certificate.c_str()};
     // It wants authorities also where clients are asked for nothing.
-    *config = grpc_ssl_server_certificate_config_create(keys->authorities.c_str(), &pair, 1);
+    const std::string authorities = also == nullptr ? keys->authorities : keys->authorities + "\n" + also->authorities;
+    *config = grpc_ssl_server_certificate_config_create(authorities.c_str(), &pair, 1);
     given_ = keys;
+    also_given_ = also;
     return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW;
   }
 
   const tls::KeyWatch& keys_;
+  const tls::KeyWatch* const also_trusted_;
   Mutex mutex_;
   std::shared_ptr<const tls::KeyMaterial> given_ FLOTILLA_GUARDED_BY(mutex_);
+  std::shared_ptr<const tls::KeyMaterial> also_given_ FLOTILLA_GUARDED_BY(mutex_);
   grpc_server_credentials* const core_;  // last: it may ask at once
 };
 
@@ -132,8 +138,9 @@ PeerCredentials InsecurePeerCredentials() {
   return {.server = grpc::InsecureServerCredentials(), .client = grpc::InsecureChannelCredentials()};
 }
 
-std::shared_ptr<grpc::ServerCredentials> TlsServerCredentials(const tls::KeyWatch& keys, CallerCertificate wanted) {
-  return std::make_shared<WatchedCredentials>(keys, wanted);
+std::shared_ptr<grpc::ServerCredentials> TlsServerCredentials(const tls::KeyWatch& keys, CallerCertificate wanted,
+                                                              const tls::KeyWatch* also_trusted) {
+  return std::make_shared<WatchedCredentials>(keys, wanted, also_trusted);
 }
 
 CertificateCheck CheckAgainst(const tls::Trust& trust) {

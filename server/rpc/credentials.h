@@ -29,8 +29,10 @@ PeerCredentials InsecurePeerCredentials();
 // What a handshake wants of the caller. A certificate that is shown has to be signed by the authorities.
 enum class CallerCertificate : uint8_t { kNotAsked, kAsked, kDemanded };
 
-// TLS at one port, with the keys that are in force when a connection begins. `keys` and this outlive the server.
-std::shared_ptr<grpc::ServerCredentials> TlsServerCredentials(const tls::KeyWatch& keys, CallerCertificate wanted);
+// TLS at one port, with the keys that are in force when a connection begins. The authorities of `also_trusted`, if given, sign
+// callers too. Both watches and this outlive the server.
+std::shared_ptr<grpc::ServerCredentials> TlsServerCredentials(const tls::KeyWatch& keys, CallerCertificate wanted,
+                                                              const tls::KeyWatch* also_trusted = nullptr);
 
 // Whether the certificate of a connection's other side still counts; OK where it showed none. UNAUTHENTICATED: it was revoked, has ended,
 // or its authority was taken out. Any thread; cheap enough for every call.

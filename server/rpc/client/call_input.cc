@@ -14,6 +14,7 @@
 #include "server/errors/refusal.h"
 #include "server/rpc/client/produce_split.h"
 #include "storage/base/hand_over.h"
+#include "storage/tls/certificate.h"
 
 namespace flotilla::rpc::client {
 namespace {
@@ -48,6 +49,16 @@ Result<T> Counted(Edge& edge, Result<T> result) {
   return result;
 }
 
+// Takes the name of nodes out of `names` when the nodes' own authority does not vouch for the certificate.
+const CertificateCheck& ChooseCheck(const ClientServerOptions& options, const grpc::AuthContext& shown, std::vector<std::string>* names) {
+  if (!options.node_check) return options.check;
+  const std::string node_name = "dns:" + std::string(tls::kNodeName);
+  if (std::find(names->begin(), names->end(), node_name) == names->end()) return options.check;
+  if (options.node_check(shown).ok()) return options.node_check;
+  std::erase(*names, node_name);
+  return options.check;
+}
+
 }  // namespace
 
 std::unique_ptr<security::Visit> BeginVisit(const Edge& edge, const MethodCounters& counters, const grpc::CallbackServerContext& context) {
@@ -63,7 +74,8 @@ std::unique_ptr<security::Visit> BeginVisit(const Edge& edge, const MethodCounte
     for (const grpc::string_ref& name : shown->FindPropertyValues(property))
       visitor.certificate.push_back(part + std::string(name.data(), name.size()));
   }
-  if (edge.options.check) visitor.check_certificate = [&edge, shown] { return edge.options.check(*shown); };
+  const CertificateCheck& check = ChooseCheck(edge.options, *shown, &visitor.certificate);
+  if (check) visitor.check_certificate = [&check, shown] { return check(*shown); };
   return edge.api.BeginVisit(std::move(visitor));
 }
 

@@ -38,6 +38,8 @@ struct ClientServerOptions {
   std::shared_ptr<grpc::ServerCredentials> tls = nullptr;
   // Of their certificates, with every call and while it is open. Null: the handshake is enough.
   CertificateCheck check = nullptr;
+  // Where nodes have an authority of their own: a certificate is a node's only if it passes this, instead of `check`.
+  CertificateCheck node_check = nullptr;
   size_t inflight_bytes_max = limits::kInflightBytesMax;
   size_t answer_bytes_max = limits::kAnswerBytesMax;
   size_t incomplete_bytes_max = limits::kIncompleteBytesMax;
