@@ -15,8 +15,6 @@ namespace flotilla::cli {
 
 inline std::string CoordinationMethod(const char* name) { return std::string("/flotilla.v1.CoordinationService/") + name; }
 
-inline std::string WrongUtf8(const std::string& text) { return IsUtf8(text) ? "" : "'" + Excerpt(text) + "' is not UTF-8"; }
-
 // A path, whose first "/" may be left out.
 inline CLI::Option* AddPathArgument(CLI::App& command, const std::string& name, std::string& path, const std::string& help) {
   return command.add_option(name, path, help)->check(WrongUtf8)->transform(client::AsPath);

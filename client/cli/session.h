@@ -78,7 +78,11 @@ class Session {
   TextSource input() { return {.in = around_.in, .name = "", .error = around_.in_error, .interrupted = around_.interrupted}; }
   // Makes the standard input end, also while a read waits for it. Any thread.
   void EndInput() const { around_.end_input(); }
-  std::ostream& out() { return around_.out; }
+  std::ostream& out() {
+    out_used_.store(true, std::memory_order_relaxed);
+    return around_.out;
+  }
+  bool out_used() const { return out_used_.load(std::memory_order_relaxed); }
   // The descriptor behind out() if that is a pipe, else -1.
   int out_pipe() const { return around_.out_pipe; }
   bool json() const { return options.output == OutputFormat::kJson; }
@@ -128,6 +132,7 @@ class Session {
   bool progress_shown_ = false;
   std::optional<MonotonicTime> progress_said_;
   std::atomic<bool> abandoned_{false};
+  std::atomic<bool> out_used_{false};
   bool interrupted_when_asked_ = false;
 };
 

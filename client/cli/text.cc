@@ -121,6 +121,8 @@ std::optional<int64_t> ParseWhole(std::string_view text) {
 
 bool IsUtf8(std::string_view bytes) { return client::IsUtf8(bytes); }
 
+std::string WrongUtf8(const std::string& text) { return IsUtf8(text) ? "" : "'" + Excerpt(text) + "' is not UTF-8"; }
+
 std::string ToBase64(std::string_view bytes) {
   std::string out;
   for (size_t i = 0; i < bytes.size(); i += 3) {
