@@ -79,6 +79,9 @@ class Connection {
   // broker says.
   Result<std::string> Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata = {});
 
+  // Ends every Call that is in flight, and every later one, with CANCELLED.
+  void CancelCalls();
+
   // The first Read is on its way. The events live until OnEnd.
   std::shared_ptr<Stream> Open(const std::string& method, const Metadata& metadata, std::shared_ptr<StreamEvents> events);
 
