@@ -114,14 +114,14 @@ class Reader {
   }
 
   void CheckItsChain() {
-    const bool authorities_named = std::any_of(checked_.problems.begin(), checked_.problems.end(),
-                                               [](const KeyProblem& problem) { return problem.file == File::kAuthorities; });
+    // One date is enough: a wrong clock would fault every certificate of the chain.
+    const bool untimely = std::any_of(checked_.problems.begin(), checked_.problems.end(),
+                                      [](const KeyProblem& problem) { return problem.kind == Kind::kUntimely; });
     KeyMaterial& keys = checked_.keys;
     CheckedChain chain = CheckChain({.certificates = keys.certificate, .authorities = keys.authorities}, use_, now_s_);
     keys.end_s = std::min(keys.end_s, chain.end_s);
     for (KeyProblem& problem : chain.problems) {
-      const bool repeated = authorities_named && problem.file == File::kAuthorities && problem.kind == Kind::kUntimely;
-      if (!repeated) checked_.problems.push_back(std::move(problem));
+      if (!untimely || problem.kind != Kind::kUntimely) checked_.problems.push_back(std::move(problem));
     }
   }
 
