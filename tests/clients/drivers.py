@@ -51,7 +51,8 @@ def _install_python(folder):
     run(source, "git", "add", ".")
     run(source, "git", "-c", "user.name=test", "-c", "user.email=", "commit", "--no-gpg-sign", "-m", "Sources")
     run(folder, sys.executable, "-m", "venv", "venv")
-    run(folder, "venv/bin/pip", "install", f"git+{source.as_uri()}#subdirectory=client/python", "opentelemetry-api")
+    libraries = ["opentelemetry-api", "lz4", "zstandard", "gevent"]
+    run(folder, "venv/bin/pip", "install", f"git+{source.as_uri()}#subdirectory=client/python", *libraries)
 
 
 def _install_go(folder):
@@ -107,6 +108,17 @@ def command_of(language, java_jars=("driver-jar-with-dependencies.jar",)):
     return [folder / "driver"] if language == "go" else ["node", folder / "driver.mjs"]
 
 
+def commands_named(arguments):
+    """Takes LANGUAGE[,LANGUAGE...] out of a script's arguments. Exits if it is wrong, or if a tool is missing."""
+    chosen = arguments.pop(1).split(",") if len(arguments) > 1 else [""]
+    if not set(chosen) <= set(TOOLS):
+        sys.exit(f"name languages with commas between, out of: {', '.join(TOOLS)}")
+    if lacking := missing(tool for name in chosen for tool in TOOLS[name]):
+        print(f"skipped {', '.join(chosen)}: {', '.join(lacking)} is not installed")
+        sys.exit(SKIPPED)
+    return {name: command_of(name) for name in chosen}
+
+
 class Driver:
     """A driver that runs. `lines`: all that it has printed."""
 
@@ -150,9 +162,9 @@ class Driver:
     def say(self, line):
         print(line, file=self.process.stdin, flush=True)
 
-    def hear(self):
+    def hear(self, timeout_s=PATIENCE_S):
         try:
-            line = self._unheard.get(timeout=PATIENCE_S)
+            line = self._unheard.get(timeout=timeout_s)
         except queue.Empty:
             raise AssertionError(f"silent: {self}") from None
         assert line is not None, f"ended: {self}"

@@ -87,4 +87,5 @@ class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminSe
             self.refused_at = time.monotonic()
             return produce_pb2.ProduceResponse(results=[{"error": self._refusals.pop(sequence)}])
         self.written.append(sequence)
-        return produce_pb2.ProduceResponse(results=[{"placements": [{"base_offset": sequence}]}], partition_count=1)
+        placement = {"base_offset": sequence, "record_count": len(request.items[0].batch.records.records)}
+        return produce_pb2.ProduceResponse(results=[{"placements": [placement]}], partition_count=1)

@@ -3,27 +3,20 @@
 It runs in a network and with an /etc/hosts of its own, for all languages whose tools are there.
 """
 
-import os
-import pathlib
-import subprocess
-import sys
-import tempfile
 import time
 import unittest
 
 import drivers
+import own_network
 from mock_broker import MockBroker
 
-UNSHARE = ["unshare", "--map-root-user", "--mount", "--net"]
 LANGUAGES = [name for name in ("python", "pip", "go", "java", "node") if not drivers.missing(drivers.TOOLS[name])]
 COMMANDS = [drivers.command_of(language) for language in LANGUAGES]  # installs them while there is a network
 
 
 class MovedBrokersTest(unittest.TestCase):
     def test_producers_go_on_within_15_seconds(self):
-        hosts = pathlib.Path(self.enterContext(tempfile.NamedTemporaryFile()).name)
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
+        hosts = self.enterContext(own_network.hosts_file())
         hosts.write_text("127.0.0.2 a.test b.test\n")
         with MockBroker(host="127.0.0.2", port=9650):
             producers = [self.enterContext(drivers.Driver(one, "produce", "a.test,b.test", "t")) for one in COMMANDS]
@@ -43,11 +36,6 @@ class MovedBrokersTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if os.environ.get("FLOTILLA_UNSHARED") != str(os.getpid()):
-        if drivers.missing(["unshare", "ip"]) or subprocess.run([*UNSHARE, "true"]).returncode:
-            print("skipped: it needs iproute2, and the right to make namespaces")
-            sys.exit(drivers.SKIPPED)
-        os.environ["FLOTILLA_UNSHARED"] = str(os.getpid())
-        os.execvp("unshare", [*UNSHARE, sys.executable, *sys.argv])
+    own_network.enter()
     print("languages:", ", ".join(LANGUAGES), flush=True)
     unittest.main(verbosity=2)

@@ -1,0 +1,81 @@
+"""Discovery of nodes, the delivery timeout, and nodes behind a proxy or a slow link."""
+
+import time
+
+from conformance import Dialog, OnNodes, in_each_language, shared_cluster
+from nodes import Cluster, wait_until
+from proxy import Proxy
+
+
+class FailoverTest(OnNodes):
+    @in_each_language()
+    def test_clients_that_know_one_address_outlive_its_node(self):
+        self.addCleanup(self.cluster.heal)
+        self.fill()
+        bootstrap = self.nodes[2]
+        producer, consumer = (self.start(command, addresses=bootstrap.address) for command in ("produce", "consume"))
+        reader = Dialog(self.start("reader", "earliest", addresses=bootstrap.address))
+        producer.say("a")
+        producer.expect("half")
+        read = reader.poll(1)
+        wait_until("the first half is consumed", lambda: len(set(consumer.lines)) == 1000)
+        bootstrap.kill()
+        producer.say("go on")
+        producer.expect("done")
+        wait_until("the second half is consumed", lambda: len(set(consumer.lines)) == 2000)
+        stored = [f"0 {offset} {value.decode()}" for offset, value in enumerate(self.client.values(self.topic))]
+        self.assertEqual(len(stored), 2000)
+        self.assertEqual(read + reader.poll(2000 - len(read)), stored)
+
+    @in_each_language()
+    def test_the_delivery_timeout_bounds_close(self):
+        self.addCleanup(self.cluster.heal)
+        self.fill(partitions=3)
+        producer = self.start("flood", 10_000, 3000)
+        producer.expect("ready")
+        for node in self.nodes[1:]:
+            node.kill()
+        begin = time.monotonic()
+        producer.say("go on")
+        self.assertRegex(producer.hear(), "^[A-Z_]+$")
+        self.assertLess(time.monotonic() - begin, 3 + 5, "the timeout, and time to send on a busy machine")
+
+
+class ProxyTest(OnNodes):
+    """The node is reached through a proxy, and advertises an address at which another cluster answers."""
+
+    NODES = 1
+
+    @classmethod
+    def setUpClass(cls):
+        cls.foreign = shared_cluster(1).nodes[0]
+        cls.cluster = cls.enterClassContext(Cluster(1, settings={"listen": {"advertise_client": cls.foreign.address}}))
+
+    @in_each_language()
+    def test_no_record_goes_to_another_cluster_at_the_advertised_address(self):
+        self.fill()
+        self.foreign.client.create_topic(self.topic, 1, 1)
+        proxy = self.enterContext(Proxy(self.cluster.addresses()))
+        producer = self.start("produce", addresses=proxy.address)
+        producer.say("a")
+        producer.expect("half")
+        proxy.cut()
+        producer.say("go on")
+        wait_until("the producer has tried the proxy several times", lambda: proxy.refused >= 4)
+        proxy.restore()
+        producer.expect("done")
+        self.assertEqual((len(self.client.values(self.topic)), self.foreign.client.values(self.topic)), (2000, []))
+
+    @in_each_language()
+    def test_a_backlog_is_consumed_over_500_kbit_per_second(self):
+        values = [f"{i:04}" * 1000 for i in range(400)]  # 26 seconds of the link
+        self.fill()
+        for first in range(0, len(values), 20):
+            self.write(*values[first:first + 20])
+        self.write("last")
+        proxy = self.enterContext(Proxy(self.cluster.addresses(), bytes_per_s=62_500))
+        consumer = self.start("retry", "none", "last", addresses=proxy.address)
+        while consumer.hear(timeout_s=90) != "last":
+            self.assertLess(len(consumer.lines), 3 * len(values), "records come again and again")
+        self.assertTrue(set(consumer.lines) == {*values, "last"})
+        self.assertNotIn("TLS", consumer.errors())
