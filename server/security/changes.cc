@@ -153,7 +153,7 @@ const google::protobuf::FieldDescriptor* QuotaField(int index) { return v1::Quot
 ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std::string& caller) {
   return Once(request, [wanted = request.settings(), caller](const Image& image, const Context&) -> Result<Records> {
     FLOTILLA_RETURN_IF_ERROR(CheckSettings(wanted));
-    if (wanted.mode() == v1::AUTH_MODE_ON && !Judge(image, caller, {.action = Action::kAdmin, .kind = Kind::kCluster}).allowed) {
+    if (wanted.mode() == v1::AUTH_MODE_ON && !IsAdministrator(image, caller)) {
       return Refuse(Refusal::kNoAdministrator, "the caller, " + Quoted(caller) +
                                                    ", is no administrator and would be locked out; make one with `flotilla user create "
                                                    "admin --admin --key`, and ask again with that key");

@@ -100,7 +100,10 @@ class Gate::OpenVisit final : public Visit {
     RequestText told = TextOf(*rule_, request);
     if (told.had_password && !visitor_.encrypted) return SecretInPlainText();
     if (!told.validate_only) change_ = {.text = std::move(told.text), .audited = InUse(*image)};
-    return {};
+    // Only this node knows the caller's certificate.
+    v1::UpdateAuthRequest update;
+    if (rule_->call != "SecurityService/UpdateAuth" || !update.ParseFromArray(request.data(), static_cast<int>(request.size()))) return {};
+    return CheckCallerStaysMapped(*image, visitor_, identity_.user, update);
   }
 
   Status AuthoriseTopic(Action action, const NamedTopic& topic) override {

@@ -48,13 +48,20 @@ std::string_view Match(std::string_view rule, std::string_view name) {
   return name.substr(star, name.size() - rule.size() + 1);
 }
 
-Result<Identity> ByCertificate(const metadata::Image& image, const std::vector<std::string>& names) {
-  if (std::count(names.begin(), names.end(), "dns:" + std::string(tls::kNodeName)) != 0) return Identity{.user = std::string(kNode)};
-  for (const std::string& rule : SettingsOf(image).certificate_rules()) {
+// Null: no rule finds a user.
+const Subject* MappedUser(const metadata::Image& image, const google::protobuf::RepeatedPtrField<std::string>& rules,
+                          const std::vector<std::string>& names) {
+  for (const std::string& rule : rules) {
     for (const std::string& name : names) {
-      if (const Subject* user = FindUser(image, Match(rule, name))) return Identity{.user = user->name()};
+      if (const Subject* user = FindUser(image, Match(rule, name))) return user;
     }
   }
+  return nullptr;
+}
+
+Result<Identity> ByCertificate(const metadata::Image& image, const std::vector<std::string>& names) {
+  if (std::count(names.begin(), names.end(), "dns:" + std::string(tls::kNodeName)) != 0) return Identity{.user = std::string(kNode)};
+  if (const Subject* user = MappedUser(image, SettingsOf(image).certificate_rules(), names)) return Identity{.user = user->name()};
   return Stranger("the certificate " + Quoted(names.front()) +
                   " is that of no user; an administrator makes one with `flotilla user create`");
 }
@@ -76,6 +83,22 @@ Status CheckCertificateRule(std::string_view rule) {
                                               std::to_string(limits::kResourceBytesMax) +
                                               " bytes; PART is cn, subject, dns, uri or email, and PATTERN has one * for the user's name")
       .With("field", "certificate_rules");
+}
+
+Status CheckCallerStaysMapped(const metadata::Image& image, const Visitor& visitor, std::string_view user,
+                              const v1::UpdateAuthRequest& request) {
+  const auto& rules = request.settings().certificate_rules();
+  const v1::AuthMode mode = request.settings().mode();
+  const bool enforced = mode == v1::AUTH_MODE_UNSPECIFIED ? ModeOf(image) == Mode::kOn : mode == v1::AUTH_MODE_ON;
+  const bool by_certificate = visitor.authorization.empty() && FindUser(image, user) != nullptr;
+  if (rules.empty() || request.force() || !enforced || !by_certificate) return {};
+  for (const std::string& rule : rules) FLOTILLA_RETURN_IF_ERROR(CheckCertificateRule(rule));
+  const Subject* after = MappedUser(image, rules, visitor.certificate);
+  if (after != nullptr && after->name() == user) return {};
+  return Refuse(Refusal::kNoAdministrator, "these rules would lock out the caller: they map the certificate of user " + Quoted(user) +
+                                               " to " + (after == nullptr ? "no user" : "user " + Quoted(after->name())) +
+                                               "; they replace all rules, so repeat the one that you need (`flotilla auth status` lists "
+                                               "them), call with an API key, or use --force");
 }
 
 std::string_view HostOf(std::string_view address) {

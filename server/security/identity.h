@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "flotilla/v1/security.pb.h"
 #include "server/metadata/image.h"
 #include "server/security/secrets.h"
 #include "server/security/visit.h"
@@ -21,6 +22,9 @@ Result<Identity> Identify(const metadata::Image& image, const Visitor& visitor);
 
 // INVALID_ARGUMENT: not "PART:PATTERN" with one "*".
 Status CheckCertificateRule(std::string_view rule);
+// NO_ADMINISTRATOR: the caller is `user` by its certificate, and would not be by the request's rules, with permissions in force.
+Status CheckCallerStaysMapped(const metadata::Image& image, const Visitor& visitor, std::string_view user,
+                              const v1::UpdateAuthRequest& request);
 
 // "10.0.0.7" of "ipv4:10.0.0.7:41234", "::1" of "ipv6:%5B::1%5D:41234"; anything else as it is.
 std::string_view HostOf(std::string_view address);

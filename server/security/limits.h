@@ -32,9 +32,12 @@ inline constexpr size_t kPasswordBytesMax = 1'024;
 inline constexpr uint32_t kPasswordIterations = 8'192;
 // Logins that wait for their turn at a node: a few seconds of work.
 inline constexpr size_t kLoginsWaitingMax = 512;
-// A wrong password is answered so late. A host that waits for so many such answers gets no password tried.
+// A wrong password is answered so late. While so many such answers are pending for one user name and host, that pair's logins are refused
+// untried. The limit of the whole host is against guessing across names; workers with an old password do not reach it.
 inline constexpr Duration kFailedLoginPause = std::chrono::seconds(1);
-inline constexpr size_t kFailedLoginsPerHostMax = 8;
+inline constexpr size_t kFailedLoginsPerUserMax = 8;
+inline constexpr size_t kFailedLoginsPerHostMax = 64;
+static_assert(kFailedLoginsPerUserMax < kFailedLoginsPerHostMax, "one user cannot lock out the others at its address");
 // Renewed sessions that a node remembers: about 100 bytes each.
 inline constexpr size_t kRenewalsMax = 100'000;
 

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <array>
 #include <optional>
+#include <utility>
 
 #include "server/errors/refusal.h"
+#include "server/metadata/shelves.h"
 #include "server/security/limits.h"
 
 namespace flotilla::security {
@@ -59,6 +61,30 @@ std::string ResourceText(const Need& need) {
 }
 
 const std::string& NameInGrants(const metadata::Topic& topic) { return topic.shelved ? topic.shelved->name : topic.name; }
+
+// Whether any topic has this name, or had it when it was deleted.
+bool IsTopicName(const Image& image, std::string_view name) {
+  const std::vector<const metadata::Topic*> deleted = metadata::ShelvedTopics(image);
+  return image.FindTopic(metadata::kDefaultNamespace, name) != nullptr ||
+         std::any_of(deleted.begin(), deleted.end(), [name](const metadata::Topic* topic) { return topic->shelved->name == name; });
+}
+
+// Whether a grant would allow it if there were no denials.
+bool HasAllowingGrant(const Image& image, const Subject& user, const Need& need) {
+  const auto allows = [&](std::string_view name) {
+    const Subject* subject = FindSubject(image, name);
+    return subject != nullptr && std::any_of(subject->grants().begin(), subject->grants().end(),
+                                             [&need](const SubjectGrant& grant) { return !grant.deny() && Applies(grant, need); });
+  };
+  return allows(user.name()) || allows(kEverybody) || std::any_of(user.roles().begin(), user.roles().end(), allows);
+}
+
+bool MaySeeDenial(const Image& image, std::string_view caller, const SubjectGrant& denial) {
+  if (caller.empty() || ModeOf(image) != Mode::kOn || denial.name().empty() || IsAdministrator(image, caller)) return true;
+  Need describe = NeedOf(denial);
+  describe.action = Action::kDescribe;
+  return Judge(image, caller, describe).allowed;
+}
 
 }  // namespace
 
@@ -128,10 +154,18 @@ bool SameGrants(const Image& a, const Image& b, std::string_view user) {
          (own == nullptr || std::all_of(own->roles().begin(), own->roles().end(), same));
 }
 
+bool IsAdministrator(const Image& image, std::string_view user) {
+  return Judge(image, user, {.action = Action::kAdmin, .kind = Kind::kCluster}).allowed;
+}
+
+bool Inherits(const Subject& user, std::string_view subject) {
+  return subject == user.name() || subject == kEverybody || std::count(user.roles().begin(), user.roles().end(), subject) != 0;
+}
+
 std::vector<std::string> Administrators(const Image& image) {
   std::vector<std::string> names;
   image.subjects.ForEach([&](const std::string& name, const metadata::Shared<Subject>&) {
-    if (Judge(image, name, {.action = Action::kAdmin, .kind = Kind::kCluster}).allowed) names.push_back(name);
+    if (IsAdministrator(image, name)) names.push_back(name);
   });
   return names;
 }
@@ -149,6 +183,23 @@ std::vector<Need> NeedsOf(const Image& image, Action action, const NamedTopic& t
   return needs;
 }
 
+std::vector<Need> NeedsOfDeleted(const Image& image, Action action, const NamedTopic& topic) {
+  const std::optional<Uuid> alias = Uuid::FromText(topic.name);
+  if (!alias) return NeedsOf(image, action, topic);
+  // A live topic counts, too: it may be deleted between this check and the decision.
+  const bool is_id = image.FindTopic(*alias) != nullptr;
+  std::vector<Need> needs;
+  if (is_id) needs = NeedsOf(image, action, {.name = "", .id = topic.name});
+  if (!is_id || IsTopicName(image, topic.name)) {
+    // Refused in the same words as an id, so that the refusal does not tell whether it is one.
+    needs.push_back({.action = action, .kind = Kind::kTopic, .name = std::string(topic.name), .topic_id = std::string(topic.name)});
+  }
+  if (!topic.id.empty()) {
+    for (Need& need : NeedsOf(image, action, {.name = "", .id = topic.id})) needs.push_back(std::move(need));
+  }
+  return needs;
+}
+
 Need NeedOf(const SubjectGrant& grant) {
   return {.action = static_cast<Action>(grant.action()),
           .kind = static_cast<Kind>(grant.kind()),
@@ -160,10 +211,15 @@ std::string Describe(const Need& need) {
   return (need.action == Action::kAdmin ? "administer" : NameOf(need.action)) + " " + ResourceText(need);
 }
 
-std::string Explain(std::string_view user, const Need& need, const Verdict& verdict) {
+std::string Explain(const Image& image, std::string_view user, const Need& need, std::string_view caller) {
+  constexpr char kNoGrant[] = "no grant of the user, of its roles or of \"*\" allows it";
+  const Verdict verdict = Judge(image, user, need);
   const std::string head = "user " + Quoted(user) + (verdict.allowed ? " may " : " may not ") + Describe(need) + ": ";
-  if (verdict.grant == nullptr) {
-    return head + (verdict.allowed ? "every user may describe itself" : "no grant of the user, of its roles or of \"*\" allows it");
+  if (verdict.grant == nullptr) return head + (verdict.allowed ? "every user may describe itself" : kNoGrant);
+  if (!verdict.allowed && !MaySeeDenial(image, caller, *verdict.grant)) {
+    // A denial that changes nothing is not mentioned: its name could be found by trying prefixes.
+    const bool decides = HasAllowingGrant(image, *FindUser(image, user), need);
+    return head + (decides ? "a denial forbids it; an administrator can see which one" : kNoGrant);
   }
   return head + "a grant " + (verdict.allowed ? "allows " : "forbids ") + Quoted(verdict.subject->name()) + " to " +
          Describe(NeedOf(*verdict.grant));

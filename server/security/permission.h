@@ -73,15 +73,20 @@ bool Sees(const metadata::Image& image, std::string_view user, Kind kind, std::s
 bool Sees(const metadata::Image& image, std::string_view user, const metadata::Topic& topic);
 // True: the user sees the same by both images. False: perhaps not.
 bool SameGrants(const metadata::Image& a, const metadata::Image& b, std::string_view user);
+bool IsAdministrator(const metadata::Image& image, std::string_view user);
+// Whether the grants of `subject` apply to the user: its own, those of its roles, and those of "*".
+bool Inherits(const Subject& user, std::string_view subject);
 std::vector<std::string> Administrators(const metadata::Image& image);
 
 // What it takes to do something with a topic that a request names by name, by id, or by both.
 std::vector<Need> NeedsOf(const metadata::Image& image, Action action, const NamedTopic& topic);
+// The same for a deleted topic, whose name in a request may also be its id.
+std::vector<Need> NeedsOfDeleted(const metadata::Image& image, Action action, const NamedTopic& topic);
 
 Need NeedOf(const SubjectGrant& grant);
 // `read topic "orders"`, `describe all groups`.
 std::string Describe(const Need& need);
-// One sentence.
-std::string Explain(std::string_view user, const Need& need, const Verdict& verdict);
+// Why the user may or may not, in one sentence. It names a denied resource only if `caller` is an administrator or may describe it.
+std::string Explain(const metadata::Image& image, std::string_view user, const Need& need, std::string_view caller);
 
 }  // namespace flotilla::security

@@ -31,6 +31,7 @@ constexpr Term Topic(Action action, std::string_view field = "topic", Absent abs
   return {action, Kind::kTopic, field, absent};
 }
 constexpr Term TopicsOfMember(std::string_view field) { return {kRead, Kind::kTopic, field, kIfAny, Form::kPattern}; }
+constexpr Term DeletedTopic(Action action) { return {action, Kind::kTopic, "topic", Absent::kAll, Form::kDeleted}; }
 constexpr Term Group(Action action, std::string_view field = "group") { return {action, Kind::kGroup, field}; }
 constexpr Term User(Action action) { return {action, Kind::kUser, "user"}; }
 constexpr Term Path(Action action, std::string_view field, Absent absent = Absent::kAll, Form form = Form::kName) {
@@ -78,7 +79,7 @@ constexpr Rule kRules[] = {
     {"AdminService/ListTopics"},
     {"AdminService/DeleteTopic", kChange, {Topic(kDelete)}},
     // Under a new name the records would be readable for others.
-    {"AdminService/UndeleteTopic", kChange, {Topic(kCreate), Topic(kRead), Topic(kCreate, "new_name", kIfAny)}},
+    {"AdminService/UndeleteTopic", kChange, {DeletedTopic(kCreate), DeletedTopic(kRead), Topic(kCreate, "new_name", kIfAny)}},
     {"AdminService/SetReplicationFactor", kChange, {Topic(kAlter)}},
     {"AdminService/AddPartitions", kChange, {Topic(kAlter)}},
     {"AdminService/ListPartitions", 0, {Topic(kDescribe, "topic", kIfAny)}},
@@ -203,7 +204,9 @@ class TermReader {
     const bool own = known != nullptr && known->topic_namespace == metadata::kSystemNamespace;
     // A grant on a user's topic of the same name is none on the cluster's own.
     if (own || topic.topic_namespace() == metadata::kSystemNamespace) Add({.action = term_.action, .kind = Kind::kCluster});
-    for (Need& need : NeedsOf(image_, term_.action, {.name = topic.name(), .id = topic.topic_id()})) Add(std::move(need));
+    const NamedTopic named{.name = topic.name(), .id = topic.topic_id()};
+    const bool deleted = term_.form == Form::kDeleted || topic.topic_namespace() == metadata::kDeletedNamespace;
+    for (Need& need : deleted ? NeedsOfDeleted(image_, term_.action, named) : NeedsOf(image_, term_.action, named)) Add(std::move(need));
   }
   void AddText(std::string_view text) {
     if (term_.form == Form::kRoot) return Add(text.substr(0, text.find('/', 1)), Extent::kSome);

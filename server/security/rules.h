@@ -31,6 +31,7 @@ enum Trait : uint16_t {
 enum class Form : uint8_t {
   kName,
   kPattern,  // a name, or a prefix and "*"
+  kDeleted,  // a deleted topic, whose id may stand in the place of its name
   kPrefix,   // all that begin with it
   kRoot,     // any in the path's first part
 };

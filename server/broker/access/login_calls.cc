@@ -1,7 +1,8 @@
-// Passwords are tried one at a time, beside the executor. A wrong one is answered late, and a host that waits for many such answers has
-// no further one tried: guessing costs the caller time, and the node little.
+// Passwords are tried one at a time, beside the executor. A wrong one is answered late, and the pending failures are limited by address
+// and user: guessing costs the caller time, and the node little.
 #include <deque>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "flotilla/internal/v1/access.pb.h"
@@ -41,7 +42,9 @@ class LoginCalls final : public CallService {
     while (!failures_.empty() && failures_.front().answer_at <= member_.time.now()) {
       const Failure failure = std::move(failures_.front());
       failures_.pop_front();
-      if (--failures_by_host_.at(failure.host) == 0) failures_by_host_.erase(failure.host);
+      std::multiset<std::string>& users = failed_users_.at(failure.host);
+      users.erase(users.find(failure.user));
+      if (users.empty()) failed_users_.erase(failure.host);
       member_.board.Fail(failure.id, failure.status);
     }
   }
@@ -55,6 +58,7 @@ class LoginCalls final : public CallService {
   struct Failure {
     uint64_t id = 0;
     std::string host;
+    std::string user;
     Status status;
     raft::Tick answer_at = 0;
   };
@@ -72,14 +76,22 @@ class LoginCalls final : public CallService {
     TryNext();
   }
 
+  // By the name as it was given, so that the limit does not tell whether the user exists.
+  Status CheckFailures(const Waiting& login) const {
+    const auto failed = failed_users_.find(login.host);
+    if (failed == failed_users_.end()) return {};
+    if (failed->second.count(login.request.user()) >= security::limits::kFailedLoginsPerUserMax) {
+      return TooManyLogins("of this user from this address have just failed", security::limits::kFailedLoginsPerUserMax);
+    }
+    if (failed->second.size() < security::limits::kFailedLoginsPerHostMax) return {};
+    return TooManyLogins("from this address have just failed", security::limits::kFailedLoginsPerHostMax);
+  }
+
   void TryNext() {
     while (!trying_ && !waiting_.empty()) {
       Waiting login = std::move(waiting_.front());
       waiting_.pop_front();
-      const auto failed = failures_by_host_.find(login.host);
-      if (failed != failures_by_host_.end() && failed->second >= security::limits::kFailedLoginsPerHostMax) {
-        member_.board.Fail(login.id, TooManyLogins("from this address have just failed", security::limits::kFailedLoginsPerHostMax));
-      }
+      if (const Status limited = CheckFailures(login); !limited.ok()) member_.board.Fail(login.id, limited);
       if (member_.board.CallerOf(login.id) == nullptr) continue;
       // It takes as long whether there is such a user or not.
       const security::Subject* user = security::FindUser(member_.image(), login.request.user());
@@ -120,9 +132,10 @@ class LoginCalls final : public CallService {
   }
 
   void RefuseLater(const Waiting& login, const security::Subject* user) {
-    ++failures_by_host_[login.host];
+    failed_users_[login.host].insert(login.request.user());
     failures_.push_back({.id = login.id,
                          .host = login.host,
+                         .user = login.request.user(),
                          .status = context_.gate.Final(Refuse(Refusal::kUnauthenticated, "no user has this name and this password")),
                          .answer_at = member_.time.In(security::limits::kFailedLoginPause) + 1});
     if (!security::InUse(member_.image())) return;
@@ -153,8 +166,8 @@ class LoginCalls final : public CallService {
   const MemberContext member_;
   std::deque<Waiting> waiting_;
   std::optional<Waiting> trying_;
-  std::deque<Failure> failures_;  // that are not answered yet
-  std::map<std::string, size_t> failures_by_host_;
+  std::deque<Failure> failures_;                                    // that are not answered yet
+  std::map<std::string, std::multiset<std::string>> failed_users_;  // their user names, by host
 };
 
 }  // namespace

@@ -1,7 +1,7 @@
 #include <glog/logging.h>
 
-#include <algorithm>
 #include <chrono>
+#include <functional>
 #include <utility>
 
 #include "flotilla/internal/v1/access.pb.h"
@@ -13,6 +13,7 @@
 #include "server/security/changes.h"
 #include "server/security/gate.h"
 #include "server/security/limits.h"
+#include "server/security/warnings.h"
 
 namespace flotilla::broker {
 namespace {
@@ -20,19 +21,22 @@ namespace {
 using security::Subject;
 
 constexpr std::string_view kResetAdmin = "/flotilla.internal.v1.AccessService/ResetAdmin";
-// A page ends behind the subject that takes it above this: every stub receives that much and one subject more.
-constexpr size_t kPageBytes = 2 * flotilla::limits::kMiB;
+// A page ends behind the subject that takes it above this: every stub receives that much and one subject more, with dangling grants twice.
+constexpr size_t kPageBytes = flotilla::limits::kMiB;
+
+// The serialized response to a change, by the image that has the change.
+using Respond = std::function<std::string(const metadata::Image& image)>;
 
 class SecurityCalls final : public CallService {
  public:
   explicit SecurityCalls(const AccessContext& context) : context_(context), member_(context.member) {
     AtLeader("/flotilla.v1.SecurityService/UpdateAuth", &SecurityCalls::UpdateAuth);
-    AtLeader("/flotilla.v1.SecurityService/CreateUser", &SecurityCalls::ChangeWithPassword<v1::CreateUserRequest>);
-    AtLeader("/flotilla.v1.SecurityService/UpdateUser", &SecurityCalls::ChangeWithPassword<v1::UpdateUserRequest>);
-    AtLeader("/flotilla.v1.SecurityService/DeleteUser", &SecurityCalls::Change<v1::DeleteUserRequest>);
+    AtLeader("/flotilla.v1.SecurityService/CreateUser", &SecurityCalls::ChangeWithPassword<v1::CreateUserRequest, v1::CreateUserResponse>);
+    AtLeader("/flotilla.v1.SecurityService/UpdateUser", &SecurityCalls::ChangeWithPassword<v1::UpdateUserRequest, v1::UpdateUserResponse>);
+    AtLeader("/flotilla.v1.SecurityService/DeleteUser", &SecurityCalls::ChangeWithWarnings<v1::DeleteUserRequest, v1::DeleteUserResponse>);
     AtLeader("/flotilla.v1.SecurityService/CreateApiKey", &SecurityCalls::CreateApiKey);
     AtLeader("/flotilla.v1.SecurityService/DeleteApiKey", &SecurityCalls::Change<v1::DeleteApiKeyRequest>);
-    AtLeader("/flotilla.v1.SecurityService/AddGrants", &SecurityCalls::Change<v1::AddGrantsRequest>);
+    AtLeader("/flotilla.v1.SecurityService/AddGrants", &SecurityCalls::ChangeWithWarnings<v1::AddGrantsRequest, v1::AddGrantsResponse>);
     AtLeader("/flotilla.v1.SecurityService/RemoveGrants", &SecurityCalls::Change<v1::RemoveGrantsRequest>);
     AtLeader("/flotilla.v1.SecurityService/SetQuota", &SecurityCalls::Change<v1::SetQuotaRequest>);
     AtLeader(kResetAdmin, &SecurityCalls::ResetAdmin);
@@ -64,13 +68,24 @@ class SecurityCalls final : public CallService {
 
   // --- Changes
 
-  void Submit(uint64_t id, const metadata::ChangeAccess& change, const std::string& response = {}) {
-    context_.decisions.Submit(change, [this, id, response](const metadata::Answer& answer) { Spread(id, answer, response); });
+  void Submit(uint64_t id, const metadata::ChangeAccess& change, const Respond& respond = nullptr) {
+    context_.decisions.Submit(change, [this, id, respond](const metadata::Answer& answer) {
+      if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+      Spread(id, answer, respond ? respond(member_.image()) : std::string());
+    });
+  }
+
+  template <typename Response, typename Request>
+  Respond WithWarnings(uint64_t id, const Request& request) const {
+    return [request, caller = member_.board.PrincipalOf(id)](const metadata::Image& image) {
+      Response response;
+      for (const std::string& warning : security::WarningsOf(image, request, caller)) response.add_warnings(warning);
+      return response.SerializeAsString();
+    };
   }
 
   // What was granted works at any node right after the answer, and what was taken away at none.
   void Spread(uint64_t id, const metadata::Answer& answer, const std::string& response) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
     v1::GetMetadataRequest has_it;
     has_it.set_nodes_only(true);
     has_it.set_min_version(static_cast<int64_t>(answer.version.value()));
@@ -83,23 +98,29 @@ class SecurityCalls final : public CallService {
     Submit(id, security::ChangeOf(request));
   }
 
-  template <typename Request>
+  template <typename Request, typename Response>
+  void ChangeWithWarnings(uint64_t id, const Request& request) {
+    Submit(id, security::ChangeOf(request), WithWarnings<Response>(id, request));
+  }
+
+  template <typename Request, typename Response>
   void ChangeWithPassword(uint64_t id, const Request& request) {
-    if (request.password().empty()) return Submit(id, security::ChangeOf(request, std::nullopt));
+    const Respond respond = WithWarnings<Response>(id, request);
+    if (request.password().empty()) return Submit(id, security::ChangeOf(request, std::nullopt), respond);
     if (Status status = security::CheckPassword(request.password()); !status.ok()) return member_.board.Fail(id, status);
     if (deriving_ >= security::limits::kLoginsWaitingMax) {
       return member_.board.Fail(id, Status(Reason::kOverloaded, "too many new passwords wait for their turn; ask again shortly"));
     }
     ++deriving_;
-    context_.passwords.Post([this, id, request, keys = security::NewPasswordKeys(context_.options.secrets)] {
-      Derived(id, security::ChangeOf(request, security::DeriveKeys(request.password(), keys)));
+    context_.passwords.Post([this, id, request, respond, keys = security::NewPasswordKeys(context_.options.secrets)] {
+      Derived(id, security::ChangeOf(request, security::DeriveKeys(request.password(), keys)), respond);
     });
   }
   // Not on the executor.
-  void Derived(uint64_t id, const metadata::ChangeAccess& change) {
-    member_.executor.Post([this, id, change] {
+  void Derived(uint64_t id, const metadata::ChangeAccess& change, const Respond& respond) {
+    member_.executor.Post([this, id, change, respond] {
       --deriving_;
-      Submit(id, change);
+      Submit(id, change, respond);
     });
   }
 
@@ -112,7 +133,7 @@ class SecurityCalls final : public CallService {
     v1::CreateApiKeyResponse response;
     response.set_key_id(key.kept.key_id());
     response.set_key(key.text);
-    Submit(id, security::ChangeOf(request, key.kept), response.SerializeAsString());
+    Submit(id, security::ChangeOf(request, key.kept), [response](const metadata::Image&) { return response.SerializeAsString(); });
   }
 
   void ResetAdmin(uint64_t id, const internal::v1::AdminReset& reset) {
@@ -157,10 +178,9 @@ class SecurityCalls final : public CallService {
     if (!wanted.ok()) return member_.board.Fail(id, wanted.status());
     if (security::FindUser(member_.image(), request.user()) == nullptr) return member_.board.Fail(id, security::NoSuchUser(request.user()));
     const security::Need need = security::NeedOf(*wanted);
-    const security::Verdict verdict = security::Judge(member_.image(), request.user(), need);
     v1::CheckAccessResponse response;
-    response.set_allowed(verdict.allowed);
-    response.set_explanation(security::Explain(request.user(), need, verdict));
+    response.set_allowed(security::Judge(member_.image(), request.user(), need).allowed);
+    response.set_explanation(security::Explain(member_.image(), request.user(), need, member_.board.PrincipalOf(id)));
     member_.board.Answer(id, response);
   }
 
@@ -200,12 +220,14 @@ class SecurityCalls final : public CallService {
 
   bool AddRow(uint64_t /*id*/, const v1::ListGrantsRequest& request, const Subject& subject, v1::ListGrantsResponse* response) const {
     const Subject* user = security::FindUser(member_.image(), request.subject());
-    const bool inherited = user != nullptr && (subject.name() == security::kEverybody ||
-                                               std::count(user->roles().begin(), user->roles().end(), subject.name()) != 0);
+    const bool inherited = user != nullptr && security::Inherits(*user, subject.name());
     if (subject.grants().empty() || !(request.subject().empty() || request.subject() == subject.name() || inherited)) return false;
     v1::SubjectGrants& row = *response->add_subjects();
     row.set_subject(subject.name());
-    for (const security::SubjectGrant& grant : subject.grants()) *row.add_grants() = security::DescribeGrant(grant);
+    for (const security::SubjectGrant& grant : subject.grants()) {
+      *row.add_grants() = security::DescribeGrant(grant);
+      if (security::IsDangling(member_.image(), grant)) *row.add_dangling_grants() = security::DescribeGrant(grant);
+    }
     return true;
   }
 
