@@ -161,7 +161,8 @@ void Lock::KeepRenewing() {
 }
 
 Error Lock::LostLocked() const {
-  const bool ended = refusal_.reason() == reasons::kSessionNotFound;
+  const bool denied = refusal_.code() == ErrorCode::kPermissionDenied || refusal_.code() == ErrorCode::kUnauthenticated;
+  const bool ended = denied || refusal_.reason() == reasons::kSessionNotFound;
   if (!ended && client_.clock().Now() < valid_until_) return {};
   std::string message = "lock " + name_ + (ended ? " is lost" : " was not renewed in time");
   if (!refusal_.ok()) message += ": " + std::string(refusal_.message());

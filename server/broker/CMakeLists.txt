@@ -44,6 +44,7 @@ flotilla_library(
     data/subscription.cc
     groups/backlogs.cc
     groups/coordinators.cc
+    groups/group_access.cc
     groups/group_calls.cc
     groups/group_keeper.cc
     groups/group_lag.cc

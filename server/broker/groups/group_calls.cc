@@ -7,6 +7,7 @@
 
 #include "server/broker/calls/describe.h"
 #include "server/broker/calls/paging.h"
+#include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
 #include "server/metadata/topics.h"
@@ -229,7 +230,9 @@ void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
   WithGroups(id, request.group(), [this, id, request](GroupKeeper& keeper) {
     Group* group = Current(keeper, request.group());
-    const Status status = group == nullptr ? NoSuchGroup(request.group()) : group->Heartbeat(request.member(), keeper.now());
+    if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
+    Status status = AuthorizeHeartbeat(member_, member_.board.PrincipalOf(id), *group, request.member());
+    if (status.ok()) status = group->Heartbeat(request.member(), keeper.now());
     if (!status.ok()) return member_.board.Fail(id, status);
     AnswerWhenWritten(keeper, id, v1::HeartbeatResponse());
   });
@@ -237,14 +240,17 @@ void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
 
 void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  const Result<coordinator::PollToken> done = coordinator::DecodePollToken(request.done());
+  Result<coordinator::PollToken> done = coordinator::DecodePollToken(request.done());
   if (!done.ok()) return member_.board.Fail(id, done.status());
-  WithGroups(id, request.group(), [this, id, request, done = *done](GroupKeeper& keeper) {
+  // The member leaves in any case, so that its partitions do not wait for its session timeout.
+  const Status denied = RemoveDeniedOffsets(member_, member_.board.PrincipalOf(id), &*done);
+  WithGroups(id, request.group(), [this, id, request, done = *done, denied](GroupKeeper& keeper) {
     if (Group* group = keeper.groups().Find(request.group())) {
       group->Leave(request.member(), done, keeper.now());
       OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
     }
-    AnswerWhenWritten(keeper, id, v1::LeaveGroupResponse());
+    if (denied.ok()) return AnswerWhenWritten(keeper, id, v1::LeaveGroupResponse());
+    keeper.WhenWritten([this, id, denied](const Status& written) { member_.board.Fail(id, written.ok() ? denied : written); });
   });
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/broker/calls/describe.h"
+#include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 
 namespace flotilla::broker {
@@ -66,6 +67,9 @@ void Joins::Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced) 
             .keeper = keeper_group,
             .response = {},
             .until = coordinators_.WaitUntil(id, WaitOf(request))};
+  for (const auto& [partition, epoch] : join.call.reads) {
+    if (Status status = AuthorizePartition(member_, client->principal, partition); !status.ok()) return member_.board.Fail(id, status);
+  }
   join.caller.require_leader = false;  // that was about the coordinator
   if (asked.missing) AddMissing(*asked.missing, join.response.mutable_notices());
   Group& group = keeper.groups().Make(request.group());
@@ -195,7 +199,17 @@ void Joins::OnGroupChanged(GroupId group, const std::string& name) {
   for (const uint64_t id : Find([&](const Join& join) { return join.keeper == group && join.group == name; })) Look(id);
 }
 
+void Joins::Reauthorize() {
+  std::map<uint64_t, Status> denied;
+  for (const auto& [id, join] : joins_) {
+    Status status = AuthorizeSubscription(member_, join.caller.principal, join.group, join.call.from.topics);
+    if (!status.ok()) denied.emplace(id, std::move(status));
+  }
+  for (const auto& [id, status] : denied) Fail(id, status);
+}
+
 void Joins::Tick() {
+  if (std::exchange(authorized_at_, member_.image().version) != member_.image().version) Reauthorize();
   const raft::Tick now = member_.time.now();
   const auto due = [now](const Join& join) { return join.until <= now || (join.search_at != 0 && join.search_at <= now); };
   for (const uint64_t id : Find(due)) Look(id);

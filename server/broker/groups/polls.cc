@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
 #include "server/coordinator/limits.h"
@@ -91,6 +92,9 @@ void Polls::Turn(uint64_t id, const v1::PollRequest& request, bool synced) {
   if (!keeper.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
   const Result<coordinator::PollToken> done = coordinator::DecodePollToken(request.done());
   if (!done.ok()) return member_.board.Fail(id, done.status());
+  for (const auto& [partition, offset] : done->places) {
+    if (Status status = AuthorizePartition(member_, caller->principal, partition); !status.ok()) return member_.board.Fail(id, status);
+  }
   const TopicsAsked asked = coordinators_.LookFor(request.topics());
   if (asked.missing && !synced) {
     // It may have been made through another node a moment ago.
@@ -464,7 +468,18 @@ void Polls::OnGroupChanged(GroupId keeper, const std::string& name) {
   for (const uint64_t id : unsettled) End(id);
 }
 
+void Polls::Reauthorize() {
+  std::map<uint64_t, Status> denied;
+  for (const auto& [id, poll] : polls_) {
+    const auto& topics = poll.request.topics();
+    Status status = AuthorizeSubscription(member_, poll.caller.principal, poll.request.group(), {topics.begin(), topics.end()});
+    if (!status.ok()) denied.emplace(id, std::move(status));
+  }
+  for (const auto& [id, status] : denied) Fail(id, status);
+}
+
 void Polls::Tick() {
+  if (std::exchange(authorized_at_, member_.image().version) != member_.image().version) Reauthorize();
   fetches_.Tick();
   if (clear_backlogs_at_ <= member_.time.now()) {
     backlogs_.Clear();

@@ -10,6 +10,7 @@
 #include "server/paths/keys.h"
 #include "server/paths/locks.h"
 #include "server/paths/sessions.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -111,7 +112,6 @@ void PathDesk::Await(const Visit& visit, std::string_view subject, const Questio
 
 PathDesk::PathDesk(const MemberContext& member, Coordinators& coordinators, LeadProofs& proofs, std::function<uint64_t()> secret)
     : member_(member), coordinators_(coordinators), proofs_(proofs), secret_(std::move(secret)) {
-  RegisterRule(path_methods::kKeepAlive, paths::KeepAlive);
   RegisterRule(path_methods::kCloseSession, paths::CloseSession);
   RegisterRule(path_methods::kUnlock, paths::Unlock);
   RegisterRule(path_methods::kForceUnlock, paths::ForceUnlock);
@@ -120,6 +120,7 @@ PathDesk::PathDesk(const MemberContext& member, Coordinators& coordinators, Lead
   RegisterRule(path_methods::kGet, paths::Get);
   RegisterRule(path_methods::kRange, paths::Range);
   Register<v1::OpenSessionRequest>(path_methods::kOpenSession, std::bind_front(&PathDesk::OpenSession, this));
+  Register<v1::KeepAliveRequest>(path_methods::kKeepAlive, std::bind_front(&PathDesk::KeepAlive, this));
   Register<AcquireRequest>(path_methods::kAcquire, std::bind_front(&PathDesk::Acquire, this));
   Register<ListOwnLocksRequest>(path_methods::kListOwnLocks, [this](const Visit& visit, const ListOwnLocksRequest& request) {
     Reply(visit, paths::ListLocks(visit.keeper.paths(), request.list()).SerializeAsString());
@@ -143,6 +144,28 @@ void PathDesk::OpenSession(const Visit& visit, v1::OpenSessionRequest request) {
   std::ostringstream id;
   id << std::hex << std::setfill('0') << std::setw(16) << secret_() << std::setw(16) << secret_();
   Reply(visit, Encoded(paths::OpenSession(visit.keeper.paths(), request, id.str())));
+}
+
+void PathDesk::KeepAlive(const Visit& visit, const v1::KeepAliveRequest& request) {
+  // The session is not ended here: its holder counts on the lock until the TTL is over.
+  if (Status allowed = AuthorizeRenewal(visit, request); !allowed.ok()) return Reply(visit, std::move(allowed));
+  Reply(visit, Encoded(paths::KeepAlive(visit.keeper.paths(), request)));
+}
+
+Status PathDesk::AuthorizeRenewal(const Visit& visit, const v1::KeepAliveRequest& request) const {
+  const std::string principal = member_.board.PrincipalOf(visit.call);
+  const paths::Table& table = visit.keeper.paths();
+  if (!member_.warden.Enforces(principal) || !paths::FindSession(table, {.path = request.path(), .id = request.session()}).ok()) return {};
+  const auto may_write = [&](const std::string& path) {
+    return member_.warden.Check(principal, {.action = security::Action::kWrite, .kind = security::Kind::kPath, .name = path});
+  };
+  const paths::Belongings& belongings = table.rows().BelongingsOf(request.session());
+  for (const auto& [name, claim] : belongings.claims) {
+    // A waiter is authorized with each of its turns.
+    if (claim->held()) FLOTILLA_RETURN_IF_ERROR(may_write(claim->name()));
+  }
+  for (const std::string& key : belongings.keys) FLOTILLA_RETURN_IF_ERROR(may_write(key));
+  return {};
 }
 
 void PathDesk::Acquire(const Visit& visit, const AcquireRequest& request) {

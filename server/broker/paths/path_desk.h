@@ -54,6 +54,9 @@ class PathDesk {
   void Receive(uint64_t call, const Request& request, const Serve<Request>& serve);
 
   void OpenSession(const Visit& visit, v1::OpenSessionRequest request);
+  void KeepAlive(const Visit& visit, const v1::KeepAliveRequest& request);
+  // PERMISSION_DENIED: the caller may no longer write a lock that the session holds, or a key that ends with it.
+  Status AuthorizeRenewal(const Visit& visit, const v1::KeepAliveRequest& request) const;
   void Acquire(const Visit& visit, const internal::v1::AcquireRequest& request);
   void Withdraw(const Visit& visit, const internal::v1::AcquireRequest& request);
 

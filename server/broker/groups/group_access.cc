@@ -1,0 +1,57 @@
+#include "server/broker/groups/group_access.h"
+
+#include <utility>
+
+#include "flotilla/v1/group.pb.h"
+#include "server/security/permission.h"
+
+namespace flotilla::broker {
+
+Status AuthorizePartition(const MemberContext& member, const std::string& principal, const coordinator::PartitionId& partition) {
+  if (!member.warden.Enforces(principal) || member.image().FindTopic(partition.topic) == nullptr) return {};
+  const std::string id = partition.topic.ToString();
+  for (const security::Need& need : security::NeedsOf(member.image(), security::Action::kRead, {.name = "", .id = id})) {
+    FLOTILLA_RETURN_IF_ERROR(member.warden.Check(principal, need));
+  }
+  return {};
+}
+
+Status AuthorizeSubscription(const MemberContext& member, const std::string& principal, const std::string& group,
+                             const std::vector<std::string>& topics) {
+  if (!member.warden.Enforces(principal)) return {};
+  v1::JoinGroupRequest join;
+  join.set_group(group);
+  join.mutable_topics()->Assign(topics.begin(), topics.end());
+  return member.warden.CheckCall(principal, "/flotilla.v1.GroupService/JoinGroup", join.SerializeAsString());
+}
+
+Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const coordinator::Group& group,
+                          const std::string& member_id) {
+  const auto found = group.members().find(member_id);
+  if (!member.warden.Enforces(principal) || found == group.members().end()) return {};
+  const auto& topics = found->second.row.topics();
+  Status status = AuthorizeSubscription(member, principal, group.name(), {topics.begin(), topics.end()});
+  for (const coordinator::HeldPartition& held : group.HeldBy(member_id)) {
+    if (status.ok()) status = AuthorizePartition(member, principal, held.id);
+  }
+  if (RefusalOf(status) != Refusal::kPermissionDenied || found->second.principal == principal) return status;
+  // GetGroup shows the ids of members whose topics it hides.
+  const std::string resource = "all topics of member " + Quoted(member_id) + " of group " + Quoted(group.name());
+  return Refuse(Refusal::kPermissionDenied, "user " + Quoted(principal) + " may not read " + resource + "; its session is not renewed")
+      .With("principal", principal)
+      .With("action", "read")
+      .With("resource", resource);
+}
+
+Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, coordinator::PollToken* done) {
+  Status denied;
+  std::erase_if(done->places, [&](const auto& offset) {
+    Status status = AuthorizePartition(member, principal, offset.first);
+    if (status.ok()) return false;
+    denied = std::move(status);
+    return true;
+  });
+  return denied;
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,24 @@
+// Authorizes what the call of a group's member stands for without naming it: the member's subscription, and partitions by topic id.
+// Errors are those of Warden::Check. Executor only.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "server/broker/life/member_context.h"
+#include "server/coordinator/group.h"
+
+namespace flotilla::broker {
+
+// The principal may read the partition's topic. A topic that no longer exists passes.
+Status AuthorizePartition(const MemberContext& member, const std::string& principal, const coordinator::PartitionId& partition);
+// The principal may join the group with these topics and patterns.
+Status AuthorizeSubscription(const MemberContext& member, const std::string& principal, const std::string& group,
+                             const std::vector<std::string>& topics);
+// The principal may read the topics that the member subscribes to or still holds partitions of. An unknown member passes.
+Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const coordinator::Group& group,
+                          const std::string& member_id);
+// Removes the offsets that the principal may not commit, and returns why. OK: there are none.
+Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, coordinator::PollToken* done);
+
+}  // namespace flotilla::broker
