@@ -35,6 +35,7 @@ flotilla_library(
           perf.cc
           perf_commands.cc
           perf_report.cc
+          prefix_matches.cc
           produce_command.cc
           produce_outcome.cc
           profile_commands.cc

@@ -1,10 +1,13 @@
 // `acl`: who may do what.
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <cctype>
+#include <set>
 #include <sstream>
 
 #include "client/cli/commands.h"
 #include "client/cli/pages.h"
+#include "client/cli/prefix_matches.h"
 #include "client/cli/security_calls.h"
 #include "client/cli/table.h"
 #include "client/cli/text.h"
@@ -63,17 +66,57 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
   return grants->empty() ? "no action is named" : "";
 }
 
-template <typename Request>
-int ChangeGrants(Session& session, const AclOptions& options, const std::string& method, Request request, const std::string& done) {
-  if (const std::string wrong = ParseGrants(options, request.mutable_grants()); !wrong.empty()) return session.FailUsage(wrong);
-  request.set_subject(options.subject);
-  return TellChange(session, ChangeSecurity(session, method, request), done);
+// "topic:orders", "group:shop.*", "cluster".
+std::string AclResource(const v1::Grant& grant) {
+  const std::string name = Excerpt(grant.name(), grant.name().size()) + (grant.prefix() ? "*" : "");
+  return AclWord(v1::ResourceKind_Name(grant.kind())) + (name.empty() ? "" : ":" + name);
+}
+
+// One grant for each resource that is a prefix, but for "*".
+std::vector<v1::Grant> PrefixGrants(const Grants& grants) {
+  std::vector<v1::Grant> prefixes;
+  std::set<std::string> seen;
+  for (const v1::Grant& grant : grants) {
+    if (grant.prefix() && !grant.name().empty() && seen.insert(AclResource(grant)).second) prefixes.push_back(grant);
+  }
+  return prefixes;
+}
+
+std::string InsideAWordWarning(const v1::Grant& grant) {
+  const std::string prefix = Excerpt(grant.name(), grant.name().size());
+  const char* separator = grant.kind() == v1::RESOURCE_KIND_PATH ? "/" : ".";
+  return AclResource(grant) + " ends inside a word, so it also matches names such as " + prefix +
+         "bar; a prefix usually ends with a separator, as in " + prefix + separator + "*";
 }
 
 int AddGrants(Session& session, const AclOptions& options) {
   v1::AddGrantsRequest request;
+  if (const std::string wrong = ParseGrants(options, request.mutable_grants()); !wrong.empty()) return session.FailUsage(wrong);
+  request.set_subject(options.subject);
   request.set_force(options.force);
-  return ChangeGrants(session, options, "AddGrants", request, options.deny ? "denied" : "granted");
+  std::string done = options.deny ? "denied" : "granted";
+  std::vector<std::string> warnings;
+  for (const v1::Grant& grant : PrefixGrants(request.grants())) {
+    // Before the change: a denial may hide the matches from the caller.
+    if (!session.json() && !session.options.quiet) done += "\n" + AclResource(grant) + " " + DescribeMatches(session, grant);
+    if (std::isalnum(static_cast<unsigned char>(grant.name().back())) != 0) warnings.push_back(InsideAWordWarning(grant));
+  }
+  const client::Error error = ChangeSecurity<v1::AddGrantsResponse>(session, "AddGrants", request, &warnings);
+  return TellChange(session, error, done, warnings);
+}
+
+int RemoveGrants(Session& session, const AclOptions& options) {
+  v1::RemoveGrantsRequest request;
+  if (const std::string wrong = ParseGrants(options, request.mutable_grants()); !wrong.empty()) return session.FailUsage(wrong);
+  request.set_subject(options.subject);
+  return TellChange(session, ChangeSecurity(session, "RemoveGrants", request), "revoked");
+}
+
+// "no such topic" for a dangling grant, else nothing.
+std::string AclNote(const v1::SubjectGrants& row, const v1::Grant& grant) {
+  const auto same = [&grant](const v1::Grant& other) { return other.kind() == grant.kind() && other.name() == grant.name(); };
+  const bool dangling = !grant.prefix() && std::any_of(row.dangling_grants().begin(), row.dangling_grants().end(), same);
+  return dangling ? "no such " + AclWord(v1::ResourceKind_Name(grant.kind())) : "";
 }
 
 int ListGrants(Session& session, const std::string& subject) {
@@ -83,12 +126,17 @@ int ListGrants(Session& session, const std::string& subject) {
   if (const client::Error error = CallAllPages(session, SecurityMethod("ListGrants"), request, &all); !error.ok())
     return session.Fail(error);
   if (session.json()) return session.PrintJson(all), kExitOk;
-  Table table({"SUBJECT", "EFFECT", "ACTION", "RESOURCE"});
+  const bool notes =
+      std::any_of(all.subjects().begin(), all.subjects().end(), [](const auto& row) { return !row.dangling_grants().empty(); });
+  std::vector<std::string> header = {"SUBJECT", "EFFECT", "ACTION", "RESOURCE"};
+  if (notes) header.emplace_back("NOTE");
+  Table table(std::move(header));
   for (const v1::SubjectGrants& row : all.subjects()) {
     for (const v1::Grant& grant : row.grants()) {
-      const std::string name = Excerpt(grant.name(), grant.name().size()) + (grant.prefix() ? "*" : "");
-      table.Add({row.subject(), grant.deny() ? "deny" : "allow", AclWord(v1::Action_Name(grant.action())),
-                 AclWord(v1::ResourceKind_Name(grant.kind())) + (name.empty() ? "" : ":" + name)});
+      std::vector<std::string> cells = {row.subject(), grant.deny() ? "deny" : "allow", AclWord(v1::Action_Name(grant.action())),
+                                        AclResource(grant)};
+      if (notes) cells.push_back(AclNote(row, grant));
+      table.Add(std::move(cells));
     }
   }
   table.Print(session.out());
@@ -119,10 +167,9 @@ void AddAclCommands(CLI::App& app, Session& session) {
   auto options = std::make_shared<AclOptions>();
   CLI::App& grant = AddVerb(acl, "grant", "Allow actions on resources, or deny them", session,
                             [&session, options] { return AddGrants(session, *options); });
-  CLI::App& revoke = AddVerb(acl, "revoke", "Take back what acl grant did with the same words", session, [&session, options] {
-    return ChangeGrants(session, *options, "RemoveGrants", v1::RemoveGrantsRequest(), "revoked");
-  });
-  AddVerb(acl, "list", "The grants", session, [&session, options] {
+  CLI::App& revoke = AddVerb(acl, "revoke", "Take back what acl grant did with the same words", session,
+                             [&session, options] { return RemoveGrants(session, *options); });
+  AddVerb(acl, "list", "The grants; marks those whose topic or user does not exist", session, [&session, options] {
     return ListGrants(session, options->subject);
   }).add_option("SUBJECT", options->subject, "Only those that hold for this user or role");
   CLI::App& check = AddVerb(acl, "check", "Whether a user may do something, and why; exit code 6 if not", session,

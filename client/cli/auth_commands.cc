@@ -14,6 +14,7 @@ constexpr Duration kTopicUsageTimeout = std::chrono::seconds(5);
 
 struct AuthOptions {
   bool trial = false;
+  bool force = false;
   std::string token_lifetime;
   std::string audit_retention;
   std::vector<std::string> certificate_rules;
@@ -61,6 +62,7 @@ int SetAuth(Session& session, const AuthOptions& options) {
   for (const std::string& rule : options.certificate_rules) settings.add_certificate_rules(rule);
   if (settings.ByteSizeLong() == 0)
     return session.FailUsage("nothing to change; give --token-lifetime, --audit-retention or --certificate-rule");
+  request.set_force(options.force);
   return TellChange(session, ChangeSecurity(session, "UpdateAuth", request), "changed");
 }
 
@@ -153,6 +155,7 @@ void AddAuthCommands(CLI::App& app, Session& session) {
                  "Where a certificate has the user's name: 'cn:*', 'dns:*.example.org'; replaces all rules")
       ->type_name("RULE")
       ->allow_extra_args(false);
+  set.add_flag("--force", options->force, "Even if the new rules no longer map your own certificate to your user");
 
   CLI::App& audit = AddVerb(app, "audit", "Who changed what, and who was refused", session,
                             [&session, options] { return ShowAudit(session, options->since); });

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "client/cli/exit_codes.h"
 #include "client/cli/session.h"
@@ -23,8 +24,17 @@ client::Error ChangeSecurity(Session& session, const std::string& method, Reques
   v1::UpdateAuthResponse empty;
   return session.Call(SecurityMethod(method), request, &empty);
 }
-// Says `done`, or the error; returns the exit code.
-int TellChange(Session& session, const client::Error& error, const std::string& done);
+// A change whose response has warnings, which are added to `warnings`.
+template <typename Response, typename Request>
+client::Error ChangeSecurity(Session& session, const std::string& method, Request request, std::vector<std::string>* warnings) {
+  request.set_request_id(client::NewRequestId());
+  Response response;
+  client::Error error = session.Call(SecurityMethod(method), request, &response);
+  warnings->insert(warnings->end(), response.warnings().begin(), response.warnings().end());
+  return error;
+}
+// Says `done` and the warnings, or the error; returns the exit code.
+int TellChange(Session& session, const client::Error& error, const std::string& done, const std::vector<std::string>& warnings = {});
 // A verb of `noun` that does `action` once the whole command line is parsed.
 CLI::App& AddVerb(CLI::App& noun, const std::string& name, const std::string& help, Session& session, const std::function<int()>& action);
 

@@ -33,13 +33,17 @@ client::Result<std::string> NewPassword(Session& session, const UserOptions& opt
                        password.empty() ? "no password was typed; without a terminal use --new-password-file" : "the two passwords differ");
 }
 
-client::Error MakeAdministrator(Session& session, const std::string& name) {
+void SayUserWarnings(Session& session, const std::vector<std::string>& warnings) {
+  for (const std::string& warning : warnings) session.Say("warning: " + warning);
+}
+
+client::Error MakeAdministrator(Session& session, const std::string& name, std::vector<std::string>* warnings) {
   v1::AddGrantsRequest request;
   request.set_subject(name);
   v1::Grant& everything = *request.add_grants();
   everything.set_action(v1::ACTION_ADMIN);
   everything.set_kind(v1::RESOURCE_KIND_CLUSTER);
-  return ChangeSecurity(session, "AddGrants", request);
+  return ChangeSecurity<v1::AddGrantsResponse>(session, "AddGrants", request, warnings);
 }
 
 client::Error MakeApiKey(Session& session, const std::string& name, v1::CreateApiKeyResponse* key) {
@@ -65,13 +69,16 @@ int CreateUser(Session& session, const UserOptions& options) {
   request.set_user(options.name);
   request.set_password(*password);
   for (const std::string& role : options.new_roles) request.add_roles(CLI::detail::trim_copy(role));
-  if (const client::Error error = ChangeSecurity(session, "CreateUser", request); !error.ok()) return session.Fail(error);
-  session.Say("created user " + options.name);
-  if (const client::Error error = options.admin ? MakeAdministrator(session, options.name) : client::Error(); !error.ok()) {
-    return session.Fail(error);
+  std::vector<std::string> warnings;
+  client::Error error = ChangeSecurity<v1::CreateUserResponse>(session, "CreateUser", request, &warnings);
+  if (error.ok()) session.Say("created user " + options.name);
+  if (error.ok() && options.admin) error = MakeAdministrator(session, options.name, &warnings);
+  if (!error.ok()) return session.Fail(error);
+  if (options.key) {
+    SayUserWarnings(session, warnings);
+    return AddApiKey(session, options.name);
   }
-  if (options.key) return AddApiKey(session, options.name);
-  return TellChange(session, {}, password->empty() ? "it is known by a certificate with its name" : "it logs in with --user");
+  return TellChange(session, {}, password->empty() ? "it is known by a certificate with its name" : "it logs in with --user", warnings);
 }
 
 int AlterUser(Session& session, const UserOptions& options) {
@@ -84,7 +91,9 @@ int AlterUser(Session& session, const UserOptions& options) {
   if (request.ByteSizeLong() == 0)
     return session.FailUsage("nothing to change; give --password, --no-password, --add-role or --remove-role");
   request.set_user(options.name);
-  return TellChange(session, ChangeSecurity(session, "UpdateUser", request), "changed");
+  std::vector<std::string> warnings;
+  const client::Error error = ChangeSecurity<v1::UpdateUserResponse>(session, "UpdateUser", request, &warnings);
+  return TellChange(session, error, "changed", warnings);
 }
 
 // A password must not leave this machine in plain text, even to be refused.
@@ -98,7 +107,9 @@ int DeleteUser(Session& session, const std::string& name) {
   if (!session.Confirm("This deletes user " + Excerpt(name) + " with its keys and grants, and ends its streams.", name)) return kExitUsage;
   v1::DeleteUserRequest request;
   request.set_user(name);
-  return TellChange(session, ChangeSecurity(session, "DeleteUser", request), "deleted");
+  std::vector<std::string> warnings;
+  const client::Error error = ChangeSecurity<v1::DeleteUserResponse>(session, "DeleteUser", request, &warnings);
+  return TellChange(session, error, "deleted", warnings);
 }
 
 int DeleteApiKey(Session& session, const UserOptions& options) {
@@ -128,10 +139,16 @@ int ListUsers(Session& session) {
 
 }  // namespace
 
-int TellChange(Session& session, const client::Error& error, const std::string& done) {
+int TellChange(Session& session, const client::Error& error, const std::string& done, const std::vector<std::string>& warnings) {
   if (!error.ok()) return session.Fail(error);
-  if (session.json()) session.out() << "{}\n";
-  else session.Say(done);
+  if (session.json()) {
+    v1::AddGrantsResponse response;  // all responses with warnings have this one field
+    response.mutable_warnings()->Assign(warnings.begin(), warnings.end());
+    session.out() << (warnings.empty() ? "{}" : ToJson(response, false)) << "\n";
+    return kExitOk;
+  }
+  session.Say(done);
+  SayUserWarnings(session, warnings);
   return kExitOk;
 }
 
@@ -144,7 +161,8 @@ client::Result<std::string> MakeFirstAdministrator(Session& session) {
   request.set_user("admin");
   v1::CreateApiKeyResponse key;
   client::Error error = ChangeSecurity(session, "CreateUser", request);
-  if (error.ok()) error = MakeAdministrator(session, request.user());
+  std::vector<std::string> warnings;  // a new cluster has no denials to warn of
+  if (error.ok()) error = MakeAdministrator(session, request.user(), &warnings);
   if (error.ok()) error = MakeApiKey(session, request.user(), &key);
   if (!error.ok()) return error;
   return key.key();
