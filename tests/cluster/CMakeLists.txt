@@ -26,6 +26,10 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_cluster_test(cluster_access_test access_test.py cluster)
   flotilla_cluster_test(cluster_access_calls_test access_calls_test.py cluster)
   flotilla_cluster_test(cluster_access_life_test access_life_test.py scenes)
+  flotilla_cluster_test(cluster_access_manual_test access_manual_test.py cluster)
+  flotilla_cluster_test(cluster_access_revoke_test access_revoke_test.py cluster)
+  set_tests_properties(cluster_access_manual_test cluster_access_revoke_test PROPERTIES RESOURCE_LOCK light_cluster
+                                                                                        COST ${FLOTILLA_LIGHT_SCENE_COST})
   foreach(test produce producers consume topics bad_input failures disk life nodes moves recovery metadata_recovery upheaval groups growth
                consumers keys retention tls certificates)
     file(STRINGS ${test}_test.py long_scenes REGEX "@long_scene")
