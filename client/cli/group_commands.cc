@@ -71,17 +71,41 @@ void SayWhatStops(Session& session, const std::string& group, const v1::GroupPar
               "; to see and pass it: flotilla group skip " + group + " " + PlaceText(partition));
 }
 
+// One word, so that the columns stay in place.
+std::string LagText(const v1::GroupPartition& partition) {
+  if (partition.has_lag_records()) return std::to_string(partition.lag_records());
+  return partition.lag_error().reason() == v1::ERROR_REASON_NO_LEADER ? "no-leader" : "unknown";
+}
+
+// A line for each reason, however many partitions it holds for.
+void SayWhyLagIsUnknown(Session& session, const v1::GetGroupResponse& group) {
+  std::map<v1::ErrorReason, std::vector<const v1::GroupPartition*>> by_reason;
+  for (const v1::GroupPartition& partition : group.partitions()) {
+    if (!partition.has_lag_records()) by_reason[partition.lag_error().reason()].push_back(&partition);
+  }
+  for (const auto& [reason, partitions] : by_reason) {
+    const v1::GroupPartition& first = *partitions.front();
+    std::string text = "the lag of " + PlaceText(first);
+    if (partitions.size() > 1) text += " and " + std::to_string(partitions.size() - 1) + " more partitions";
+    text += " is unknown: ";
+    // Older nodes give no reason.
+    text += first.has_lag_error() ? first.lag_error().message() : "no leader answered";
+    if (reason == v1::ERROR_REASON_NO_LEADER) text += "; see flotilla cluster health";
+    session.Say(text);
+  }
+}
+
 void PrintPartitions(Session& session, const v1::GetGroupResponse& group) {
   std::map<std::string, std::string> names;
   for (const v1::GroupMember& member : group.members()) names[member.member()] = NameOf(member);
   Table table({"PARTITION", "OFFSET", "LAG", "BEHIND", "MEMBER", "STANDSTILL"});
   for (const v1::GroupPartition& partition : group.partitions()) {
-    table.Add({PlaceText(partition), partition.has_offset() ? std::to_string(partition.offset()) : "",
-               partition.has_lag_records() ? std::to_string(partition.lag_records()) : "",
+    table.Add({PlaceText(partition), partition.has_offset() ? std::to_string(partition.offset()) : "", LagText(partition),
                partition.has_lag_ms() ? SpanText(partition.lag_ms()) : "", names[partition.member()],
                partition.standstill_ms() == 0 ? "" : SpanText(partition.standstill_ms())});
   }
   table.Print(session.out());
+  SayWhyLagIsUnknown(session, group);
   for (const v1::GroupPartition& partition : group.partitions()) SayWhatStops(session, group.group(), partition);
 }
 
@@ -114,7 +138,7 @@ void PrintLag(Session& session, const v1::GetGroupResponse& group) {
     unknown += partition.has_lag_records() ? 0 : 1;
   }
   session.Say("records that wait: " + std::to_string(records) + (records == 0 ? "" : ", the oldest for " + SpanText(oldest_ms)));
-  if (unknown != 0) session.Say("partitions that are not counted, because no leader answered: " + std::to_string(unknown));
+  if (unknown != 0) session.Say("partitions that are not counted, because their lag is unknown: " + std::to_string(unknown));
 }
 
 int ShowGroup(Session& session, const GroupOptions& options, void (*print)(Session&, const v1::GetGroupResponse&)) {

@@ -10,6 +10,7 @@
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
+#include "server/errors/error_codec.h"
 #include "server/metadata/topics.h"
 #include "server/security/permission.h"
 
@@ -480,7 +481,10 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
     row.set_lost_deliveries(static_cast<int32_t>(place.lost_deliveries));
     row.set_not_receivable_bytes(static_cast<int64_t>(place.not_receivable_bytes));
     ++held[place.holder];
-    if (request.with_lag()) {
+    if (!request.with_lag()) continue;
+    if (const Status led = CheckHasLeader(member_, partition); !led.ok()) {
+      *row.mutable_lag_error() = ToError(led);
+    } else {
       places.push_back({.partition = partition,
                         .start = place.next ? partition::StartPosition(*place.next) : partition::StartPosition(partition::Earliest{})});
     }
@@ -511,7 +515,10 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
         const auto at = found.find({.topic = *topic, .partition = static_cast<uint32_t>(row.partition())});
         if (at == found.end()) continue;
         const partition::FetchResult& read = at->second.result;
-        if (!at->second.status.ok()) continue;
+        if (!at->second.status.ok()) {
+          *row.mutable_lag_error() = ToError(at->second.status);
+          continue;
+        }
         const Offset place{static_cast<uint64_t>(row.offset())};
         row.set_lag_records(static_cast<int64_t>(RecordsWaiting(place, read.log_start_offset, read.high_watermark)));
         if (row.lag_records() == 0) {

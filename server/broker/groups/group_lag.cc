@@ -19,6 +19,14 @@ constexpr int kRoundsMax = 3;
 
 }  // namespace
 
+Status CheckHasLeader(const MemberContext& member, const coordinator::PartitionId& partition) {
+  const metadata::PartitionKey key{.topic = partition.topic, .partition = partition.partition};
+  const Result<GroupId> group = GroupOf(member.image(), key);
+  if (!group.ok()) return group.status();
+  const Leader leader = member.leaders.Of(*group);
+  return leader.node.value() != 0 ? Status() : LeaderIsElsewhere(member.image(), key, leader);
+}
+
 void GroupLagWatch::Tick() {
   if (!questions_.empty()) return AskSome();
   if (!waiting_.empty()) return;
@@ -116,6 +124,7 @@ void GroupLagWatch::AskSome() {
   for (size_t i = 0; i < kQuestionsPerTick && !questions_.empty(); ++i) {
     const Question question = questions_.back();
     questions_.pop_back();
+    if (!CheckHasLeader(member_, question.partition).ok()) continue;
     const uint64_t token = next_token_++;
     waiting_.emplace(token, question);
     ReadCall call{.partition = {.topic = question.partition.topic, .partition = question.partition.partition},

@@ -29,6 +29,9 @@ inline uint64_t RecordsWaiting(Offset place, Offset log_start, Offset end) {
   return next < end ? end - next : 0;
 }
 
+// NO_LEADER if this node knows of no leader of the partition. A read of its offsets would then only wait for its timeout.
+Status CheckHasLeader(const MemberContext& member, const coordinator::PartitionId& partition);
+
 // A group in a partition.
 struct GroupLag {
   std::string group;
