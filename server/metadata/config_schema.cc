@@ -238,7 +238,9 @@ Status CheckConfig(ConfigScope scope, std::string_view name, std::string_view va
   FLOTILLA_RETURN_IF_ERROR(CheckConfigName(scope, name));
   const ConfigKey& key = *FindConfigKey(scope, name);
   if (Accepts(key, value)) return {};
-  return Status(Reason::kInvalidArgument, "setting " + std::string(name) + " cannot be " + Quoted(value) + "; it takes " + key.Range())
+  const bool misspelled = key.type == ConfigType::kInteger && !ParseInteger(value);
+  return Status(Reason::kInvalidArgument, "setting " + std::string(name) + " cannot be " + Quoted(value) + "; it takes " + key.Range() +
+                                              (misspelled ? ", as a whole number in decimal digits without leading zeros" : ""))
       .With("field", std::string(name))
       .With("range", key.Range());
 }

@@ -58,12 +58,12 @@ struct NewPartitions {
 
 Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, bool shelved) {
   const uint64_t replicas = uint64_t{wanted.count} * wanted.replication_factor;
-  return Status(Reason::kLimitExceeded, std::to_string(wanted.count) + " partitions with " + std::to_string(wanted.replication_factor) +
-                                            " replicas each do not fit on " + std::to_string(living) +
-                                            " living nodes, which have room for " + std::to_string(placed) +
-                                            " of them; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
-                                            " replicas. Add nodes, or ask for fewer" +
-                                            (shelved ? "; deleted topics have room, too, until `flotilla topic delete TOPIC --now`" : ""))
+  return Status(Reason::kLimitExceeded,
+                std::to_string(wanted.count) + " partitions with " + std::to_string(wanted.replication_factor) +
+                    " replicas each do not fit on " + std::to_string(living) + " living nodes, which have room for " +
+                    std::to_string(placed) + " of them; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
+                    " replicas. Add nodes, or ask for fewer" +
+                    (shelved ? "; deleted topics have room, too, until `flotilla topic delete TOPIC --deleted`" : ""))
       .With("field", "partition_count")
       .With("limit", placed)
       .With("value", wanted.count)

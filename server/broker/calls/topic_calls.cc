@@ -70,6 +70,13 @@ metadata::RequestTag TagOf(const Message& request) {
   return {.request_id = request.request_id(), .validate_only = request.validate_only()};
 }
 
+// The metadata after an accepted change; with validate_only, as it would be.
+template <typename Change>
+Result<metadata::Shared<metadata::Image>> ImageForAnswer(const Change& change, const MemberContext& member) {
+  if (!change.tag.validate_only) return member.metadata.image();
+  return ImageAfter(change, member.image(), member.time.clock().WallMillis());
+}
+
 }  // namespace
 
 TopicCalls::TopicCalls(const MemberContext& member, Decisions& decisions) : member_(member), decisions_(decisions) {
@@ -204,15 +211,17 @@ void TopicCalls::Delete(uint64_t id, const v1::DeleteTopicRequest& request) {
     *response.mutable_topic() = DescribeTopic(*topic, member_.leaders);
     response.mutable_topic()->set_state(v1::TOPIC_STATE_DELETING);
   }
-  decisions_.Submit(metadata::DeleteTopic{.topic = *selector, .tag = TagOf(request), .now = request.now()},
-                    [this, id, response](const metadata::Answer& answer) mutable {
-                      if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-                      // Its records are kept for a while.
-                      const metadata::Topic* kept = member_.image().FindTopic(answer.outcome.topic);
-                      if (kept != nullptr && kept->shelved) *response.mutable_topic() = DescribeTopic(*kept, member_.leaders);
-                      response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
-                      member_.board.Answer(id, response, answer.version);
-                    });
+  const metadata::DeleteTopic deletion{.topic = *selector, .tag = TagOf(request), .now = request.now()};
+  decisions_.Submit(deletion, [this, id, deletion, response](const metadata::Answer& answer) mutable {
+    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+    const Result<metadata::Shared<metadata::Image>> after = ImageForAnswer(deletion, member_);
+    if (!after.ok()) return member_.board.Fail(id, after.status());
+    // Its records are kept for a while.
+    const metadata::Topic* kept = (*after)->FindTopic(answer.outcome.topic);
+    if (kept != nullptr && kept->shelved) *response.mutable_topic() = DescribeTopic(*kept, member_.leaders);
+    response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
+    member_.board.Answer(id, response, answer.version);
+  });
 }
 
 void TopicCalls::Undelete(uint64_t id, const v1::UndeleteTopicRequest& request) {
@@ -249,13 +258,15 @@ void TopicCalls::UpdateConfig(uint64_t id, const v1::UpdateConfigRequest& reques
   if (const Result<const metadata::Topic*> topic = FindTopic(request.resource().topic(), member_.image()); topic.ok()) {
     consequences = metadata::CleanupConsequences(change.set, change.reset, **topic, member_.image());
   }
-  decisions_.Submit(change, [this, id, resource = request.resource(), consequences](const metadata::Answer& answer) {
+  decisions_.Submit(change, [this, id, change, resource = request.resource(), consequences](const metadata::Answer& answer) {
     if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-    AnswerConfig(id, resource, answer.version, consequences);
+    const Result<metadata::Shared<metadata::Image>> after = ImageForAnswer(change, member_);
+    if (!after.ok()) return member_.board.Fail(id, after.status());
+    AnswerConfig(id, resource, **after, answer.version, consequences);
   });
 }
 
-void TopicCalls::AnswerConfig(uint64_t id, const v1::ConfigResource& resource, LogIndex version,
+void TopicCalls::AnswerConfig(uint64_t id, const v1::ConfigResource& resource, const metadata::Image& after, LogIndex version,
                               const std::vector<std::string>& consequences) {
   v1::UpdateConfigResponse response;
   response.mutable_consequences()->Add(consequences.begin(), consequences.end());
@@ -266,7 +277,8 @@ void TopicCalls::AnswerConfig(uint64_t id, const v1::ConfigResource& resource, L
     if (!found.ok()) return member_.board.Fail(id, found.status());
     topic = *found;
   }
-  AddEntries(image, topic, response.mutable_entries());
+  AddEntries(after, topic == nullptr ? nullptr : after.FindTopic(topic->id), response.mutable_entries());
+  // The current version also with validate_only: it is the expected_version of the real change.
   response.set_version(static_cast<int64_t>(topic == nullptr ? image.cluster_config_version : topic->config_version));
   response.set_metadata_version(static_cast<int64_t>(version.value()));
   member_.board.Answer(id, response, version);

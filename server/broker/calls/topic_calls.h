@@ -42,7 +42,8 @@ class TopicCalls final : public CallService {
   Result<v1::Topic> Preview(const metadata::Request& request, const Uuid& topic) const;
   void Grow(uint64_t id, const metadata::Answer& answer, bool created);
   bool AnswerIfGrown(uint64_t id, const Growing& growing);
-  void AnswerConfig(uint64_t id, const v1::ConfigResource& resource, LogIndex version, const std::vector<std::string>& consequences);
+  void AnswerConfig(uint64_t id, const v1::ConfigResource& resource, const metadata::Image& after, LogIndex version,
+                    const std::vector<std::string>& consequences);
   Result<std::optional<metadata::TopicSelector>> ResourceOf(const v1::ConfigResource& resource) const;
 
   const MemberContext member_;
