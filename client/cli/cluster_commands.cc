@@ -63,7 +63,7 @@ int Init(Session& session, const v1::InitClusterRequest& request) {
     session.Say("all seeds answer, and none is in a cluster");
   } else {
     session.Say(response.already_initialized() ? "the cluster existed already" : "the cluster is founded");
-    session.out() << response.cluster_id() << "\n";
+    session.out() << response.cluster_id() << std::endl;
   }
   if (response.nodes_size() > 0) PrintNodes(session, response.nodes());
   if (key.empty()) return kExitOk;

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <filesystem>
+#include <optional>
 
 namespace flotilla::cli {
 namespace {
@@ -16,6 +18,18 @@ constexpr int kLookForInterruptMs = 100;
 
 int OpenToRead(const std::string& path) {
   return ::open(path.c_str(), O_RDONLY | O_CLOEXEC);  // NOLINT(cppcoreguidelines-pro-type-vararg): that is how it is declared
+}
+
+// The file that `path` leads to, which need not exist. Absent: the links form a loop.
+std::optional<std::string> FollowSymlinks(std::filesystem::path path) {
+  constexpr int kLinksMax = 40;  // as in Linux
+  for (int links = 0; links <= kLinksMax; ++links) {
+    std::error_code no_link;
+    const std::filesystem::path target = std::filesystem::read_symlink(path, no_link);
+    if (no_link) return path.string();
+    path = path.parent_path() / target;
+  }
+  return std::nullopt;
 }
 
 }  // namespace
@@ -95,14 +109,16 @@ int OutputFile::sync() {
 }
 
 int ReplaceFile(const std::string& path, const std::string& text, mode_t mode) {
-  const std::string fresh = path + ".new";
+  const std::optional<std::string> target = FollowSymlinks(path);
+  if (!target) return ELOOP;
+  const std::string fresh = *target + ".new";
   ::unlink(fresh.c_str());
   const int file = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
   if (file < 0) return errno;
   ::fchmod(file, mode);
   errno = ENOSPC;  // what a short write means
   const bool replaced = ::write(file, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(file) == 0 &&
-                        ::rename(fresh.c_str(), path.c_str()) == 0;
+                        ::rename(fresh.c_str(), target->c_str()) == 0;
   const int error = replaced ? 0 : errno;
   ::close(file);
   if (!replaced) ::unlink(fresh.c_str());

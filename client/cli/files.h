@@ -60,7 +60,8 @@ class OutputFile final : public std::streambuf {
   int error_ = 0;
 };
 
-// Whole or not at all. Who may read the file is settled before anything is in it. Returns errno, or 0.
+// Whole or not at all. Who may read the file is settled before anything is in it. A symbolic link stays, and its target is
+// replaced. Returns errno, or 0.
 int ReplaceFile(const std::string& path, const std::string& text, mode_t mode);
 
 // Makes runs of this program take turns that read a file of the folder, change it and write it. Does nothing if there is no such folder.

@@ -78,16 +78,31 @@ int ListProfiles(Session& session) {
   if (!profiles.ok()) return session.Fail(profiles.error());
   nlohmann::ordered_json all = nlohmann::ordered_json::array();
   Table table({"NAME", "IN-USE", "BROKERS", "IDENTITY", "CA"});
+  const ProfileInUse used = FindProfileInUse(*profiles);
   for (const auto& [name, profile] : profiles->by_name) {
-    const bool in_use = name == profiles->current;
+    const bool in_use = name == used.name;
+    const bool overridden = !in_use && used.overrides.contains(name);
+    const std::vector<std::string> overrides = used.overrides.contains(name) ? used.overrides.at(name) : std::vector<std::string>();
     const std::string identity = IdentityOfProfile(profile);
     std::string brokers;
     for (const std::string& broker : profile.brokers) brokers += (brokers.empty() ? "" : ",") + broker;
-    table.Add({name, in_use ? "yes" : "", brokers, identity, profile.tls.ca_file});
-    all.push_back({{"name", name}, {"in_use", in_use}, {"brokers", profile.brokers}, {"identity", identity}, {"ca", profile.tls.ca_file}});
+    table.Add({name, in_use ? "yes" : overridden ? "overridden" : "", brokers, identity, profile.tls.ca_file});
+    all.push_back({{"name", name},
+                   {"in_use", in_use},
+                   {"brokers", profile.brokers},
+                   {"identity", identity},
+                   {"ca", profile.tls.ca_file},
+                   {"overridden_by", overrides}});
   }
-  if (session.json()) session.out() << all.dump(2) << std::endl;
-  else table.Print(session.out());
+  if (session.json()) {
+    session.out() << all.dump(2) << std::endl;
+    return kExitOk;
+  }
+  table.Print(session.out());
+  for (const auto& [name, overrides] : used.overrides) {
+    session.Say("the environment overrides " + std::string(name == used.name ? "parts of " : "") + "profile " + name + ": " +
+                CLI::detail::join(overrides, ", "));
+  }
   return kExitOk;
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
@@ -120,6 +121,28 @@ client::Error SaveProfiles(const std::string& directory, const Profiles& profile
   }
   const int error = ReplaceFile(ProfilesPath(directory), text, 0600);
   return error == 0 ? client::Error() : ProfilesTrouble(ProfilesPath(directory) + " cannot be written: " + std::strerror(error));
+}
+
+ProfileInUse FindProfileInUse(const Profiles& profiles) {
+  const auto value_of = [](const char* variable) {
+    const char* value = std::getenv(variable);
+    return std::string(value == nullptr ? "" : value);
+  };
+  const std::string named = value_of("FLOTILLA_PROFILE");
+  ProfileInUse in_use{.name = named.empty() ? profiles.current : named, .overrides = {}};
+  if (!profiles.current.empty() && in_use.name != profiles.current) in_use.overrides[profiles.current] = {"FLOTILLA_PROFILE"};
+  const auto profile = profiles.by_name.find(in_use.name);
+  if (profile == profiles.by_name.end()) return {.name = "", .overrides = in_use.overrides};
+  const std::string brokers = value_of("FLOTILLA_BROKERS");
+  if (named.empty() && !brokers.empty() && !IsProfileFor(profile->second, {brokers})) {
+    in_use.overrides[in_use.name] = {"FLOTILLA_BROKERS"};
+    return {.name = "", .overrides = in_use.overrides};
+  }
+  for (const char* variable : {"FLOTILLA_BROKERS", "FLOTILLA_CA", "FLOTILLA_CERT", "FLOTILLA_KEY", "FLOTILLA_TLS_NAME", "FLOTILLA_API_KEY",
+                               "FLOTILLA_USER", "FLOTILLA_PASSWORD"}) {
+    if (!value_of(variable).empty()) in_use.overrides[in_use.name].emplace_back(variable);
+  }
+  return in_use;
 }
 
 client::Error ReadSecrets(Session& session) {

@@ -33,6 +33,14 @@ struct Profiles {
 client::Result<Profiles> LoadProfiles(const std::string& directory);
 client::Error SaveProfiles(const std::string& directory, const Profiles& profiles);
 
+// Which profile a command without options uses in this environment.
+struct ProfileInUse {
+  std::string name;  // "": none
+  // By profile: the environment variables that replace the profile of `profile use`, or values of the profile in use.
+  std::map<std::string, std::vector<std::string>> overrides;
+};
+ProfileInUse FindProfileInUse(const Profiles& profiles);
+
 // Puts the secrets that options name by their files into the options.
 client::Error ReadSecrets(Session& session);
 // Before a command talks to a cluster: reads the secrets, takes from the profile what was not given, and asks for a missing password.

@@ -33,6 +33,7 @@ void Table::Print(std::ostream& out) const {
     }
     out << "\n";
   }
+  out.flush();  // or a message on the standard error would overtake the table
 }
 
 }  // namespace flotilla::cli

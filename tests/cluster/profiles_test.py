@@ -12,7 +12,7 @@ import unittest
 import grpc
 
 from calls import TIMEOUT_S, Client
-from flotilla.v1 import errors_pb2, security_pb2
+from flotilla.v1 import cluster_pb2, errors_pb2, security_pb2
 from nodes import cli, wait_until
 from tls_test import Certificates
 
@@ -20,11 +20,12 @@ PASSWORD = " größer als 1 "
 
 
 class NotingBroker(grpc.GenericRpcHandler):
-    """Gives the tokens t1, t2, ... and answers every other call with an empty message."""
+    """Gives the tokens t1, t2, ... and answers every other call with its message in `answers`, or an empty one."""
 
     def __init__(self, certificates):
         self.logins, self.secrets, self.refused = [], [], set()
         self.lifetime_ms = 60_000
+        self.answers = {}
         pair = tuple(certificates.path(file).read_bytes() for file in ("n1.key", "n1.crt"))
         self.server = grpc.server(concurrent.futures.ThreadPoolExecutor(4), handlers=[self])
         self.address = f"127.0.0.1:{self.server.add_secure_port('127.0.0.1:0', grpc.ssl_server_credentials([pair]))}"
@@ -32,6 +33,8 @@ class NotingBroker(grpc.GenericRpcHandler):
         self.server.start()
 
     def service(self, call):
+        if answer := self.answers.get(call.method.rpartition("/")[2]):
+            return grpc.unary_unary_rpc_method_handler(lambda *_: answer.SerializeToString())
         return grpc.unary_unary_rpc_method_handler(self._login if call.method.endswith("/Login") else self._answer)
 
     def _login(self, request, context):
@@ -106,6 +109,13 @@ class IdentityTest(Scene):
             self.assertIn(why, self.flotilla(f"topic list {words}", status=2, **variables))
         self.assertEqual((self.broker.secrets, self.broker.logins), ([], []))
 
+    def test_the_first_key_follows_the_sentence_about_it(self):
+        self.broker.answers = {
+            "InitCluster": cluster_pb2.InitClusterResponse(cluster_id="the-id"),
+            "CreateApiKey": security_pb2.CreateApiKeyResponse(key="the-key"),
+        }
+        self.assertRegex(self.flotilla(f"cluster init {self.there}"), r"the-id\n\nthe API key .* is shown this once.*\nthe-key\n")
+
     def test_a_wrong_password_is_tried_once(self):
         self.assertIn("wrong password", self.flotilla(f"topic list {self.there}", status=6, USER="ann", PASSWORD="no"))
         self.assertEqual((len(self.broker.logins), self.broker.secrets), (1, []))
@@ -168,6 +178,26 @@ class ProfileTest(Scene):
     def test_the_environment_counts_first_unless_a_profile_is_typed(self):
         self.assertEqual(self.secret_of(API_KEY="other"), "Bearer other")
         self.assertEqual(self.secret_of("--profile prod", API_KEY="other", BROKERS=self.broker.plain_address), "Bearer hidden")
+
+    def test_the_list_shows_what_the_environment_overrides(self):
+        self.flotilla(f"profile add test {self.there}")
+
+        def listed(**variables):
+            return [(one["in_use"], one["overridden_by"]) for one in json.loads(self.flotilla("profile list -o json", **variables))]
+
+        self.assertEqual(listed(), [(True, []), (False, [])])
+        self.assertEqual(listed(PROFILE="test"), [(False, ["FLOTILLA_PROFILE"]), (True, [])])
+        self.assertEqual(listed(PROFILE="none"), [(False, ["FLOTILLA_PROFILE"]), (False, [])])
+        self.assertEqual(listed(BROKERS=self.broker.plain_address), [(False, ["FLOTILLA_BROKERS"]), (False, [])])
+        self.assertEqual(listed(API_KEY="other"), [(True, ["FLOTILLA_API_KEY"]), (False, [])])
+        self.assertRegex(self.flotilla("profile list", PROFILE="test"), r"(?s)prod +overridden.*overrides profile prod: FLOTILLA_PROFILE")
+
+    def test_saving_keeps_a_symbolic_link(self):
+        target = self.file.rename(self.home / "dotfile.json")
+        self.file.symlink_to("../../dotfile.json")
+        self.flotilla(f"profile add test {self.there}")
+        self.assertTrue(self.file.is_symlink())
+        self.assertEqual((list(json.loads(target.read_text())["profiles"]), target.stat().st_mode & 0o777), (["prod", "test"], 0o600))
 
     def test_mistakes_are_named(self):
         self.assertIn("use one of: prod", self.flotilla("profile use prd", status=4))
