@@ -31,6 +31,7 @@ flotilla_library(
           move_commands.cc
           node_commands.cc
           node_text.cc
+          option_rules.cc
           partition_commands.cc
           perf.cc
           perf_commands.cc
@@ -45,6 +46,7 @@ flotilla_library(
           quota_commands.cc
           record_text.cc
           reflection.cc
+          retention_preview.cc
           retention_text.cc
           secrets.cc
           session.cc
@@ -52,6 +54,7 @@ flotilla_library(
           text.cc
           text_input.cc
           topic_commands.cc
+          topic_delete_command.cc
           unsafe_recover_command.cc
           upgrade_command.cc
           user_commands.cc

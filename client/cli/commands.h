@@ -1,5 +1,5 @@
-// The commands, a function for each noun; some verbs of cluster, partition and group have files of their own. Each adds its part to the
-// command line; the callback of a chosen command sets Session::action, which is run once all of the line is parsed.
+// The commands, a function for each noun; some verbs of cluster, topic, partition and group have files of their own. Each adds its part
+// to the command line; the callback of a chosen command sets Session::action, which is run once all of the line is parsed.
 #pragma once
 
 namespace CLI {
@@ -17,6 +17,7 @@ void AddBalanceCommand(CLI::App& cluster, Session& session);
 void AddConfigCommand(CLI::App& cluster, Session& session);
 void AddNodeCommands(CLI::App& app, Session& session);
 void AddTopicCommands(CLI::App& app, Session& session);
+void AddTopicDeleteCommand(CLI::App& topic, Session& session);
 void AddPartitionCommands(CLI::App& app, Session& session);
 void AddMoveCommands(CLI::App& partition, Session& session);
 void AddUnsafeRecoverCommand(CLI::App& partition, Session& session);

@@ -1,9 +1,8 @@
 #include "client/cli/config_text.h"
 
-#include <algorithm>
-
 #include "client/cli/admin_text.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/retention_preview.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/table.h"
 
@@ -12,22 +11,29 @@ namespace {
 
 constexpr const char* kUpdateConfig = "/flotilla.v1.AdminService/UpdateConfig";
 
-bool TouchesCleanup(const v1::UpdateConfigRequest& request) {
-  return request.set_values().contains("cleanup") || std::count(request.unset_names().begin(), request.unset_names().end(), "cleanup") != 0;
-}
-
-// Says what it does when a topic begins or ceases to keep keys, and asks. kExitOk: go on.
-int AgreeToCleanup(Session& session, v1::UpdateConfigRequest request) {
+// Says what a change of retention or cleanup does to the records, and asks where that is due. kExitOk: go on.
+int ConfirmConfigChange(Session& session, v1::UpdateConfigRequest request, std::vector<std::string>* deletions) {
   const bool dry_run = request.validate_only();
   request.set_validate_only(true);
-  v1::UpdateConfigResponse response;
-  if (const client::Error error = session.Call(kUpdateConfig, request, &response); !error.ok()) return session.Fail(error);
-  if (!session.json()) {
-    for (const std::string& sentence : response.consequences()) session.Say(sentence);
+  v1::UpdateConfigResponse preview;
+  if (const client::Error error = session.Call(kUpdateConfig, request, &preview); !error.ok()) return session.Fail(error);
+  *deletions = PreviewDeletions(session, request, preview);
+  if (session.interrupted()) return kExitInterrupted;
+  std::vector<std::string> sentences(preview.consequences().begin(), preview.consequences().end());
+  sentences.insert(sentences.end(), deletions->begin(), deletions->end());
+
+  // Starting or ending compaction always needs a confirmation. Lower retention needs one only where a person sees the question.
+  const bool interactive = session.in_is_terminal() && session.err_is_terminal();
+  const bool confirms = !dry_run && !session.options.yes && (!preview.consequences().empty() || (interactive && !deletions->empty()));
+  std::string question;
+  for (const std::string& sentence : sentences) {
+    if (confirms && session.in_is_terminal()) question += sentence + "\n";
+    else if (!session.json()) session.Say(sentence);
   }
-  if (dry_run || response.consequences().empty()) return kExitOk;
+  if (!confirms) return kExitOk;
   const std::string& topic = request.resource().topic().name();
-  return session.Confirm("changes which records topic " + topic + " keeps", topic) ? kExitOk : kExitUsage;
+  question += topic.empty() ? "changes which records these topics keep" : "changes which records topic " + topic + " keeps";
+  return session.Confirm(question, topic.empty() ? "delete" : topic) ? kExitOk : kExitUsage;
 }
 
 }  // namespace
@@ -67,13 +73,17 @@ int AlterConfig(Session& session, const v1::ConfigResource& resource, const Conf
     return session.FailUsage("nothing to change; give --set NAME=VALUE or --unset NAME");
   }
   request.set_validate_only(change.dry_run);
-  if (const int code = TouchesCleanup(request) ? AgreeToCleanup(session, request) : kExitOk; code != kExitOk) return code;
+  std::vector<std::string> deletions;
+  if (MayDeleteRecords(request)) {
+    if (const int code = ConfirmConfigChange(session, request, &deletions); code != kExitOk) return code;
+  }
   request.set_request_id(client::NewRequestId());
   v1::UpdateConfigResponse response;
   const client::Error error = session.Call(kUpdateConfig, request, &response);
   if (!error.ok()) return session.Fail(error);
+  for (const std::string& sentence : deletions) response.add_consequences(sentence);
   if (session.json()) return session.PrintJson(response), kExitOk;
-  session.Say(change.dry_run ? "would be changed" : "changed");
+  session.Say(change.dry_run ? "nothing was changed; these would be the settings" : "changed");
   PrintConfig(session, response.entries());
   return kExitOk;
 }

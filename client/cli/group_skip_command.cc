@@ -135,6 +135,7 @@ int SkipRecord(Session& session, const SkipOptions& options) {
     const client::Result<int64_t> now = PlaceOf(session, options, *partition);
     if (now.ok() && *now > offset) {
       session.Say("group " + options.group + " has dealt with it meanwhile, and is at offset " + std::to_string(*now));
+      if (session.json()) session.PrintJson(v1::ResetOffsetsResponse());
       return kExitOk;
     }
   }

@@ -146,8 +146,13 @@ int KvWatch(Session& session, const KvLine& line) {
     if (news->compacted()) session.Say("some changes are not kept any more; the present state follows");
     if (news->starts_over()) session.out() << (session.json() ? R"({"event":"reset"})" : "reset") << "\n";
     for (const v1::KeyValue& entry : news->state()) PrintKvEvent(session, "state", entry);
-    for (auto change = news->changes().begin(); change != news->changes().end() && left > 0; ++change, --left) {
-      PrintKvEvent(session, change->deleted() ? "delete" : "put", *change);
+    // The changes of one revision come in one message. All are printed, so that resuming at the next revision skips none.
+    int64_t revision = 0;
+    for (const v1::KeyValue& change : news->changes()) {
+      if (left == 0 && change.revision() != revision) break;
+      PrintKvEvent(session, change.deleted() ? "delete" : "put", change);
+      revision = change.revision();
+      if (left > 0) --left;
     }
   }
   return kExitOk;
@@ -162,9 +167,7 @@ KvLine& BindKvLine(CLI::App& command, Session& session, const std::string& argum
 }
 
 void AddKvConditions(CLI::App& command, KvLine& line) {
-  // An empty text, as of a shell variable that is not set, would be read as no condition.
-  command.add_option("--if-revision", line.if_revision, "Only if this is the revision of its last change")
-      ->check([](const std::string& text) { return text.empty() ? "the revision is empty" : ""; });
+  command.add_option("--if-revision", line.if_revision, "Only if this is the revision of its last change");
   AddFenceFlag(command, line.fence);
 }
 
@@ -201,7 +204,7 @@ void AddKvCommands(CLI::App& app, Session& session) {
   watch.add_flag("--exact", watching.exact, "Only the key of this very name");
   watch.add_option("--from-revision", watching.from_revision, "The first revision to print; default: from now on");
   watch.add_flag("--state", watching.with_state, "Begin with the keys as they are")->excludes("--from-revision");
-  watch.add_option("-n,--count", watching.count, "End after so many changes");
+  watch.add_option("-n,--count", watching.count, "End after so many changes and the rest of the last one's revision");
 }
 
 }  // namespace flotilla::cli

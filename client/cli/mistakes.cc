@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
+#include "client/cli/option_rules.h"
 #include "client/cpp/producer.h"
 
 namespace flotilla::cli {
@@ -107,7 +108,7 @@ std::string ExplainMistake(const CLI::App& app, const std::vector<std::string>& 
     if (!command->get_name().empty()) whole_name += " " + command->get_name();
   }
   const std::vector<std::string> commands = CommandsOf(*command);
-  const std::vector<std::string> unexpected = app.remaining(/*recurse=*/true);
+  const std::vector<std::string> unexpected = UnexpectedArguments(app);
   const bool misses_something = dynamic_cast<const CLI::RequiredError*>(&error) != nullptr;
   const bool is_about_them = misses_something || dynamic_cast<const CLI::ExtrasError*>(&error) != nullptr;
   if (unexpected.empty() && misses_something && !commands.empty()) {

@@ -173,8 +173,12 @@ int WatchAll(Session& session, const MoveOptions& options) {
 }
 
 int List(Session& session, const MoveOptions& options) {
-  if (options.watch) return WatchAll(session, options);
   v1::ListMovesResponse response;
+  if (options.watch) {
+    const int code = WatchAll(session, options);
+    if (code == kExitOk && session.json()) session.PrintJson(response);
+    return code;
+  }
   if (client::Error error = ListAll(session, options.node, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   std::vector<const v1::Move*> moves;

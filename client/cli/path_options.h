@@ -17,7 +17,7 @@ inline std::string CoordinationMethod(const char* name) { return std::string("/f
 
 // A path, whose first "/" may be left out.
 inline CLI::Option* AddPathArgument(CLI::App& command, const std::string& name, std::string& path, const std::string& help) {
-  return command.add_option(name, path, help)->check(WrongUtf8)->transform(client::AsPath);
+  return command.add_option(name, path, help)->transform(client::AsPath);
 }
 
 inline void AddFenceFlag(CLI::App& command, std::optional<client::Fence>& fence) {

@@ -1,4 +1,5 @@
 #include <CLI/CLI.hpp>
+#include <cstdlib>
 
 #include "client/cli/commands.h"
 #include "client/cli/mistakes.h"
@@ -16,7 +17,8 @@ void AddPerfCommands(CLI::App& app, Session& session) {
     command.add_option("-n,--count", options->count, "End after so many records");
     command.add_option("--seconds", options->seconds, "End after so many seconds; default: 10, if no count is given");
     if (run != PerfConsume) {
-      command.add_option("--rate", options->rate, "Records per second, whatever the broker does (open loop); default: as fast as goes");
+      command.add_option("--rate", options->rate, "Records per second, whatever the broker does (open loop); default: as fast as goes")
+          ->check([](const std::string& text) { return std::strtod(text.c_str(), nullptr) > 0 ? "" : "the rate must be above 0"; });
       command.add_option("--size", options->record_bytes, "Bytes of a record's value")->check(CLI::Range(8, 8'000'000));
       command.add_option("--key-size", options->key_bytes, "Bytes of a key that is different each time; 0: no keys")
           ->check(CLI::Range(0, 1024));

@@ -2,13 +2,16 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <iostream>
 #include <sstream>
+#include <string_view>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/mistakes.h"
+#include "client/cli/option_rules.h"
 #include "client/cli/profiles.h"
 #include "client/cli/text.h"
 
@@ -102,22 +105,28 @@ void FindOutputFormat(const std::vector<std::string>& arguments, GlobalOptions& 
   }
 }
 
+// These print any number of lines, none included, or leave the standard output to a child process.
+constexpr std::array<std::string_view, 8> kStreamingCommands = {"audit",    "call",     "consume", "elect",
+                                                                "kv watch", "lock run", "produce", "scan"};
+
+// With -o json every other command that succeeds prints a JSON document, also when there was nothing to do.
+int RunAction(const CLI::App& app, Session& session) {
+  if (!session.action) return kExitUsage;
+  const int code = session.action();
+  const bool streams = std::count(kStreamingCommands.begin(), kStreamingCommands.end(), ParsedCommand(app)) != 0;
+  if (code == kExitOk && session.json() && !streams && !session.out_used()) session.out() << "{}\n";
+  return code;
+}
+
 int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& surroundings, Session& session) {
   CLI::App app("Administers a Flotilla cluster, writes to it and reads from it.", "flotilla");
-  app.require_subcommand(1);
-  app.fallthrough();  // global options may stand anywhere
-  app.get_formatter()->column_width(34);
-  app.set_version_flag("--version", "flotilla " FLOTILLA_VERSION, "The version of this program");
-  AddGlobalOptions(app, session.options);
+  DeclareCommandLine(app, session);
   const bool heeds_environment = !NamesAProfile(arguments);
   if (!heeds_environment) {
     for (CLI::Option* option : app.get_options()) option->envname("");
   }
-  for (const AddCommands add : kCommands) add(app, session);
-
-  std::vector<std::string> reversed(arguments.rbegin(), arguments.rend());  // as CLI11 wants them
   try {
-    app.parse(reversed);
+    ParseArguments(app, arguments);
   } catch (const CLI::Success& success) {
     app.exit(success, surroundings.out, surroundings.err);
     return kExitOk;
@@ -129,10 +138,21 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
   if (TalksToACluster(app)) {
     if (const client::Error error = CompleteOptions(session); !error.ok()) return session.Fail(error);
   }
-  return session.action ? session.action() : kExitUsage;
+  for (const std::string& warning : TimeZoneWarnings(app)) session.Say(warning);
+  return RunAction(app, session);
 }
 
 }  // namespace
+
+void DeclareCommandLine(CLI::App& app, Session& session) {
+  app.require_subcommand(1);
+  app.fallthrough();  // global options may stand anywhere
+  app.get_formatter()->column_width(34);
+  app.set_version_flag("--version", "flotilla " FLOTILLA_VERSION, "The version of this program");
+  AddGlobalOptions(app, session.options);
+  for (const AddCommands add : kCommands) add(app, session);
+  ApplyOptionRules(app);
+}
 
 int RunProgram(const std::vector<std::string>& arguments, const Surroundings& surroundings) {
   Session session(surroundings);

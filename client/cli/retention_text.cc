@@ -15,30 +15,24 @@ constexpr std::array<std::string_view, 7> kWithoutEnd = {"forever", "none", "nev
 
 bool IsWithoutEnd(std::string_view text) { return std::find(kWithoutEnd.begin(), kWithoutEnd.end(), text) != kWithoutEnd.end(); }
 
-bool IsNumber(std::string_view text) {
-  return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
-}
-
 std::optional<int64_t> WeeksToo(std::string_view text) {
   const bool weeks = text.ends_with('w');
   const auto duration = ParseDuration(weeks ? std::string(text.substr(0, text.size() - 1)) + "d" : std::string(text));
   if (!duration) return std::nullopt;
-  return *duration / std::chrono::milliseconds(1) * (weeks ? 7 : 1);
+  return std::chrono::round<std::chrono::milliseconds>(*duration).count() * (weeks ? 7 : 1);
 }
 
 // A number alone could be days, seconds or milliseconds, and what goes does not come back.
 std::optional<std::string> KeptMillis(std::string_view text) {
   if (IsWithoutEnd(text)) return "-1";
-  const auto millis = IsNumber(text) ? std::nullopt : WeeksToo(text);
+  const auto millis = IsBareNumber(text) ? std::nullopt : WeeksToo(text);
   return millis && *millis > 0 ? std::optional(std::to_string(*millis)) : std::nullopt;
 }
 
 std::optional<std::string> KeptBytes(std::string_view text) {
   if (IsWithoutEnd(text)) return "-1";
-  const bool tera = text.ends_with("TiB") || text.ends_with('T');
-  const std::string_view number = tera ? text.substr(0, text.size() - (text.ends_with('T') ? 1 : 3)) : text;
-  const auto bytes = ParseBytes(tera ? std::string(number) + "GiB" : std::string(text));
-  return bytes && *bytes > 0 ? std::optional(std::to_string(*bytes * (tera ? 1024 : 1))) : std::nullopt;
+  const auto bytes = ParseBytes(text);
+  return bytes && *bytes > 0 ? std::optional(std::to_string(*bytes)) : std::nullopt;
 }
 
 client::Error Wrong(std::string message) {
@@ -70,7 +64,7 @@ client::Error PutRetention(const RetentionOptions& options, std::string_view pre
 }
 
 std::string PlainValue(std::string_view setting, const std::string& text) {
-  if (IsNumber(text)) return text;
+  if (const std::optional<int64_t> number = ParseWholeNumber(text)) return std::to_string(*number);
   if (IsTime(setting)) return KeptMillis(text).value_or(text);
   return IsSize(setting) ? KeptBytes(text).value_or(text) : text;
 }

@@ -22,8 +22,8 @@ void AddRetentionOptions(CLI::App& command, RetentionOptions* options);
 // Adds them as settings, "retention_ms=604800000"; of the cluster with "topic." before.
 client::Error PutRetention(const RetentionOptions& options, std::string_view prefix, std::vector<std::string>* settings);
 
-// The value of a setting as the broker takes it: "7d" of one in milliseconds that says how long something is kept becomes a number. Others
-// stay as they are.
+// The value of a setting as the broker takes it: "7d" of one in milliseconds that says how long something is kept becomes a number. A
+// number without a unit has the setting's own unit. Everything else stays as it is, for the broker to check.
 std::string PlainValue(std::string_view setting, const std::string& text);
 // And as people read it: "604800000 (7d00h)".
 std::string ReadableValue(std::string_view setting, const std::string& value);

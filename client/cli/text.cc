@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <cmath>
 #include <cstdio>
 #include <ctime>
 
@@ -21,7 +22,7 @@ struct Measure {
 std::optional<Measure> ParseMeasure(std::string_view text) {
   Measure measure;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), measure.number);
-  if (error != std::errc() || measure.number < 0) return std::nullopt;
+  if (error != std::errc() || !std::isfinite(measure.number) || measure.number < 0) return std::nullopt;
   measure.unit = text.substr(static_cast<size_t>(end - text.data()));
   return measure;
 }
@@ -66,7 +67,7 @@ class Scanner {
 struct CalendarTime {
   std::tm parts{};
   int millis = 0;
-  int zone_minutes = 0;  // east of UTC
+  std::optional<int> zone_minutes;  // east of UTC
 };
 
 // By its form alone: the day may not exist.
@@ -86,7 +87,9 @@ std::optional<CalendarTime> ParseCalendar(std::string_view text) {
   if (scanner.Any(":") && !scanner.Number(2, 2, &parts.tm_sec)) return std::nullopt;
   if (scanner.Any(".,")) time.millis = scanner.Thousandths();
   scanner.Any(" ");
-  if (scanner.Any("Zz") || scanner.AtEnd()) return scanner.AtEnd() ? std::optional(time) : std::nullopt;
+  if (scanner.AtEnd()) return time;
+  time.zone_minutes = 0;
+  if (scanner.Any("Zz")) return scanner.AtEnd() ? std::optional(time) : std::nullopt;
   const bool east = scanner.Any("+");
   int hours = 0;
   int minutes = 0;
@@ -107,7 +110,7 @@ std::optional<int64_t> MillisOf(const CalendarTime& time) {
   const bool exists = parts.tm_year == given.tm_year && parts.tm_mon == given.tm_mon && parts.tm_mday == given.tm_mday &&
                       parts.tm_hour == given.tm_hour && parts.tm_min == given.tm_min && parts.tm_sec == given.tm_sec;
   if (!exists) return std::nullopt;
-  return (static_cast<int64_t>(seconds) - time.zone_minutes * 60) * 1000 + time.millis;
+  return (static_cast<int64_t>(seconds) - int64_t{time.zone_minutes.value_or(0)} * 60) * 1000 + time.millis;
 }
 
 std::optional<int64_t> ParseWhole(std::string_view text) {
@@ -201,24 +204,40 @@ std::optional<Duration> ParseDuration(std::string_view text) {
   else return std::nullopt;
   constexpr double kYears = 100 * 365.0 * 86400;  // what fits into a Duration
   if (seconds > kYears) return std::nullopt;
-  return Duration(static_cast<int64_t>(seconds * 1e9));
+  return Duration(std::llround(seconds * 1e9));
 }
 
 std::optional<int64_t> ParseBytes(std::string_view text) {
   const auto measure = ParseMeasure(text);
   if (!measure) return std::nullopt;
+  if (measure->unit.empty() || measure->unit == "B") return ParseWholeNumber(text.substr(0, text.size() - measure->unit.size()));
   double factor = 0;
-  if (measure->unit.empty() || measure->unit == "B") factor = 1;
-  else if (measure->unit == "KiB" || measure->unit == "K" || measure->unit == "k") factor = 1024;
+  if (measure->unit == "KiB" || measure->unit == "K" || measure->unit == "k") factor = 1024;
   else if (measure->unit == "MiB" || measure->unit == "M") factor = 1024.0 * 1024;
   else if (measure->unit == "GiB" || measure->unit == "G") factor = 1024.0 * 1024 * 1024;
+  else if (measure->unit == "TiB" || measure->unit == "T") factor = 1024.0 * 1024 * 1024 * 1024;
   else return std::nullopt;
   if (measure->number * factor > 9e18) return std::nullopt;
   return static_cast<int64_t>(measure->number * factor);
 }
 
+std::optional<int64_t> ParseWholeNumber(std::string_view text) {
+  if (!IsBareNumber(text)) return std::nullopt;
+  if (text.find_first_of("eE") == std::string_view::npos) return ParseWhole(text);
+  constexpr double kExactMax = 9'007'199'254'740'992.0;  // 2^53
+  const double number = ParseMeasure(text).value_or(Measure()).number;
+  if (number > kExactMax || number != std::floor(number)) return std::nullopt;
+  return static_cast<int64_t>(number);
+}
+
+bool IsBareNumber(std::string_view text) {
+  const auto measure = ParseMeasure(text);
+  return measure && measure->unit.empty();
+}
+
 std::optional<int64_t> ParseTime(std::string_view text, int64_t now_ms) {
   if (text.starts_with('-')) {
+    if (IsBareNumber(text.substr(1)) && !ParseWholeNumber(text.substr(1))) return std::nullopt;  // 1.5 of what?
     const auto ago = ParseDuration(text.substr(1));
     if (!ago) return std::nullopt;
     return now_ms - std::chrono::duration_cast<std::chrono::milliseconds>(*ago).count();
@@ -229,6 +248,11 @@ std::optional<int64_t> ParseTime(std::string_view text, int64_t now_ms) {
   }
   const auto time = ParseCalendar(text);
   return time ? MillisOf(*time) : std::nullopt;
+}
+
+bool LacksTimeZone(std::string_view text) {
+  const auto time = ParseCalendar(text);
+  return time && !time->zone_minutes && MillisOf(*time);
 }
 
 std::string WrongTime(std::string_view text) {

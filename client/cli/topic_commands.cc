@@ -27,10 +27,8 @@ struct TopicOptions {
   RetentionOptions retention;
   std::string new_name;
   bool deleted = false;
-  bool now = false;
   bool dry_run = false;
   bool if_not_exists = false;
-  bool if_exists = false;
   std::string prefix;
   int32_t partition = 0;
   int64_t before = 0;
@@ -59,6 +57,21 @@ void PrintTopics(Session& session, const std::vector<const v1::Topic*>& topics, 
   table.Print(session.out());
 }
 
+// As JSON it has the shape of a topic that was created.
+int ReportExisting(Session& session, const std::string& name) {
+  session.Say("topic " + name + " exists already");
+  if (!session.json()) return kExitOk;
+  v1::GetTopicRequest request;
+  request.mutable_topic()->set_name(name);
+  v1::GetTopicResponse found;
+  v1::CreateTopicResponse response;
+  response.mutable_topic()->mutable_topic()->set_name(name);
+  // The right to create a topic may come without the right to describe it.
+  if (session.Call(TopicMethod("GetTopic"), request, &found).ok()) *response.mutable_topic() = found.topic();
+  session.PrintJson(response);
+  return kExitOk;
+}
+
 int Create(Session& session, const TopicOptions& options) {
   v1::CreateTopicRequest request;
   request.mutable_topic()->set_name(options.topic);
@@ -71,10 +84,7 @@ int Create(Session& session, const TopicOptions& options) {
   request.set_request_id(client::NewRequestId());
   v1::CreateTopicResponse response;
   const client::Error error = session.Call(TopicMethod("CreateTopic"), request, &response);
-  if (options.if_not_exists && error.reason() == "TOPIC_EXISTS") {
-    session.Say("topic " + options.topic + " exists already");
-    return kExitOk;
-  }
+  if (options.if_not_exists && error.reason() == "TOPIC_EXISTS") return ReportExisting(session, options.topic);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   const bool unled = !options.dry_run && response.topic().state() == v1::TOPIC_STATE_CREATING;
@@ -214,51 +224,6 @@ int AddPartitions(Session& session, const TopicOptions& options) {
   return kExitOk;
 }
 
-// The one that was deleted last under this name, when its records are still there.
-std::optional<v1::Topic> FindDeleted(Session& session, const std::string& name) {
-  v1::ListTopicsRequest request;
-  request.set_name_prefix(name);
-  request.set_deleted(true);
-  v1::ListTopicsResponse response;
-  if (!CallAllPages(session, TopicMethod("ListTopics"), request, &response).ok()) return std::nullopt;
-  for (const v1::Topic& topic : response.topics()) {
-    if (topic.topic().name() == name && topic.state() == v1::TOPIC_STATE_DELETED) return topic;
-  }
-  return std::nullopt;
-}
-
-int Delete(Session& session, const TopicOptions& options) {
-  v1::GetTopicRequest look;
-  look.mutable_topic()->set_name(options.topic);
-  v1::GetTopicResponse found;
-  client::Error missing = session.Call(TopicMethod("GetTopic"), look, &found);
-  if (options.now && missing.reason() == client::reasons::kTopicNotFound) {
-    if (const auto deleted = FindDeleted(session, options.topic)) {
-      *found.mutable_topic() = *deleted;
-      missing = client::Error();
-    }
-  }
-  if (options.if_exists && missing.reason() == client::reasons::kTopicNotFound) return kExitOk;
-  if (!missing.ok()) return session.Fail(missing);
-  const std::string consequence = "deletes topic " + options.topic + " with all records of its " +
-                                  std::to_string(found.topic().partition_count()) + " partitions" + (options.now ? ", for good" : "");
-  if (!options.dry_run && !session.Confirm(consequence, options.topic)) return kExitUsage;
-  v1::DeleteTopicRequest request;
-  *request.mutable_topic() = found.topic().topic();  // with its id: this one and no namesake
-  request.set_now(options.now);
-  request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
-  v1::DeleteTopicResponse response;
-  if (client::Error error = session.Call(TopicMethod("DeleteTopic"), request, &response); !error.ok()) return session.Fail(error);
-  if (session.json()) return session.PrintJson(response), kExitOk;
-  const bool kept = response.topic().state() == v1::TOPIC_STATE_DELETED;
-  session.Say(
-      (options.dry_run ? "would delete " : "deleted ") + options.topic +
-      (kept ? "; until " + TimeText(response.topic().purge_time_ms()) + " `flotilla topic undelete " + options.topic + "` brings it back"
-            : ""));
-  return kExitOk;
-}
-
 int Undelete(Session& session, const TopicOptions& options) {
   v1::UndeleteTopicRequest request;
   request.mutable_topic()->set_name(options.topic);
@@ -340,13 +305,7 @@ void AddTopicCommands(CLI::App& app, Session& session) {
     command.add_option("--total,COUNT", options.partitions, "How many it shall have in total")->required();
     take_dry_run(command, options);
   }
-  {
-    auto [command, options] = add("delete", "Delete a topic with all its records, which are kept for a while", Delete);
-    take_name(command, options);
-    command.add_flag("--now", options.now, "Delete the records at once, for good; also of a topic that was deleted before");
-    command.add_flag("--if-exists", options.if_exists, "Be content when there is none");
-    take_dry_run(command, options);
-  }
+  AddTopicDeleteCommand(topic, session);
   {
     auto [command, options] = add("undelete", "Bring back a topic that was deleted, with its records", Undelete);
     take_name(command, options);

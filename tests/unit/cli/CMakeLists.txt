@@ -1,3 +1,5 @@
+find_package(CLI11 REQUIRED)
+
 flotilla_test(
   cli_test
   SOURCES cert_test.cc
@@ -6,7 +8,8 @@ flotilla_test(
           inputs_test.cc
           mistakes_test.cc
           nodes_test.cc
+          option_rules_test.cc
           streams_test.cc
           text_test.cc
   HEADERS message_tests
-  LIBRARIES flotilla_cli_program flotilla_fake_broker flotilla_proto flotilla_tls)
+  LIBRARIES flotilla_cli_program flotilla_fake_broker flotilla_proto flotilla_tls CLI11::CLI11)
