@@ -12,7 +12,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 	"unicode"
 
@@ -50,9 +50,9 @@ type Options struct {
 	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY.
 	APIKey string
 	// Patience is how long something is tried without success when its context has no deadline. Default: 2 minutes,
-	// and 15 seconds before any node was reached.
+	// and 15 seconds before any node was reached. It is also the default of ProducerOptions.DeliveryTimeout.
 	Patience time.Duration
-	// DialOptions are handed to gRPC, for tracing and metrics.
+	// DialOptions are handed to gRPC for the connection to each node, for tracing and metrics.
 	DialOptions []grpc.DialOption
 }
 
@@ -64,20 +64,27 @@ type Client struct {
 	Groups       flotillav1.GroupServiceClient
 	Coordination flotillav1.CoordinationServiceClient
 
-	produce  flotillav1.ProduceServiceClient
-	conn     *grpc.ClientConn
-	patience time.Duration
-	reached  atomic.Bool
-	closed   atomic.Bool
+	produce flotillav1.ProduceServiceClient
+	consume flotillav1.ConsumeServiceClient
+	nodes   *nodePool
+	timeout time.Duration
+
+	closing    context.Context // ends when Close begins
+	beginClose context.CancelFunc
+	open       resources
+	producers  sync.Map // the *Producer of Deliver, by topic
 }
 
 // Connect takes one or more addresses, "a:9650,b:9650": one living node among them is enough. Commas, semicolons and
 // spaces separate them, and the port may be left out. It does not wait for a connection. Options may be nil.
+//
+// The client discovers the other nodes of the cluster, and uses them while none of these bootstrap addresses works. Each
+// address of a DNS name counts as a node of its own.
 func Connect(addresses string, options *Options) (*Client, error) {
 	if options == nil {
 		options = &Options{}
 	}
-	nodes, err := parseAddresses(addresses)
+	bootstrap, err := parseAddresses(addresses)
 	if err != nil {
 		return nil, err
 	}
@@ -89,11 +96,7 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	client := &Client{patience: options.Patience}
-	client.conn, err = grpc.NewClient("flotilla:///"+nodeName, append([]grpc.DialOption{
-		grpc.WithResolvers(nodes),
-		// Each attempt goes to another node.
-		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`),
+	nodes, err := newNodePool(bootstrap, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(security),
 		identity,
 		grpc.WithNoProxy(),
@@ -103,38 +106,29 @@ func Connect(addresses string, options *Options) (*Client, error) {
 			MinConnectTimeout: 3 * time.Second,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(receiveBytesMax)),
-		grpc.WithChainUnaryInterceptor(client.call),
-		grpc.WithChainStreamInterceptor(openStream),
-	}, options.DialOptions...)...)
+	}, options.DialOptions...))
 	if err != nil {
 		return nil, fmt.Errorf("flotilla: %w", err)
 	}
-	client.Admin = flotillav1.NewAdminServiceClient(client.conn)
-	client.Cluster = flotillav1.NewClusterServiceClient(client.conn)
-	client.Groups = flotillav1.NewGroupServiceClient(client.conn)
-	client.Coordination = flotillav1.NewCoordinationServiceClient(client.conn)
-	client.produce = flotillav1.NewProduceServiceClient(client.conn)
+	client := &Client{nodes: nodes, timeout: cmp.Or(options.Patience, defaultPatience)}
+	client.closing, client.beginClose = context.WithCancel(context.Background())
+	client.Admin = flotillav1.NewAdminServiceClient(client.Conn())
+	client.Cluster = flotillav1.NewClusterServiceClient(client.Conn())
+	client.Groups = flotillav1.NewGroupServiceClient(client.Conn())
+	client.Coordination = flotillav1.NewCoordinationServiceClient(client.Conn())
+	client.produce = flotillav1.NewProduceServiceClient(client.Conn())
+	client.consume = flotillav1.NewConsumeServiceClient(client.Conn())
 	return client, nil
 }
 
 // Conn is for stubs that Client has no field for.
-func (c *Client) Conn() grpc.ClientConnInterface { return c.conn }
-
-// Close ends the connections. Close producers, consumers and locks before.
-func (c *Client) Close() error {
-	c.closed.Store(true)
-	return c.conn.Close()
-}
+func (c *Client) Conn() grpc.ClientConnInterface { return channel{c} }
 
 func (c *Client) patienceNow() time.Duration {
-	if c.closed.Load() {
-		return 0
+	if !c.nodes.reached.Load() {
+		return min(c.timeout, firstPatience)
 	}
-	patience := cmp.Or(c.patience, defaultPatience)
-	if !c.reached.Load() {
-		patience = min(patience, firstPatience)
-	}
-	return patience
+	return c.timeout
 }
 
 // --- API keys
@@ -226,24 +220,20 @@ func readPEM(option, value string) ([]byte, error) {
 
 // --- Addresses
 
-// Addresses as they were given. Names in them are looked up for each new connection, so that nodes can move.
-type addressList []string
+// The resolver of one node's connection. A name is looked up for each new connection, so that the node can move.
+type fixedAddress string
 
-func (a addressList) Scheme() string { return "flotilla" }
+func (a fixedAddress) Scheme() string { return "flotilla" }
 
-func (a addressList) Build(_ resolver.Target, conn resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
-	state := resolver.State{}
-	for _, address := range a {
-		state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{{Addr: address}}})
-	}
-	return a, conn.UpdateState(state)
+func (a fixedAddress) Build(_ resolver.Target, conn resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
+	return a, conn.UpdateState(resolver.State{Addresses: []resolver.Address{{Addr: string(a)}}})
 }
 
-func (a addressList) ResolveNow(resolver.ResolveNowOptions) {}
-func (a addressList) Close()                                {}
+func (a fixedAddress) ResolveNow(resolver.ResolveNowOptions) {}
+func (a fixedAddress) Close()                                {}
 
-func parseAddresses(list string) (addressList, error) {
-	var addresses addressList
+func parseAddresses(list string) ([]string, error) {
+	var addresses []string
 	for _, text := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
 		address, err := parseAddress(text)
 		if err != nil {

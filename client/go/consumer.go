@@ -3,11 +3,10 @@ package flotilla
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"iter"
-	"log/slog"
-	"sync"
+	"maps"
+	"slices"
 	"time"
 
 	"flotilla.internal/flotilla/flotillav1"
@@ -16,302 +15,184 @@ import (
 const (
 	defaultSession     = 30 * time.Second
 	defaultHandlingMax = 5 * time.Minute
-	closePatience      = 10 * time.Second
-
-	firstRecords      = 100
-	defaultMaxRecords = 2000
+	defaultMaxRecords  = 2000
 )
 
 // ConsumerOptions may be nil.
 type ConsumerOptions struct {
-	// FromLatest begins at the end of partitions in which the group has no place yet. Default: at their first record.
+	// Start is where to begin in partitions without a committed offset: Latest or AtTime. Default: the earliest record.
+	Start Start
+	// FromLatest is short for Start: Latest().
 	FromLatest bool
-	// MaxRecords is how many records a worker has in hand at most. They come again when it is killed, and a new worker
-	// gets its share when they are handled. Default: 2,000. Fewer when they take longer than a second.
+	// MaxRecords is the most records in a batch, and the most that are delivered again when the process is killed.
+	// Default: 2,000, and fewer when they take longer than a second.
 	MaxRecords int
-	// Session is how long after a worker was killed its partitions go to others. Default: 30 s. From 5 s to an hour.
+	// Session is the session timeout: how long after a member was killed its partitions go to others. Default: 30 s. From
+	// 5 s to an hour.
 	Session time.Duration
-	// HandlingMax is how long the loop may take for one record. After that its partitions go to others. Default: 5 min.
+	// HandlingMax is how long one record or batch may take. After that its partitions go to others. Default: 5 min.
 	HandlingMax time.Duration
-	// Instance names a place in the group that outlives the process: whoever starts with the same one within the session
-	// gets the same partitions at once.
+	// Instance makes this a static member. Close does not start a rebalance: a process that starts with the same instance
+	// within the session timeout gets the same partitions at once.
 	Instance string
+	// ManualCommit turns auto-commit off: only Commit commits.
+	ManualCommit bool
+	// OnAssigned is called before the first record of these partitions, and may call Seek or Pause.
+	OnAssigned RebalanceFunc
+	// OnRevoked is called before partitions go to another member, and with all partitions when the consumer leaves the
+	// group. The consumer still owns them, so Commit works.
+	OnRevoked RebalanceFunc
+	// OnLost is called when it is too late to commit: the session has expired, or the offsets were reset.
+	OnLost RebalanceFunc
 	// OnNotice is told what somebody should know, such as records that were trimmed away before the group had them.
 	// Default: a warning by log/slog, once for each text.
 	OnNotice func(*flotillav1.PollNotice)
 }
 
-// Consumer is a worker of a consumer group: each partition of the topics is with one worker at a time.
-type Consumer struct {
-	client      *Client
-	group       string
-	topics      []string
-	options     ConsumerOptions
-	member      string
-	session     time.Duration
-	handlingMax time.Duration
-	ctx         context.Context // ends with Close
-	stop        context.CancelFunc
+// RebalanceFunc is called with at least one partition, inside Poll or a loop, and never while a handler runs. Its error
+// ends the Poll or the loop.
+type RebalanceFunc func(ctx context.Context, partitions []TopicPartition) error
 
-	mu           sync.Mutex
-	looping      bool
-	joined       bool
-	records      []*flotillav1.PolledRecord // the last answer
-	handled      int                        // of these
-	token        []byte                     // of the last answer
-	done         []byte                     // of the last answer that was handled
-	answers      int
-	askedAt      time.Time // for the present record
-	lost         bool      // the session ended with records in hand
-	receiveBytes int32
-	warned       string
-	ask          int // for so many records
-	answeredAt   time.Time
+// Such a consumer fetches by itself from the start, because only JoinGroup names partitions.
+func (o *ConsumerOptions) needsAssignment() bool {
+	return o.ManualCommit || o.OnAssigned != nil || o.OnRevoked != nil || o.OnLost != nil
 }
 
-// Consumer joins the group when its loop begins. Topics are names, or beginnings of names followed by "*". Options may
+// Consumer is a member of a consumer group: each partition of the topics is with one member at a time. One goroutine
+// runs Records, Batches or Poll; any goroutine may call the other methods.
+//
+// A record is processed when the loop asks for the next one, and a batch when the next one is asked for. With
+// auto-commit, processed records are committed before each fetch, before a revocation, and on leaving the group.
+//
+// Record.LostDeliveries is counted only for a consumer without ManualCommit and rebalance callbacks, and only until its
+// first Commit, Seek, Pause, Resume or Assignment.
+type Consumer struct {
+	poller *poller
+	member *member
+}
+
+// Consumer joins the group when it is first used. Topics are names, or beginnings of names followed by "*". Options may
 // be nil.
 func (c *Client) Consumer(group string, topics []string, options *ConsumerOptions) *Consumer {
-	if options == nil {
-		options = &ConsumerOptions{}
-	}
-	consumer := &Consumer{
-		client:      c,
-		group:       group,
-		topics:      topics,
-		options:     *options,
-		member:      rand.Text(),
-		session:     cmp.Or(options.Session, defaultSession),
-		handlingMax: cmp.Or(options.HandlingMax, defaultHandlingMax),
-		ask:         firstRecords,
-	}
-	consumer.ctx, consumer.stop = context.WithCancel(context.Background())
-	return consumer
+	m := newMember(c, group, topics, *cmp.Or(options, &ConsumerOptions{}))
+	m.poller = newPoller(c, m, "group", group)
+	return &Consumer{poller: m.poller, member: m}
 }
 
-// Records waits for records and gives them out, until ctx ends, the consumer is closed, or an error comes, which is the
-// last thing that the loop gets.
+// Consume calls handle for each record of a topic, as a member of a group with default options. See Consumer.Run.
+func (c *Client) Consume(ctx context.Context, group, topic string, handle func(context.Context, Record) error) error {
+	return c.Consumer(group, []string{topic}, nil).Run(ctx, handle)
+}
+
+// Run calls handle for each record, and then closes the consumer. It returns nil when ctx ends or the client is closed.
+// It returns the first error of handle, whose record will be delivered again.
 //
-// A record counts as handled when the loop asks for the next one. One that the loop leaves at, by break, return or panic,
-// is not handled: it comes again, as the first one of the next loop, or to another worker after Close.
-func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
-	return func(yield func(Record, error) bool) {
-		if err := c.begin(); err != nil {
-			yield(Record{}, err)
-			return
+// The handler's context continues the record's trace. It is not cancelled with ctx, so that a shutdown lets the current
+// record finish.
+func (c *Consumer) Run(ctx context.Context, handle func(context.Context, Record) error) (err error) {
+	uncancelled := context.WithoutCancel(ctx)
+	for record, failure := range c.Records(ctx) {
+		if err = failure; err == nil {
+			err = handle(record.Context(uncancelled), record)
 		}
-		defer c.end()
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		defer context.AfterFunc(c.ctx, cancel)()
-		for ctx.Err() == nil {
-			record := c.next()
-			if record == nil {
-				if err := c.poll(ctx); err != nil && ctx.Err() == nil {
-					yield(Record{}, err)
-					return
-				}
-				continue
-			}
-			if !yield(fromPolled(record), nil) {
-				return
-			}
-			c.wasHandled()
+		if err != nil {
+			break
 		}
 	}
-}
-
-// Close leaves the group, with everything committed that was handled. Others take over at once.
-func (c *Consumer) Close() error {
-	c.stop()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.joined {
-		return nil
+	if closeErr := c.Close(); closeErr != nil {
+		return errors.Join(err, closeErr)
 	}
-	c.joined = false
-	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
-	defer cancel()
-	if 0 < c.handled && c.handled < len(c.records) && !c.lost {
-		c.commitPart(ctx) // without it, what was handled of the last answer comes again
-	}
-	_, err := c.client.Groups.LeaveGroup(ctx, &flotillav1.LeaveGroupRequest{Group: c.group, Member: c.member, Done: c.done})
 	return err
 }
 
-// --- The loop's steps
-
-func (c *Consumer) begin() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ctx.Err() != nil {
-		return ErrClosed
-	}
-	if c.looping {
-		return errors.New("flotilla: the consumer is in a loop already; make one for each goroutine")
-	}
-	c.looping = true
-	if !c.joined {
-		c.joined = true
-		go c.keepAlive()
-	}
-	c.askedAt = time.Now()
-	return nil
+// Records waits for records and yields them, until ctx ends, the consumer is stopped, or an error comes, which is the
+// last thing that the loop gets.
+//
+// A loop that is left, by break, return, panic, an error or the end of ctx, commits what was processed and leaves the
+// group at once. The record at which it was left is delivered again. The next loop joins the group again.
+func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
+	return c.poller.records(ctx)
 }
 
-func (c *Consumer) end() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.looping = false
+// Batches is Records with up to MaxRecords records at a time, and never none.
+func (c *Consumer) Batches(ctx context.Context) iter.Seq2[[]Record, error] {
+	return c.poller.batches(ctx)
 }
 
-// Nil: nothing is in hand.
-func (c *Consumer) next() *flotillav1.PolledRecord {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.lost { // by now they are with another worker
-		c.records, c.handled, c.lost = nil, 0, false
-	}
-	c.askedAt = time.Now()
-	if c.handled == len(c.records) {
-		return nil
-	}
-	return c.records[c.handled]
+// Poll returns up to MaxRecords records as soon as there are any, and none after the timeout, which a call in flight may
+// overrun. The batch is processed when Poll is called again, so Close does not commit the last one.
+func (c *Consumer) Poll(ctx context.Context, timeout time.Duration) ([]Record, error) {
+	return c.poller.poll(ctx, timeout)
 }
 
-func (c *Consumer) wasHandled() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ctx.Err() != nil {
-		return // Close has told the cluster already
-	}
-	c.handled++
-	if c.handled == len(c.records) {
-		c.done = c.token
-	}
+// Commit commits all records that were returned so far, including the current record or batch. It fails with FENCED if a
+// partition with such records was lost; the other partitions are committed nevertheless.
+func (c *Consumer) Commit(ctx context.Context) error {
+	return c.poller.do(func() error { return c.member.commitReturned(ctx) })
 }
 
-// As many records as are handled in half a second or so.
-func (c *Consumer) nextAsk() int {
-	took := time.Since(c.answeredAt)
-	if len(c.records) == c.ask && took < 250*time.Millisecond {
-		c.ask *= 2
-	} else if len(c.records) > 0 && took > time.Second {
-		c.ask = max(1, c.ask/2)
-	}
-	c.ask = min(c.ask, cmp.Or(c.options.MaxRecords, defaultMaxRecords))
-	return c.ask
-}
-
-func (c *Consumer) poll(ctx context.Context) error {
-	request := &flotillav1.PollRequest{
-		Group:           c.group,
-		Topics:          c.topics,
-		Member:          c.member,
-		Instance:        c.options.Instance,
-		Done:            c.done,
-		MaxRecords:      int32(c.nextAsk()),
-		SessionMs:       int32(c.session.Milliseconds()),
-		ReceiveBytesMax: c.receiveBytes,
-	}
-	if c.options.FromLatest {
-		request.Start = &flotillav1.StartPosition{Position: &flotillav1.StartPosition_Point{Point: flotillav1.StartPoint_START_POINT_LATEST}}
-	}
-	answer, err := c.client.Groups.Poll(ctx, request)
-	if err != nil {
+// Seek makes the record at this offset the next one of an assigned partition. The committed offset never moves back.
+func (c *Consumer) Seek(ctx context.Context, partition TopicPartition, offset int64) error {
+	if err := checkSeekOffset(offset); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	c.records, c.handled, c.token, c.lost = answer.Records, 0, answer.Token, false
-	c.answers++
-	c.answeredAt = time.Now()
-	if len(answer.Records) == 0 {
-		c.done = answer.Token
-	}
-	c.mu.Unlock()
-	for _, notice := range answer.Notices {
-		c.tell(notice)
-	}
-	return nil
+	return c.withAssigned(ctx, []TopicPartition{partition}, func(p *assigned) { c.member.seek(p, offset) })
 }
 
-func (c *Consumer) tell(notice *flotillav1.PollNotice) {
-	if notice.Kind == flotillav1.PollNoticeKind_POLL_NOTICE_KIND_NOT_RECEIVABLE && c.receiveBytes == 0 {
-		c.receiveBytes = receiveBytesMax // a large record: ask for more from now on
-		return
-	}
-	if c.options.OnNotice != nil {
-		c.options.OnNotice(notice)
-	} else if notice.Message != c.warned {
-		c.warned = notice.Message
-		slog.Warn("flotilla: "+notice.Message, "group", c.group)
-	}
-}
-
-// --- Beside the loop
-
-// Tells the cluster that we live while records are handled.
-func (c *Consumer) keepAlive() {
-	ticker := time.NewTicker(c.session / 3)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		c.mu.Lock()
-		busy := c.handled < len(c.records) && !c.lost
-		if busy && time.Since(c.askedAt) > c.handlingMax {
-			c.lost, busy = true, false // the session ends by itself
-		}
-		answers := c.answers
-		c.mu.Unlock()
-		if busy {
-			c.heartbeat(answers)
-		}
-	}
-}
-
-func (c *Consumer) heartbeat(answers int) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.session/3)
-	defer cancel()
-	_, err := c.client.Groups.Heartbeat(ctx, &flotillav1.HeartbeatRequest{Group: c.group, Member: c.member})
-	switch ReasonOf(err) {
-	case flotillav1.ErrorReason_ERROR_REASON_CONSUMER_GROUP_NOT_FOUND, flotillav1.ErrorReason_ERROR_REASON_MEMBER_REPLACED:
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.lost = c.lost || c.answers == answers
-	}
-}
-
-// A token stands for a whole answer. To commit a part of one the member joins as one that reads by itself, which has an
-// epoch for each of its partitions, and commits with that.
-func (c *Consumer) commitPart(ctx context.Context) {
-	type place struct {
-		topic     string
-		partition int32
-	}
-	next := map[place]int64{}
-	for _, record := range c.records[:c.handled] {
-		next[place{record.Topic, record.Partition}] = record.Offset + 1
-	}
-	noWait := int32(0)
-	joined, err := c.client.Groups.JoinGroup(ctx, &flotillav1.JoinGroupRequest{
-		Group: c.group, Topics: c.topics, Member: c.member, Instance: c.options.Instance, MaxWaitMs: &noWait,
-		SessionMs: int32(c.session.Milliseconds()),
+// Pause holds back the records of assigned partitions until Resume, or until a rebalance takes the partition away. The
+// consumer keeps them as long as it polls.
+func (c *Consumer) Pause(ctx context.Context, partitions ...TopicPartition) error {
+	return c.withAssigned(ctx, partitions, func(p *assigned) {
+		p.paused, p.position = true, c.member.buffer.drop(p.name, p.position)
 	})
-	if err != nil {
-		return // an older cluster
+}
+
+// Resume continues with the first record that Pause held back.
+func (c *Consumer) Resume(ctx context.Context, partitions ...TopicPartition) error {
+	return c.withAssigned(ctx, partitions, func(p *assigned) { p.paused = false })
+}
+
+// Assignment returns the partitions that the consumer owns now, in order.
+func (c *Consumer) Assignment(ctx context.Context) (partitions []TopicPartition, err error) {
+	err = c.poller.do(func() error {
+		err := c.member.needAssignment(ctx)
+		partitions = slices.SortedFunc(maps.Keys(c.member.partitions), comparePartitions)
+		return err
+	})
+	return partitions, err
+}
+
+// Stop ends the loop after its current record or batch, for good; Poll returns ErrClosed. The consumer stays a member
+// until Close, so a last Commit works.
+func (c *Consumer) Stop() { c.poller.stop() }
+
+// Close stops the consumer, commits what was processed unless ManualCommit is set, and leaves the group, so that others
+// take over at once. With ManualCommit or a rebalance callback it first waits up to 30 seconds for a handler that runs in
+// another goroutine. It also returns the errors of loops that could not leave the group.
+func (c *Consumer) Close() error {
+	c.Stop()
+	if c.member.options.needsAssignment() {
+		grace, cancel := context.WithTimeout(context.Background(), handlerGracePeriod)
+		defer cancel()
+		c.poller.awaitLoop(grace)
 	}
-	commit := &flotillav1.CommitOffsetsRequest{Group: c.group, Member: c.member}
-	for _, held := range joined.Partitions {
-		if offset, ok := next[place{held.Topic.Name, held.Partition}]; ok && offset > held.Offset {
-			commit.Offsets = append(commit.Offsets,
-				&flotillav1.GroupOffset{Topic: held.Topic, Partition: held.Partition, Offset: offset, Epoch: held.Epoch})
+	return c.poller.close()
+}
+
+// Changes all the partitions, or none.
+func (c *Consumer) withAssigned(ctx context.Context, partitions []TopicPartition, change func(*assigned)) error {
+	return c.poller.do(func() error {
+		if err := c.member.needAssignment(ctx); err != nil {
+			return err
 		}
-	}
-	if len(commit.Offsets) > 0 {
-		_, _ = c.client.Groups.CommitOffsets(ctx, commit)
-	}
+		for _, partition := range partitions {
+			if c.member.partitions[partition] == nil {
+				return errNotAssigned(partition)
+			}
+		}
+		for _, partition := range partitions {
+			change(c.member.partitions[partition])
+		}
+		return nil
+	})
 }

@@ -1,15 +1,15 @@
 // Package flotilla writes to and reads from a Flotilla cluster.
 //
 //	client, err := flotilla.Connect("a:9650,b:9650", nil)
-//	producer, err := client.Producer(ctx, "orders", nil)
-//	err = producer.Send(ctx, flotilla.Record{Key: []byte("k"), Value: []byte("v")})
-//	err = producer.Close() // sends what is left; a program that ends without it loses that
+//	defer client.Close() // flushes the producers; a program that ends without it loses their last records
 //
-//	consumer := client.Consumer("billing", []string{"orders"}, nil)
-//	defer consumer.Close()
-//	for record, err := range consumer.Records(ctx) {
+//	err = client.Deliver(ctx, "orders", flotilla.NewRecord("customer-7", "two apples"))
+//	err = client.Consume(ctx, "billing", "orders", func(ctx context.Context, record flotilla.Record) error {
 //		...
-//	}
+//	})
+//
+// [Producer] and [Consumer] have the options, batches, manual commit and rebalance callbacks. [Reader] reads without a
+// group, [CompactedTopic] reads and writes by key, and [Lock] is for locks and elections. Warnings go to log/slog.
 //
 // Everything else that a cluster can do is in Client.Admin, Client.Cluster and Client.Groups, the generated stubs of
 // package flotillav1.

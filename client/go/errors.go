@@ -19,6 +19,10 @@ import (
 // ErrClosed is what everything returns after Close.
 var ErrClosed = errors.New("flotilla: it is closed")
 
+func errClientClosed() *Error {
+	return &Error{Retry: flotillav1.Retry_RETRY_NEVER, Code: codes.Canceled, Message: "the client is closed", cause: ErrClosed}
+}
+
 // Error is why a call failed. Every error of a call is one, also those of the generated stubs:
 //
 //	if flotilla.ReasonOf(err) == flotillav1.ErrorReason_ERROR_REASON_TOPIC_NOT_FOUND { ... }
@@ -60,7 +64,9 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Unwrap makes errors.Is find context.Canceled and context.DeadlineExceeded.
+func (e *Error) transient() bool { return e.Retry != flotillav1.Retry_RETRY_NEVER }
+
+// Unwrap makes errors.Is find context.Canceled, context.DeadlineExceeded and ErrClosed.
 func (e *Error) Unwrap() error { return e.cause }
 
 // GRPCStatus makes status.Code and status.FromError work.
@@ -119,6 +125,13 @@ func errorOf(told *flotillav1.Error) *Error {
 	}
 }
 
+// An error that this package raises itself, with the gRPC code and the retry advice that errors.proto gives the reason.
+func newError(reason flotillav1.ErrorReason, format string, values ...any) *Error {
+	options := reason.Descriptor().Values().ByNumber(reason.Number()).Options()
+	traits, _ := proto.GetExtension(options, flotillav1.E_ErrorTraits).(*flotillav1.ErrorTraits)
+	return &Error{Reason: reason, Retry: traits.GetRetry(), Code: codes.Code(traits.GetCode()), Message: fmt.Sprintf(format, values...)}
+}
+
 // Why a call or a stream ended. The broker's own words are in the trailer, if it was a broker that ended it.
 func errorFrom(err error, trailer metadata.MD) *Error {
 	var known *Error
@@ -162,4 +175,26 @@ func gaveUp(ctx context.Context, last *Error) *Error {
 		failure.Message = fmt.Sprintf("%s; the last answer was: %s", why, last.Message)
 	}
 	return &failure
+}
+
+// A timeout of this package has expired. The error keeps the reason of `last`, the last transient error, if it has one.
+func timedOut(timeout time.Duration, last *Error) *Error {
+	failure := newError(flotillav1.ErrorReason_ERROR_REASON_DEADLINE_EXCEEDED, "timed out after %v", timeout)
+	if last != nil {
+		message := failure.Message + "; the last error was: " + last.Message
+		*failure = *last
+		failure.Message = message
+	}
+	failure.cause = context.DeadlineExceeded
+	return failure
+}
+
+// The first error among the results of a response.
+func firstError[T interface{ GetError() *flotillav1.Error }](results []T) *Error {
+	for _, result := range results {
+		if failure := errorOf(result.GetError()); failure != nil {
+			return failure
+		}
+	}
+	return nil
 }

@@ -2,7 +2,6 @@ package flotilla
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -10,7 +9,7 @@ import (
 	"flotilla.internal/flotilla/flotillav1"
 )
 
-// Larger records have to come compressed, which this package does not do.
+// What fits into a request uncompressed.
 const recordBytesMax = 8<<20 - 1024
 
 // What a topic takes. A broker refuses a whole batch for one record that is wrong; so Producer refuses that record, and
@@ -48,29 +47,25 @@ func (c *Client) recordLimits(ctx context.Context, topic *flotillav1.TopicRef) (
 
 func (l *recordLimits) check(record *flotillav1.Record, bytes int) error {
 	if int64(bytes) > l.bytes {
-		return refuse(flotillav1.ErrorReason_ERROR_REASON_RECORD_TOO_LARGE,
+		return newError(flotillav1.ErrorReason_ERROR_REASON_RECORD_TOO_LARGE,
 			"a record has %d bytes; topic %q takes at most %d", bytes, l.topic, l.bytes)
 	}
 	if l.keyed && record.Key == nil {
-		return refuse(flotillav1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+		return newError(flotillav1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
 			"a record has no key; topic %q keeps the newest record of each key, give it one", l.topic)
 	}
 	if ahead := record.GetTimestampMs() - time.Now().UnixMilli(); ahead > l.aheadMs || record.GetTimestampMs() < 0 {
-		return refuse(flotillav1.ErrorReason_ERROR_REASON_TIMESTAMP_OUT_OF_RANGE,
+		return newError(flotillav1.ErrorReason_ERROR_REASON_TIMESTAMP_OUT_OF_RANGE,
 			"the time of a record is %v; topic %q takes times from 1970 to %v from now",
 			time.UnixMilli(record.GetTimestampMs()).UTC(), l.topic, time.Duration(l.aheadMs)*time.Millisecond)
 	}
 	if len(record.Headers) > 1000 {
-		return refuse(flotillav1.ErrorReason_ERROR_REASON_LIMIT_EXCEEDED, "a record has %d headers; the limit is 1000", len(record.Headers))
+		return newError(flotillav1.ErrorReason_ERROR_REASON_LIMIT_EXCEEDED, "a record has %d headers; the limit is 1000", len(record.Headers))
 	}
 	for _, header := range record.Headers {
 		if !utf8.ValidString(header.Key) {
-			return refuse(flotillav1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the name of a header, %q, is not UTF-8", header.Key)
+			return newError(flotillav1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the name of a header, %q, is not UTF-8", header.Key)
 		}
 	}
 	return nil
-}
-
-func refuse(reason flotillav1.ErrorReason, text string, values ...any) error {
-	return errorOf(&flotillav1.Error{Code: 3, Reason: reason, Retry: flotillav1.Retry_RETRY_NEVER, Message: fmt.Sprintf(text, values...)})
 }

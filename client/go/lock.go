@@ -99,6 +99,7 @@ func (l *Lock) Held() bool { return l.ctx.Err() == nil && l.validFor() > 0 }
 // Close releases the lock; call it for a lost one, too. After an error the next holder waits for the TTL.
 func (l *Lock) Close() (err error) {
 	l.release.Do(func() {
+		defer l.client.open.remove(l)
 		l.end(ErrClosed)
 		ctx, cancel := context.WithTimeout(context.Background(), releasePatience)
 		defer cancel()
@@ -132,6 +133,9 @@ func (c *Client) acquire(ctx context.Context, name string, options *LockOptions,
 		if err != nil && !isSessionGone(err) {
 			return nil, err
 		}
+		if c.closing.Err() != nil {
+			return nil, ErrClosed
+		}
 	}
 }
 
@@ -148,6 +152,7 @@ func (l *Lock) open(ctx context.Context, options *LockOptions) error {
 		return err
 	}
 	l.ctx, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	l.client.open.add(l)
 	go l.keep(l.renewedAt)
 	return nil
 }
@@ -209,7 +214,7 @@ func (l *Lock) validFor() time.Duration {
 
 // Calls until ctx ends, and goes to another node whenever one takes longer than each.
 func (c *Client) inShortCalls(ctx context.Context, each time.Duration, call func(context.Context) error) error {
-	for !c.closed.Load() {
+	for c.nodes.ctx.Err() == nil {
 		short, cancel := context.WithTimeout(ctx, each)
 		err := call(short)
 		cancel()

@@ -17,128 +17,146 @@ const (
 	defaultLinger      = 5 * time.Millisecond
 	defaultBufferBytes = 32 << 20
 
-	batchBytes = 512 << 10
-	// A partition recognises a producer's last five batches when they come again.
-	unansweredMax = 5
 	// What a record takes in memory beside its bytes.
 	recordOverhead = 256
+	noPartition    = -1
 )
 
 // ProducerOptions may be nil.
 type ProducerOptions struct {
 	// Linger is how long a record waits for others to go with it, while there are not enough for a batch. Default: 5 ms.
-	// Negative: not at all.
+	// Negative: not at all. At most half of the delivery timeout is used.
 	Linger time.Duration
 	// BufferBytes is how much memory unanswered records take; Send waits when it is used up. Default: 32 MiB.
 	BufferBytes int
 	// Fence is a lock to write under. The records of earlier holders fail with LOCK_FENCED once the producer is made.
 	Fence *Lock
+	// DeliveryTimeout is how long after the call that sent it a record fails, so it also bounds Flush and Close. A record
+	// that timed out may be stored nevertheless. Default: Options.Patience, 2 minutes.
+	DeliveryTimeout time.Duration
+	// Compression is the codec of batches. Default: none. A batch that would not get smaller is sent uncompressed.
+	Compression Compression
+	// ZstdEncoder does the work for Compression Zstd: pass zstd.NewWriter(nil) of github.com/klauspost/compress/zstd.
+	ZstdEncoder Encoder
 }
 
 // Producer writes records to one topic, each of them exactly once, whichever nodes fail meanwhile. Any number of
 // goroutines may use it; the records of each stay in order.
 type Producer struct {
-	client *Client
-	topic  *flotillav1.TopicRef
-	fence  *flotillav1.Fence
-	linger time.Duration
-	buffer int
-	ctx    context.Context // ends when all is answered after Close, or Close gave up
-	stop   context.CancelFunc
-	ended  chan struct{}
+	client      *Client
+	topic       *flotillav1.TopicRef
+	linger      time.Duration
+	timeout     time.Duration
+	bufferBytes int
+	stop        context.CancelFunc // ends the sender
+	ended       chan struct{}
+	wake        chan struct{}
+	closeOnce   sync.Once
 
-	mu      sync.Mutex
-	limits  recordLimits
-	waiting []entry // for a batch
-	bytes   int     // of all that are unanswered
-	taken   int64   // records ever
-	settled int64   // of these, in their order
-	hurry   int64   // so many of all records do not linger
-	lost    int     // that were sent by Send and not stored, since anybody was told
-	why     error   // of the first of them
-	closed  bool
-	changed chan struct{} // closed, and made anew, when records were settled
-	wake    chan struct{}
-
-	// The rest belongs to run.
-	id         *flotillav1.InitProducerResponse
-	partitions int32 // that the topic has by now; records go over to them when nothing is unanswered
-	renew      bool  // a new id is needed, as soon as nothing is unanswered
-	sequence   int64
-	requests   int64
-	unanswered []*batch // oldest first
-	stream     *produceStream
-	answers    chan streamAnswer
-	pause      pauses
-	resumeAt   time.Time
-	trouble    *Error // the last one
+	mu             sync.Mutex
+	limits         recordLimits
+	partitionCount int32   // the newest that is known
+	waiting        []entry // for a batch
+	bytes          int     // of all that are unanswered
+	taken          int64   // records ever
+	settled        int64   // of these, in their order
+	hurry          int64   // so many of all records do not linger
+	lost           int     // that were sent by Send and not stored, since anybody was told
+	why            error   // of the first of them
+	unreported     map[*Delivery]struct{}
+	closed         bool
+	closeErr       error  // until Close has returned it
+	changed        signal // records were settled
 }
 
 type entry struct {
-	record   *flotillav1.Record
-	bytes    int
-	at       time.Time
-	delivery *delivery // nil: nobody waits for this one
+	record    *flotillav1.Record
+	bytes     int
+	at        time.Time
+	delivery  *Delivery // nil: nobody waits for this one
+	index     int32     // in the delivery
+	partition int32     // explicit, or noPartition
 }
 
-type delivery struct {
-	left int
-	err  error
-	done chan struct{}
+// Delivery is the result of ProduceAsync.
+type Delivery struct {
+	producer *Producer
+	metadata []RecordMetadata // nil: not asked for
+	done     chan struct{}
+
+	// Guarded by Producer.mu.
+	awaited bool // its error is not for Flush to report
+	left    int
+	failed  int
+	err     error
 }
 
-type batch struct {
-	request *flotillav1.ProduceStreamRequest
-	entries []entry
-	done    bool
-	err     *Error // with done: for good
-}
-
-type produceStream struct {
-	flotillav1.ProduceService_ProduceStreamClient
-	ctx  context.Context
-	stop context.CancelFunc
-}
-
-type streamAnswer struct {
-	stream *produceStream
-	answer *flotillav1.ProduceStreamResponse
-	err    error
-}
-
-// Producer asks the cluster for a producer id, and fails when that fails: TOPIC_NOT_FOUND for example. Close it when
-// the last record is sent. Options may be nil.
+// Producer asks the cluster for a producer id, and fails when that fails: TOPIC_NOT_FOUND for example. Close it, or the
+// client, when the last record is sent. Options may be nil.
 func (c *Client) Producer(ctx context.Context, topic string, options *ProducerOptions) (*Producer, error) {
-	if options == nil {
-		options = &ProducerOptions{}
+	options = cmp.Or(options, &ProducerOptions{})
+	compressor, err := options.compressor()
+	if err != nil {
+		return nil, err
 	}
+	if options.DeliveryTimeout < 0 {
+		return nil, fmt.Errorf("flotilla: ProducerOptions.DeliveryTimeout is %v; it must not be negative", options.DeliveryTimeout)
+	}
+	timeout := cmp.Or(options.DeliveryTimeout, c.timeout)
 	p := &Producer{
-		client:  c,
-		topic:   &flotillav1.TopicRef{Name: topic},
-		linger:  cmp.Or(options.Linger, defaultLinger),
-		buffer:  cmp.Or(options.BufferBytes, defaultBufferBytes),
-		ended:   make(chan struct{}),
-		changed: make(chan struct{}),
-		wake:    make(chan struct{}, 1),
-		answers: make(chan streamAnswer),
+		client:      c,
+		topic:       &flotillav1.TopicRef{Name: topic},
+		linger:      min(cmp.Or(options.Linger, defaultLinger), timeout/2),
+		timeout:     timeout,
+		bufferBytes: cmp.Or(options.BufferBytes, defaultBufferBytes),
+		ended:       make(chan struct{}),
+		wake:        make(chan struct{}, 1),
+		unreported:  map[*Delivery]struct{}{},
 	}
-	var err error
 	if p.limits, err = c.recordLimits(ctx, p.topic); err != nil {
 		return nil, err
 	}
-	if err = p.begin(ctx); err != nil {
+	s := &sender{Producer: p, compressor: compressor, partitioned: compressor.encoder != nil}
+	if err = s.initProducer(ctx); err != nil {
 		return nil, err
 	}
 	if options.Fence != nil {
-		p.fence = options.Fence.Fence()
-		raising := &flotillav1.RaiseFenceRequest{Name: p.fence.Name, Token: p.fence.Token, Topic: p.topic}
+		s.fence = options.Fence.Fence()
+		raising := &flotillav1.RaiseFenceRequest{Name: s.fence.Name, Token: s.fence.Token, Topic: p.topic}
 		if _, err = c.Coordination.RaiseFence(ctx, raising); err != nil {
 			return nil, err
 		}
 	}
-	p.ctx, p.stop = context.WithCancel(context.Background())
-	go p.run()
+	s.ctx, p.stop = context.WithCancel(context.Background())
+	c.open.add(p)
+	go s.run()
 	return p, nil
+}
+
+// Deliver writes records to a topic and waits until they are stored. It uses one producer with default options for each
+// topic, which Close closes.
+func (c *Client) Deliver(ctx context.Context, topic string, records ...Record) error {
+	producer, err := c.sharedProducer(ctx, topic)
+	if err != nil {
+		return err
+	}
+	return producer.Deliver(ctx, records...)
+}
+
+// The first calls for a topic may each make a producer, because the lock is not held over I/O. One of them is kept.
+func (c *Client) sharedProducer(ctx context.Context, topic string) (*Producer, error) {
+	if shared, ok := c.producers.Load(topic); ok {
+		return shared.(*Producer), nil
+	}
+	producer, err := c.Producer(ctx, topic, nil)
+	if err != nil {
+		return nil, err
+	}
+	shared, lostRace := c.producers.LoadOrStore(topic, producer)
+	if lostRace {
+		_ = producer.Close() // it has no records
+	}
+	return shared.(*Producer), nil
 }
 
 // Send hands records over and returns. It waits only while the buffer is full. What becomes of them Flush and Close
@@ -149,23 +167,53 @@ func (p *Producer) Send(ctx context.Context, records ...Record) error {
 
 // Deliver sends records and waits until they are stored. When ctx ends before that, they may be stored nevertheless.
 func (p *Producer) Deliver(ctx context.Context, records ...Record) error {
-	if len(records) == 0 {
-		return nil
-	}
-	mine := &delivery{left: len(records), done: make(chan struct{})}
-	if err := p.take(ctx, mine, records); err != nil {
+	delivery := p.newDelivery(len(records))
+	delivery.awaited = true
+	if err := p.take(ctx, delivery, records); err != nil {
 		return err
 	}
+	_, err := delivery.Wait(ctx)
+	return err
+}
+
+// Produce is Deliver, and also returns the partition and offset of each record.
+func (p *Producer) Produce(ctx context.Context, records ...Record) ([]RecordMetadata, error) {
+	delivery, err := p.ProduceAsync(ctx, records...)
+	if err != nil {
+		return nil, err
+	}
+	return delivery.Wait(ctx)
+}
+
+// ProduceAsync is Send with a result to wait for. Flush and Close report a failure unless Wait was called before.
+func (p *Producer) ProduceAsync(ctx context.Context, records ...Record) (*Delivery, error) {
+	delivery := p.newDelivery(len(records))
+	delivery.metadata = slices.Repeat([]RecordMetadata{{Topic: p.topic.Name, Partition: -1, Offset: -1}}, len(records))
+	if err := p.take(ctx, delivery, records); err != nil {
+		return nil, err
+	}
+	return delivery, nil
+}
+
+// Wait returns when each record is stored or has failed. The metadata is in the order of the records, and comes with the
+// error too if only some have failed. When ctx ends first, the records may be stored nevertheless.
+func (d *Delivery) Wait(ctx context.Context) ([]RecordMetadata, error) {
+	if d.metadata != nil {
+		d.producer.mu.Lock()
+		d.awaited = true
+		delete(d.producer.unreported, d)
+		d.producer.mu.Unlock()
+	}
 	select {
-	case <-mine.done:
-		return mine.err
+	case <-d.done:
+		return d.metadata, d.err
 	case <-ctx.Done():
-		return gaveUp(ctx, nil)
+		return nil, gaveUp(ctx, nil)
 	}
 }
 
-// Flush waits until all records that were sent before are stored. The error says how many of Send's are not, since
-// anybody was told.
+// Flush waits until all records that were sent before are stored or have failed. The error says how many have failed
+// that no call has reported yet.
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -173,62 +221,85 @@ func (p *Producer) Flush(ctx context.Context) error {
 	p.hurry = max(p.hurry, until)
 	p.wakeUp()
 	for p.settled < until {
-		if err := p.await(ctx); err != nil {
-			return fmt.Errorf("%d records are unanswered: %w", until-p.settled, err)
+		if !p.changed.wait(ctx, &p.mu) {
+			return fmt.Errorf("%d records are unanswered: %w", until-p.settled, gaveUp(ctx, nil))
 		}
 	}
 	lost, why := p.lost, p.why
+	for delivery := range p.unreported {
+		lost, why = lost+delivery.failed, cmp.Or(why, delivery.err)
+	}
 	p.lost, p.why = 0, nil
+	clear(p.unreported)
 	if lost > 0 {
 		return fmt.Errorf("%d records may not be stored; the first because of %w", lost, why)
 	}
 	return nil
 }
 
-// Close is Flush, and the end. It takes as long as Options.Patience at the most. Only the first call does anything.
+// Close is Flush, and the end. It takes at most the delivery timeout. Only the first call returns an error.
 func (p *Producer) Close() error {
+	_ = p.shutDown() // kept in closeErr, also if Client.Close came first
 	p.mu.Lock()
-	closed := p.closed
-	p.closed = true
-	p.mu.Unlock()
-	if closed {
-		return nil
-	}
-	err := p.Flush(context.Background())
-	p.stop()
-	<-p.ended
+	defer p.mu.Unlock()
+	err := p.closeErr
+	p.closeErr = nil
+	return err
+}
+
+func (p *Producer) shutDown() (err error) {
+	p.closeOnce.Do(func() {
+		p.mu.Lock()
+		p.closed = true
+		p.changed.broadcast()
+		p.mu.Unlock()
+		err = p.Flush(context.Background())
+		p.closeErr = err
+		p.stop()
+		<-p.ended
+		p.client.open.remove(p)
+	})
 	return err
 }
 
 // --- Called by anybody
 
+func (p *Producer) newDelivery(records int) *Delivery {
+	delivery := &Delivery{producer: p, left: records, done: make(chan struct{})}
+	if records == 0 {
+		close(delivery.done)
+	}
+	return delivery
+}
+
 // All records or none.
-func (p *Producer) take(ctx context.Context, delivery *delivery, records []Record) error {
+func (p *Producer) take(ctx context.Context, delivery *Delivery, records []Record) error {
+	if len(records) == 0 && delivery != nil {
+		return nil
+	}
+	now := time.Now()
 	entries := make([]entry, len(records))
 	trace := traceHeaders(ctx)
 	bytes := 0
 	for i := range records {
 		record := records[i].toProto()
 		stamp(record, trace)
-		entries[i] = entry{record: record, bytes: proto.Size(record), delivery: delivery}
+		entries[i] = entry{record: record, bytes: proto.Size(record), at: now, delivery: delivery, index: int32(i), partition: noPartition}
 		if err := p.check(ctx, &entries[i]); err != nil {
 			return err
+		}
+		if partition := records[i].ToPartition; partition != nil {
+			if err := p.checkPartition(ctx, *partition); err != nil {
+				return err
+			}
+			entries[i].partition = *partition
 		}
 		bytes += entries[i].bytes + recordOverhead
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for !p.closed && p.bytes > 0 && p.bytes+bytes > p.buffer {
-		if err := p.await(ctx); err != nil {
-			return fmt.Errorf("the buffer of %d bytes is full: %w", p.buffer, err)
-		}
-	}
-	if p.closed {
-		return ErrClosed
-	}
-	now := time.Now()
-	for i := range entries {
-		entries[i].at = now
+	if err := p.awaitBufferSpace(ctx, bytes, now); err != nil {
+		return err
 	}
 	p.waiting = append(p.waiting, entries...)
 	p.bytes += bytes
@@ -237,17 +308,20 @@ func (p *Producer) take(ctx context.Context, delivery *delivery, records []Recor
 	return nil
 }
 
-// Waits for a change, without the lock.
-func (p *Producer) await(ctx context.Context) error {
-	changed := p.changed
-	p.mu.Unlock()
-	defer p.mu.Lock()
-	select {
-	case <-changed:
-		return nil
-	case <-ctx.Done():
-		return gaveUp(ctx, nil)
+// The buffer changes at least once per delivery timeout, so that needs no timer here.
+func (p *Producer) awaitBufferSpace(ctx context.Context, bytes int, sentAt time.Time) error {
+	for waited := false; !p.closed; waited = true {
+		if p.bytes == 0 || p.bytes+bytes <= p.bufferBytes {
+			return nil
+		}
+		if waited && time.Since(sentAt) >= p.timeout {
+			return fmt.Errorf("the buffer of %d bytes is full: %w", p.bufferBytes, timedOut(p.timeout, nil))
+		}
+		if !p.changed.wait(ctx, &p.mu) {
+			return fmt.Errorf("the buffer of %d bytes is full: %w", p.bufferBytes, gaveUp(ctx, nil))
+		}
 	}
+	return ErrClosed
 }
 
 func (p *Producer) wakeUp() {
@@ -264,6 +338,8 @@ func (p *Producer) check(ctx context.Context, e *entry) error {
 	if limits.check(e.record, e.bytes) == nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
 	limits, err := p.client.recordLimits(ctx, p.topic) // they may be others by now
 	if err != nil {
 		return err
@@ -274,280 +350,39 @@ func (p *Producer) check(ctx context.Context, e *entry) error {
 	return limits.check(e.record, e.bytes)
 }
 
-// --- The loop that talks to the broker
-
-func (p *Producer) run() {
-	defer close(p.ended)
-	defer p.closeStream()
-	timer := time.NewTimer(0)
-	for {
-		timer.Reset(p.advance())
-		select {
-		case <-p.ctx.Done():
-			return
-		case <-p.wake:
-		case <-timer.C:
-		case told := <-p.answers:
-			if told.stream == p.stream {
-				p.hear(told)
-			}
+func (p *Producer) checkPartition(ctx context.Context, partition int32) error {
+	count := p.growPartitionCount(0)
+	if partition >= count {
+		ctx, cancel := context.WithTimeout(ctx, p.timeout)
+		defer cancel()
+		// The topic may have grown. Every writer is allowed this call.
+		id, err := p.client.produce.InitProducer(ctx, &flotillav1.InitProducerRequest{Topic: p.topic})
+		if err != nil {
+			return err
 		}
+		count = p.growPartitionCount(id.PartitionCount)
 	}
-}
-
-// Does what can be done now. Returns when to look again, if nothing happens before.
-func (p *Producer) advance() time.Duration {
-	p.giveUpOld()
-	if pause := time.Until(p.resumeAt); pause > 0 {
-		return pause
+	if partition < 0 || partition >= count {
+		return newError(flotillav1.ErrorReason_ERROR_REASON_PARTITION_NOT_FOUND,
+			"topic %q has no partition %d; it has 0 to %d", p.topic.Name, partition, count-1)
 	}
-	if len(p.unanswered) == 0 {
-		if p.renew && p.hasWaiting() {
-			if err := p.begin(p.ctx); err != nil {
-				p.tryAgain(errorFrom(err, nil))
-				p.dropWaiting(p.trouble.Retry == flotillav1.Retry_RETRY_NEVER)
-				return time.Until(p.resumeAt)
-			}
-		}
-		p.id.PartitionCount = p.partitions
-	}
-	next := time.Hour
-	for len(p.unanswered) < unansweredMax && !p.renew && p.id.PartitionCount == p.partitions {
-		entries, wait := p.nextEntries()
-		if len(entries) == 0 {
-			next = wait
-			break
-		}
-		p.unanswered = append(p.unanswered, p.batchOf(entries))
-		if p.stream != nil {
-			p.send(p.unanswered[len(p.unanswered)-1])
-		}
-	}
-	if p.stream == nil && len(p.unanswered) > 0 {
-		p.openStream()
-		return max(0, min(next, time.Until(p.resumeAt)))
-	}
-	return next
-}
-
-// Gets an id, and counts from 0.
-func (p *Producer) begin(ctx context.Context) error {
-	id, err := p.client.produce.InitProducer(ctx, &flotillav1.InitProducerRequest{Topic: p.topic})
-	if err != nil {
-		return err
-	}
-	p.id, p.partitions, p.sequence, p.renew = id, id.PartitionCount, 0, false
 	return nil
 }
 
-func (p *Producer) hasWaiting() bool {
+// Returns the largest count that is known.
+func (p *Producer) growPartitionCount(count int32) int32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.waiting) > 0
+	p.partitionCount = max(p.partitionCount, count)
+	return p.partitionCount
 }
 
-// Records for a batch; none, and when to look again, if they may wait for others.
-func (p *Producer) nextEntries() ([]entry, time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.waiting) == 0 {
-		return nil, time.Hour
-	}
-	count, bytes := 0, 0
-	for count < len(p.waiting) && (count == 0 || bytes+p.waiting[count].bytes <= batchBytes) {
-		bytes += p.waiting[count].bytes
-		count++
-	}
-	hurries := p.taken-int64(len(p.waiting)) < p.hurry
-	if lingers := p.linger - time.Since(p.waiting[0].at); lingers > 0 && count == len(p.waiting) && bytes < batchBytes && !hurries {
-		return nil, lingers
-	}
-	entries := slices.Clone(p.waiting[:count])
-	clear(p.waiting[:count])
-	p.waiting = p.waiting[count:]
-	return entries, 0
-}
-
-func (p *Producer) batchOf(entries []entry) *batch {
-	records := make([]*flotillav1.Record, len(entries))
-	for i := range entries {
-		records[i] = entries[i].record
-	}
-	p.requests++
-	request := &flotillav1.ProduceStreamRequest{CorrelationId: p.requests, Request: &flotillav1.ProduceRequest{
-		Topic:          p.topic,
-		Fence:          p.fence,
-		PartitionCount: p.id.PartitionCount,
-		Items: []*flotillav1.ProduceItem{{Batch: &flotillav1.RecordBatch{
-			ProducerId:    p.id.ProducerId,
-			ProducerEpoch: p.id.ProducerEpoch,
-			BaseSequence:  p.sequence,
-			Content:       &flotillav1.RecordBatch_Records{Records: &flotillav1.RecordSet{Records: records}},
-		}}},
-	}}
-	p.sequence += int64(len(entries))
-	return &batch{request: request, entries: entries}
-}
-
-// A new stream, at another node, and on it all that is unanswered: unchanged, the oldest first.
-func (p *Producer) openStream() {
-	ctx, stop := context.WithCancel(p.ctx)
-	opened, err := p.client.produce.ProduceStream(ctx)
-	if err != nil {
-		stop()
-		p.tryAgain(errorFrom(err, nil))
-		return
-	}
-	p.stream = &produceStream{opened, ctx, stop}
-	go p.stream.receive(p.answers)
-	for _, batch := range p.unanswered {
-		if !batch.done {
-			p.send(batch)
-		}
-	}
-}
-
-func (p *Producer) send(batch *batch) {
-	_ = p.stream.Send(batch.request) // why it failed is what the stream brings next
-}
-
-func (s *produceStream) receive(answers chan<- streamAnswer) {
-	for {
-		answer, err := s.Recv()
-		select {
-		case answers <- streamAnswer{s, answer, err}:
-		case <-s.ctx.Done():
-			return
-		}
-		if err != nil {
-			return
-		}
-	}
-}
-
-func (p *Producer) closeStream() {
-	if p.stream != nil {
-		p.stream.stop()
-		p.stream = nil
-	}
-}
-
-// All that is unanswered is sent again, after a pause.
-func (p *Producer) tryAgain(failure *Error) {
-	p.closeStream()
-	p.trouble = failure
-	p.resumeAt = time.Now().Add(p.pause.next(failure.RetryAfter))
-}
-
-func (p *Producer) hear(told streamAnswer) {
-	if told.err != nil {
-		p.tryAgain(errorFrom(told.err, nil))
-		return
-	}
-	at := slices.IndexFunc(p.unanswered, func(b *batch) bool { return b.request.CorrelationId == told.answer.CorrelationId })
-	if at < 0 {
-		return // a heartbeat, or too late
-	}
-	failure := errorOf(told.answer.GetError())
-	if response := told.answer.GetResponse(); response != nil {
-		p.partitions = max(p.partitions, response.PartitionCount)
-		for _, result := range response.Results { // one
-			failure = errorOf(result.Error)
-		}
-	}
-	first := !slices.ContainsFunc(p.unanswered[:at], func(b *batch) bool { return !b.done })
-	switch {
-	case failure == nil:
-		p.pause, p.trouble = 0, nil
-		p.unanswered[at].done = true
-	case failure.Retry != flotillav1.Retry_RETRY_NEVER || (!first && isTooEarly(failure)):
-		p.tryAgain(failure)
-	default:
-		p.giveUp(p.unanswered[at], failure)
-		p.renew = true // whatever is wrong with this one
-	}
-	p.settle()
-}
-
-// One before it is missing, and comes again together with it.
-func isTooEarly(failure *Error) bool {
-	return failure.Reason == flotillav1.ErrorReason_ERROR_REASON_OUT_OF_ORDER ||
-		failure.Reason == flotillav1.ErrorReason_ERROR_REASON_UNKNOWN_PRODUCER
-}
-
-// Those behind this batch on the same stream are refused because it is missing, so they go on another one.
-func (p *Producer) giveUp(batch *batch, failure *Error) {
-	batch.done, batch.err = true, failure
-	p.closeStream()
-}
-
-// While nothing works, records fail when their time is over.
-func (p *Producer) giveUpOld() {
-	if p.trouble == nil {
-		return
-	}
-	for _, batch := range p.unanswered {
-		if !batch.done && p.isOld(batch.entries[0]) {
-			p.giveUp(batch, p.tooLate())
-		}
-	}
-	p.settle()
-	if len(p.unanswered) == 0 {
-		p.dropWaiting(false)
-	}
-}
-
-func (p *Producer) isOld(e entry) bool { return time.Since(e.at) >= p.client.patienceNow() }
-
-func (p *Producer) tooLate() *Error {
-	failure := *p.trouble
-	failure.Retry = flotillav1.Retry_RETRY_IF_IDEMPOTENT // an earlier attempt may have been stored
-	failure.Message = fmt.Sprintf("gave up after %v; the last answer was: %s", p.client.patienceNow(), failure.Message)
-	return &failure
-}
-
-// Tells whoever waits for the oldest batches, as far as they are done.
-func (p *Producer) settle() {
-	done := 0
-	for done < len(p.unanswered) && p.unanswered[done].done {
-		done++
-	}
-	if done == 0 {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, batch := range p.unanswered[:done] {
-		for _, entry := range batch.entries {
-			p.settleOne(entry, batch.err)
-		}
-	}
-	p.unanswered = slices.Delete(p.unanswered, 0, done)
-	p.tellOfChange()
-}
-
-// Of the records that were never sent: all, or those whose time is over.
-func (p *Producer) dropWaiting(all bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	dropped := 0
-	for ; dropped < len(p.waiting) && (all || p.isOld(p.waiting[dropped])); dropped++ {
-		failure := p.trouble
-		if !all {
-			failure = p.tooLate()
-		}
-		p.settleOne(p.waiting[dropped], failure)
-	}
-	if dropped > 0 {
-		p.waiting = slices.Delete(p.waiting, 0, dropped)
-		p.tellOfChange()
-	}
-}
-
-func (p *Producer) settleOne(e entry, failure *Error) {
+// With the lock held, and in the order in which the records were sent.
+func (p *Producer) settle(e *entry, failure *Error) {
 	p.settled++
 	p.bytes -= e.bytes + recordOverhead
-	if e.delivery == nil {
+	delivery := e.delivery
+	if delivery == nil {
 		if failure != nil {
 			p.lost++
 			p.why = cmp.Or(p.why, error(failure))
@@ -555,14 +390,13 @@ func (p *Producer) settleOne(e entry, failure *Error) {
 		return
 	}
 	if failure != nil {
-		e.delivery.err = failure
+		delivery.failed++
+		delivery.err = cmp.Or(delivery.err, error(failure))
 	}
-	if e.delivery.left--; e.delivery.left == 0 {
-		close(e.delivery.done)
+	if delivery.left--; delivery.left == 0 {
+		if delivery.failed > 0 && !delivery.awaited {
+			p.unreported[delivery] = struct{}{}
+		}
+		close(delivery.done)
 	}
-}
-
-func (p *Producer) tellOfChange() {
-	close(p.changed)
-	p.changed = make(chan struct{})
 }

@@ -2,6 +2,8 @@ package flotilla
 
 import (
 	"bytes"
+	"cmp"
+	"fmt"
 	"time"
 
 	"flotilla.internal/flotilla/flotillav1"
@@ -16,6 +18,8 @@ type Record struct {
 	Headers []Header
 	// Time is when it happened, to the millisecond. Zero: when the broker got it.
 	Time time.Time
+	// ToPartition is the partition to write to. Nil: the key chooses.
+	ToPartition *int32
 
 	// Where a record that was read is from. Producers do not look at these.
 	Topic     string
@@ -24,6 +28,33 @@ type Record struct {
 	// LostDeliveries is how often workers went away with this record in hand. Such records come alone: write one that
 	// kills its workers down elsewhere, and go on.
 	LostDeliveries int
+}
+
+// NewRecord makes a record of a key and a value, each a string or bytes.
+func NewRecord[K, V ~string | ~[]byte](key K, value V) Record {
+	return Record{Key: []byte(key), Value: []byte(value)}
+}
+
+// TopicPartition is the partition that a record was read from.
+func (r Record) TopicPartition() TopicPartition { return TopicPartition{r.Topic, r.Partition} }
+
+// TopicPartition names a partition.
+type TopicPartition struct {
+	Topic     string
+	Partition int32
+}
+
+func (p TopicPartition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Partition) }
+
+func comparePartitions(a, b TopicPartition) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+// RecordMetadata says where a record is stored. Partition and Offset are -1 for a record that failed.
+type RecordMetadata struct {
+	Topic     string
+	Partition int32
+	Offset    int64
 }
 
 // Header is a name and a value beside a record. A name may occur several times.
@@ -58,8 +89,44 @@ func fromPolled(polled *flotillav1.PolledRecord) Record {
 	if polled.TimestampMs != nil {
 		record.Time = time.UnixMilli(*polled.TimestampMs)
 	}
-	for _, header := range polled.Headers {
-		record.Headers = append(record.Headers, Header{Key: header.Key, Value: header.Value})
+	record.Headers = fromHeaders(polled.Headers)
+	return record
+}
+
+func fromStored(stored *flotillav1.Record, from TopicPartition, offset, appendTimestampMs int64) Record {
+	record := Record{
+		Key:       stored.Key,
+		Value:     stored.Value,
+		Headers:   fromHeaders(stored.Headers),
+		Time:      time.UnixMilli(appendTimestampMs),
+		Topic:     from.Topic,
+		Partition: from.Partition,
+		Offset:    offset,
+	}
+	if stored.TimestampMs != nil {
+		record.Time = time.UnixMilli(*stored.TimestampMs)
 	}
 	return record
+}
+
+// The first batch may begin before the offset that was asked for.
+func appendFetched(records []Record, from TopicPartition, fetched *flotillav1.FetchedPartition) []Record {
+	for _, batch := range fetched.Batches {
+		for i, stored := range batch.GetRecords().GetRecords() {
+			if batch.TimestampType == flotillav1.TimestampType_TIMESTAMP_TYPE_APPEND_TIME {
+				stored.TimestampMs = nil
+			}
+			if offset := batch.BaseOffset + int64(i); offset >= fetched.StartOffset {
+				records = append(records, fromStored(stored, from, offset, batch.AppendTimestampMs))
+			}
+		}
+	}
+	return records
+}
+
+func fromHeaders(stored []*flotillav1.Header) (headers []Header) {
+	for _, header := range stored {
+		headers = append(headers, Header{Key: header.Key, Value: header.Value})
+	}
+	return headers
 }

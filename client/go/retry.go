@@ -34,40 +34,89 @@ func (p *pauses) next(advised time.Duration) time.Duration {
 	return max(advised, time.Duration((0.5+mathrand.Float64()/2)*float64(pause)))
 }
 
-// Every unary call goes through here: it is made again as long as its errors and ctx allow that.
-func (c *Client) call(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
-	options ...grpc.CallOption) error {
-	if _, limited := ctx.Deadline(); !limited {
-		limit, cancel := context.WithTimeout(ctx, c.patienceNow())
+// callPolicy is how this package changes the handling of one of its own calls.
+type callPolicy struct {
+	grpc.EmptyCallOption
+	// One attempt, without a timeout: the caller retries, and a large response may take long on a slow link.
+	once bool
+	// The request may be repeated, although its method does not say so.
+	idempotent bool
+	// Finds an error among the results of a response. It counts as the error of the call.
+	resultError func(response any) *Error
+	// Receives the node of a stream.
+	picked func(*node)
+}
+
+func policyOf(options []grpc.CallOption) callPolicy {
+	for _, option := range options {
+		if policy, ok := option.(callPolicy); ok {
+			return policy
+		}
+	}
+	return callPolicy{}
+}
+
+// channel is what the generated stubs call.
+type channel struct{ *Client }
+
+// Invoke repeats a unary call, on another node each time, as long as its errors and ctx allow that.
+func (c channel) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
+	policy := policyOf(options)
+	request, repeatable := withRequestID(method, request)
+	_, limited := ctx.Deadline()
+	if !limited && !policy.once {
+		limit, cancel := context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 		ctx = limit
 	}
-	request, repeatable := withRequestID(method, request)
-	var trailer metadata.MD
-	options = append(slices.Clip(options), grpc.Trailer(&trailer))
 	var last *Error
 	var pause pauses
-	for {
-		trailer = nil
-		err := invoke(ctx, method, request, reply, conn, options...)
-		if err == nil {
-			c.reached.Store(true)
+	for began := time.Now(); ; {
+		failure := c.attempt(ctx, method, request, response, options)
+		if failure == nil {
 			return nil
-		}
-		failure := errorFrom(err, trailer)
-		if failure.Reason != flotillav1.ErrorReason_ERROR_REASON_UNSPECIFIED {
-			c.reached.Store(true)
 		}
 		if ctx.Err() == nil || last == nil {
 			last = failure
 		}
-		if ctx.Err() == nil && !mayRepeat(failure, repeatable) {
+		if ctx.Err() == nil && (policy.once || !mayRepeat(failure, repeatable || policy.idempotent)) {
 			return failure
+		}
+		if !limited && time.Since(began) >= c.patienceNow() {
+			return timedOut(c.patienceNow(), last)
 		}
 		if !sleep(ctx, pause.next(failure.RetryAfter)) {
 			return gaveUp(ctx, last)
 		}
 	}
+}
+
+func (c channel) attempt(ctx context.Context, method string, request, response any, options []grpc.CallOption) *Error {
+	n, failure := c.nodes.pick(ctx)
+	if failure != nil {
+		return failure
+	}
+	var trailer metadata.MD
+	if err := n.conn.Invoke(ctx, method, request, response, append(slices.Clip(options), grpc.Trailer(&trailer))...); err != nil {
+		return c.failed(ctx, n, errorFrom(err, trailer))
+	}
+	if resultError := policyOf(options).resultError; resultError != nil {
+		if failure := resultError(response); failure != nil {
+			return c.failed(ctx, n, failure)
+		}
+	}
+	return nil
+}
+
+// A call that its caller has cancelled says nothing about the node.
+func (c channel) failed(ctx context.Context, n *node, failure *Error) *Error {
+	if c.nodes.ctx.Err() != nil {
+		return errClientClosed()
+	}
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		c.nodes.report(n, failure)
+	}
+	return failure
 }
 
 func mayRepeat(failure *Error, repeatable bool) bool {
@@ -111,22 +160,62 @@ func sleep(ctx context.Context, pause time.Duration) bool {
 	}
 }
 
-// A stream whose errors are of type *Error.
-type stream struct{ grpc.ClientStream }
-
-func openStream(ctx context.Context, description *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer,
+// NewStream opens a stream on one node. It is not reopened when it breaks.
+func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, method string,
 	options ...grpc.CallOption) (grpc.ClientStream, error) {
-	opened, err := open(ctx, description, conn, method, options...)
-	if err != nil {
-		return nil, errorFrom(err, nil)
+	n, failure := c.nodes.pick(ctx)
+	if failure != nil {
+		if ctx.Err() != nil {
+			return nil, gaveUp(ctx, failure)
+		}
+		return nil, failure
 	}
-	return stream{opened}, nil
+	if picked := policyOf(options).picked; picked != nil {
+		picked(n)
+	}
+	opened, err := n.conn.NewStream(ctx, description, method, options...)
+	if err != nil {
+		return nil, c.failed(ctx, n, errorFrom(err, nil))
+	}
+	return &stream{ClientStream: opened, channel: c, ctx: ctx, node: n}, nil
 }
 
-func (s stream) RecvMsg(message any) error {
+// A stream whose errors are of type *Error.
+type stream struct {
+	grpc.ClientStream
+	channel channel
+	ctx     context.Context // the caller's
+	node    *node
+}
+
+func (s *stream) RecvMsg(message any) error {
 	err := s.ClientStream.RecvMsg(message)
 	if err == nil || errors.Is(err, io.EOF) {
 		return err
 	}
-	return errorFrom(err, s.Trailer())
+	return s.channel.failed(s.ctx, s.node, errorFrom(err, s.Trailer()))
+}
+
+// A message of a stream, or why the stream has ended.
+type streamEvent[T any] struct {
+	response *T
+	err      error
+}
+
+// Passes on the messages of a stream and its final error, or only `err` if it could not be opened.
+func forward[T any](ctx context.Context, stream interface{ Recv() (*T, error) }, err error, events chan<- streamEvent[T]) {
+	for {
+		var response *T
+		if err == nil {
+			response, err = stream.Recv()
+		}
+		select {
+		case events <- streamEvent[T]{response, err}:
+		case <-ctx.Done():
+			return
+		}
+		if err != nil {
+			return
+		}
+	}
 }

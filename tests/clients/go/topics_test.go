@@ -1,7 +1,7 @@
 package tests
 
 import (
-	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -77,18 +77,46 @@ func TestProducerFollowsWhatBecomesOfItsTopic(t *testing.T) {
 	}
 }
 
-func TestProducerOfAClosedClientSaysWhatIsLost(t *testing.T) {
+func TestClosingTheClientFlushesItsProducers(t *testing.T) {
 	client := connect(t)
-	producer, err := client.Producer(t.Context(), createTopic(t, client, nil), &flotilla.ProducerOptions{Linger: time.Minute})
-	if err != nil {
-		t.Fatal(err)
+	topic := createTopic(t, client, nil)
+	producer, err := client.Producer(t.Context(), topic, &flotilla.ProducerOptions{Linger: time.Minute})
+	must(err)
+	must(producer.Send(t.Context(), numbered(3)...))
+	must(client.Close())
+	must(producer.Close())
+	if records := size(t, connect(t), topic); records != 3 {
+		t.Errorf("%d records are stored", records)
 	}
-	if err := producer.Send(t.Context(), numbered(3)...); err != nil {
-		t.Fatal(err)
+}
+
+func TestConcurrentCompareAndSetLosesNoIncrement(t *testing.T) {
+	const workers, each = 4, 10
+	client := connect(t)
+	table, key := client.Compacted(createTopic(t, client, map[string]string{"cleanup": "compact"})), []byte("counter")
+	increment := func() error {
+		record, found, err := table.Get(t.Context(), key)
+		must(err)
+		condition := flotilla.IfAbsent()
+		if found {
+			condition = flotilla.IfOffset(record.Offset)
+		}
+		_, err = table.Put(t.Context(), key, append(record.Value, '+'), condition)
+		return err
 	}
-	client.Close()
-	began := time.Now()
-	if err := producer.Close(); err == nil || !strings.HasPrefix(err.Error(), "3 records") || time.Since(began) > 5*time.Second {
-		t.Errorf("after %v: %v", time.Since(began), err)
+	var working sync.WaitGroup
+	for range workers {
+		working.Go(func() {
+			for done := 0; done < each; {
+				if err := increment(); flotilla.ReasonOf(err) != flotillav1.ErrorReason_ERROR_REASON_KEY_CHANGED {
+					must(err)
+					done++
+				}
+			}
+		})
+	}
+	working.Wait()
+	if record, _, err := table.Get(t.Context(), key); err != nil || len(record.Value) != workers*each {
+		t.Errorf("the counter is %d: %v", len(record.Value), err)
 	}
 }

@@ -33,7 +33,8 @@ func main() {
 	defer client.Close()
 	topic, arguments = os.Args[3], os.Args[4:]
 	map[string]func(){"produce": produce, "consume": consume, "send": send, "create": create, "pour": pour,
-		"relay": relay, "lock": lock, "elect": elect, "bench": bench}[os.Args[1]]()
+		"relay": relay, "lock": lock, "elect": elect, "bench": bench, "write": write, "flood": flood, "retry": retry,
+		"serve": serve, "batches": batches, "read": read, "member": member, "reader": reader, "keys": keys}[os.Args[1]]()
 }
 
 func check(err error) {
@@ -49,12 +50,13 @@ func must[T any](value T, err error) T {
 
 func number(at int) int { return must(strconv.Atoi(arguments[at])) }
 
-func tell(err error) {
+func tell(err error) { fmt.Println(outcome(err, "written")) }
+
+func outcome(err error, success string) string {
 	if err == nil {
-		fmt.Println("written")
-	} else {
-		fmt.Println(strings.TrimPrefix(flotilla.ReasonOf(err).String(), "ERROR_REASON_"))
+		return success
 	}
+	return strings.TrimPrefix(flotilla.ReasonOf(err).String(), "ERROR_REASON_")
 }
 
 func together(count int, work func(task int)) {
