@@ -14,9 +14,28 @@ __path__ = extend_path(__path__, __name__)
 
 from flotilla import aio  # noqa: E402
 from flotilla.client import Client, connect  # noqa: E402
-from flotilla.consumer import Consumer, Record  # noqa: E402
+from flotilla.compacted import CompactedTopic  # noqa: E402
+from flotilla.consumer import Consumer  # noqa: E402
+from flotilla.delivery import Delivery  # noqa: E402
 from flotilla.errors import Error, Retry  # noqa: E402
 from flotilla.lock import Lock  # noqa: E402
-from flotilla.producer import Delivery, Producer  # noqa: E402
+from flotilla.producer import Producer  # noqa: E402
+from flotilla.reader import Reader  # noqa: E402
+from flotilla.records import Record, RecordMetadata, TopicPartition  # noqa: E402
 
-__all__ = ["Client", "Consumer", "Delivery", "Error", "Lock", "Producer", "Record", "Retry", "aio", "connect"]
+__all__ = [
+    "Client",
+    "CompactedTopic",
+    "Consumer",
+    "Delivery",
+    "Error",
+    "Lock",
+    "Producer",
+    "Reader",
+    "Record",
+    "RecordMetadata",
+    "Retry",
+    "TopicPartition",
+    "aio",
+    "connect",
+]

@@ -11,40 +11,24 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import contextvars
 import functools
-import threading
-from concurrent.futures import Future
-from typing import Any, AsyncContextManager, AsyncIterator, Awaitable, Callable, Iterable, TypeVar
+from typing import Any, AsyncContextManager, AsyncIterator, Awaitable, Callable, Iterable
 
 from flotilla import client as blocking
-from flotilla import tracing
-from flotilla.consumer import Consumer, Record
+from flotilla.aio_sources import AsyncConsumer, AsyncReader, on_thread
+from flotilla.compacted import CompactedTopic
+from flotilla.delivery import Delivery
 from flotilla.errors import Error
 from flotilla.lock import Lock
-from flotilla.producer import Delivery, Producer
+from flotilla.producer import Producer
+from flotilla.records import Record, RecordMetadata
 
-T = TypeVar("T")
+__all__ = ["AsyncClient", "AsyncCompactedTopic", "AsyncConsumer", "AsyncProducer", "AsyncReader", "connect"]
 
 
 def connect(addresses: str | Iterable[str] = f"127.0.0.1:{blocking.PORT}", **options: Any) -> AsyncClient:
     """As flotilla.connect()."""
     return AsyncClient(blocking.connect(addresses, **options))
-
-
-def _on_thread(work: Callable[..., T], *arguments: Any, **options: Any) -> asyncio.Future[T]:
-    """Not asyncio.to_thread: its few threads would all wait for records, and keep the program from ending."""
-    outcome: Future[T] = Future()
-    outcome.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            outcome.set_result(work(*arguments, **options))
-        except Exception as failure:
-            outcome.set_exception(failure)
-
-    threading.Thread(target=contextvars.copy_context().run, args=[run], name="flotilla call", daemon=True).start()
-    return asyncio.wrap_future(outcome)
 
 
 class _Stub:
@@ -54,7 +38,7 @@ class _Stub:
         self._stub = stub
 
     def __getattr__(self, name: str) -> Callable[..., Awaitable[Any]]:
-        return functools.partial(_on_thread, getattr(self._stub, name))
+        return functools.partial(on_thread, getattr(self._stub, name))
 
 
 class AsyncClient:
@@ -70,12 +54,23 @@ class AsyncClient:
     @contextlib.asynccontextmanager
     async def producer(self, topic: str, **options: Any) -> AsyncIterator[AsyncProducer]:
         """The end of the `async with` waits for all records, and raises Error if some were not written."""
-        with await _on_thread(self._client.producer, topic, **options) as producer:
+        with await on_thread(self._client.producer, topic, **options) as producer:
             yield AsyncProducer(producer)
-            await _on_thread(producer.close)
+            await on_thread(producer.close)
 
     def consume(self, topics: str | Iterable[str], group: str, **options: Any) -> AsyncConsumer:
-        return AsyncConsumer(self._client.consume(topics, group, **options))
+        """Rebalance callbacks run in the event loop, and may be coroutine functions."""
+        return AsyncConsumer(functools.partial(self._client.consume, topics, group), options)
+
+    def read(self, topic: str, **options: Any) -> AsyncReader:
+        """`start` is looked up at the reader's first use, or by `async with`."""
+        return AsyncReader(self._client.new_reader(topic, **options))
+
+    async def create_topic(self, name: str, **options: Any) -> bool:
+        return await on_thread(self._client.create_topic, name, **options)
+
+    def compacted(self, topic: str) -> AsyncCompactedTopic:
+        return AsyncCompactedTopic(self._client.compacted(topic))
 
     def lock(self, name: str, **options: Any) -> AsyncContextManager[Lock]:
         """`on_lost` is called in the event loop, so it may be a task's `cancel`."""
@@ -85,13 +80,13 @@ class AsyncClient:
         return _holding(self._client.elect, name, value=value, **options)
 
     async def close(self) -> None:
-        await _on_thread(self._client.close)
+        await on_thread(self._client.shut_down, asyncio.current_task(), defer=True)
 
     async def __aenter__(self) -> AsyncClient:
         return self
 
     async def __aexit__(self, *failure: Any) -> None:
-        await _on_thread(self._client.__exit__, *failure)
+        await on_thread(self._client.shut_down, asyncio.current_task(), failure)
 
 
 @contextlib.asynccontextmanager
@@ -100,9 +95,9 @@ async def _holding(make: Callable[..., Lock], name: str, **options: Any) -> Asyn
         options["on_lost"] = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, options["on_lost"])
     lock = make(name, **options)
     try:
-        yield await _on_thread(lock.__enter__)
+        yield await on_thread(lock.__enter__)
     finally:
-        await _on_thread(lock.release)
+        await on_thread(lock.release)
 
 
 class AsyncProducer:
@@ -121,57 +116,33 @@ class AsyncProducer:
                 except Error as error:
                     if error.reason != "BUFFER_FULL":
                         raise
-                await _on_thread(self._producer.wait_for_progress)
+                await on_thread(self._producer.wait_for_progress)
 
-    async def deliver(self, value: bytes | str | None, key: bytes | str | None = None, **options: Any) -> None:
+    async def deliver(self, value: bytes | str | None, key: bytes | str | None = None, **options: Any) -> RecordMetadata:
         """Sends the record, and waits until it is written."""
-        await (await self.send(value, key, **options))
+        return await (await self.send(value, key, **options))
 
     async def flush(self) -> None:
-        await _on_thread(self._producer.flush)
+        await on_thread(self._producer.flush)
 
 
-class AsyncConsumer:
-    """Made by AsyncClient.consume(). For one task. A record counts as handled when the loop asks for the next one."""
+class AsyncCompactedTopic:
+    """Made by AsyncClient.compacted(). As flotilla.CompactedTopic."""
 
-    def __init__(self, consumer: Consumer) -> None:
-        self._consumer = consumer
-        self._trace = tracing.Scope()
-        self._in_hand = False
-        self._fetching: asyncio.Future[None] | None = None
+    def __init__(self, topic: CompactedTopic) -> None:
+        self._topic = topic
 
-    def __aiter__(self) -> AsyncConsumer:
-        self._in_hand = False  # the record at which an earlier loop was left comes again
-        return self
+    async def get(self, key: bytes | str) -> Record | None:
+        return await on_thread(self._topic.get, key)
 
-    async def __anext__(self) -> Record:
-        self._trace.leave()
-        if self._in_hand:
-            self._in_hand = False
-            self._consumer.was_handled()
-        while not self._consumer.stopped:
-            if self._fetching is None and (record := self._consumer.take()) is not None:
-                self._in_hand = True
-                self._trace.enter(record.headers)
-                return record
-            # A wait that is cancelled leaves the call under way, and the next wait goes on with it.
-            fetching = self._fetching = self._fetching or _on_thread(self._consumer.fetch)
-            await asyncio.wait([fetching])
-            self._fetching = None
-            fetching.result()
-        raise StopAsyncIteration
+    async def scan(self, prefix: bytes | str = b"") -> AsyncIterator[Record]:
+        pages = self._topic.pages(prefix)
+        while (page := await on_thread(lambda: next(pages, None))) is not None:
+            for record in page:
+                yield record
 
-    def stop(self) -> None:
-        """Ends the loop when it asks for the next record, at most 2 seconds later."""
-        self._consumer.stop()
+    async def put(self, key: bytes | str, value: bytes | str, *, if_offset: int | None = None, if_absent: bool = False) -> RecordMetadata:
+        return await on_thread(self._topic.put, key, value, if_offset=if_offset, if_absent=if_absent)
 
-    async def close(self) -> None:
-        """Leaves the group with what was handled."""
-        self._trace.leave()
-        await _on_thread(self._consumer.close)
-
-    async def __aenter__(self) -> AsyncConsumer:
-        return self
-
-    async def __aexit__(self, *_: Any) -> None:
-        await self.close()
+    async def delete(self, key: bytes | str, *, if_offset: int | None = None) -> RecordMetadata:
+        return await on_thread(self._topic.delete, key, if_offset=if_offset)

@@ -1,66 +1,35 @@
-"""A cluster, known by some of its addresses: which node to ask, and what to do when it does not answer."""
+"""connect(), and the client that makes producers, consumers, readers and locks."""
 
 from __future__ import annotations
 
 import atexit
 import contextlib
-import functools
-import logging
+import datetime
 import os
-import random
 import re
 import threading
 import time
-import uuid
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, TypeVar
+from typing import Any, Callable, Iterable, Mapping, TypeVar
 
 import grpc
 
-from flotilla.errors import Error, Retry, error_of_call
-from flotilla.v1 import (
-    admin_pb2_grpc,
-    cluster_pb2_grpc,
-    coordination_pb2,
-    coordination_pb2_grpc,
-    group_pb2_grpc,
-    produce_pb2,
-    produce_pb2_grpc,
-)
-
-if TYPE_CHECKING:
-    from flotilla.consumer import Consumer
-    from flotilla.lock import Lock
-    from flotilla.producer import Producer
+from flotilla.assignment import Callback, Callbacks
+from flotilla.compacted import CompactedTopic
+from flotilla.consumer import Consumer
+from flotilla.errors import Error
+from flotilla.lock import Lock
+from flotilla.process import cooperate_with_gevent, in_process
+from flotilla.producer import Producer
+from flotilla.reader import Reader
+from flotilla.source import RecordSource
+from flotilla.transport import Transport
+from flotilla.v1 import admin_pb2, admin_pb2_grpc, coordination_pb2
 
 T = TypeVar("T")
 
-log = logging.getLogger("flotilla")
-
 PORT = 9650
-RECEIVE_BYTES_MAX = 40 << 20  # the largest record a topic can allow, and what is around it
-# So long a node has for an answer before another one is asked: a frozen one never gives any. Doubled when time runs
-# out.
-ATTEMPT_S = 5.0
-ATTEMPT_S_MAX = 30.0
-# A fork waits so long for calls that are under way. One that asks for records takes 2 s when there are none.
-FORK_S = 4.0
-
-_OPTIONS = [
-    # An idle or frozen connection is noticed within 15 s. Brokers allow no more pings than this.
-    ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.keepalive_timeout_ms", 4_000),
-    ("grpc.http2.ping_timeout_ms", 4_000),  # what newer versions of gRPC go by
-    ("grpc.http2.max_pings_without_data", 0),
-    # Each channel has a connection of its own, tried at once, with the name looked up anew.
-    ("grpc.use_local_subchannel_pool", 1),
-    ("grpc.min_reconnect_backoff_ms", 5_000),
-    ("grpc.max_reconnect_backoff_ms", 1_000),
-    ("grpc.dns_min_time_between_resolutions_ms", 1_000),
-    ("grpc.enable_retries", 0),  # who may repeat what is known only here
-    ("grpc.enable_http_proxy", 0),
-    ("grpc.max_receive_message_length", RECEIVE_BYTES_MAX),
-]
+HANDLERS_S = 30.0  # close() waits so long for handlers that are running
 
 
 def connect(
@@ -73,7 +42,7 @@ def connect(
     api_key: str | None = None,
     timeout: float = 30.0,
 ) -> Client:
-    """A client of the cluster that has brokers at these addresses. One of them has to be up.
+    """A client of the cluster that has brokers at these addresses. One of them has to be up; it tells the others.
 
     addresses     HOST:PORT, several with commas between, or a list; the port is 9650 unless given
     ca            encrypts: the certificate of the authority that made the brokers', as a file or as PEM text
@@ -82,8 +51,9 @@ def connect(
     api_key       sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none
     timeout       for so many seconds a call is tried before it fails
     """
+    cooperate_with_gevent()
     metadata = _metadata(api_key, encrypted=ca is not None)
-    return Client(_addresses(addresses), _credentials(ca, cert, key), tls_name, metadata, timeout)
+    return Client(Transport(_addresses(addresses), _credentials(ca, cert, key), tls_name, metadata, timeout))
 
 
 def _addresses(given: str | Iterable[str]) -> list[str]:
@@ -137,54 +107,52 @@ def _metadata(api_key: str | None, encrypted: bool) -> list[tuple[str, str]]:
     return [("authorization", f"Bearer {secret}")]
 
 
-#: Clients, producers, consumers and locks.
-in_process: weakref.WeakSet[Any] = weakref.WeakSet()
-_inherited: list[Any] = []
-
-
-class _Way:
-    """A connection to one node, and how many calls are on it."""
-
-    def __init__(self, address: str, channel: grpc.Channel) -> None:
-        self.address = address
-        self.channel = channel
-        self.calls = 0
-
-
 class Client:
     """Made by connect(). Any thread may use it. After a fork the child has connections of its own."""
 
-    def __init__(
-        self,
-        addresses: list[str],
-        credentials: grpc.ChannelCredentials | None,
-        tls_name: str,
-        metadata: list[tuple[str, str]],
-        timeout: float,
-    ) -> None:
-        self._addresses = addresses
-        self._credentials = credentials
-        self._tls_name = tls_name
-        self._metadata = metadata
-        self._timeout = timeout
-        self._at = 0
-        self._closed = False
-        self._way: _Way | None = None
-        self._consumers: set[Consumer] = set()
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._sources: weakref.WeakSet[RecordSource] = weakref.WeakSet()
         self._producers: weakref.WeakSet[Producer] = weakref.WeakSet()
         self._locks: weakref.WeakSet[Lock] = weakref.WeakSet()
-        self.after_fork()
         #: Generated stubs, connected. Calls are repeated where that is safe, and raise flotilla.Error.
         self.admin: Any = self.stub(admin_pb2_grpc.AdminServiceStub)
-        self.cluster: Any = self.stub(cluster_pb2_grpc.ClusterServiceStub)
-        self.groups: Any = self.stub(group_pb2_grpc.GroupServiceStub)
-        self.coordination: Any = self.stub(coordination_pb2_grpc.CoordinationServiceStub)
-        in_process.add(self)
+        self.cluster: Any = transport.cluster
+        self.groups: Any = transport.groups
+        self.coordination: Any = transport.coordination
 
     def stub(self, kind: Callable[[Any], T]) -> T:
         """Any generated stub, connected: client.stub(ConsumeServiceStub). Streams are plain gRPC: they end with their
         connection, and none may be open when the process forks."""
-        return kind(_Calls(self))
+        return self._transport.stub(kind)
+
+    def create_topic(
+        self,
+        name: str,
+        *,
+        partitions: int | None = None,
+        replication_factor: int | None = None,
+        compacted: bool = False,
+        config: Mapping[str, object] | None = None,
+    ) -> bool:
+        """False: the topic exists already, with whatever settings. Numbers that are not given are the cluster's defaults."""
+        settings = {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in (config or {}).items()}
+        if compacted:
+            settings.setdefault("cleanup", "compact")
+        request = admin_pb2.CreateTopicRequest(
+            topic={"name": name}, partition_count=partitions, replication_factor=replication_factor, config=settings
+        )
+        try:
+            self.admin.CreateTopic(request)
+        except Error as error:
+            if error.reason != "TOPIC_EXISTS":
+                raise
+            return False
+        return True
+
+    def compacted(self, topic: str) -> CompactedTopic:
+        """Reads and writes a compacted topic by key."""
+        return CompactedTopic(self._transport, topic)
 
     def producer(
         self,
@@ -195,11 +163,10 @@ class Client:
         buffer_bytes: int = 64 << 20,
         delivery_timeout: float = 120.0,
         fence: Lock | None = None,
+        compression: str | None = None,
     ) -> Producer:
         """Writes to a topic, each record once. The options are explained at Producer."""
-        from flotilla.producer import Producer
-
-        producer = Producer(self, topic, linger, batch_bytes, buffer_bytes, delivery_timeout, fence)
+        producer = Producer(self._transport, topic, linger, batch_bytes, buffer_bytes, delivery_timeout, fence, compression)
         self._producers.add(producer)
         return producer
 
@@ -208,19 +175,45 @@ class Client:
         topics: str | Iterable[str],
         group: str,
         *,
-        start: str = "earliest",
-        session: float = 15.0,
+        start: str | datetime.datetime = "earliest",
+        session: float = 30.0,
         handling_max: float = 300.0,
         max_records: int = 500,
         instance: str = "",
+        auto_commit: bool = True,
+        on_assigned: Callback = None,
+        on_revoked: Callback = None,
+        on_lost: Callback = None,
     ) -> Consumer:
         """Reads topics as a member of a group. The options are explained at Consumer."""
-        from flotilla.consumer import Consumer
-
-        names = [topics] if isinstance(topics, str) else list(topics)
-        consumer = Consumer(self, names, group, start, session, handling_max, max_records, instance)
-        self._consumers.add(consumer)
+        consumer = Consumer(
+            self._transport,
+            [topics] if isinstance(topics, str) else list(topics),
+            group,
+            start=start,
+            session=session,
+            handling_max=handling_max,
+            max_records=max_records,
+            instance=instance,
+            auto_commit=auto_commit,
+            callbacks=Callbacks(on_assigned, on_revoked, on_lost),
+        )
+        self._sources.add(consumer)
         return consumer
+
+    def read(
+        self,
+        topic: str,
+        *,
+        start: str | int | datetime.datetime = "earliest",
+        partitions: Iterable[int] | None = None,
+        until_end: bool = False,
+        max_records: int = 500,
+    ) -> Reader:
+        """Reads a topic without a group. The options are explained at Reader."""
+        reader = self.new_reader(topic, start=start, partitions=partitions, until_end=until_end, max_records=max_records)
+        reader.assignment()  # "latest" means now, and a topic that does not exist is reported here
+        return reader
 
     def lock(
         self,
@@ -234,11 +227,9 @@ class Client:
         permits: int = 0,
     ) -> Lock:
         """`with client.lock("/billing/nightly") as lock:` holds it. The options are explained at Lock."""
-        from flotilla.lock import Lock
-
         mode = coordination_pb2.LOCK_MODE_SHARED if shared else None
         request = coordination_pb2.LockRequest(name=name, owner=owner, mode=mode, permits=permits)
-        lock = Lock(self, request, ttl, wait, on_lost)
+        lock = Lock(self._transport, request, ttl, wait, on_lost)
         self._locks.add(lock)
         return lock
 
@@ -253,224 +244,65 @@ class Client:
         on_lost: Callable[[], object] | None = None,
     ) -> Lock:
         """As lock(), and those who observe the election see `value`: the leader's address, for example."""
-        from flotilla.lock import Lock
-
         published = value.encode() if isinstance(value, str) else value
-        lock = Lock(self, coordination_pb2.CampaignRequest(name=name, owner=owner, value=published), ttl, wait, on_lost)
+        lock = Lock(self._transport, coordination_pb2.CampaignRequest(name=name, owner=owner, value=published), ttl, wait, on_lost)
         self._locks.add(lock)
         return lock
 
     def close(self) -> None:
-        """Closes consumers, producers and locks too: what was sent is written, or this raises Error."""
-        self.__exit__(None, None, None)
+        """Stops all loops and waits for their handlers; then closes consumers, readers, producers and locks. Raises Error
+        if records were not written.
+
+        In a loop's own handler, or in a signal handler that interrupts it, this flushes; the rest follows at the loop's end.
+        """
+        self.shut_down(threading.current_thread(), defer=True)
 
     def __enter__(self) -> Client:
         return self
 
     def __exit__(self, *failure: Any) -> None:
+        self.shut_down(threading.current_thread(), failure)
+
+    # --- For the other modules
+
+    def new_reader(self, topic: str, **options: Any) -> Reader:
+        """Makes no call."""
+        reader = Reader(self._transport, topic, **options)
+        self._sources.add(reader)
+        return reader
+
+    def shut_down(self, caller: object, failure: tuple[Any, ...] = (None, None, None), defer: bool = False) -> None:
+        """`caller`: a thread or a task, whose own loops cannot be waited for. `failure`: as for __exit__."""
+        sources = list(self._sources)
+        for source in sources:
+            source.stop()
+        loops = [loop for source in sources if (loop := source.loop) is not None]
+        own = [loop for loop in loops if loop.owner is caller]
+        if defer and own:
+            own[0].then = lambda: self.shut_down(caller, defer=True)
+            for producer in list(self._producers):
+                producer.flush()
+            return
+        deadline = time.monotonic() + HANDLERS_S
+        for loop in loops:
+            if loop not in own:
+                loop.wait(deadline)
         with contextlib.ExitStack() as closing:
             if failure[0] is None:  # else producers go on with what they have
-                closing.callback(self._disconnect)
+                closing.callback(self._transport.close)
             for lock in list(self._locks):
                 closing.callback(lock.release)
             for producer in list(self._producers):
                 closing.callback(producer.__exit__, *failure)
-            for consumer in list(self._consumers):
-                closing.callback(consumer.close)
-
-    def _disconnect(self) -> None:
-        with self._lock:
-            self._closed = True
-            if self._way is not None:
-                self._way.channel.close()
-
-    # --- For the other modules
-
-    def after_fork(self) -> None:
-        self._lock = threading.RLock()  # handlers of signals come in between
-        # The parent's. To let go of it might wait for threads that are not here.
-        _inherited.append(self._way)
-        self._way = None
-
-    def forget(self, consumer: Consumer) -> None:
-        self._consumers.discard(consumer)
-
-    def enter(self) -> _Way:
-        """To the node in use."""
-        with self._lock:
-            if self._closed:
-                raise Error("CLOSED", "the client is closed")
-            if self._way is None:
-                address = self._addresses[self._at]
-                if self._credentials is None:
-                    channel = grpc.insecure_channel(address, _OPTIONS)
-                else:
-                    options = [*_OPTIONS, ("grpc.ssl_target_name_override", self._tls_name)]
-                    channel = grpc.secure_channel(address, self._credentials, options)
-                self._way = _Way(address, channel)
-            self._way.calls += 1
-            return self._way
-
-    def leave(self, way: _Way, failed: bool) -> None:
-        """After a failure the next call goes to the next address. What others wait for on this way goes on."""
-        with self._lock:
-            way.calls -= 1
-            if failed and way is self._way:
-                self._at = (self._at + 1) % len(self._addresses)
-                self._way = None
-            if way is not self._way and not way.calls:
-                way.channel.close()
-
-    @contextlib.contextmanager
-    def produce_stream(
-        self, requests: Iterator[produce_pb2.ProduceStreamRequest], timeout: float
-    ) -> Iterator[Iterator[produce_pb2.ProduceStreamResponse]]:
-        """The answers of a short ProduceStream. A fork waits for its end."""
-        with _under_way:
-            way, failed = self.enter(), False
-            try:
-                stub = produce_pb2_grpc.ProduceServiceStub(way.channel)  # type: ignore[no-untyped-call]
-                answers = stub.ProduceStream(requests, timeout=timeout, metadata=self._metadata)
-                try:
-                    yield answers
-                finally:
-                    answers.cancel()
-            except grpc.RpcError as failure:
-                failed = True
-                raise error_of_call(failure, way.address) from None
-            finally:
-                self.leave(way, failed)
-
-    def repeat(
-        self,
-        attempt: Callable[[float], T],
-        timeout: float,
-        *,
-        harmless: bool = True,
-        stopped: Callable[[], bool] = lambda: False,
-    ) -> T:
-        """Calls `attempt` with the seconds it has, until it succeeds or has no point. `harmless`: twice is once."""
-        deadline = time.monotonic() + timeout
-        patience, failures = ATTEMPT_S, 0
-        while True:
-            left = deadline - time.monotonic()
-            try:
-                return attempt(max(0.01, min(left, patience) if harmless else left))
-            except Error as error:
-                if error.retry is Retry.NEVER or (error.retry is Retry.IF_IDEMPOTENT and not harmless) or stopped():
-                    raise
-                # A little random, lest all clients of a node that failed come back in the same moment.
-                pause = max(error.retry_after, min(2.0, 0.05 * 2 ** min(failures, 6)) * random.uniform(0.5, 1))
-                if time.monotonic() + pause >= deadline:
-                    raise
-                if error.reason == "DEADLINE_EXCEEDED":
-                    patience = min(ATTEMPT_S_MAX, patience * 2)
-                failures += 1
-                if failures == 5:
-                    log.warning("%s; trying on", error)
-            time.sleep(pause)
-
-
-class _Calls:
-    """What generated stubs take for a channel."""
-
-    def __init__(self, client: Client) -> None:
-        self._client = client
-
-    def unary_unary(
-        self, method: str, request_serializer: Any, response_deserializer: Any, **_: Any
-    ) -> Callable[..., Any]:
-        client = self._client
-
-        def once(request: Any, timeout: float) -> Any:
-            error = None
-            with _under_way:
-                way = client.enter()
-                try:
-                    callable_ = way.channel.unary_unary(method, request_serializer, response_deserializer)
-                    return callable_(request, timeout=timeout, metadata=client._metadata)
-                except grpc.RpcError as failure:
-                    error = error_of_call(failure, way.address)
-                finally:
-                    client.leave(way, failed=error is not None and error.retry is not Retry.NEVER)
-            try:
-                raise error
-            finally:
-                del error  # its traceback leads back to it
-
-        def call(request: Any, timeout: float | None = None, *, repeat: bool = True) -> Any:
-            if not repeat:
-                return once(request, timeout or ATTEMPT_S)
-            if "request_id" in request.DESCRIPTOR.fields_by_name and not request.request_id:
-                asked, request = request, type(request)()
-                request.CopyFrom(asked)
-                request.request_id = uuid.uuid4().hex  # with it, done twice is done once
-            numbered = not isinstance(request, produce_pb2.ProduceRequest) or all(
-                i.batch.producer_id for i in request.items
-            )
-            seconds = client._timeout if timeout is None else timeout
-            return client.repeat(functools.partial(once, request), seconds, harmless=numbered)
-
-        return call
-
-    def __getattr__(self, kind: str) -> Callable[..., Any]:
-        """Streams."""
-
-        def open_stream(method: Any, more: Any, *request: Any, metadata: Any = None, **options: Any) -> Any:
-            call = getattr(self._client.enter().channel, kind)(*method, **more)
-            return call(*request, metadata=[*self._client._metadata, *(metadata or ())], **options)
-
-        return lambda *method, **more: functools.partial(open_stream, method, more)
-
-
-# --- Forks, and the end of the program
-
-
-class _UnderWay:
-    """Calls. There are none while the process forks: a child of a process that is in gRPC waits in gRPC for ever."""
-
-    def __init__(self) -> None:
-        self._changed = threading.Condition()
-        self._calls = 0
-        self._forking = False
-
-    def __enter__(self) -> None:
-        with self._changed:
-            self._changed.wait_for(lambda: not self._forking)
-            self._calls += 1
-
-    def __exit__(self, *_: Any) -> None:
-        with self._changed:
-            self._calls -= 1
-            self._changed.notify_all()
-
-    def hold(self) -> None:
-        with self._changed:
-            self._forking = True
-            self._changed.wait_for(lambda: not self._calls, FORK_S)
-
-    def go_on(self) -> None:
-        with self._changed:
-            self._forking = False
-            self._changed.notify_all()
-
-
-_under_way = _UnderWay()
-
-
-def _in_child() -> None:
-    _under_way.__init__()  # type: ignore[misc]  # whoever held its lock is not here
-    for one in list(in_process):
-        one.after_fork()
+            for source in sources:
+                closing.callback(source.close)
 
 
 def _at_exit() -> None:
     """Groups go on at once, and gRPC is not in use when the interpreter takes itself apart."""
     for one in list(in_process):
-        if isinstance(one, Client):
-            for consumer in list(one._consumers):
-                consumer.close()
+        if isinstance(one, RecordSource):
+            one.close()
 
 
-os.register_at_fork(before=_under_way.hold, after_in_parent=_under_way.go_on, after_in_child=_in_child)
 atexit.register(_at_exit)

@@ -1,255 +1,199 @@
-"""Reading topics as a member of a group.
+"""Reading topics as a member of a consumer group.
 
-A record counts as handled when the loop asks for the next one. `break`, `return` and exceptions leave the present
-record unhandled: it comes again, in the next loop over the same consumer, or, once that is closed, to another member.
+A consumer uses Poll, the only call for which the coordinator counts lost deliveries. Poll neither names partitions nor
+commits single offsets, so a consumer becomes a self-fetching member as soon as the program needs one of these.
 """
 
 from __future__ import annotations
 
+import datetime
 import functools
-import math
-import threading
-import time
-import uuid
-from typing import TYPE_CHECKING, Any, Iterator, NamedTuple
+from typing import Iterable
 
-from flotilla import tracing
-from flotilla.client import RECEIVE_BYTES_MAX, in_process, log
+from flotilla.assignment import Assignment, Callbacks
 from flotilla.errors import Error
-from flotilla.v1 import common_pb2, group_pb2
+from flotilla.member import LEAVE_S, Member
+from flotilla.process import in_process, log
+from flotilla.records import Record, TopicPartition, start_position
+from flotilla.source import CallbackFailed, RecordSource, drop_buffered
+from flotilla.transport import Transport
 
-if TYPE_CHECKING:
-    from flotilla.client import Client
-
-WAIT_MS = 2000  # of a call when there is nothing new; stop() takes so long
-CLOSE_S = 5.0
-_STARTS = {"earliest": common_pb2.START_POINT_EARLIEST, "latest": common_pb2.START_POINT_LATEST}
-
-
-class Record(NamedTuple):
-    """A record, and where it is from."""
-
-    topic: str
-    partition: int
-    offset: int
-    key: bytes | None
-    value: bytes | None  # None: the key was deleted
-    headers: tuple[tuple[str, bytes], ...]
-    timestamp_ms: int  # when it happened, or was appended if the producer did not say, since 1970-01-01 UTC
-    lost_deliveries: int  # how often members went away with it in hand: one that kills its worker is found by that
+__all__ = ["Consumer", "Record"]
 
 
-def _record(polled: group_pb2.PolledRecord) -> Record:
-    return Record(
-        polled.topic,
-        polled.partition,
-        polled.offset,
-        polled.key if polled.HasField("key") else None,
-        polled.value if polled.HasField("value") else None,
-        tuple((header.key, header.value) for header in polled.headers) if polled.headers else (),
-        polled.timestamp_ms if polled.HasField("timestamp_ms") else polled.append_timestamp_ms,
-        polled.lost_deliveries,
-    )
+class Consumer(RecordSource):
+    """Made by Client.consume(). For one thread; only stop() and close() may come from others, or from a signal handler.
 
+    A record is processed when the loop asks for the next one. A loop that is left by `break`, `return` or an exception
+    commits what was processed and leaves the group; the current record is delivered again.
 
-class Consumer:
-    """Made by Client.consume(). For one thread; only stop() may come from others, or from a signal's handler.
-
-    start         "earliest" or "latest": where the group begins in partitions in which it has no place yet
-    session       after so many seconds without a word of this process its partitions go to others; 5 at least. A
-                  thread says that word while a record is handled,
-    handling_max  for so many seconds: a handler that hangs loses its partitions after these and the session
-    max_records   that are fetched at once, 10,000 at most
-    instance      names this place in the group: who starts with the same one within the session goes on there at once
+    start         "earliest", "latest" or a datetime: where the group begins in partitions without a committed offset
+    session       the session timeout in seconds, 5 at least. A thread sends heartbeats while records are processed,
+    handling_max  for so many seconds: a handler that hangs loses its partitions after these and the session timeout
+    max_records   in a batch, 10,000 at most
+    instance      static membership: a process that starts with the same name within the session timeout gets the
+                  same partitions without a rebalance. Such a member does not leave the group when it closes
+    auto_commit   False: only commit() commits
+    on_assigned   called with new partitions before their first records; it may seek()
+    on_revoked    called with partitions that the member is about to give up; it may commit()
+    on_lost       called with partitions that it has lost already: its session expired, or their offsets were reset
     """
+
+    _abandoned: set[TopicPartition]  # partitions that had uncommitted records when a loop was left
 
     def __init__(
         self,
-        client: Client,
+        transport: Transport,
         topics: list[str],
         group: str,
-        start: str,
+        *,
+        start: str | datetime.datetime,
         session: float,
         handling_max: float,
         max_records: int,
         instance: str,
+        auto_commit: bool,
+        callbacks: Callbacks,
     ) -> None:
-        if start not in _STARTS:
-            raise ValueError(f"start is {start!r}; it has to be 'earliest' or 'latest'")
+        if isinstance(start, int):
+            raise ValueError("a group cannot start at an offset, because partitions differ; seek() in on_assigned instead")
         self.group = group
-        self._client = client
-        self._session = session
+        self._transport = transport
+        self._fields = dict(group=group, topics=topics, instance=instance, start=start_position(start), session_ms=int(session * 1000))
         self._handling_max = handling_max
-        self._max_records = max_records
-        self._asked: dict[str, Any] = {
-            "group": group,
-            "topics": topics,
-            "instance": instance,
-            "start": {"point": _STARTS[start]},
-            "session_ms": int(session * 1000),
-            "receive_bytes_max": RECEIVE_BYTES_MAX,
-        }
-        self._at = 0  # so many records of the last answer are handled
-        self._since: float | None = None  # when the present record was handed out
-        self._closed = threading.Event()
-        self.after_fork()
+        self._auto_commit = auto_commit
+        self._callbacks = callbacks
+        self._self_fetching = not auto_commit or any(callbacks)
+        self._ever_joined = False
+        super().__init__(f"a member of group {group}", max_records or 100)  # 0 is the broker's default
         in_process.add(self)
 
-    def __iter__(self) -> Iterator[Record]:
-        trace = tracing.Scope()
-        while not self._stopped:
-            if (record := self.take()) is None:
-                self.fetch()
-                continue
-            trace.enter(record.headers)
-            try:
-                yield record
-            finally:
-                trace.leave()
-            self.was_handled()
+    def commit(self) -> None:
+        """Commits all records that were returned, the current one or the current batch included, and waits for that.
 
-    def stop(self) -> None:
-        """Ends the loop when it asks for the next record, at most 2 seconds later."""
-        self._stopped = True
+        Raises FENCED if the member has lost a partition with such records. The other partitions are committed then.
+        """
+        records = self._processed + self._returned
+        fenced, self._abandoned = self._abandoned, set()
+        if records or self._assignment is not None:
+            assignment = self._assigned()
+            assignment.advance(records)
+            fenced.update(TopicPartition(*key) for key in {record[:2] for record in records} - assignment.partitions.keys())
+            self._processed.clear()
+            self._returned.clear()
+            fenced.update(self._transport.repeat(assignment.commit, self._transport.timeout), assignment.fenced)
+            assignment.fenced.clear()
+        if fenced:
+            names = ", ".join(f"{topic}/{partition}" for topic, partition in sorted(fenced))
+            raise Error(
+                "FENCED",
+                f"the offsets of {names} were not committed, and their records are delivered again: the member's session "
+                "expired, the offsets were reset, or the member left the group when its loop was left",
+            )
 
-    def close(self) -> None:
-        """Leaves the group with what was handled, so that others go on at once."""
-        with self._guard:
-            self._stopped = True
-        self._client.forget(self)
-        if self._closed.is_set():
-            return
-        self._closed.set()
-        if self._thread is not None and self._thread is not threading.current_thread():
-            self._thread.join()
-        if not self._joined:
-            return
-        try:
-            request = group_pb2.LeaveGroupRequest(group=self.group, member=self._member, done=self._handled())
-            self._client.groups.LeaveGroup(request, timeout=CLOSE_S)
-        except Error as error:
-            log.warning("group %s goes on without this member in %g s only: %s", self.group, self._session, error)
+    def assignment(self) -> list[TopicPartition]:
+        return sorted(self._assigned().partitions)
 
-    def __enter__(self) -> Consumer:
-        return self
-
-    def __exit__(self, *_: Any) -> None:
-        self.close()
-
-    # --- For the other modules
+    def seek(self, partition: tuple[str, int], offset: int) -> None:
+        """The committed offset does not move back."""
+        if offset < 0:
+            raise ValueError(f"the offset {offset} is negative")
+        self._assigned().find(partition).position = offset
+        drop_buffered(self._buffer, TopicPartition(*partition))
 
     def after_fork(self) -> None:
         """The child is a member of its own."""
-        self._guard = threading.RLock()  # an answer may arrive while another thread closes
-        self._member = str(uuid.uuid4())
-        self._stopped = self._closed.is_set()
-        self._closed = threading.Event()
-        if self._stopped:
-            self._closed.set()
-        self._joined = False
-        self._thread: threading.Thread | None = None
-        self._done = b""  # stands for all that was handled before the last answer
-        self._token = b""  # stands for the last answer
-        self._records: list[group_pb2.PolledRecord] = []  # of the last answer
-        self._at, self._since = 0, None
-        self._told = ""
+        super().after_fork()
+        self._abandoned = set()
+        self._new_member()
 
-    @property
-    def stopped(self) -> bool:
-        return self._stopped
+    def _new_member(self) -> None:
+        self._member = Member(self._transport, self._fields, self._handling_max, self._progress)
+        self._assignment: Assignment | None = None
 
-    def take(self) -> Record | None:
-        """The first record that is not handled. None: it has to be fetched."""
-        if self._at == len(self._records):
-            return None
-        self._since = time.monotonic()
-        return _record(self._records[self._at])
+    def _set_paused(self, partitions: Iterable[tuple[str, int]], paused: bool) -> None:
+        for key, partition in [(TopicPartition(*key), self._assigned().find(key)) for key in partitions]:
+            partition.paused = paused
+            if paused and (first := drop_buffered(self._buffer, key)) is not None:
+                partition.position = first
 
-    def was_handled(self) -> None:
-        self._at += 1
-        self._since = None
-
-    def fetch(self) -> None:
-        """Commits the last answer, and waits for the next one, which may be empty."""
-        done = self._token
-        # Whoever is at work waits through any outage; only a first call fails.
-        patience = math.inf if self._joined else self._client._timeout
+    def _assigned(self) -> Assignment:
+        """Joins the group, or switches from Poll, unless the member is self-fetching already."""
+        if self._assignment is not None:
+            return self._assignment
+        if self._closed:
+            raise Error("CLOSED", "the consumer is closed")
+        self._buffer.clear()
+        assignment = self._begin_fetching()
         try:
-            answer = self._client.repeat(
-                functools.partial(self._poll, done, self._max_records, WAIT_MS), patience, stopped=lambda: self._stopped
-            )
-        except Error:
-            if self._stopped:
-                return
-            raise
-        self._tell(answer.notices)
-        with self._guard:
-            self._joined = True
-            if self._stopped:
-                return
-            self._done, self._token, self._records, self._at = done, answer.token, list(answer.records), 0
-            if self._records and self._thread is None:
-                self._thread = threading.Thread(
-                    target=self._keep_alive, name=f"flotilla consumer {self.group}", daemon=True
-                )
-                self._thread.start()
+            self._transport.repeat(functools.partial(assignment.rebalance, 0.0), self._transport.timeout)
+        except CallbackFailed as wrapped:
+            raise wrapped.args[0] from None
+        for record in self._processed + self._returned:
+            if partition := assignment.partitions.get(TopicPartition(*record[:2])):
+                partition.position = max(partition.position, record.offset + 1)
+        return assignment
 
-    # --- Asking
+    def _begin_fetching(self) -> Assignment:
+        self._self_fetching = self._active = True
+        self._assignment = Assignment(self._member, self._buffer, self._callbacks, self._auto_commit)
+        return self._assignment
 
-    def _poll(self, done: bytes, most: int, wait_ms: int, seconds: float) -> group_pb2.PollResponse:
-        request = group_pb2.PollRequest(
-            member=self._member, done=done, max_records=most, max_wait_ms=wait_ms, **self._asked
-        )
-        answer: group_pb2.PollResponse = self._client.groups.Poll(request, timeout=seconds, repeat=False)
-        return answer
+    def _fill(self, wait: float) -> None:
+        self._active = True
+        self._abandoned.clear()  # those records come again
+        timeout = self._backoff.attempt_s
+        if not self._self_fetching:
+            self._buffer.extend(self._member.poll(max(1, int(self.max_records * self._share)), wait, timeout))
+            self._processed.clear()
+            return
+        assignment = self._assignment or self._begin_fetching()
+        assignment.advance(self._processed)
+        self._processed.clear()
+        if self._auto_commit:
+            assignment.commit(timeout)
+        assignment.rebalance(wait, timeout)
+        if not self._buffer:
+            assignment.fetch(wait, self._share, timeout)
 
-    def _handled(self) -> bytes:
-        """A token for what was handled. One stands for a whole answer, so part of the last one is asked for again."""
-        if self._at == len(self._records):
-            return self._token
-        done, most = self._done, self._at
-        handled = {(record.topic, record.partition, record.offset) for record in self._records[: self._at]}
-        while handled and most:
-            call = functools.partial(self._poll, done, most, 500)
-            answer = self._client.repeat(call, CLOSE_S)
-            places = [(record.topic, record.partition, record.offset) for record in answer.records]
-            known = next((i for i, place in enumerate(places) if place not in handled), len(places))
-            if 0 < known == len(places):
-                done = answer.token
-                handled.difference_update(places)
-                most = len(handled)
-            else:
-                most = known  # others came between
-        return done
+    def _gives_up(self) -> bool:
+        """A consumer that has joined once waits through any outage."""
+        return not (self._ever_joined or self._member.joined) and self._backoff.outage.seconds > self._transport.timeout
 
-    def _tell(self, notices: Any) -> None:
-        told = "; ".join(f"{notice.topic} {notice.message}".strip() for notice in notices)
-        if told and told != self._told:
-            log.warning("group %s: %s", self.group, told)
-        self._told = told
+    def _stays_after_stop(self) -> bool:
+        """For a last commit()."""
+        return not self._auto_commit
 
-    def _keep_alive(self) -> None:
-        """Says that this member lives, while it handles a record."""
-        request = group_pb2.HeartbeatRequest(group=self.group, member=self._member)
-        pause = self._session / 4
-        hung = None
-        while not self._closed.wait(pause):
-            pause = self._session / 4
-            since = self._since
-            if since is None:
-                continue  # it asks for more, which says the same
-            if time.monotonic() - since > self._handling_max:
-                if since != hung:
-                    log.warning(
-                        "group %s: a record takes longer than %g s, its partition goes to others",
-                        self.group,
-                        self._handling_max,
-                    )
-                hung = since
-                continue
-            try:
-                self._client.groups.Heartbeat(request, timeout=self._session / 5, repeat=False)
-            except Error:
-                pause = (
-                    0.1  # through the next node; if it is the session that has ended, the next call begins a new one
-                )
+    def _release(self) -> None:
+        member = self._member
+        self._ever_joined |= member.joined
+        try:
+            if member.joined or not self._backoff.outage.seconds:  # the first call may have been interrupted
+                self._leave()
+        except CallbackFailed as wrapped:
+            raise wrapped.args[0] from None
+        except Error as error:
+            if member.joined:
+                log.warning("a member could not leave group %s, and stays until its session expires: %s", self.group, error)
+        finally:
+            member.stop_heartbeats()
+            for records in (self._buffer, self._returned, self._processed):
+                records.clear()
+            self._new_member()
+
+    def _leave(self) -> None:
+        member, assignment = self._member, self._assignment
+        if assignment is None:
+            failed = self._one_by_one and bool(self._returned)
+            return member.leave(member.commit_polled(self._processed, failed) if member.joined else b"")
+        assignment.advance(self._processed)
+        self._processed.clear()
+        unprocessed = {TopicPartition(*record[:2]) for record in self._returned}
+        self._returned.clear()  # a commit() in on_revoked must not include what the handler failed at
+        partitions = dict(assignment.partitions)
+        try:
+            self._transport.repeat(functools.partial(assignment.revoke, list(partitions)), LEAVE_S)
+        finally:
+            if not self._auto_commit:
+                self._abandoned = unprocessed | {key for key, one in partitions.items() if one.consumed > one.committed}
+            member.leave(b"")

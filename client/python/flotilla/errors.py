@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import re
 from typing import Any, Mapping
 
 import grpc
@@ -25,7 +26,7 @@ _UNCLEAR = ("UNAVAILABLE", "UNKNOWN", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLE
 
 _HINTS = {
     "UNREACHABLE": "is a broker up there, is it the port for clients (9650), and does the cluster want TLS (ca=...)?",
-    "TOPIC_NOT_FOUND": "create it: flotilla topic create NAME, or client.admin.CreateTopic",
+    "TOPIC_NOT_FOUND": "create it: flotilla topic create NAME, or client.create_topic(NAME)",
     "COORDINATORS_MISSING": "flotilla cluster upgrade",
     "NOT_INITIALIZED": "flotilla cluster init",
     "NO_LEADER": "flotilla cluster health tells which nodes are missing",
@@ -55,6 +56,8 @@ class Error(Exception):
     @property
     def hint(self) -> str:
         """What to do next. May be empty."""
+        if self.reason == "UNREACHABLE" and re.search("ping timeout|keepalive|does not answer", self.message, re.I):
+            return "the node is frozen, or the link is down or very slow"
         return _HINTS.get(self.reason, "")
 
     def __str__(self) -> str:

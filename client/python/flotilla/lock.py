@@ -5,14 +5,12 @@ from __future__ import annotations
 import math
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Callable
+from typing import Any, Callable
 
-from flotilla.client import in_process, log
 from flotilla.errors import Error, Retry
+from flotilla.process import in_process, log
+from flotilla.transport import Transport
 from flotilla.v1 import coordination_pb2, produce_pb2
-
-if TYPE_CHECKING:
-    from flotilla.client import Client
 
 # Calls are short, so that a frozen node is left long before the shortest TTL is over.
 CALL_S = 1.0
@@ -27,17 +25,17 @@ class _Session:
 
     def __init__(
         self,
-        client: Client,
+        transport: Transport,
         request: coordination_pb2.OpenSessionRequest,
         patience: float,
         on_lost: Callable[[_Session], None],
     ) -> None:
-        self._client = client
+        self._transport = transport
         self._path = request.path
         self._on_lost = on_lost
         self._closed = threading.Event()
         self._renewed_at = time.monotonic()
-        answer = client.coordination.OpenSession(request, timeout=patience)
+        answer = transport.coordination.OpenSession(request, timeout=patience)
         self.id: str = answer.session
         self._ttl: float = answer.ttl_ms / 1000
         threading.Thread(target=self._keep, name=f"flotilla lock {self._path}", daemon=True).start()
@@ -53,10 +51,10 @@ class _Session:
         request = coordination_pb2.CloseSessionRequest(path=self._path, session=self.id)
 
         def attempt(seconds: float) -> None:
-            self._client.coordination.CloseSession(request, timeout=min(CALL_S, seconds), repeat=False)
+            self._transport.coordination.CloseSession(request, timeout=min(CALL_S, seconds), repeat=False)
 
         try:
-            self._client.repeat(attempt, RELEASE_S)
+            self._transport.repeat(attempt, RELEASE_S)
         except Error as error:
             log.warning("%s is free only after its TTL: %s", self._path, error)
 
@@ -70,7 +68,7 @@ class _Session:
         while not self._closed.wait(min(due - time.monotonic(), self._left())) and (left := self._left()):
             sent_at = time.monotonic()
             try:
-                self._client.coordination.KeepAlive(request, timeout=min(self._ttl / 5, left), repeat=False)
+                self._transport.coordination.KeepAlive(request, timeout=min(self._ttl / 5, left), repeat=False)
             except Error as error:
                 if error.reason == "SESSION_NOT_FOUND":
                     break
@@ -96,7 +94,7 @@ class Lock:
 
     def __init__(
         self,
-        client: Client,
+        transport: Transport,
         request: coordination_pb2.LockRequest | coordination_pb2.CampaignRequest,
         ttl: float,
         wait: float | None,
@@ -107,7 +105,7 @@ class Lock:
         self.token = 0
         #: Set when the lock is lost: stop the work then. A release does not set it.
         self.lost = threading.Event()
-        self._client = client
+        self._transport = transport
         self._request = request
         self._ttl = ttl
         self._wait = math.inf if wait is None else wait
@@ -145,17 +143,17 @@ class Lock:
         opening = coordination_pb2.OpenSessionRequest(
             path=self.name, ttl_ms=int(self._ttl * 1000), owner=self._request.owner
         )
-        patience = self._client._timeout
+        patience = self._transport.timeout
         while self._session is None:  # a waiter whose session ends has lost nothing but its place
             if self._released:
                 raise Error("CLOSED", f"{self.name} was released while it was waited for")
-            session = _Session(self._client, opening, patience, self._lose)
+            session = _Session(self._transport, opening, patience, self._lose)
             try:
                 self._queue(session, end)
             finally:
                 if self._session is None:
                     session.close()
-            patience = self._client._timeout + end - time.monotonic()
+            patience = self._transport.timeout + end - time.monotonic()
         return self
 
     def __exit__(self, *_: Any) -> None:
@@ -171,7 +169,7 @@ class Lock:
 
     def _queue(self, session: _Session, end: float) -> None:
         """Returns when the lock is granted or released, or the session has ended."""
-        request, stub = self._request, self._client.coordination
+        request, stub = self._request, self._transport.coordination
         ask = stub.Lock if isinstance(request, coordination_pb2.LockRequest) else stub.Campaign
         request.session = session.id
         while session.valid and not self._released:
@@ -184,7 +182,7 @@ class Lock:
                     return
                 if error.reason == "LOCK_HELD" and time.monotonic() < end:
                     continue
-                if error.retry is Retry.NEVER or time.monotonic() > end + self._client._timeout:
+                if error.retry is Retry.NEVER or time.monotonic() > end + self._transport.timeout:
                     raise
                 time.sleep(max(PAUSE_S, error.retry_after))
                 continue

@@ -4,11 +4,13 @@ Records wait in a buffer, and a thread sends them in batches. While a batch is o
 that is alone goes by Produce, which in Python is the cheaper call; when full ones wait behind it, up to five are on
 their way on one ProduceStream. Batches without a clear answer are sent again unchanged, the oldest first, and the
 numbers in them keep brokers from appending them twice (the comment of ProduceService is the contract).
+
+The broker chooses partitions, which is cheaper than hashing keys in Python. With compression, and from the first
+explicit partition on, the producer has to choose them.
 """
 
 from __future__ import annotations
 
-import asyncio
 import atexit
 import contextlib
 import os
@@ -17,19 +19,25 @@ import sys
 import threading
 import time
 from collections import deque
-from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Generator, Iterable, Mapping, Tuple, Union
+from typing import Any, Mapping
 
 from flotilla import tracing
-from flotilla.client import ATTEMPT_S, in_process
+from flotilla.backoff import Backoff
+from flotilla.batch import Batch, Pending, Sequences, locator
+from flotilla.compression import codec_named
+from flotilla.delivery import Delivery, Outcome
 from flotilla.errors import Error, Retry, error_of
-from flotilla.v1 import coordination_pb2, produce_pb2, produce_pb2_grpc, records_pb2
+from flotilla.lock import Lock
+from flotilla.process import in_process
+from flotilla.records import Headers, as_bytes
+from flotilla.transport import Transport
+from flotilla.v1 import coordination_pb2, produce_pb2, records_pb2
 
-if TYPE_CHECKING:
-    from flotilla.client import Client
-    from flotilla.lock import Lock
+__all__ = ["Delivery", "Headers", "Producer"]
 
 RECORD_BYTES_MAX = (8 << 20) - 4096  # a request has 8 MiB
+BATCH_BYTES_MAX = RECORD_BYTES_MAX - (64 << 10)  # the headers of its items take the rest
+ITEMS_MAX = 1000  # of a request
 # What a waiting record takes beside its bytes, about.
 OVERHEAD_BYTES = 3000
 # The thread ends when nothing came for so long: nothing has to be closed for a program to end.
@@ -40,89 +48,8 @@ END_S = 5.0
 UNANSWERED_MAX = 5
 # A stream takes new batches for so long. Then it ends, because a fork may wait for that.
 STREAM_S = 1.0
-
-Headers = Union[Mapping[str, Union[bytes, str]], Iterable[Tuple[str, Union[bytes, str]]]]
-
-
-class Delivery(Future):  # type: ignore[type-arg]
-    """What becomes of a record. result() and `await` wait until it is written, and raise Error when it was not."""
-
-    asked = counted = False
-    watched = settled = False
-    error: Error | None = None
-
-    def __init__(self, producer: Producer) -> None:
-        # Most deliveries are never looked at, and a Future costs as much as all the rest of sending a record.
-        self._producer = producer
-
-    def __getattr__(self, name: str) -> Any:
-        """The first look at the Future's state makes that state."""
-        with object.__getattribute__(self, "_producer")._lock:
-            if not self.watched:
-                state: Future[None] = Future()
-                if self.settled:
-                    _complete(state, self.error)
-                vars(self).update(vars(state), watched=True)
-        return object.__getattribute__(self, name)
-
-    def cancel(self) -> bool:
-        """Not possible: it may be on its way."""
-        return False
-
-    def result(self, timeout: float | None = None) -> None:
-        self._producer.was_asked(self)
-        return super().result(timeout)  # type: ignore[no-any-return]
-
-    def exception(self, timeout: float | None = None) -> BaseException | None:
-        self._producer.was_asked(self)
-        return super().exception(timeout)
-
-    def __await__(self) -> Generator[Any, None, None]:
-        yield from asyncio.wrap_future(self).__await__()
-
-    def abandon(self, error: Error) -> None:
-        """In the child of a fork, where whoever held the lock does not exist."""
-        super().__init__()
-        self.watched = True
-        self.set_exception(error)
-
-
-def _complete(future: Future[None], error: Error | None) -> None:
-    if error is None:
-        future.set_result(None)
-    else:
-        future.set_exception(error)
-
-
-class _Waiting:
-    __slots__ = ("data", "since", "delivery")
-
-    def __init__(self, data: bytes, delivery: Delivery) -> None:
-        self.data = data
-        self.since = time.monotonic()
-        self.delivery = delivery
-
-
-class _Batch:
-    def __init__(self, records: list[_Waiting]) -> None:
-        self.records = records  # without those that were refused
-        self.taken = len(records)
-        self.request: produce_pb2.ProduceStreamRequest | None = None  # once it is numbered, it stays as it is
-
-    def largest(self) -> int:
-        return max(len(waiting.data) for waiting in self.records)
-
-
-def _bytes(given: Any, what: str) -> Any:
-    if given is None or isinstance(given, bytes):
-        return given
-    if isinstance(given, str):
-        return given.encode()
-    if isinstance(given, (bytearray, memoryview)):
-        return bytes(given)
-    raise TypeError(
-        f"the {what} is of type {type(given).__name__}; it has to be bytes or str, such as json.dumps(...) makes"
-    )
+# What a partition answers to a batch behind one that it has refused.
+_GAP = ("OUT_OF_ORDER", "UNKNOWN_PRODUCER")
 
 
 class Producer:
@@ -131,39 +58,42 @@ class Producer:
     linger            so many seconds a first record waits for others, unless much is waiting anyway
     batch_bytes       of records in a request, 8 MiB at most
     buffer_bytes      of records that wait or are on their way; send() waits while there are more
-    delivery_timeout  after so many seconds without success a record has failed
+    delivery_timeout  a record that is not written so many seconds after send() has failed
     fence             a lock that is held; the records of earlier holders fail with LOCK_FENCED from now on
+    compression       "none", "lz4" (needs the package lz4) or "zstd" (needs zstandard, or Python 3.14)
     """
 
     def __init__(
         self,
-        client: Client,
+        transport: Transport,
         topic: str,
         linger: float,
         batch_bytes: int,
         buffer_bytes: int,
         delivery_timeout: float,
         fence: Lock | None,
+        compression: str | None,
     ) -> None:
         self.topic = topic
-        self._client = client
-        self._stub: Any = client.stub(produce_pb2_grpc.ProduceServiceStub)
-        self._linger = linger
-        self._batch_bytes = min(batch_bytes, RECORD_BYTES_MAX)
+        self._transport = transport
+        self._linger = min(linger, delivery_timeout / 2)
+        self._batch_bytes = min(batch_bytes, BATCH_BYTES_MAX)
         self._buffer_bytes = buffer_bytes
         self._delivery_timeout = delivery_timeout
         self._fence = None if fence is None else fence.fence
-        self._largest_written = 0
-        # Given out by InitProducer. 0: no producer id yet.
-        self._producer_id = self._epoch = self._partitions = self._sequence = 0
+        self._codec = codec_named(compression)
+        self._by_partition = self._codec is not None
+        self._backoff = Backoff(f"a producer of {topic}")
+        self._largest_written = self._partitions = 0
+        self._refused_id = 0  # the last producer id of which a partition has refused a batch
         self._idle = self._running = self._closed = False
-        self._unanswered: deque[_Batch] = deque()
-        self._queue: deque[_Waiting] = deque()
+        self._unanswered: deque[Batch] = deque()
+        self._queue: deque[Pending] = deque()
         self.after_fork()
-        self._introduce(None)  # a topic that does not exist is told at once
+        self._init_producer(None)  # a topic that does not exist is told at once
         if fence is not None:
             raising = coordination_pb2.RaiseFenceRequest(name=fence.name, token=fence.token, topic={"name": topic})
-            client.coordination.RaiseFence(raising)
+            transport.coordination.RaiseFence(raising)
         in_process.add(self)
 
     def send(
@@ -173,15 +103,19 @@ class Producer:
         *,
         headers: Headers = (),
         timestamp_ms: int | None = None,
+        partition: int | None = None,
         wait: bool = True,
     ) -> Delivery:
         """Returns at once unless the buffer is full; then it waits, or without `wait` raises BUFFER_FULL. Records with
-        one key stay in order. The value None deletes the key, in topics that keep keys."""
+        one key stay in order. The value None is a tombstone. `partition` overrides the choice by key."""
+        since, key_bytes = time.monotonic(), as_bytes(key, "key")
+        if partition is not None and not isinstance(partition, int):
+            raise TypeError(f"the partition is of type {type(partition).__name__}; it has to be int")
         alone = records_pb2.RecordSet()
-        record = alone.records.add(key=_bytes(key, "key"), value=_bytes(value, "value"), timestamp_ms=timestamp_ms)
+        record = alone.records.add(key=key_bytes, value=as_bytes(value, "value"), timestamp_ms=timestamp_ms)
         if headers:
             for name, content in headers.items() if isinstance(headers, Mapping) else headers:
-                record.headers.add(key=name, value=_bytes(content, "header"))
+                record.headers.add(key=name, value=as_bytes(content, "header"))
         tracing.stamp(record)
         data = alone.SerializeToString()  # these, one after the other, are a set of all
         size = len(data)
@@ -195,10 +129,12 @@ class Producer:
                 self._settled.wait()
             if self._closed:
                 raise Error("CLOSED", "the producer is closed")
-            self._queue.append(_Waiting(data, delivery))
+            self._queue.append(Pending(data, key_bytes, partition, since, delivery))
             self._queued += size
             self._buffered += size + OVERHEAD_BYTES
             self._sent += 1
+            if partition is not None and not (self._by_partition and 0 <= partition < self._partitions):
+                self._by_partition, self._barrier = True, self._sent
             if self._idle or self._queued - size < self._batch_bytes <= self._queued:
                 self._idle = False
                 self._work.notify()
@@ -243,13 +179,14 @@ class Producer:
         self._lock = threading.RLock()  # handlers of signals come in between
         self._work = threading.Condition(self._lock)  # for the thread
         self._settled = threading.Condition(self._lock)  # for those who send or flush
-        others = [*(waiting for batch in self._unanswered for waiting in batch.records), *self._queue]
+        others = [*(waiting for batch in self._unanswered for waiting in batch.unsettled()), *self._queue]
         self._unanswered, self._queue = deque(), deque()
         self._queued = self._buffered = self._sent = self._answered = self._urgent = self._lost = 0
         self._first_lost: Error | None = None
         self._idle = self._running = False
         self._end_by = 0.0
-        self._producer_id = 0
+        self._barrier = 0  # until so many records are answered, one batch is in flight: it may need a new producer id
+        self._sequences: Sequences | None = None
         self._trouble: Error | None = None
         for waiting in others:
             waiting.delivery.abandon(
@@ -305,14 +242,17 @@ class Producer:
                 self._work.wait(min(left, 0.1))
             return True
 
-    def _take(self) -> _Batch:
+    def _take(self) -> Batch:
         with self._lock:
-            records, size = [], 0
-            while self._queue and (not size or size + len(self._queue[0].data) <= self._batch_bytes):
+            records: list[Pending] = []
+            size, most = 0, ITEMS_MAX if self._by_partition and self._partitions > ITEMS_MAX else len(self._queue)
+            for _ in range(min(most, len(self._queue))):
+                if size and size + len(self._queue[0].data) > self._batch_bytes:
+                    break
                 size += len(self._queue[0].data)
                 records.append(self._queue.popleft())
             self._queued -= size
-            self._unanswered.append(_Batch(records))
+            self._unanswered.append(Batch(records))
             return self._unanswered[-1]
 
     def _may_add(self) -> bool:
@@ -320,13 +260,21 @@ class Producer:
         that the topic has taken: if that is refused, the others of its batch go again and have to keep their order."""
         return (
             self._queued >= max(1, self._batch_bytes)
-            and self._producer_id != 0
+            and self._sequences is not None
+            and self._answered >= self._barrier
             and self._trouble is None
             and 0 < len(self._unanswered) < UNANSWERED_MAX
+            and self._time_left(self._unanswered[0].records[0]) > 0
             and self._unanswered[-1].largest() <= self._largest_written
             and self._request(self._unanswered[-1]).request.partition_count == self._partitions
             and threading.main_thread().is_alive()  # a stream needs a thread, and none starts while Python ends
         )
+
+    def _take_next(self) -> Batch | None:
+        if not self._may_add():
+            return None
+        with self._lock:  # no record with a new kind of partition gets between the check and the batch
+            return self._take() if self._answered >= self._barrier else None
 
     def _stream(self) -> None:
         """Sends batches for as long as all goes well. What is not written stays unanswered."""
@@ -334,11 +282,12 @@ class Producer:
         requests.put(self._request(self._unanswered[0]))
         heard: dict[int, produce_pb2.ProduceStreamResponse] = {}
         until = time.monotonic() + STREAM_S
+        timeout = min(STREAM_S + self._backoff.attempt_s, self._time_left(self._unanswered[0].records[0]))
         try:
-            with self._client.produce_stream(iter(requests.get, None), STREAM_S + ATTEMPT_S) as answers:
+            with self._transport.produce_stream(iter(requests.get, None), timeout) as answers:
                 while self._unanswered:
-                    while time.monotonic() < until and self._may_add():
-                        requests.put(self._request(self._take()))
+                    while time.monotonic() < until and (batch := self._take_next()):
+                        requests.put(self._request(batch))
                     oldest = self._request(self._unanswered[0]).correlation_id
                     while oldest not in heard:
                         answer = next(answers)
@@ -346,90 +295,151 @@ class Producer:
                     answer = heard.pop(oldest)
                     if answer.HasField("error"):
                         raise error_of(answer.error)
-                    self._hear(answer.response)
-                    self._finish(None)
+                    for result in answer.response.results:
+                        if result.HasField("error"):
+                            raise error_of(result.error)
+                    self._accept(self._unanswered[0], answer.response)
+                    self._finish()
         except Exception as failure:  # _deliver meets it again, if it lasts
-            time.sleep(failure.retry_after if isinstance(failure, Error) else 0)
+            time.sleep(min(failure.retry_after, max(0.0, timeout)) if isinstance(failure, Error) else 0)
         finally:
             requests.put(None)
 
-    def _deliver(self, batch: _Batch) -> None:
-        """Settles the oldest batch, or one record of it that is refused."""
-        left = batch.records[0].since + self._delivery_timeout - time.monotonic()
-        error: Error | None = None
-        try:
-            if self._trouble is not None and (left <= 0 or self._out_of_time()):
-                raise self._trouble
-            self._client.repeat(lambda seconds: self._attempt(batch, seconds), left, stopped=self._out_of_time)
-            self._trouble = None
-        except Exception as failure:
-            error = failure if isinstance(failure, Error) else Error("INTERNAL", f"a bug of the client: {failure!r}")
-            if error.retry is not Retry.NEVER:
+    def _deliver(self, batch: Batch) -> None:
+        """Retries the oldest batch until each of its records is written, refused or expired."""
+        while left := self._expire(batch):
+            begin = time.monotonic()
+            try:
+                self._attempt(batch, min(left, self._backoff.attempt_s))
+            except Exception as failure:
+                error = failure if isinstance(failure, Error) else Error("INTERNAL", f"a bug of the client: {failure!r}")
+                if error.retry is Retry.NEVER:
+                    self._settle(batch.records, error)
+                    self._sequences = None
+                    break
                 self._trouble = error
-            elif "record" in error.metadata and len(batch.records) > 1 and len(self._unanswered) == 1:
-                # Nothing was appended, and the others can be.
-                batch.request = None
-                return self._answer([batch.records.pop(int(error.metadata["record"]))], error)
-            else:
-                self._producer_id = 0
-        self._finish(error)
+                pause = self._backoff.failed(error)
+                if not self._out_of_time():
+                    time.sleep(max(0.0, min(pause, begin + left - time.monotonic())))
+                continue
+            self._trouble = None
+            self._backoff.succeeded(time.monotonic() - begin)
+            if not batch.records:
+                break
+        self._finish()
 
-    def _attempt(self, batch: _Batch, seconds: float) -> None:
-        if batch.request is None and not self._producer_id:
-            self._introduce(seconds)
-        self._hear(self._stub.Produce(self._request(batch).request, timeout=seconds, repeat=False))
+    def _time_left(self, record: Pending) -> float:
+        return record.since + self._delivery_timeout - time.monotonic()
 
-    def _request(self, batch: _Batch) -> produce_pb2.ProduceStreamRequest:
+    def _expire(self, batch: Batch) -> float:
+        """Fails the records whose delivery timeout is over. Returns the seconds that the youngest has left, or 0."""
+        given_up = self._trouble is not None and self._out_of_time()
+        if given_up or self._time_left(batch.records[0]) <= 0:
+            text = f"the record was not written within the delivery timeout of {self._delivery_timeout:g} s"
+            error = self._trouble or Error("DEADLINE_EXCEEDED", text, Retry.IF_IDEMPOTENT)
+            self._settle([record for record in batch.records if given_up or self._time_left(record) <= 0], error)
+            unsettled = batch.unsettled()
+            if batch.request is None:
+                batch.records = unsettled
+            elif not unsettled and self._by_partition:
+                self._sequences = None  # its partitions may have a gap now
+            return max(0.01, self._time_left(unsettled[-1])) if unsettled else 0.0
+        return max(0.01, self._time_left(batch.records[-1]))
+
+    def _attempt(self, batch: Batch, seconds: float) -> None:
+        """Leaves in the batch the records that have to be sent again with new sequence numbers."""
         if batch.request is None:
-            head = {"topic": {"name": self.topic}, "partition_count": self._partitions, "fence": self._fence}
-            batch.request = produce_pb2.ProduceStreamRequest(correlation_id=self._sequence + 1, request=head)
-            numbered = batch.request.request.items.add().batch
-            numbered.producer_id, numbered.producer_epoch = self._producer_id, self._epoch
-            numbered.base_sequence = self._sequence
-            numbered.records.MergeFromString(b"".join([waiting.data for waiting in batch.records]))
-            self._sequence += len(batch.records)
-        return batch.request
+            self._prepare(batch, seconds)
+        if batch.records:
+            self._accept(batch, self._transport.produce.Produce(self._request(batch).request, timeout=seconds, repeat=False))
 
-    def _hear(self, answer: produce_pb2.ProduceResponse) -> None:
-        result = answer.results[0]
-        if result.HasField("error"):
-            error = error_of(result.error)
-            if len(result.placements) > 1:  # the number counts within a partition's part, and other parts are written
-                error.metadata.pop("record", None)
-            raise error
+    def _prepare(self, batch: Batch, seconds: float) -> None:
+        """Gets a producer id if the batch needs one, and fails records for partitions that do not exist."""
+
+        def misdirected() -> list[Pending]:
+            return [one for one in batch.records if one.partition is not None and not 0 <= one.partition < self._partitions]
+
+        checks = self._answered < self._barrier
+        if self._sequences is None or self._sequences.by_partition != self._by_partition or (checks and misdirected()):
+            self._init_producer(seconds)
+        if checks:
+            for record in misdirected():
+                text = f"topic {self.topic!r} has no partition {record.partition}; it has {self._partitions}"
+                self._settle([record], Error("PARTITION_NOT_FOUND", text))
+            batch.records = batch.unsettled()
+
+    def _request(self, batch: Batch) -> produce_pb2.ProduceStreamRequest:
+        if batch.request is not None:
+            return batch.request
+        assert self._sequences is not None
+        return self._sequences.number(batch, {"topic": {"name": self.topic}, "partition_count": self._partitions, "fence": self._fence})
+
+    def _accept(self, batch: Batch, answer: produce_pb2.ProduceResponse) -> None:
+        """Settles what the response decides. Raises a transient error: then the same request is sent again."""
+        request, transient, refused = self._request(batch).request, None, []
+        for item, records, result in zip(request.items, batch.items, answer.results):
+            if not result.HasField("error"):
+                self._settle(records, locator(request, result, records))
+            elif (error := error_of(result.error)).retry is Retry.NEVER or self._is_gap(item, error):
+                refused.append((item, records, result, error))
+            else:
+                transient = error
+        if transient is not None:
+            raise transient
         self._partitions = answer.partition_count or self._partitions
-
-    def _finish(self, error: Error | None) -> None:
-        batch = self._unanswered[0]
-        if error is None:
+        if refused:
+            for refusal in refused:
+                self._refuse(*refusal)
+            self._refused_id, self._sequences = request.items[0].batch.producer_id, None
+        else:
             self._largest_written = max(self._largest_written, batch.largest())
-        self._answer(batch.records, error)
+        batch.records, batch.request = batch.unsettled() if refused else [], None
+
+    def _is_gap(self, item: produce_pb2.ProduceItem, error: Error) -> bool:
+        """The item was not appended only because an earlier one of its partition was refused."""
+        return error.reason in _GAP and item.HasField("partition") and item.batch.producer_id == self._refused_id
+
+    def _refuse(self, item: produce_pb2.ProduceItem, records: list[Pending], result: produce_pb2.ProduceResult, error: Error) -> None:
+        """Fails only the record that the error names, if the others can be sent again in order."""
+        # Of an item that the broker has split, other parts may be written, and the index counts within one part.
+        in_order = item.HasField("partition") or (len(self._unanswered) == 1 and len(result.placements) <= 1)
+        if "record" in error.metadata and in_order:
+            self._settle([records[int(error.metadata["record"])]], error)
+        elif not self._is_gap(item, error):
+            self._settle(records, error)
+
+    def _finish(self) -> None:
         with self._lock:
             self._answered += self._unanswered.popleft().taken
             self._settled.notify_all()
 
-    def _introduce(self, seconds: float | None) -> None:
+    def _init_producer(self, seconds: float | None) -> None:
         request = produce_pb2.InitProducerRequest(topic={"name": self.topic})
-        answer = self._stub.InitProducer(request, timeout=seconds)
-        self._producer_id, self._epoch = answer.producer_id, answer.producer_epoch
-        self._partitions, self._sequence = answer.partition_count, 0
+        answer = self._transport.produce.InitProducer(request, timeout=seconds, repeat=seconds is None)
+        self._sequences, self._partitions = Sequences(answer, self._by_partition, self._codec), answer.partition_count
 
-    def _answer(self, batch: list[_Waiting], error: Error | None) -> None:
+    def _settle(self, records: list[Pending], outcome: Outcome) -> None:
+        """Records that are settled already stay as they are."""
+        failed, watched, freed = isinstance(outcome, Error), [], 0
         with self._lock:
-            self._buffered -= sum(len(waiting.data) + OVERHEAD_BYTES for waiting in batch)
-            if error is not None:
-                for waiting in batch:
-                    waiting.delivery.counted = not waiting.delivery.asked
-                    self._lost += waiting.delivery.counted
-                if self._lost:
-                    self._first_lost = self._first_lost or error
-                    _with_losses.add(self)
-            for waiting in batch:
-                waiting.delivery.settled, waiting.delivery.error = True, error
-            watched = [waiting.delivery for waiting in batch if waiting.delivery.watched]
+            for index, record in enumerate(records):
+                delivery = record.delivery
+                if delivery.outcome is not None:
+                    continue
+                delivery.index, delivery.outcome = index, outcome
+                freed += len(record.data) + OVERHEAD_BYTES
+                if failed and not delivery.asked:
+                    delivery.counted = True
+                    self._lost += 1
+                if delivery.watched:
+                    watched.append(delivery)
+            self._buffered -= freed
+            if isinstance(outcome, Error) and self._lost:
+                self._first_lost = self._first_lost or outcome
+                _with_losses.add(self)
             self._settled.notify_all()
         for delivery in watched:
-            _complete(delivery, error)
+            delivery.complete(delivery)
 
     def _forget_lost(self) -> tuple[int, Error | None]:
         lost, error = self._lost, self._first_lost

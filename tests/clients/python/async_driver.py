@@ -5,7 +5,7 @@ import sys
 import time
 
 import flotilla
-from driver import OPTIONS, say
+from driver import CODECS, OPTIONS, condition, member_options, record_in, say, show, start_at, steering
 from flotilla.v1 import admin_pb2
 
 
@@ -92,10 +92,118 @@ async def elect(client, topic):
     await write_under(client, topic, lead)
 
 
+async def write(client, topic, codec):
+    async with client.producer(topic, compression={**CODECS, "any": "lz4"}[codec]) as producer:
+        for delivery in [await producer.send(**record_in(line)) for line in sys.stdin]:
+            try:
+                say("{0.partition} {0.offset}".format(await delivery))
+            except flotilla.Error as error:
+                say(error.reason)
+
+
+async def flood(client, topic, count, timeout_ms):
+    async def send_and_close():
+        async with client.producer(topic, delivery_timeout=int(timeout_ms) / 1000) as producer:
+            await producer.deliver("first")
+            say("ready")
+            await hear()
+            for _ in range(int(count)):
+                await producer.send(bytes(100))
+
+    await tell(send_and_close())
+
+
+async def retry(client, topic, fail, last):
+    while True:
+        try:
+            async for record in client.consume(topic, group=topic):
+                say(value := record.value.decode())
+                if value == last:
+                    return
+                if value == fail:
+                    raise LookupError
+        except LookupError:
+            fail = None
+
+
+async def serve(client, topic):
+    async def close():
+        await hear()
+        await client.close()
+
+    async with client.producer(f"{topic}.out") as producer:
+        closed = asyncio.create_task(close())
+        async for record in client.consume(topic, group=topic):
+            await asyncio.sleep(0.2)
+            await producer.deliver(record.value)
+            say(record.value.decode())
+        await closed
+
+
+async def batches(client, topic, last):
+    consumer = client.consume(topic, group=topic, session=5, max_records=10, auto_commit=False)
+    async for batch in consumer.batches():
+        values = [record.value.decode() for record in batch]
+        say(" ".join(values))
+        if last in values:
+            break
+        await consumer.commit()
+
+
+async def read(client, topic, start, *partitions):
+    async for record in client.read(topic, start=start_at(start), partitions=list(map(int, partitions)) or None, until_end=True):
+        show([record])
+
+
+async def obey(commands):
+    while words := (await hear()).split():
+        try:
+            await commands[words[0]](*words[1:])
+            say("ok")
+        except flotilla.Error as error:
+            say(error.reason)
+
+
+async def steer(source, topic):
+    async def poll():
+        show(await source.poll(0.5))
+
+    async with source:
+        await obey({**steering(source, topic), "poll": poll})
+
+
+async def member(client, topic, mode, instance=""):
+    await steer(client.consume(topic, group=topic, **member_options(mode, instance)), topic)
+
+
+async def reader(client, topic, start):
+    await steer(client.read(topic, start=start_at(start)), topic)
+
+
+async def keys(client, topic):
+    say("created" if await client.create_topic(topic, partitions=3, compacted=True) else "exists")
+    table = client.compacted(topic)
+
+    async def get(key):
+        if record := await table.get(key):
+            say(f"{record.offset} {record.value.decode()}")
+
+    async def put(key, value, *words):
+        say((await table.put(key, value, **condition(*words))).offset)
+
+    async def delete(key, *words):
+        say((await table.delete(key, **condition(*words))).offset)
+
+    async def scan(prefix):
+        async for record in table.scan(prefix):
+            say(f"{record.key.decode()} {record.value.decode()}")
+
+    await obey({"get": get, "put": put, "delete": delete, "scan": scan})
+
+
 async def main(command, addresses, *arguments):
-    commands = {one.__name__: one for one in (produce, consume, send, create, pour, relay, lock, elect)}
     async with flotilla.aio.connect(addresses, **OPTIONS) as client:
-        await commands[command](client, *arguments)
+        await globals()[command](client, *arguments)
 
 
 if __name__ == "__main__":

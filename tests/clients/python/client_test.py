@@ -96,7 +96,7 @@ class PackageTest(ClusterTest):
         self.create_topic()
         with flotilla.connect(self.cluster.addresses()) as client, client.producer(self.topic) as producer:
             producer.send("before").result(PATIENCE_S)
-            frozen = next(node for node in self.nodes if node.address == client._way.address)
+            frozen = next(node for node in self.nodes if node.address == client._transport._current.address)
             frozen.pause()
             try:
                 begin = time.monotonic()
@@ -304,7 +304,7 @@ class PackageTest(ClusterTest):
         late.add_done_callback(told.append)
         self.assertEqual(told, [early, late])
         self.assertEqual(concurrent.futures.wait([early, late, refused], timeout=0).not_done, set())
-        self.assertEqual((late.result(), refused.exception().reason), (None, "RECORD_TOO_LARGE"))
+        self.assertEqual((late.result(), refused.exception().reason), ((self.topic, 0, 1), "RECORD_TOO_LARGE"))
 
     def test_locks_are_shared_or_counted(self):
         lock = self.connected.lock

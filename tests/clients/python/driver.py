@@ -1,5 +1,6 @@
 """The driver for Python. ../README.md has its commands."""
 
+import datetime
 import os
 import sys
 import time
@@ -10,6 +11,7 @@ from flotilla.v1 import admin_pb2
 
 VARIABLES = {"ca": "FLOTILLA_CA", "cert": "FLOTILLA_CERT", "key": "FLOTILLA_KEY", "api_key": "DRIVER_API_KEY"}
 OPTIONS = {option: os.environ.get(variable) for option, variable in VARIABLES.items()}
+CODECS = {"none": "none", "any": "zstd"}
 
 
 def say(line):
@@ -22,6 +24,42 @@ def tell(wait):
         say("written")
     except flotilla.Error as error:
         say(error.reason)
+
+
+def show(records):
+    for record in records:
+        say(f"{record.partition} {record.offset} {record.value.decode()}")
+
+
+def record_in(line):
+    key, value, *partition = line.split()
+    return {"key": None if key == "-" else key, "value": value, "partition": int(partition[0]) if partition else None}
+
+
+def start_at(word):
+    kind, _, number = word.partition(":")
+    return datetime.datetime.fromtimestamp(int(number) / 1000) if kind == "time" else int(number) if number else kind
+
+
+def condition(word=None):
+    return {} if word is None else {"if_absent": True} if word == "absent" else {"if_offset": int(word)}
+
+
+def member_options(mode, instance):
+    def report(kind):
+        return lambda partitions: say(" ".join([kind, *(str(one.partition) for one in partitions)]))
+
+    manual = {"auto_commit": False, **{f"on_{kind}": report(kind) for kind in ("assigned", "revoked", "lost")}}
+    return {"session": 5, "max_records": 10, "instance": instance, **(manual if mode == "manual" else {})}
+
+
+def steering(source, topic):
+    return {
+        "commit": lambda: source.commit(),
+        "seek": lambda partition, offset: source.seek((topic, int(partition)), int(offset)),
+        "pause": lambda partition: source.pause((topic, int(partition))),
+        "resume": lambda partition: source.resume((topic, int(partition))),
+    }
 
 
 def together(count, work):
@@ -114,6 +152,94 @@ def bench(client, topic, seconds, tasks):
         together(int(tasks), work)
 
 
+def write(client, topic, codec):
+    with client.producer(topic, compression=CODECS[codec]) as producer:
+        for delivery in [producer.send(**record_in(line)) for line in sys.stdin]:
+            say(delivery.exception().reason if delivery.exception() else "{0.partition} {0.offset}".format(delivery.result()))
+
+
+def flood(client, topic, count, timeout_ms):
+    producer = client.producer(topic, delivery_timeout=int(timeout_ms) / 1000)
+    producer.send("first").result()
+    say("ready")
+    sys.stdin.readline()
+    for _ in range(int(count)):
+        producer.send(bytes(100))
+    tell(producer.close)
+
+
+def retry(client, topic, fail, last):
+    while True:
+        try:
+            for record in client.consume(topic, group=topic):
+                say(value := record.value.decode())
+                if value == last:
+                    return
+                if value == fail:
+                    raise LookupError
+        except LookupError:
+            fail = None
+
+
+def serve(client, topic):
+    producer = client.producer(f"{topic}.out")
+    with ThreadPoolExecutor() as pool:
+        closed = pool.submit(lambda: (sys.stdin.readline(), client.close()))
+        for record in client.consume(topic, group=topic):
+            time.sleep(0.2)
+            producer.send(record.value).result()
+            say(record.value.decode())
+        closed.result()
+
+
+def batches(client, topic, last):
+    consumer = client.consume(topic, group=topic, session=5, max_records=10, auto_commit=False)
+    for batch in consumer.batches():
+        values = [record.value.decode() for record in batch]
+        say(" ".join(values))
+        if last in values:
+            break
+        consumer.commit()
+
+
+def read(client, topic, start, *partitions):
+    show(client.read(topic, start=start_at(start), partitions=list(map(int, partitions)) or None, until_end=True))
+
+
+def obey(commands):
+    for name, *words in map(str.split, sys.stdin):
+        try:
+            commands[name](*words)
+            say("ok")
+        except flotilla.Error as error:
+            say(error.reason)
+
+
+def steer(source, topic):
+    with source:
+        obey({**steering(source, topic), "poll": lambda: show(source.poll(0.5))})
+
+
+def member(client, topic, mode, instance=""):
+    steer(client.consume(topic, group=topic, **member_options(mode, instance)), topic)
+
+
+def reader(client, topic, start):
+    steer(client.read(topic, start=start_at(start)), topic)
+
+
+def keys(client, topic):
+    say("created" if client.create_topic(topic, partitions=3, compacted=True) else "exists")
+    table = client.compacted(topic)
+    obey(
+        {
+            "get": lambda key: (record := table.get(key)) and say(f"{record.offset} {record.value.decode()}"),
+            "put": lambda key, value, *words: say(table.put(key, value, **condition(*words)).offset),
+            "delete": lambda key, *words: say(table.delete(key, **condition(*words)).offset),
+            "scan": lambda prefix: [say(f"{one.key.decode()} {one.value.decode()}") for one in table.scan(prefix)],
+        }
+    )
+
+
 if __name__ == "__main__":
-    commands = {one.__name__: one for one in (produce, consume, send, create, pour, relay, lock, elect, bench)}
-    commands[sys.argv[1]](flotilla.connect(sys.argv[2], **OPTIONS), *sys.argv[3:])
+    globals()[sys.argv[1]](flotilla.connect(sys.argv[2], **OPTIONS), *sys.argv[3:])

@@ -1,0 +1,263 @@
+"""Consumers and readers for asyncio. Records are taken in the event loop; whatever makes a call runs on a thread."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import contextlib
+import contextvars
+import functools
+import inspect
+import sys
+import threading
+from concurrent.futures import Future
+from typing import Any, AsyncIterator, Awaitable, Callable, Generic, TypeVar
+
+from flotilla import tracing
+from flotilla.consumer import Consumer
+from flotilla.reader import Reader
+from flotilla.records import Record, TopicPartition
+from flotilla.source import WAIT_S, Loop, RecordSource
+
+T = TypeVar("T")
+S = TypeVar("S", bound="_AsyncSource")
+
+
+def _start(work: Callable[[], T], daemon: bool = True) -> Future[T]:
+    """Not asyncio.to_thread: its few threads would all wait for records, and keep the program from ending."""
+    outcome: Future[T] = Future()
+    outcome.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            outcome.set_result(work())
+        except Exception as failure:
+            outcome.set_exception(failure)
+
+    threading.Thread(target=contextvars.copy_context().run, args=[run], name="flotilla call", daemon=daemon).start()
+    return outcome
+
+
+def on_thread(work: Callable[..., T], *arguments: Any, **options: Any) -> asyncio.Future[T]:
+    return asyncio.wrap_future(_start(functools.partial(work, *arguments, **options)))
+
+
+class _Calls:
+    """Runs the blocking calls of one source, one after the other.
+
+    A call outlives a task that is cancelled, and even its event loop: the next task waits for it first.
+    """
+
+    def __init__(self) -> None:
+        self._pending: Future[Any] | None = None
+        self._event_loop: asyncio.AbstractEventLoop | None = None
+        self._in_callback = False
+
+    async def settle(self) -> None:
+        self._event_loop = asyncio.get_running_loop()
+        while (pending := self._pending) is not None and not self._in_callback:
+            try:
+                await asyncio.wrap_future(pending)
+            finally:
+                if pending.done() and pending is self._pending:
+                    self._pending = None
+
+    async def run(self, work: Callable[..., T], *arguments: Any) -> T:
+        if self._in_callback:  # the pending call is waiting for that callback
+            return await on_thread(work, *arguments)
+        await self.settle()
+        pending: Future[T] = _start(functools.partial(work, *arguments))
+        self._pending = pending
+        await self.settle()
+        return pending.result()
+
+    def run_later(self, work: Callable[[], object]) -> None:
+        """Behind the pending call, without an event loop. The program does not end before it."""
+        before = [] if self._pending is None else [self._pending]
+
+        def run() -> None:
+            concurrent.futures.wait(before)
+            work()
+
+        with contextlib.suppress(RuntimeError):  # Python ends, and closes the source itself
+            self._pending = _start(run, daemon=False)
+
+    def call_back(self, callback: Callable[[list[TopicPartition]], Any], partitions: list[TopicPartition]) -> None:
+        """From a call's thread: runs a rebalance callback in the event loop, unless that has ended."""
+
+        async def run() -> None:
+            self._in_callback = True
+            try:
+                if inspect.isawaitable(result := callback(partitions)):
+                    await result
+            finally:
+                self._in_callback = False
+
+        event_loop = self._event_loop
+        if event_loop is None or not event_loop.is_running():
+            return
+        outcome = asyncio.run_coroutine_threadsafe(run(), event_loop)
+        while event_loop.is_running() and not outcome.done():
+            concurrent.futures.wait([outcome], WAIT_S / 10)
+        if outcome.done() and not outcome.cancelled():
+            outcome.result()
+
+
+class _Cursor:
+    """Takes records for one `async for`."""
+
+    def __init__(self, source: RecordSource, calls: _Calls, is_loop: bool = True) -> None:
+        self._source = source
+        self._calls = calls
+        self._is_loop = is_loop
+        self._loop: Loop | None = None
+        self._trace = tracing.Scope()
+        self._returned = False
+
+    async def next_record(self) -> Record:
+        await self._advance()
+        while not self._source.finished:
+            if (record := self._source.take_one()) is not None:
+                self._returned = True
+                self._trace.enter(record.headers)
+                return record
+            await self._calls.run(self._source.fetch, WAIT_S)
+        raise await self._end()
+
+    async def next_batch(self) -> list[Record]:
+        await self._advance()
+        while not self._source.finished:
+            if batch := self._source.take_batch():
+                self._returned = True
+                return batch
+            await self._calls.run(self._source.fetch, WAIT_S)
+        raise await self._end()
+
+    def abandon(self) -> None:
+        self._trace.leave()
+        loop, self._loop = self._loop, None
+        if loop is not None and not sys.is_finalizing():
+            self._calls.run_later(functools.partial(self._source.end_loop, loop, True))
+
+    async def _advance(self) -> None:
+        self._trace.leave()
+        await self._calls.settle()
+        if self._returned:
+            self._returned = False
+            self._source.mark_processed()
+        if self._is_loop and self._loop is None:
+            self._loop = self._source.begin_loop(asyncio.current_task())
+
+    async def _end(self) -> StopAsyncIteration:
+        loop, self._loop = self._loop, None
+        if loop is not None:
+            await self._calls.run(self._source.end_loop, loop, False)
+        return StopAsyncIteration()
+
+
+class _Iterator(Generic[T]):
+    """Only the `async for` refers to it, so it is dropped the moment that the loop is left or cancelled.
+
+    An asynchronous generator would be finalized later, and only if its event loop still runs.
+    """
+
+    def __init__(self, cursor: _Cursor, step: Callable[[], Awaitable[T]]) -> None:
+        self._cursor = cursor
+        self._step = step
+
+    def __aiter__(self) -> _Iterator[T]:
+        return self
+
+    def __anext__(self) -> Awaitable[T]:
+        return self._step()
+
+    def __del__(self) -> None:
+        self._cursor.abandon()
+
+
+class _AsyncSource:
+    """For one task at a time. The methods are those of the blocking class."""
+
+    def __init__(self, source: RecordSource, calls: _Calls) -> None:
+        self._source = source
+        self._calls = calls
+        self._cursor = _Cursor(source, calls, is_loop=False)
+
+    def __aiter__(self) -> AsyncIterator[Record]:
+        cursor = _Cursor(self._source, self._calls)
+        self._cursor = _Cursor(self._source, self._calls, is_loop=False)
+        return _Iterator(cursor, cursor.next_record)
+
+    def __anext__(self) -> Awaitable[Record]:
+        return self._cursor.next_record()
+
+    def batches(self) -> AsyncIterator[list[Record]]:
+        cursor = _Cursor(self._source, self._calls)
+        return _Iterator(cursor, cursor.next_batch)
+
+    async def poll(self, timeout: float = WAIT_S) -> list[Record]:
+        await self._calls.settle()
+        self._source.mark_processed()
+        for wait in self._source.waits(timeout):
+            await self._calls.run(self._source.fetch, wait)
+        return self._source.take_batch()
+
+    async def assignment(self) -> list[TopicPartition]:
+        return await self._calls.run(self._source.assignment)
+
+    async def seek(self, partition: tuple[str, int], offset: int) -> None:
+        await self._calls.run(self._source.seek, partition, offset)
+
+    async def pause(self, *partitions: tuple[str, int]) -> None:
+        await self._calls.run(self._source.pause, *partitions)
+
+    async def resume(self, *partitions: tuple[str, int]) -> None:
+        await self._calls.run(self._source.resume, *partitions)
+
+    def stop(self) -> None:
+        self._source.stop()
+
+    async def close(self) -> None:
+        self._cursor.abandon()
+        self.stop()
+        try:
+            await self._calls.settle()
+        finally:
+            await on_thread(self._source.close)
+
+    async def __aenter__(self: S) -> S:
+        return self
+
+    async def __aexit__(self, *_: Any) -> None:
+        await self.close()
+
+
+class AsyncConsumer(_AsyncSource):
+    """Made by AsyncClient.consume(). As flotilla.Consumer."""
+
+    def __init__(self, make: Callable[..., Consumer], options: dict[str, Any]) -> None:
+        calls = _Calls()
+        for name in ("on_assigned", "on_revoked", "on_lost"):
+            if options.get(name) is not None:
+                options[name] = functools.partial(calls.call_back, options[name])
+        self._consumer = make(**options)
+        super().__init__(self._consumer, calls)
+
+    async def commit(self) -> None:
+        await self._calls.run(self._consumer.commit)
+
+
+class AsyncReader(_AsyncSource):
+    """Made by AsyncClient.read(). As flotilla.Reader."""
+
+    def __init__(self, reader: Reader) -> None:
+        self._reader = reader
+        super().__init__(reader, _Calls())
+
+    @property
+    def at_end(self) -> bool:
+        return self._reader.at_end
+
+    async def __aenter__(self) -> AsyncReader:
+        await self.assignment()
+        return self

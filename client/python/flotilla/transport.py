@@ -1,0 +1,241 @@
+"""Calls to a cluster: the connection in use, failover, and retries."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import threading
+import time
+import uuid
+from typing import Any, Callable, Iterator, TypeVar
+
+import grpc
+
+from flotilla.backoff import ATTEMPT_S, Backoff
+from flotilla.discovery import Connection, Discovery
+from flotilla.errors import Error, Retry, error_of_call
+from flotilla.process import in_flight, in_process, inherited
+from flotilla.v1 import (
+    cluster_pb2,
+    cluster_pb2_grpc,
+    consume_pb2_grpc,
+    coordination_pb2_grpc,
+    group_pb2_grpc,
+    produce_pb2,
+    produce_pb2_grpc,
+)
+
+T = TypeVar("T")
+
+RECEIVE_BYTES_MAX = 40 << 20  # the largest record a topic can allow, and what is around it
+# On a slow link the answer to a ping queues behind records. The package's own calls notice a frozen node by their
+# timeouts; streams of generated stubs have only pings for that, and so a connection of their own.
+PING_TIMEOUT_MS = 120_000
+STREAM_PING_TIMEOUT_MS = 4_000
+
+_OPTIONS = [
+    ("grpc.keepalive_time_ms", 10_000),  # brokers allow no more pings than this
+    ("grpc.http2.max_pings_without_data", 0),
+    # Each channel has a connection of its own, tried at once, with the name looked up anew.
+    ("grpc.use_local_subchannel_pool", 1),
+    ("grpc.min_reconnect_backoff_ms", 5_000),
+    ("grpc.max_reconnect_backoff_ms", 1_000),
+    ("grpc.dns_min_time_between_resolutions_ms", 1_000),
+    ("grpc.enable_retries", 0),  # who may repeat what is known only here
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.max_receive_message_length", RECEIVE_BYTES_MAX),
+]
+
+
+class Transport:
+    """Any thread may use it. After a fork the child has connections of its own."""
+
+    def __init__(
+        self,
+        addresses: list[str],
+        credentials: grpc.ChannelCredentials | None,
+        tls_name: str,
+        metadata: list[tuple[str, str]],
+        timeout: float,
+    ) -> None:
+        self.metadata = metadata
+        self.timeout = timeout
+        self._dial = functools.partial(_dial, credentials, tls_name)
+        self.discovery = Discovery(addresses, self._dial, metadata)
+        self._closed = False
+        self._current: Connection | None = None
+        self._for_streams: Connection | None = None
+        self.after_fork()
+        self.cluster: Any = self.stub(cluster_pb2_grpc.ClusterServiceStub)
+        self.consume: Any = self.stub(consume_pb2_grpc.ConsumeServiceStub)
+        self.coordination: Any = self.stub(coordination_pb2_grpc.CoordinationServiceStub)
+        self.groups: Any = self.stub(group_pb2_grpc.GroupServiceStub)
+        self.produce: Any = self.stub(produce_pb2_grpc.ProduceServiceStub)
+        in_process.add(self)
+
+    def stub(self, kind: Callable[[Any], T]) -> T:
+        return kind(_Channel(self))
+
+    def close(self) -> None:
+        with self._lock:
+            self._closed = True
+            connections = [self._current, self._for_streams]
+        for connection in filter(None, connections):
+            connection.channel.close()
+
+    def after_fork(self) -> None:
+        self._lock = threading.RLock()  # handlers of signals come in between
+        self._connecting = threading.RLock()
+        inherited.extend(filter(None, [self._current, self._for_streams]))
+        self._current = self._for_streams = None
+
+    def acquire(self, timeout: float) -> Connection:
+        """The connection in use, until release()."""
+        while True:
+            with self._lock:
+                if self._closed:
+                    raise Error("CLOSED", "the client is closed")
+                if self._current is not None:
+                    self._current.calls += 1
+                    return self._current
+            with self._connecting:
+                if self._current is None:
+                    self._current = self.discovery.connect(timeout)
+
+    def release(self, connection: Connection, error: Error | None = None) -> None:
+        """After a transient error the next call may go to another node. Other calls on this connection go on."""
+        with self._lock:
+            connection.calls -= 1
+            transient = error is not None and error.retry is not Retry.NEVER
+            if error and transient and connection is self._current and self.discovery.failed(connection, error):
+                self._current = None
+            unused = not connection.calls and connection not in (self._current, self._for_streams)
+        if unused:
+            connection.channel.close()
+
+    def call(self, method: tuple[str, Any, Any], request: Any, timeout: float) -> Any:
+        """One attempt of a unary call."""
+        error = None
+        with in_flight:
+            connection = self.acquire(timeout)
+            try:
+                answer = connection.channel.unary_unary(*method)(request, timeout=timeout, metadata=self.metadata)
+                with contextlib.suppress(ValueError):  # the client was closed meanwhile
+                    self.discovery.succeeded(connection)
+                return answer
+            except grpc.RpcError as failure:
+                error = error_of_call(failure, connection.address)
+            finally:
+                self.release(connection, error)
+        try:
+            raise error
+        finally:
+            del error  # its traceback leads back to it
+
+    def repeat(self, attempt: Callable[[float], T], timeout: float, *, idempotent: bool = True) -> T:
+        """Calls `attempt` with the seconds it has, until it succeeds, fails for good, or the timeout is over."""
+        deadline = time.monotonic() + timeout
+        backoff = Backoff("a call")
+        while True:
+            left = deadline - time.monotonic()
+            try:
+                return attempt(max(0.01, min(left, backoff.attempt_s) if idempotent else left))
+            except Error as error:
+                if error.retry is Retry.NEVER or (error.retry is Retry.IF_IDEMPOTENT and not idempotent):
+                    raise
+                pause = backoff.failed(error)
+                if time.monotonic() + pause >= deadline:
+                    raise
+            time.sleep(pause)
+
+    @contextlib.contextmanager
+    def produce_stream(
+        self, requests: Iterator[produce_pb2.ProduceStreamRequest], timeout: float
+    ) -> Iterator[Iterator[produce_pb2.ProduceStreamResponse]]:
+        """The answers of a short ProduceStream. A fork waits for its end."""
+        with in_flight:
+            connection, error = self.acquire(timeout), None
+            try:
+                stub = produce_pb2_grpc.ProduceServiceStub(connection.channel)  # type: ignore[no-untyped-call]
+                answers = stub.ProduceStream(requests, timeout=timeout, metadata=self.metadata)
+                try:
+                    yield answers
+                finally:
+                    answers.cancel()
+                self.discovery.succeeded(connection)
+            except grpc.RpcError as failure:
+                error = error_of_call(failure, connection.address)
+                raise error from None
+            finally:
+                self.release(connection, error)
+
+    def open_stream(self, start: Callable[[grpc.Channel], Any]) -> Any:
+        """Starts a stream of a generated stub, at a node that has just answered if there is one."""
+        with contextlib.suppress(Error):  # the stream itself reports that, as gRPC does
+            self.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=min(self.timeout, 3 * ATTEMPT_S))
+        current = self.acquire(ATTEMPT_S)
+        self.release(current)
+        with self._lock:
+            before = self._for_streams
+            if before is None or not before.calls or before.address != current.address:
+                self._for_streams = self._dial(current.address, STREAM_PING_TIMEOUT_MS)
+                if before is not None and not before.calls:
+                    before.channel.close()
+            connection = self._for_streams
+            assert connection is not None
+            connection.calls += 1
+        call = start(connection.channel)
+        # A stream with a single response that was called without .future() has ended already.
+        if not isinstance(call, grpc.Call) or not call.add_callback(lambda: self._stream_ended(connection)):
+            self._stream_ended(connection)
+        return call
+
+    def _stream_ended(self, connection: Connection) -> None:
+        """On gRPC's thread, which must not close the channel: that happens when the last reference is dropped."""
+        with self._lock:
+            connection.calls -= 1
+
+
+def _dial(
+    credentials: grpc.ChannelCredentials | None, tls_name: str, address: str, ping_timeout_ms: int = PING_TIMEOUT_MS
+) -> Connection:
+    # Newer versions of gRPC go by the second option.
+    options = [*_OPTIONS, ("grpc.keepalive_timeout_ms", ping_timeout_ms), ("grpc.http2.ping_timeout_ms", ping_timeout_ms)]
+    if credentials is None:
+        return Connection(address, grpc.insecure_channel(address, options))
+    return Connection(address, grpc.secure_channel(address, credentials, [*options, ("grpc.ssl_target_name_override", tls_name)]))
+
+
+class _Channel:
+    """What generated stubs take for a channel."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def unary_unary(self, method: str, request_serializer: Any, response_deserializer: Any, **_: Any) -> Callable[..., Any]:
+        transport = self._transport
+        once = functools.partial(transport.call, (method, request_serializer, response_deserializer))
+
+        def call(request: Any, timeout: float | None = None, *, repeat: bool = True) -> Any:
+            if not repeat:
+                return once(request, timeout or ATTEMPT_S)
+            if "request_id" in request.DESCRIPTOR.fields_by_name and not request.request_id:
+                asked, request = request, type(request)()
+                request.CopyFrom(asked)
+                request.request_id = uuid.uuid4().hex  # with it, done twice is done once
+            numbered = not isinstance(request, produce_pb2.ProduceRequest) or all(i.batch.producer_id for i in request.items)
+            seconds = transport.timeout if timeout is None else timeout
+            return transport.repeat(functools.partial(once, request), seconds, idempotent=numbered)
+
+        return call
+
+    def __getattr__(self, kind: str) -> Callable[..., Any]:
+        """Streams."""
+
+        def open_stream(method: Any, more: Any, *request: Any, metadata: Any = None, **options: Any) -> Any:
+            metadata = [*self._transport.metadata, *(metadata or ())]
+            return self._transport.open_stream(
+                lambda channel: getattr(channel, kind)(*method, **more)(*request, metadata=metadata, **options)
+            )
+
+        return lambda *method, **more: functools.partial(open_stream, method, more)
