@@ -45,11 +45,32 @@ def run(folder, *command):
     return done.stdout
 
 
-def _install_python(folder):
-    source = folder / "source"
-    run(source, "git", "init", "--quiet")
+def commit(source):
+    """Makes the folder a git repository with the branch main."""
+    run(source, "git", "init", "--quiet", "--initial-branch=main")
     run(source, "git", "add", ".")
     run(source, "git", "-c", "user.name=test", "-c", "user.email=", "commit", "--no-gpg-sign", "-m", "Sources")
+
+
+def copy_sources(package, source):
+    """What a clean checkout has of a package and its driver."""
+    for part in ("proto/flotilla/v1", f"client/{package}", f"tests/clients/{package}"):
+        shutil.copytree(ROOT / part, source / part, ignore=shutil.ignore_patterns(*BUILT))
+    shutil.copy(ROOT / "LICENSE", source)
+
+
+def build_go(folder, module):
+    """Builds the folder's main.go in a module of its own, with the package from the folder `module`."""
+    run(folder, "go", "mod", "init", "shop")
+    run(folder, "go", "mod", "edit", "-replace", f"flotilla.internal/flotilla={module}")
+    run(folder, "go", "mod", "tidy")
+    run(folder, "go", "build")
+    return folder / "shop"
+
+
+def _install_python(folder):
+    source = folder / "source"
+    commit(source)
     run(folder, sys.executable, "-m", "venv", "venv")
     libraries = ["opentelemetry-api", "lz4", "zstandard", "gevent"]
     run(folder, "venv/bin/pip", "install", f"git+{source.as_uri()}#subdirectory=client/python", *libraries)
@@ -79,9 +100,7 @@ def installed(package):
     folder = pathlib.Path(os.environ.get("FLOTILLA_DRIVERS", ROOT / "build/drivers")).resolve() / package
     with tempfile.TemporaryDirectory() as scratch:
         source = pathlib.Path(scratch, "source")
-        for part in ("proto/flotilla/v1", f"client/{package}", f"tests/clients/{package}"):
-            shutil.copytree(ROOT / part, source / part, ignore=shutil.ignore_patterns(*BUILT))
-        shutil.copy(ROOT / "LICENSE", source)
+        copy_sources(package, source)
         files = sorted(path for path in source.rglob("*") if path.is_file() and path.suffix != ".md")
         stamp = folder / hashlib.sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
         if not stamp.exists():

@@ -1,76 +1,87 @@
-"""The programs of client/README.md run as they stand there, and so do the ways of installing that users differ in."""
+"""The examples of client/docs run as they stand there, and print what the manual says.
 
-import importlib.metadata
+    manual_test.py pip|go|java|node|cpp [arguments of unittest, such as -k seek]
+
+For C++, FLOTILLA_CPP_MANUAL is the program that was built from `manual.py cpp`.
+"""
+
+import os
 import pathlib
-import re
-import shutil
 import sys
 import tempfile
 
 import drivers
+import grpc
+import manual
+from calls import TIMEOUT_S
 from drivers import Driver, run
+from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc
 from scene import ClusterTest, main
+from tls_test import Certificates
 
-GO_FRAME = """package main
-import ("context"; "fmt"; "flotilla.internal/flotilla")
-var ctx = context.Background()
-func check(err error) { if err != nil { panic(err) } }
-func must[T any](value T, err error) T { check(err); return value }
-func main() { %s }
-"""
-JAVA_FRAME = "import flotilla.client.*; class Main { public static void main(String[] words) { %s } }"
+FENCES = {"pip": "python", "node": "js", "java": "java", "go": "go", "cpp": "cpp"}
+
+
+def build(language, folder):
+    """The command of the program with all examples."""
+    if language == "cpp":
+        return [os.environ["FLOTILLA_CPP_MANUAL"]]
+    source = folder / {"pip": "main.py", "node": "main.mjs", "java": "Main.java", "go": "main.go"}[language]
+    source.write_text(manual.program(FENCES[language]))
+    if language == "pip":
+        return [drivers.installed("python") / "venv/bin/python", "-u", source]
+    if language == "node":
+        (folder / "node_modules").symlink_to(drivers.installed("node") / "node_modules")
+        return ["node", source]
+    if language == "java":
+        path = f"{folder}:{drivers.installed('java')}/jars/dependency/*"
+        run(folder, "javac", "-cp", path, source)
+        return ["java", "-cp", path, "Main"]
+    return [drivers.build_go(folder, drivers.ROOT / "client/go")]
 
 
 class ManualTest(ClusterTest):
     NODES = 1
+    language = None
 
-    def program(self, fence, language, file, frame="%s"):
-        """Writes the manual's program into a folder of its own, with this test's node and topic."""
-        if lacking := drivers.missing(drivers.TOOLS[language]):
-            self.skipTest(f"{', '.join(lacking)} is not installed")
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="flotilla_manual_")))
-        text = re.search(f"```{fence}\n(.*?)```", (drivers.ROOT / "client/README.md").read_text(), re.S)[1]
-        self.assertIn("127.0.0.1:9650", text)
-        text = text.replace("127.0.0.1:9650", self.cluster.addresses())
-        text = re.sub('"orders"|"billing"', f'"{self.create_topic(replication_factor=1)}"', text)
-        (self.folder / file).write_text(frame % text)
-        return self.folder / file
+    @classmethod
+    def setUpClass(cls):
+        cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="flotilla_manual_")))
+        cls.command = build(cls.language, cls.folder)
+        certificates = Certificates(cls.folder)
+        certificates.make("client", "app")
+        cls.command = ["env", "--chdir", certificates.path("ca.crt").parent, *cls.command]
+        super().setUpClass()
 
-    def assert_it_reads_what_it_wrote(self, *command):
-        self.enterContext(Driver(command)).expect("two apples")
+    def setUp(self):
+        """The cluster is as client/docs/README.md describes it."""
+        for topic in self.client.admin.ListTopics(admin_pb2.ListTopicsRequest(), TIMEOUT_S).topics:
+            self.client.admin.DeleteTopic(admin_pb2.DeleteTopicRequest(topic={"name": topic.topic.name}), TIMEOUT_S)
+        try:
+            group_pb2_grpc.GroupServiceStub(self.client.channel).DeleteGroup(group_pb2.DeleteGroupRequest(group="billing", force=True))
+        except grpc.RpcError as failure:
+            self.assertEqual(failure.code(), grpc.StatusCode.NOT_FOUND)
+        for topic in ("orders", "invoices"):
+            self.client.create_topic(topic, 1, 1)
+        self.assert_written(self.client.write("orders", b"two apples"))
 
-    def test_python_with_the_oldest_libraries_that_the_package_allows(self):
-        program = self.program("python", "pip", "main.py")
-        (metadata,) = drivers.installed("python").glob("venv/lib/*/site-packages/flotilla_client-*.dist-info")
-        oldest = [text.replace(">=", "==") for text in importlib.metadata.Distribution.at(metadata).requires]
-        run(self.folder, sys.executable, "-m", "pip", "install", "--target", ".", *oldest)
-        shutil.copytree(metadata.parent / "flotilla", self.folder / "flotilla")
-        self.assert_it_reads_what_it_wrote(sys.executable, "-S", "-u", program)
-
-    def test_node_as_a_bundle_beside_another_grpc_and_without_opentelemetry(self):
-        program = self.program("js", "node", "main.mjs")
-        program.write_text('import "@grpc/grpc-js";\n' + program.read_text())
-        (self.folder / "package.json").write_text("{}")
-        packages = [*drivers.installed("node").glob("*.tgz"), "@grpc/grpc-js@1.10", "esbuild@0.25"]
-        run(self.folder, "npm", "install", "--no-audit", "--ignore-scripts", *packages)
-        banner = "--banner:js=import { createRequire } from 'module'; const require = createRequire(import.meta.url);"
-        options = ["--bundle", "--platform=node", "--format=esm", "--outfile=bundle.mjs", banner]
-        run(self.folder, "node_modules/.bin/esbuild", program, *options)
-        shutil.rmtree(self.folder / "node_modules")
-        self.assert_it_reads_what_it_wrote("node", self.folder / "bundle.mjs")
-
-    def test_java(self):
-        program = self.program("java", "java", "Main.java", JAVA_FRAME)
-        self.assert_it_reads_what_it_wrote("java", "-cp", drivers.installed("java") / "jars/dependency/*", program)
-
-    def test_go(self):
-        self.program("go", "go", "main.go", GO_FRAME)
-        run(self.folder, "go", "mod", "init", "shop")
-        run(self.folder, "go", "mod", "edit", "-replace", f"flotilla.internal/flotilla={drivers.ROOT}/client/go")
-        run(self.folder, "go", "mod", "tidy")
-        run(self.folder, "go", "build")
-        self.assert_it_reads_what_it_wrote(self.folder / "shop")
+    def check(self, example):
+        self.assertTrue(example.code.get(FENCES[self.language]), "the tab is empty or missing")
+        with Driver(self.command, example.name, self.cluster.addresses(), SHOP_API_KEY="example") as program:
+            for line in example.prints:
+                program.expect(line)
+            if not example.prints:
+                program.finish()
 
 
 if __name__ == "__main__":
+    language = ManualTest.language = sys.argv.pop(1) if len(sys.argv) > 1 else ""
+    if language not in FENCES:
+        sys.exit(f"name one of: {', '.join(FENCES)}")
+    if lacking := drivers.missing(drivers.TOOLS[language]):
+        print(f"skipped {language}: {', '.join(lacking)} is not installed")
+        sys.exit(drivers.SKIPPED)
+    for one in manual.examples():
+        if not one.name.startswith("languages") or FENCES[language] in one.code:  # that page has a section for each
+            setattr(ManualTest, f"test_{one.name}", lambda self, example=one: self.check(example))
     main()
