@@ -64,6 +64,7 @@ type session struct {
 	token       []byte   // of the last response
 	done        []byte   // of the last response that was processed
 	polledAt    time.Time
+	byRecord    bool // the last records went to a record loop, not into a batch
 	interrupted bool // the last Poll has no response, but the coordinator may have sent one
 
 	// Self-fetching.
@@ -106,6 +107,7 @@ func (m *member) take(ctx context.Context, limit int, deadline time.Time) ([]Rec
 			return nil, err
 		}
 	}
+	m.byRecord = limit == 1
 	return m.buffer.take(cmp.Or(limit, len(m.buffer))), nil
 }
 
@@ -265,14 +267,14 @@ func (m *member) poll(ctx context.Context, batches bool, deadline time.Time) err
 	return nil
 }
 
-// Prepares LeaveGroup, which commits whole responses only, and counts the rest as a lost delivery.
+// Prepares LeaveGroup, which commits only whole responses, and counts an uncommitted one as a lost delivery.
 func (m *member) finishPolling(ctx context.Context) error {
 	unprocessed := m.processed < len(m.polled) && !m.expired()
 	if unprocessed && m.processed > 0 && m.switchToSelfFetching(ctx) == nil { // fails below feature level 3
 		return m.autoCommit(ctx)
 	}
-	if unprocessed && m.returned() > 0 && m.processed == 0 {
-		return nil // a handler has failed on the first record, which is a lost delivery indeed
+	if unprocessed && m.processed == 0 && m.returned() == 1 && m.byRecord && m.holdOnly(ctx, m.polled[0]) {
+		return nil
 	}
 	static := m.options.Instance != ""
 	if !unprocessed && !m.interrupted && !(static && m.responses.Load() > 0) {
@@ -282,6 +284,19 @@ func (m *member) finishPolling(ctx context.Context) error {
 		return err
 	}
 	return nil // LeaveGroup commits too
+}
+
+// A record at which loops are left again and again counts as a lost delivery, so that a handler can skip it. Repeating
+// the last Poll for one record keeps the rest of the response out of that count.
+func (m *member) holdOnly(ctx context.Context, record Record) bool {
+	request := m.pollRequest(0)
+	request.MaxRecords = 1
+	response, err := m.client.Groups.Poll(ctx, request)
+	if err != nil || len(response.Records) != 1 {
+		return false
+	}
+	held := fromPolled(response.Records[0])
+	return held.TopicPartition() == record.TopicPartition() && held.Offset == record.Offset
 }
 
 // Commits `done`, and gives back the records that no handler has seen.

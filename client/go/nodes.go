@@ -130,7 +130,8 @@ func (p *nodePool) add(address string, origin origin) error {
 		n.origin = origin
 		return nil
 	}
-	conn, err := grpc.NewClient("flotilla:///"+nodeName, append([]grpc.DialOption{grpc.WithResolvers(fixedAddress(address))}, p.dialOptions...)...)
+	options := append([]grpc.DialOption{grpc.WithResolvers(fixedAddress(address))}, p.dialOptions...)
+	conn, err := grpc.NewClient("flotilla:///"+nodeName, options...)
 	if err != nil {
 		return err
 	}

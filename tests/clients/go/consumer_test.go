@@ -108,6 +108,22 @@ func TestRecordsThatNoHandlerSawAreNoLostDelivery(t *testing.T) {
 	}
 }
 
+func TestOnlyTheRecordAtWhichALoopIsLeftIsALostDelivery(t *testing.T) {
+	client := connect(t)
+	topic := filledTopic(t, client, 2, 3)
+	var failed flotilla.Record
+	for record, err := range client.Consumer(topic, []string{topic}, nil).Records(t.Context()) {
+		must(err)
+		failed = record
+		break
+	}
+	for _, partition := range describeGroup(t, topic).Partitions {
+		if (partition.LostDeliveries == 1) != (partition.Partition == failed.Partition) {
+			t.Errorf("the loop was left in partition %d: %v", failed.Partition, partition)
+		}
+	}
+}
+
 func TestRunReturnsTheHandlersErrorAndItsRecordComesAgain(t *testing.T) {
 	client := connect(t)
 	topic := filledTopic(t, client, 1, 10)
