@@ -1,12 +1,11 @@
 package tests
 
 import (
-	"bufio"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -52,35 +51,28 @@ func newProgram(t *testing.T, source string) (directory string) {
 	return directory
 }
 
-func TestProgramsOfTheReadme(t *testing.T) {
+func TestServiceOfTheManualEndsCleanlyOnSIGTERM(t *testing.T) {
 	client := connect(t)
-	topic := createTopic(t, client, nil)
-	text, err := os.ReadFile(filepath.Join(module, "README.md"))
+	orders, invoices := filledTopic(t, client, 1, 3), t.Name()+".invoices"
+	_, err := client.CreateTopic(t.Context(), invoices, nil)
 	must(err)
-	var programs []string
-	for _, found := range regexp.MustCompile("(?s)```go\n(package main.*?)```").FindAllStringSubmatch(string(text), -1) {
-		source := strings.NewReplacer("127.0.0.1:9650", nodes[0].address, `"orders"`, fmt.Sprintf("%q", topic)).Replace(found[1])
-		directory := newProgram(t, source)
-		run(t, directory, "go", "build", "-o", "program", ".")
-		programs = append(programs, filepath.Join(directory, "program"))
-	}
-	if len(programs) != 2 {
-		t.Fatalf("%d programs in README.md; there should be one that produces and one that consumes", len(programs))
-	}
-	run(t, ".", programs[0])
+	text, err := os.ReadFile(filepath.Join(module, "../docs/languages.md"))
+	must(err)
+	source := regexp.MustCompile("(?s)```go\n(package main.*?)```").FindStringSubmatch(string(text))[1]
+	names := strings.NewReplacer("127.0.0.1:9650", nodes[0].address, `"billing"`, strconv.Quote(orders), `"orders"`, strconv.Quote(orders),
+		`"invoices"`, strconv.Quote(invoices))
+	directory := newProgram(t, names.Replace(source))
+	run(t, directory, "go", "build", "-o", "program", ".")
 
-	consumer := exec.Command(programs[1])
-	output, err := consumer.StdoutPipe()
-	must(err)
-	must(consumer.Start())
-	defer consumer.Process.Kill()
-	if lines := bufio.NewScanner(output); !lines.Scan() {
-		t.Error("nothing was consumed")
-	}
-	must(consumer.Process.Signal(syscall.SIGTERM))
-	if err := consumer.Wait(); err != nil {
+	service := exec.Command(filepath.Join(directory, "program"))
+	must(service.Start())
+	defer service.Process.Kill()
+	waitUntil(t, "an invoice is written", func() bool { return size(t, client, invoices) > 0 })
+	must(service.Process.Signal(syscall.SIGTERM))
+	if err := service.Wait(); err != nil {
 		t.Error(err)
 	}
+	checkGroup(t, orders, 0, size(t, client, invoices))
 }
 
 // A process takes each .proto file only once. So programs with protos of their own that import ours use the code of the
