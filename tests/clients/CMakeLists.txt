@@ -14,6 +14,7 @@ endfunction()
 
 # The default set.
 flotilla_client_test(client_python_test SCRIPT python/client_test.py LABEL cluster LOCK cluster TIMEOUT 180)
+flotilla_client_test(client_python_edges_test SCRIPT python/edges_test.py LABEL cluster LOCK cluster TIMEOUT 180)
 flotilla_client_test(client_conformance_test SCRIPT conformance_test.py ARGUMENTS python,cpp FaultsTest
                      LABEL cluster LOCK cluster TIMEOUT 240)
 flotilla_client_test(client_conformance_features_test SCRIPT conformance_test.py
@@ -23,6 +24,7 @@ flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
 
 # The set `clients`. The lock also keeps two tests from installing one package at the same time.
 flotilla_client_test(client_python_package_test SCRIPT python/package_test.py LABEL clients)
+flotilla_client_test(clients_python_newest_test SCRIPT python/newest_test.py LABEL clients LOCK cluster TIMEOUT 900)
 foreach(language python cpp pip asyncio go java node)
   flotilla_client_test(clients_conformance_${language} SCRIPT conformance_test.py ARGUMENTS ${language}
                        LABEL clients LOCK cluster TIMEOUT 1200)

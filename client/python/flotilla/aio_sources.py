@@ -22,6 +22,9 @@ from flotilla.source import WAIT_S, Loop, RecordSource
 T = TypeVar("T")
 S = TypeVar("S", bound="_AsyncSource")
 
+#: In the task of a rebalance callback: the _Calls that is waiting for it.
+_calling_back: contextvars.ContextVar[object] = contextvars.ContextVar("flotilla callback", default=None)
+
 
 def _start(work: Callable[[], T], daemon: bool = True) -> Future[T]:
     """Not asyncio.to_thread: its few threads would all wait for records, and keep the program from ending."""
@@ -51,11 +54,10 @@ class _Calls:
     def __init__(self) -> None:
         self._pending: Future[Any] | None = None
         self._event_loop: asyncio.AbstractEventLoop | None = None
-        self._in_callback = False
 
     async def settle(self) -> None:
         self._event_loop = asyncio.get_running_loop()
-        while (pending := self._pending) is not None and not self._in_callback:
+        while (pending := self._pending) is not None and _calling_back.get() is not self:
             try:
                 await asyncio.wrap_future(pending)
             finally:
@@ -63,7 +65,7 @@ class _Calls:
                     self._pending = None
 
     async def run(self, work: Callable[..., T], *arguments: Any) -> T:
-        if self._in_callback:  # the pending call is waiting for that callback
+        if _calling_back.get() is self:  # the pending call is waiting for that callback
             return await on_thread(work, *arguments)
         await self.settle()
         pending: Future[T] = _start(functools.partial(work, *arguments))
@@ -86,12 +88,9 @@ class _Calls:
         """From a call's thread: runs a rebalance callback in the event loop, unless that has ended."""
 
         async def run() -> None:
-            self._in_callback = True
-            try:
-                if inspect.isawaitable(result := callback(partitions)):
-                    await result
-            finally:
-                self._in_callback = False
+            _calling_back.set(self)
+            if inspect.isawaitable(result := callback(partitions)):
+                await result
 
         event_loop = self._event_loop
         if event_loop is None or not event_loop.is_running():

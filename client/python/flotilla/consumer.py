@@ -140,9 +140,15 @@ class Consumer(RecordSource):
         return self._assignment
 
     def _fill(self, wait: float) -> None:
-        self._active = True
+        self._active = True  # also if the first call is interrupted: the member may have joined
         self._abandoned.clear()  # those records come again
-        timeout = self._backoff.attempt_s
+        try:
+            self._commit_and_fetch(wait, self._backoff.attempt_s)
+        except Error:
+            self._active = self._member.joined
+            raise
+
+    def _commit_and_fetch(self, wait: float, timeout: float) -> None:
         if not self._self_fetching:
             self._buffer.extend(self._member.poll(max(1, int(self.max_records * self._share)), wait, timeout))
             self._processed.clear()
@@ -168,8 +174,7 @@ class Consumer(RecordSource):
         member = self._member
         self._ever_joined |= member.joined
         try:
-            if member.joined or not self._backoff.outage.seconds:  # the first call may have been interrupted
-                self._leave()
+            self._leave()
         except CallbackFailed as wrapped:
             raise wrapped.args[0] from None
         except Error as error:
@@ -185,7 +190,7 @@ class Consumer(RecordSource):
         member, assignment = self._member, self._assignment
         if assignment is None:
             failed = self._one_by_one and bool(self._returned)
-            return member.leave(member.commit_polled(self._processed, failed) if member.joined else b"")
+            return member.leave(member.commit_polled(list(self._processed), failed) if member.joined else b"")
         assignment.advance(self._processed)
         self._processed.clear()
         unprocessed = {TopicPartition(*record[:2]) for record in self._returned}

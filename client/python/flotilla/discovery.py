@@ -83,6 +83,8 @@ class Discovery:
         self._refresh_at = time.monotonic() + REFRESH_EVERY_S
         try:
             self._learn(connection.get_metadata(_NODES, timeout=PROBE_S / 2, metadata=self._metadata))
+        except ValueError:
+            pass  # the client was closed meanwhile
         except grpc.RpcError as failure:
             if error_of_call(failure).retry is not Retry.NEVER:
                 self._refresh_at = time.monotonic() + 5 * PROBE_S

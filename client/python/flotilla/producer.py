@@ -261,6 +261,7 @@ class Producer:
         return (
             self._queued >= max(1, self._batch_bytes)
             and self._sequences is not None
+            and self._sequences.by_partition == self._by_partition
             and self._answered >= self._barrier
             and self._trouble is None
             and 0 < len(self._unanswered) < UNANSWERED_MAX
@@ -387,11 +388,9 @@ class Producer:
         if transient is not None:
             raise transient
         self._partitions = answer.partition_count or self._partitions
-        if refused:
-            for refusal in refused:
-                self._refuse(*refusal)
-            self._refused_id, self._sequences = request.items[0].batch.producer_id, None
-        else:
+        for refusal in refused:
+            self._refuse(*refusal)
+        if not refused:
             self._largest_written = max(self._largest_written, batch.largest())
         batch.records, batch.request = batch.unsettled() if refused else [], None
 
@@ -403,10 +402,12 @@ class Producer:
         """Fails only the record that the error names, if the others can be sent again in order."""
         # Of an item that the broker has split, other parts may be written, and the index counts within one part.
         in_order = item.HasField("partition") or (len(self._unanswered) == 1 and len(result.placements) <= 1)
-        if "record" in error.metadata and in_order:
-            self._settle([records[int(error.metadata["record"])]], error)
-        elif not self._is_gap(item, error):
-            self._settle(records, error)
+        alone = "record" in error.metadata and in_order
+        if not self._is_gap(item, error):
+            self._settle([records[int(error.metadata["record"])]] if alone else records, error)
+        if item.HasField("partition") or not alone:  # only the sequence of a whole topic may have gaps
+            self._sequences = None
+        self._refused_id = item.batch.producer_id
 
     def _finish(self) -> None:
         with self._lock:

@@ -49,6 +49,9 @@ class _Subscription:
             return None
         if isinstance(event, Error):
             raise event
+        if not event.HasField("batches"):
+            with in_flight:
+                self._transport.discovery.succeeded(self._connection)
         return event
 
     def close(self, error: Error | None) -> None:

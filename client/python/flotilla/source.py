@@ -150,20 +150,25 @@ class RecordSource(abc.ABC):
     def take_one(self) -> Record | None:
         """None: fetch() has to come first."""
         self._progress[0] = time.monotonic()
-        if not self._returned:  # else an abandoned iterator has left it unprocessed
-            if not (self._budget and self._buffer):
-                return None
-            self._budget -= 1
-            self._returned.append(self._buffer.popleft())
-        self._one_by_one = True
-        return self._returned[0]
+        try:
+            if not self._returned:  # else an abandoned iterator has left it unprocessed
+                if not self._budget:
+                    return None
+                self._returned.append(self._buffer.popleft())
+                self._budget -= 1
+            self._one_by_one = True
+            return self._returned[0]
+        except IndexError:  # the buffer is empty, perhaps through close() on another thread
+            return None
 
     def take_batch(self) -> list[Record]:
         self._progress[0] = time.monotonic()
-        count = 0 if self._stopped else min(self._budget, len(self._buffer))
-        self._budget -= count
+        batch: list[Record] = []
+        with contextlib.suppress(IndexError):
+            while len(batch) < self._budget and not self._stopped:
+                batch.append(self._buffer.popleft())
+        self._budget -= len(batch)
         self._one_by_one = False
-        batch = [self._buffer.popleft() for _ in range(count)]
         self._returned += batch
         return batch
 

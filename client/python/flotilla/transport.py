@@ -120,8 +120,7 @@ class Transport:
             connection = self.acquire(timeout)
             try:
                 answer = connection.channel.unary_unary(*method)(request, timeout=timeout, metadata=self.metadata)
-                with contextlib.suppress(ValueError):  # the client was closed meanwhile
-                    self.discovery.succeeded(connection)
+                self.discovery.succeeded(connection)
                 return answer
             except grpc.RpcError as failure:
                 error = error_of_call(failure, connection.address)
@@ -184,11 +183,13 @@ class Transport:
             connection = self._for_streams
             assert connection is not None
             connection.calls += 1
-        call = start(connection.channel)
-        # A stream with a single response that was called without .future() has ended already.
-        if not isinstance(call, grpc.Call) or not call.add_callback(lambda: self._stream_ended(connection)):
-            self._stream_ended(connection)
-        return call
+        call = None
+        try:
+            call = start(connection.channel)
+            return call
+        finally:
+            if not isinstance(call, grpc.Call) or not call.add_callback(lambda: self._stream_ended(connection)):
+                self._stream_ended(connection)
 
     def _stream_ended(self, connection: Connection) -> None:
         """On gRPC's thread, which must not close the channel: that happens when the last reference is dropped."""
