@@ -2,7 +2,8 @@
 
     manual.py cpp FILE      writes the program for C++
 
-The program's second argument is the cluster's address. A frame has the imports that examples may rely on.
+The program's second argument is the cluster's address; it replaces every address with the port 9650.
+A frame has the imports that examples may rely on.
 """
 
 import pathlib
@@ -73,7 +74,7 @@ def examples():
 
 def program(fence):
     frame, function, call = FRAMES[fence]
-    chosen = {one.name: one.code[fence].replace('"127.0.0.1:9650"', "ADDRESS") for one in examples() if one.code.get(fence)}
+    chosen = {one.name: re.sub(r'"[^"\n]*:9650"', "ADDRESS", one.code[fence]) for one in examples() if one.code.get(fence)}
     functions = [function.replace("@NAME@", name).replace("@CODE@", textwrap.indent(code, "    ")) for name, code in chosen.items()]
     return frame.replace("@CALLS@", "\n".join(call.replace("@NAME@", name) for name in chosen)).replace("@EXAMPLES@", "\n".join(functions))
 
