@@ -168,7 +168,7 @@ func (c *Consumer) Stop() { c.poller.stop() }
 
 // Close stops the consumer, commits what was processed unless ManualCommit is set, and leaves the group, so that others
 // take over at once. With ManualCommit or a rebalance callback it first waits up to 30 seconds for a handler that runs in
-// another goroutine. It also returns the errors of loops that could not leave the group.
+// another goroutine. It also returns the error of the last loop, if that could not leave the group.
 func (c *Consumer) Close() error {
 	c.Stop()
 	if c.member.options.needsAssignment() {

@@ -304,7 +304,7 @@ func (m *member) pollPaused(ctx context.Context) error {
 	request := m.pollRequest(0)
 	request.Paused = true
 	response, err := m.client.Groups.Poll(ctx, request)
-	if err == nil {
+	if err == nil && len(response.Records) == 0 { // an older broker ignores Paused
 		m.done, m.interrupted = response.Token, false
 	}
 	return err
@@ -319,7 +319,8 @@ func (m *member) handleNotices(notices []*flotillav1.PollNotice) {
 		waiting = "a rebalance is in progress"
 	}
 	for _, notice := range notices {
-		if notice.Kind == flotillav1.PollNoticeKind_POLL_NOTICE_KIND_NOTHING_ASSIGNED {
+		topicMissing := waiting != "" && notice.Kind == flotillav1.PollNoticeKind_POLL_NOTICE_KIND_TOPIC_MISSING
+		if topicMissing || notice.Kind == flotillav1.PollNoticeKind_POLL_NOTICE_KIND_NOTHING_ASSIGNED {
 			waiting = notice.Message
 		}
 	}

@@ -129,7 +129,7 @@ func (p *poller) endLoop(running *loop, left bool) {
 	if left {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.releaseErr = errors.Join(p.releaseErr, p.source.release())
+		p.releaseErr = p.source.release()
 		p.client.open.remove(p)
 	}
 }
