@@ -407,7 +407,8 @@ type SubscribeRequest struct {
 	// 1 to 1,000. A topic may occur several times with different partitions.
 	Topics []*SubscribeTopic `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
 	// Ends each partition at the high watermark it has when the subscription starts, and the stream, with OK,
-	// after the last one. Default: goes on for ever.
+	// after the last one. When compaction overtakes the reader, that partition's end moves to its high watermark of then: a reader that
+	// ends has every key that existed throughout. Default: goes on for ever.
 	UntilEnd bool `protobuf:"varint,2,opt,name=until_end,json=untilEnd,proto3" json:"until_end,omitempty"`
 	// Bytes of batches the broker may send before the client grants more (GrantCredit); at least 1. The last message may
 	// overdraw it, by up to 256 KiB or one larger batch: so grant what was received plus what may be on its way, not fixed
@@ -749,7 +750,7 @@ type SubscribeResponse_CaughtUp struct {
 }
 
 type SubscribeResponse_Ended struct {
-	// A partition reached the end it had at the start; nothing follows for it. Only with until_end.
+	// A partition reached its end (SubscribeRequest.until_end); nothing follows for it.
 	Ended *CaughtUp `protobuf:"bytes,4,opt,name=ended,proto3,oneof"`
 }
 

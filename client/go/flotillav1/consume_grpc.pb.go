@@ -60,7 +60,8 @@ type ConsumeServiceClient interface {
 	Subscribe(ctx context.Context, in *SubscribeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SubscribeResponse], error)
 	// Lets a subscription that asked for credits send more.
 	//
-	// Errors: SUBSCRIPTION_NOT_FOUND (it has ended), INVALID_ARGUMENT. Retry: safe, credits are totals.
+	// Errors: SUBSCRIPTION_NOT_FOUND (it has ended, or is another user's), INVALID_ARGUMENT. Retry: safe, credits are
+	// totals.
 	GrantCredit(ctx context.Context, in *GrantCreditRequest, opts ...grpc.CallOption) (*GrantCreditResponse, error)
 	// Finds offsets: both ends of partitions, or the place of a time. The answer is not older than the call:
 	// records that were acknowledged before it are below its high watermark.
@@ -193,7 +194,8 @@ type ConsumeServiceServer interface {
 	Subscribe(*SubscribeRequest, grpc.ServerStreamingServer[SubscribeResponse]) error
 	// Lets a subscription that asked for credits send more.
 	//
-	// Errors: SUBSCRIPTION_NOT_FOUND (it has ended), INVALID_ARGUMENT. Retry: safe, credits are totals.
+	// Errors: SUBSCRIPTION_NOT_FOUND (it has ended, or is another user's), INVALID_ARGUMENT. Retry: safe, credits are
+	// totals.
 	GrantCredit(context.Context, *GrantCreditRequest) (*GrantCreditResponse, error)
 	// Finds offsets: both ends of partitions, or the place of a time. The answer is not older than the call:
 	// records that were acknowledged before it are below its high watermark.

@@ -68,8 +68,9 @@ const (
 //
 // Fences
 //
-//	A holder that was paused does not know that it lost its lock. So it sends its token with each write, as a Fence, and
-//	the write is refused. A successor calls RaiseFence for a topic before it reads what its predecessor wrote there.
+//	A holder that was paused does not know that it lost its lock. So it sends its token with each write, as a Fence. A
+//	write of a key is refused at once; a partition refuses the token once it has met a newer one. So a successor calls RaiseFence for a
+//	topic before it reads what its predecessor wrote there.
 //
 // Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the feature level), NO_LEADER, OVERLOADED,
 // DISK_FULL, OUTCOME_UNKNOWN, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
@@ -80,7 +81,8 @@ type CoordinationServiceClient interface {
 	OpenSession(ctx context.Context, in *OpenSessionRequest, opts ...grpc.CallOption) (*OpenSessionResponse, error)
 	// Renews a session for its TTL.
 	//
-	// Errors: SESSION_NOT_FOUND. Retry: safe.
+	// Errors: SESSION_NOT_FOUND; PERMISSION_DENIED (the caller may no longer write one of the session's locks or keys;
+	// the session ends after its TTL). Retry: safe.
 	KeepAlive(ctx context.Context, in *KeepAliveRequest, opts ...grpc.CallOption) (*KeepAliveResponse, error)
 	// Renews one session with each request, and answers each. The end of the stream does not end the session.
 	//
@@ -410,8 +412,9 @@ type CoordinationService_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 //
 // Fences
 //
-//	A holder that was paused does not know that it lost its lock. So it sends its token with each write, as a Fence, and
-//	the write is refused. A successor calls RaiseFence for a topic before it reads what its predecessor wrote there.
+//	A holder that was paused does not know that it lost its lock. So it sends its token with each write, as a Fence. A
+//	write of a key is refused at once; a partition refuses the token once it has met a newer one. So a successor calls RaiseFence for a
+//	topic before it reads what its predecessor wrote there.
 //
 // Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the feature level), NO_LEADER, OVERLOADED,
 // DISK_FULL, OUTCOME_UNKNOWN, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
@@ -422,7 +425,8 @@ type CoordinationServiceServer interface {
 	OpenSession(context.Context, *OpenSessionRequest) (*OpenSessionResponse, error)
 	// Renews a session for its TTL.
 	//
-	// Errors: SESSION_NOT_FOUND. Retry: safe.
+	// Errors: SESSION_NOT_FOUND; PERMISSION_DENIED (the caller may no longer write one of the session's locks or keys;
+	// the session ends after its TTL). Retry: safe.
 	KeepAlive(context.Context, *KeepAliveRequest) (*KeepAliveResponse, error)
 	// Renews one session with each request, and answers each. The end of the stream does not end the session.
 	//

@@ -1494,8 +1494,10 @@ type GroupPartition struct {
 	LostDeliveries int32 `protobuf:"varint,9,opt,name=lost_deliveries,json=lostDeliveries,proto3" json:"lost_deliveries,omitempty"`
 	// The size of the record at `offset`, bytes, if it was too large for a member that polls. Else 0.
 	NotReceivableBytes int64 `protobuf:"varint,10,opt,name=not_receivable_bytes,json=notReceivableBytes,proto3" json:"not_receivable_bytes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Why `lag_records` is absent although it was asked for, such as NO_LEADER. Absent: the lag is known, or was not asked for.
+	LagError      *Error `protobuf:"bytes,11,opt,name=lag_error,json=lagError,proto3" json:"lag_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupPartition) Reset() {
@@ -1596,6 +1598,13 @@ func (x *GroupPartition) GetNotReceivableBytes() int64 {
 		return x.NotReceivableBytes
 	}
 	return 0
+}
+
+func (x *GroupPartition) GetLagError() *Error {
+	if x != nil {
+		return x.LagError
+	}
+	return nil
 }
 
 // Which groups to list.
@@ -3016,7 +3025,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"partitions\x12\"\n" +
 	"\rbusy_since_ms\x18\x06 \x01(\x03R\vbusySinceMs\x12&\n" +
 	"\x0fsession_left_ms\x18\a \x01(\x03R\rsessionLeftMs\x12\x12\n" +
-	"\x04rack\x18\b \x01(\tR\x04rack\"\xb5\x03\n" +
+	"\x04rack\x18\b \x01(\tR\x04rack\"\xe6\x03\n" +
 	"\x0eGroupPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1b\n" +
@@ -3029,7 +3038,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\rstandstill_ms\x18\b \x01(\x03H\x03R\fstandstillMs\x88\x01\x01\x12'\n" +
 	"\x0flost_deliveries\x18\t \x01(\x05R\x0elostDeliveries\x120\n" +
 	"\x14not_receivable_bytes\x18\n" +
-	" \x01(\x03R\x12notReceivableBytesB\t\n" +
+	" \x01(\x03R\x12notReceivableBytes\x12/\n" +
+	"\tlag_error\x18\v \x01(\v2\x12.flotilla.v1.ErrorR\blagErrorB\t\n" +
 	"\a_offsetB\x0e\n" +
 	"\f_lag_recordsB\t\n" +
 	"\a_lag_msB\x10\n" +
@@ -3219,11 +3229,11 @@ var file_flotilla_v1_group_proto_goTypes = []any{
 	(*StartPosition)(nil),         // 37: flotilla.v1.StartPosition
 	(*Header)(nil),                // 38: flotilla.v1.Header
 	(*TopicRef)(nil),              // 39: flotilla.v1.TopicRef
-	(Codec)(0),                    // 40: flotilla.v1.Codec
-	(*FetchedPartition)(nil),      // 41: flotilla.v1.FetchedPartition
-	(*CaughtUp)(nil),              // 42: flotilla.v1.CaughtUp
-	(*Heartbeat)(nil),             // 43: flotilla.v1.Heartbeat
-	(*Error)(nil),                 // 44: flotilla.v1.Error
+	(*Error)(nil),                 // 40: flotilla.v1.Error
+	(Codec)(0),                    // 41: flotilla.v1.Codec
+	(*FetchedPartition)(nil),      // 42: flotilla.v1.FetchedPartition
+	(*CaughtUp)(nil),              // 43: flotilla.v1.CaughtUp
+	(*Heartbeat)(nil),             // 44: flotilla.v1.Heartbeat
 }
 var file_flotilla_v1_group_proto_depIdxs = []int32{
 	37, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
@@ -3241,64 +3251,65 @@ var file_flotilla_v1_group_proto_depIdxs = []int32{
 	19, // 12: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
 	20, // 13: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
 	39, // 14: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
-	23, // 15: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
-	39, // 16: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	37, // 17: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
-	26, // 18: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
-	39, // 19: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
-	37, // 20: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
-	30, // 21: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
-	39, // 22: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
-	32, // 23: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
-	5,  // 24: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
-	39, // 25: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
-	34, // 26: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
-	11, // 27: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
-	30, // 28: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
-	30, // 29: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
-	30, // 30: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
-	11, // 31: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
-	37, // 32: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
-	40, // 33: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
-	32, // 34: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
-	32, // 35: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
-	32, // 36: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
-	41, // 37: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
-	36, // 38: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
-	5,  // 39: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
-	42, // 40: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
-	43, // 41: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	11, // 42: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
-	44, // 43: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
-	1,  // 44: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
-	33, // 45: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
-	29, // 46: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
-	6,  // 47: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
-	8,  // 48: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
-	10, // 49: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
-	13, // 50: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
-	15, // 51: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
-	17, // 52: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
-	21, // 53: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
-	24, // 54: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
-	27, // 55: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
-	3,  // 56: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
-	35, // 57: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
-	31, // 58: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
-	7,  // 59: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
-	9,  // 60: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
-	12, // 61: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
-	14, // 62: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
-	16, // 63: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
-	18, // 64: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
-	22, // 65: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
-	25, // 66: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
-	28, // 67: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
-	56, // [56:68] is the sub-list for method output_type
-	44, // [44:56] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	40, // 15: flotilla.v1.GroupPartition.lag_error:type_name -> flotilla.v1.Error
+	23, // 16: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
+	39, // 17: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	37, // 18: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
+	26, // 19: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
+	39, // 20: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
+	37, // 21: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
+	30, // 22: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
+	39, // 23: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
+	32, // 24: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
+	5,  // 25: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
+	39, // 26: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
+	34, // 27: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
+	11, // 28: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
+	30, // 29: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
+	30, // 30: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
+	30, // 31: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
+	11, // 32: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
+	37, // 33: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
+	41, // 34: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
+	32, // 35: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
+	32, // 36: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
+	32, // 37: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
+	42, // 38: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
+	36, // 39: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
+	5,  // 40: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
+	43, // 41: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
+	44, // 42: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	11, // 43: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
+	40, // 44: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
+	1,  // 45: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
+	33, // 46: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
+	29, // 47: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
+	6,  // 48: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
+	8,  // 49: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
+	10, // 50: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
+	13, // 51: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
+	15, // 52: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
+	17, // 53: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
+	21, // 54: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
+	24, // 55: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
+	27, // 56: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
+	3,  // 57: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
+	35, // 58: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
+	31, // 59: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
+	7,  // 60: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
+	9,  // 61: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
+	12, // 62: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
+	14, // 63: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
+	16, // 64: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
+	18, // 65: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
+	22, // 66: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
+	25, // 67: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
+	28, // 68: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
+	57, // [57:69] is the sub-list for method output_type
+	45, // [45:57] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_group_proto_init() }

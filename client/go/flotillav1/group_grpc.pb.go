@@ -62,7 +62,7 @@ type GroupServiceClient interface {
 	// Says what was done, and returns what is next. It joins the group, keeps the member's place in it, and commits what `done`
 	// stands for. A member that asks has nothing in hand, so that is when its partitions are given to others, if they are to be.
 	//
-	// The same call again gets the same records. A call of the same member that comes later ends one that waits.
+	// A repeated call starts at the same offsets, and may return more or fewer records. A later call of the same member ends one that waits.
 	//
 	// Errors: MEMBER_REPLACED (another process has this member id or this instance, or the member left: stop, or start again with a
 	// new member id), COORDINATORS_MISSING, TOPIC_NOT_FOUND (a first call, and none of `topics` exists), INVALID_ARGUMENT,
@@ -89,12 +89,14 @@ type GroupServiceClient interface {
 	// Prolongs a member's session while it handles what it has, for work that takes longer than `session_ms`.
 	//
 	// Errors: MEMBER_REPLACED, CONSUMER_GROUP_NOT_FOUND (the session has ended; the next Poll begins a new one),
-	// COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe.
+	// PERMISSION_DENIED (the caller may not read one of the member's topics), COORDINATORS_MISSING, INVALID_ARGUMENT.
+	// Retry: safe.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
 	// Takes a member out of its group, and commits what `done` stands for. What it had in hand beyond that goes to others at once. Its
 	// member id is not used again.
 	//
-	// Errors: COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe.
+	// Errors: PERMISSION_DENIED (if for a topic of `done`, the member has left without committing there),
+	// COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe.
 	LeaveGroup(ctx context.Context, in *LeaveGroupRequest, opts ...grpc.CallOption) (*LeaveGroupResponse, error)
 	// Sets places in partitions, for members that came by JoinGroup, and for programs that are no members and keep their offsets here. All
 	// of them or none.
@@ -294,7 +296,7 @@ type GroupServiceServer interface {
 	// Says what was done, and returns what is next. It joins the group, keeps the member's place in it, and commits what `done`
 	// stands for. A member that asks has nothing in hand, so that is when its partitions are given to others, if they are to be.
 	//
-	// The same call again gets the same records. A call of the same member that comes later ends one that waits.
+	// A repeated call starts at the same offsets, and may return more or fewer records. A later call of the same member ends one that waits.
 	//
 	// Errors: MEMBER_REPLACED (another process has this member id or this instance, or the member left: stop, or start again with a
 	// new member id), COORDINATORS_MISSING, TOPIC_NOT_FOUND (a first call, and none of `topics` exists), INVALID_ARGUMENT,
@@ -321,12 +323,14 @@ type GroupServiceServer interface {
 	// Prolongs a member's session while it handles what it has, for work that takes longer than `session_ms`.
 	//
 	// Errors: MEMBER_REPLACED, CONSUMER_GROUP_NOT_FOUND (the session has ended; the next Poll begins a new one),
-	// COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe.
+	// PERMISSION_DENIED (the caller may not read one of the member's topics), COORDINATORS_MISSING, INVALID_ARGUMENT.
+	// Retry: safe.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
 	// Takes a member out of its group, and commits what `done` stands for. What it had in hand beyond that goes to others at once. Its
 	// member id is not used again.
 	//
-	// Errors: COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe.
+	// Errors: PERMISSION_DENIED (if for a topic of `done`, the member has left without committing there),
+	// COORDINATORS_MISSING, INVALID_ARGUMENT. Retry: safe.
 	LeaveGroup(context.Context, *LeaveGroupRequest) (*LeaveGroupResponse, error)
 	// Sets places in partitions, for members that came by JoinGroup, and for programs that are no members and keep their offsets here. All
 	// of them or none.

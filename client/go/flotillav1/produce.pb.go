@@ -28,8 +28,7 @@ type Acks int32
 const (
 	// Not chosen: QUORUM.
 	Acks_ACKS_UNSPECIFIED Acks = 0
-	// On the disks of a majority of the replicas. Survives whatever a majority survives. Topics with relaxed
-	// flush, which say so in their config, are answered when a majority has it in memory.
+	// On the disks of a majority of the replicas. Survives whatever a majority survives.
 	Acks_ACKS_QUORUM Acks = 1
 	// On the disk of the leader, or committed, whichever is first. Lost when another node becomes leader that
 	// does not have it.
@@ -238,8 +237,9 @@ type ProduceRequest struct {
 	// for items with a producer id and without a partition, see ProduceService. Default: as many as the topic
 	// has. Errors: INVALID_ARGUMENT.
 	PartitionCount int32 `protobuf:"varint,4,opt,name=partition_count,json=partitionCount,proto3" json:"partition_count,omitempty"`
-	// Appends only for the holder of a lock (coordination.proto). A partition asks the coordinator about a token that is new to
-	// it, and from then on refuses smaller ones. A duplicate is recognised before this is looked at. Needs feature level 4.
+	// The fencing token of a lock (coordination.proto). A partition asks the coordinator about a token that is new to it, and from then on
+	// refuses smaller ones. So a former holder's token passes until the partition has met a newer one, and never behind the next holder's
+	// first record. A duplicate is recognised before this is looked at. Needs feature level 4.
 	// Absent: no condition. Errors: LOCK_FENCED, which uses up no sequence and does not end the producer; UNSUPPORTED.
 	Fence         *Fence `protobuf:"bytes,32,opt,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -599,7 +599,7 @@ type Placement struct {
 	// When the leader appended them, by its clock, milliseconds since 1970-01-01 UTC. 0 with an error, with
 	// acks NONE, and when `deduplicated`: that is not remembered.
 	AppendTimestampMs int64 `protobuf:"varint,6,opt,name=append_timestamp_ms,json=appendTimestampMs,proto3" json:"append_timestamp_ms,omitempty"`
-	// With KEY_CHANGED: the key's newest record. Absent: it has none.
+	// With KEY_CHANGED: the key's newest record, whose offset is the error's `actual`. Absent: it has none.
 	Current       *StoredRecord `protobuf:"bytes,7,opt,name=current,proto3" json:"current,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -662,7 +662,9 @@ type UpdateAuthRequest struct {
 	// What is to change.
 	Settings *AuthSettings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
 	// As in AdminService.
-	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Change the certificate rules even if they lock out the caller.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -709,6 +711,13 @@ func (x *UpdateAuthRequest) GetRequestId() string {
 		return x.RequestId
 	}
 	return ""
+}
+
+func (x *UpdateAuthRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // The settings were changed.
@@ -960,7 +969,9 @@ func (x *CreateUserRequest) GetRequestId() string {
 
 // The user was made.
 type CreateUserResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For people: existing grants that name the new user.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -993,6 +1004,13 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
 	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *CreateUserResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // Changes a user.
@@ -1079,7 +1097,9 @@ func (x *UpdateUserRequest) GetRequestId() string {
 
 // The user was changed.
 type UpdateUserResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For people: side effects of the denials of a new role, as in AddGrantsResponse.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1112,6 +1132,13 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
 	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UpdateUserResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // Deletes a user.
@@ -1171,7 +1198,9 @@ func (x *DeleteUserRequest) GetRequestId() string {
 
 // The user is gone.
 type DeleteUserResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For people: what remains and would apply to a new user of this name.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1204,6 +1233,13 @@ func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteUserResponse.ProtoReflect.Descriptor instead.
 func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
 	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *DeleteUserResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // Asks for a page of users.
@@ -1675,7 +1711,9 @@ func (x *AddGrantsRequest) GetRequestId() string {
 
 // The grants were added.
 type AddGrantsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For people: side effects of a denial, such as administrators who can no longer see the cluster's health.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1708,6 +1746,13 @@ func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use AddGrantsResponse.ProtoReflect.Descriptor instead.
 func (*AddGrantsResponse) Descriptor() ([]byte, []int) {
 	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *AddGrantsResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // Takes grants away.
@@ -1881,9 +1926,11 @@ type SubjectGrants struct {
 	// "alice", "role:readers" or "*".
 	Subject string `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
 	// In the order in which they were added.
-	Grants        []*Grant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Grants []*Grant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
+	// Those of `grants` that name a single topic or user that does not exist. They apply again when it is created.
+	DanglingGrants []*Grant `protobuf:"bytes,3,rep,name=dangling_grants,json=danglingGrants,proto3" json:"dangling_grants,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SubjectGrants) Reset() {
@@ -1926,6 +1973,13 @@ func (x *SubjectGrants) GetSubject() string {
 func (x *SubjectGrants) GetGrants() []*Grant {
 	if x != nil {
 		return x.Grants
+	}
+	return nil
+}
+
+func (x *SubjectGrants) GetDanglingGrants() []*Grant {
+	if x != nil {
+		return x.DanglingGrants
 	}
 	return nil
 }
@@ -2892,11 +2946,12 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x0eGetAuthRequest\"p\n" +
 	"\x0fGetAuthResponse\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.flotilla.v1.AuthSettingsR\bsettings\x12&\n" +
-	"\x0eadministrators\x18\x02 \x03(\tR\x0eadministrators\"i\n" +
+	"\x0eadministrators\x18\x02 \x03(\tR\x0eadministrators\"\x7f\n" +
 	"\x11UpdateAuthRequest\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.flotilla.v1.AuthSettingsR\bsettings\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\tR\trequestId\"\x14\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x14\n" +
 	"\x12UpdateAuthResponse\"\xa2\x01\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -2912,8 +2967,9 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x04 \x01(\tR\trequestId\"\x14\n" +
-	"\x12CreateUserResponse\"\xae\x01\n" +
+	"request_id\x18\x04 \x01(\tR\trequestId\"0\n" +
+	"\x12CreateUserResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xae\x01\n" +
 	"\x11UpdateUserRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tH\x00R\bpassword\x88\x01\x01\x12\x1b\n" +
@@ -2921,13 +2977,15 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\told_roles\x18\x04 \x03(\tR\boldRoles\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestIdB\v\n" +
-	"\t_password\"\x14\n" +
-	"\x12UpdateUserResponse\"F\n" +
+	"\t_password\"0\n" +
+	"\x12UpdateUserResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"F\n" +
 	"\x11DeleteUserRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\tR\trequestId\"\x14\n" +
-	"\x12DeleteUserResponse\"N\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\"0\n" +
+	"\x12DeleteUserResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"N\n" +
 	"\x10ListUsersRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -2957,8 +3015,9 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x04 \x01(\tR\trequestId\"\x13\n" +
-	"\x11AddGrantsResponse\"z\n" +
+	"request_id\x18\x04 \x01(\tR\trequestId\"/\n" +
+	"\x11AddGrantsResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"z\n" +
 	"\x13RemoveGrantsRequest\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12*\n" +
 	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\x12\x1d\n" +
@@ -2969,10 +3028,11 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"U\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x92\x01\n" +
 	"\rSubjectGrants\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12*\n" +
-	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\"t\n" +
+	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\x12;\n" +
+	"\x0fdangling_grants\x18\x03 \x03(\v2\x12.flotilla.v1.GrantR\x0edanglingGrants\"t\n" +
 	"\x12ListGrantsResponse\x126\n" +
 	"\bsubjects\x18\x01 \x03(\v2\x1a.flotilla.v1.SubjectGrantsR\bsubjects\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"T\n" +
@@ -3174,56 +3234,57 @@ var file_flotilla_v1_security_proto_depIdxs = []int32{
 	27, // 8: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
 	27, // 9: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
 	27, // 10: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
-	33, // 11: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
-	27, // 12: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
-	37, // 13: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
-	37, // 14: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
-	41, // 15: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
-	3,  // 16: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
-	43, // 17: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
-	49, // 18: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
-	47, // 19: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
-	4,  // 20: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
-	6,  // 21: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
-	9,  // 22: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
-	11, // 23: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
-	15, // 24: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
-	17, // 25: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
-	19, // 26: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
-	21, // 27: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
-	23, // 28: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
-	25, // 29: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
-	28, // 30: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
-	30, // 31: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
-	32, // 32: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
-	35, // 33: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
-	38, // 34: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
-	40, // 35: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
-	44, // 36: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
-	46, // 37: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
-	5,  // 38: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
-	7,  // 39: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
-	10, // 40: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
-	12, // 41: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
-	16, // 42: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
-	18, // 43: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
-	20, // 44: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
-	22, // 45: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
-	24, // 46: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
-	26, // 47: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
-	29, // 48: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
-	31, // 49: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
-	34, // 50: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
-	36, // 51: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
-	39, // 52: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
-	42, // 53: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
-	45, // 54: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
-	48, // 55: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
-	38, // [38:56] is the sub-list for method output_type
-	20, // [20:38] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	27, // 11: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
+	33, // 12: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
+	27, // 13: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
+	37, // 14: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
+	37, // 15: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
+	41, // 16: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
+	3,  // 17: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
+	43, // 18: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
+	49, // 19: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
+	47, // 20: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
+	4,  // 21: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
+	6,  // 22: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
+	9,  // 23: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
+	11, // 24: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
+	15, // 25: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
+	17, // 26: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
+	19, // 27: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
+	21, // 28: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
+	23, // 29: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
+	25, // 30: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
+	28, // 31: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
+	30, // 32: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
+	32, // 33: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
+	35, // 34: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
+	38, // 35: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
+	40, // 36: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
+	44, // 37: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
+	46, // 38: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
+	5,  // 39: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
+	7,  // 40: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
+	10, // 41: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
+	12, // 42: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
+	16, // 43: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
+	18, // 44: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
+	20, // 45: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
+	22, // 46: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
+	24, // 47: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
+	26, // 48: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
+	29, // 49: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
+	31, // 50: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
+	34, // 51: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
+	36, // 52: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
+	39, // 53: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
+	42, // 54: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
+	45, // 55: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
+	48, // 56: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
+	39, // [39:57] is the sub-list for method output_type
+	21, // [21:39] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_security_proto_init() }

@@ -40,7 +40,7 @@ const (
 type LoginServiceClient interface {
 	// Gives a token for a password. The token is good at every node until its lifetime is over, the password is changed, or the user is
 	// deleted. A wrong password is answered after a second.
-	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many from this address failed).
+	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed).
 	// Retry: safe.
 	Login(ctx context.Context, in *LoginRequest, opts ...grpc.CallOption) (*LoginResponse, error)
 	// Tells the caller who it is, in every mode: the way to try a key before it is needed.
@@ -93,7 +93,7 @@ func (c *loginServiceClient) GetIdentity(ctx context.Context, in *GetIdentityReq
 type LoginServiceServer interface {
 	// Gives a token for a password. The token is good at every node until its lifetime is over, the password is changed, or the user is
 	// deleted. A wrong password is answered after a second.
-	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many from this address failed).
+	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed).
 	// Retry: safe.
 	Login(context.Context, *LoginRequest) (*LoginResponse, error)
 	// Tells the caller who it is, in every mode: the way to try a key before it is needed.
@@ -229,11 +229,12 @@ type SecurityServiceClient interface {
 	// Errors: none of its own.
 	// Retry: safe.
 	GetAuth(ctx context.Context, in *GetAuthRequest, opts ...grpc.CallOption) (*GetAuthResponse, error)
-	// Changes those settings. Only an administrator who has shown to be one can choose AUTH_MODE_ON.
+	// Changes those settings. Only an administrator who has shown to be one can choose AUTH_MODE_ON. Certificate rules that no longer
+	// map the caller's certificate to its user are refused without `force`.
 	// Errors: NO_ADMINISTRATOR.
 	// Retry: with a request_id.
 	UpdateAuth(ctx context.Context, in *UpdateAuthRequest, opts ...grpc.CallOption) (*UpdateAuthResponse, error)
-	// Makes a user; there are at most 10,000 subjects. Without roles, ACTION_CREATE on the user is enough.
+	// Makes a user; there are at most 10,000 subjects. Without roles, ACTION_CREATE on the user is enough, also with a password.
 	// Errors: USER_EXISTS, GRANT_NOT_FOUND (no such role); UNAUTHENTICATED (a password without TLS).
 	// Retry: with a request_id.
 	CreateUser(ctx context.Context, in *CreateUserRequest, opts ...grpc.CallOption) (*CreateUserResponse, error)
@@ -269,7 +270,8 @@ type SecurityServiceClient interface {
 	// Errors: INVALID_ARGUMENT.
 	// Retry: safe.
 	ListGrants(ctx context.Context, in *ListGrantsRequest, opts ...grpc.CallOption) (*ListGrantsResponse, error)
-	// Whether a user may do something with AUTH_MODE_ON, and why. Needs ACTION_DESCRIBE on the user.
+	// Whether a user may do something with AUTH_MODE_ON, and why. Needs ACTION_DESCRIBE on the user. A denied resource that
+	// the request does not name is shown only to administrators and to callers that may describe it.
 	// Errors: USER_NOT_FOUND, INVALID_ARGUMENT.
 	// Retry: safe.
 	CheckAccess(ctx context.Context, in *CheckAccessRequest, opts ...grpc.CallOption) (*CheckAccessResponse, error)
@@ -476,11 +478,12 @@ type SecurityServiceServer interface {
 	// Errors: none of its own.
 	// Retry: safe.
 	GetAuth(context.Context, *GetAuthRequest) (*GetAuthResponse, error)
-	// Changes those settings. Only an administrator who has shown to be one can choose AUTH_MODE_ON.
+	// Changes those settings. Only an administrator who has shown to be one can choose AUTH_MODE_ON. Certificate rules that no longer
+	// map the caller's certificate to its user are refused without `force`.
 	// Errors: NO_ADMINISTRATOR.
 	// Retry: with a request_id.
 	UpdateAuth(context.Context, *UpdateAuthRequest) (*UpdateAuthResponse, error)
-	// Makes a user; there are at most 10,000 subjects. Without roles, ACTION_CREATE on the user is enough.
+	// Makes a user; there are at most 10,000 subjects. Without roles, ACTION_CREATE on the user is enough, also with a password.
 	// Errors: USER_EXISTS, GRANT_NOT_FOUND (no such role); UNAUTHENTICATED (a password without TLS).
 	// Retry: with a request_id.
 	CreateUser(context.Context, *CreateUserRequest) (*CreateUserResponse, error)
@@ -516,7 +519,8 @@ type SecurityServiceServer interface {
 	// Errors: INVALID_ARGUMENT.
 	// Retry: safe.
 	ListGrants(context.Context, *ListGrantsRequest) (*ListGrantsResponse, error)
-	// Whether a user may do something with AUTH_MODE_ON, and why. Needs ACTION_DESCRIBE on the user.
+	// Whether a user may do something with AUTH_MODE_ON, and why. Needs ACTION_DESCRIBE on the user. A denied resource that
+	// the request does not name is shown only to administrators and to callers that may describe it.
 	// Errors: USER_NOT_FOUND, INVALID_ARGUMENT.
 	// Retry: safe.
 	CheckAccess(context.Context, *CheckAccessRequest) (*CheckAccessResponse, error)
