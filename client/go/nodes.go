@@ -102,7 +102,11 @@ func (p *nodePool) pick(ctx context.Context) (*node, *Error) {
 		if !connecting {
 			return p.nodes[p.bootstrap[p.turn%len(p.bootstrap)]], nil
 		}
-		if !p.changed.wait(ctx, &p.mu) {
+		// watch misses a state that changes and changes back, so the states are also checked now and then.
+		recheck, cancel := context.WithTimeout(ctx, time.Second)
+		p.changed.wait(recheck, &p.mu)
+		cancel()
+		if ctx.Err() != nil {
 			return nil, &Error{Retry: flotillav1.Retry_RETRY_SAFE, Code: codes.Unavailable, Message: "no node has accepted a connection"}
 		}
 	}

@@ -100,6 +100,7 @@ func (c channel) attempt(ctx context.Context, method string, request, response a
 	if err := n.conn.Invoke(ctx, method, request, response, append(slices.Clip(options), grpc.Trailer(&trailer))...); err != nil {
 		return c.failed(ctx, n, errorFrom(err, trailer))
 	}
+	c.nodes.reached.Store(true)
 	if resultError := policyOf(options).resultError; resultError != nil {
 		if failure := resultError(response); failure != nil {
 			return c.failed(ctx, n, failure)
