@@ -111,7 +111,9 @@ class InstallTest(ClusterTest):
         # git takes the server's address for the local repository, and may use no other protocol.
         settings = self.folder / "gitconfig"
         settings.write_text(f'[url "{self.repository("go").as_uri()}"]\ninsteadOf = https://git.example.org/team/flotilla\n')
-        go = ["env", f"GIT_CONFIG_GLOBAL={settings}", "GIT_ALLOW_PROTOCOL=file", "GOPRIVATE=git.example.org", "go"]
+        # Without GOINSECURE, go finds https missing in GIT_ALLOW_PROTOCOL and does not run git at all.
+        private = ["GOPRIVATE=git.example.org", "GOINSECURE=git.example.org"]
+        go = ["env", f"GIT_CONFIG_GLOBAL={settings}", "GIT_ALLOW_PROTOCOL=file", *private, "go"]
         run(self.folder, *go, "mod", "init", "shop")
         run(self.folder, *go, "mod", "edit", "-replace", "flotilla.internal/flotilla=git.example.org/team/flotilla.git/client/go@main")
         run(self.folder, *go, "mod", "tidy")
