@@ -14,6 +14,7 @@ flotilla_library(
           error.cc
           group_consumer.cc
           group_consumer_core.cc
+          group_membership.cc
           group_places.cc
           identity.cc
           key_watch.cc
@@ -22,8 +23,10 @@ flotilla_library(
           produce_wire.cc
           producer.cc
           producer_core.cc
+          producer_timer.cc
           record_cursor.cc
           record_set_writer.cc
+          record_size.cc
           tls.cc
   HEADERS services
   PUBLIC flotilla_base flotilla_tls

@@ -141,11 +141,15 @@ Client::Client(ClientOptions options)
       worker_([this] { RunTasks(); }) {}
 
 Client::~Client() {
+  std::map<std::string, std::shared_ptr<Connection>> connections;
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
+    connections = connections_;
   }
   wakeup_.notify_all();
+  // Background calls would hold up the end until their timeouts.
+  for (const auto& [address, connection] : connections) connection->CancelCalls();
   if (identity_ != nullptr) identity_->Stop();
   worker_.join();
 }
@@ -153,8 +157,9 @@ Client::~Client() {
 std::shared_ptr<Connection> Client::ConnectionTo(const std::string& address) {
   const std::lock_guard lock(mutex_);
   std::shared_ptr<Connection>& connection = connections_[address];
-  if (!connection)
-    connection = std::make_shared<Connection>(address, options_.connection, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
+  if (connection) return connection;
+  connection = std::make_shared<Connection>(address, options_.connection, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
+  if (stopping_) connection->CancelCalls();
   return connection;
 }
 

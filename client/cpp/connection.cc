@@ -7,6 +7,7 @@
 #include <condition_variable>
 #include <map>
 #include <mutex>
+#include <set>
 
 #include "client/cpp/identity.h"
 #include "client/cpp/tls.h"
@@ -119,6 +120,30 @@ class OpenStreams {
   std::mutex mutex_;
   std::condition_variable none_;
   std::map<Stream*, std::weak_ptr<Stream>> streams_;  // guarded by mutex_
+};
+
+// The unary calls in flight on a channel.
+class OpenCalls {
+ public:
+  void Add(grpc::ClientContext& context) {
+    const std::lock_guard lock(mutex_);
+    contexts_.insert(&context);
+    if (cancelled_) context.TryCancel();
+  }
+  void Remove(grpc::ClientContext& context) {
+    const std::lock_guard lock(mutex_);
+    contexts_.erase(&context);
+  }
+  void CancelAll() {
+    const std::lock_guard lock(mutex_);
+    cancelled_ = true;
+    for (grpc::ClientContext* context : contexts_) context->TryCancel();
+  }
+
+ private:
+  std::mutex mutex_;
+  std::set<grpc::ClientContext*> contexts_;  // guarded by mutex_
+  bool cancelled_ = false;                   // guarded by mutex_
 };
 
 class GrpcStream final : public Stream,
@@ -269,6 +294,7 @@ struct Connection::Channel {
   std::shared_ptr<grpc::Channel> channel;
   grpc::GenericStub stub;
   OpenStreams open;
+  OpenCalls calls;
 };
 
 namespace {
@@ -313,6 +339,7 @@ Result<std::string> Connection::Call(const std::string& method, const std::strin
   std::mutex mutex;
   std::condition_variable answered;
   bool done = false;
+  channel_->calls.Add(context);
   channel_->stub.UnaryCall(&context, method, {}, &outgoing, &incoming, [&](grpc::Status ended) {
     const std::lock_guard lock(mutex);
     status = std::move(ended);
@@ -323,9 +350,12 @@ Result<std::string> Connection::Call(const std::string& method, const std::strin
     std::unique_lock lock(mutex);
     answered.wait(lock, [&] { return done; });
   }
+  channel_->calls.Remove(context);
   if (!status.ok()) return secret.Ended(ErrorOf(status, context, address_, channel_->tls.get()));
   return std::string(BytesOf(incoming).view());
 }
+
+void Connection::CancelCalls() { channel_->calls.CancelAll(); }
 
 std::shared_ptr<Stream> Connection::Open(const std::string& method, const Metadata& metadata, std::shared_ptr<StreamEvents> events) {
   auto stream =

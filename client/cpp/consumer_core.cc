@@ -189,6 +189,20 @@ void ConsumerCore::Pause(const TopicPartition& partition, bool paused) {
   it->second.paused = paused;
 }
 
+bool ConsumerCore::Has(const TopicPartition& partition) const {
+  const std::lock_guard lock(mutex_);
+  return partitions_.contains(partition);
+}
+
+bool ConsumerCore::HasEnded(const TopicPartition& partition) const {
+  const std::lock_guard lock(mutex_);
+  const auto it = partitions_.find(partition);
+  const auto is_of_it = [&](const ConsumerEvent& event) {
+    return event.partition == partition.partition && event.topic == partition.topic;
+  };
+  return it != partitions_.end() && it->second.at_end && std::none_of(queue_.begin(), queue_.end(), is_of_it);
+}
+
 void ConsumerCore::LimitRecords(const TopicPartition& partition, int64_t records_max) {
   const std::lock_guard lock(mutex_);
   if (const auto it = partitions_.find(partition); it != partitions_.end()) it->second.source.records_max = records_max;
@@ -207,6 +221,7 @@ void ConsumerCore::Drop(const TopicPartition& partition) {
     event = queue_.erase(event);
   }
   it->second.received = it->second.returned;
+  if (std::exchange(it->second.at_end, false)) it->second.finished = false;
   if (it->second.from) Leave(std::shared_ptr(it->second.from));
   to_subscribe_ = true;
 }
@@ -356,7 +371,7 @@ void ConsumerCore::Take(const std::shared_ptr<Subscription>& from, const v1::Sub
     }
     case v1::SubscribeResponse::kEnded: {
       const auto it = find(event.ended().topic(), event.ended().partition());
-      if (it != partitions_.end()) it->second.finished = true;
+      if (it != partitions_.end()) it->second.finished = it->second.at_end = true;
       return;
     }
     case v1::SubscribeResponse::kPartitionError: {
@@ -394,7 +409,7 @@ void ConsumerCore::TakeRecords(const std::shared_ptr<Subscription>& from, Result
         .next_offset = message->next_offset,
         .message = *std::move(message),
         .topic = it->first.topic});
-  if (at_end) partition.finished = true;
+  if (at_end) partition.finished = partition.at_end = true;
 }
 
 void ConsumerCore::Finish(const TopicPartition& partition) {
@@ -456,8 +471,10 @@ void ConsumerCore::OnEnd(const std::shared_ptr<Subscription>& from, const Error&
     released = std::move(from->stream);
     if (from->left || stopped_) return;
     std::set<std::string> topics = TopicsOf(from);
+    const auto is_done = [&](const auto& row) { return row.second.from != from || row.second.finished; };
+    const bool done = std::all_of(partitions_.begin(), partitions_.end(), is_done);
     Leave(from);
-    if (error.ok() && AllFinished()) {
+    if (error.ok() && done) {
       // All that was asked for has come.
     } else if (!error.ok() && error.retry() == Retry::kNever) {
       if (!FinishTopic(error)) final_error_ = error;

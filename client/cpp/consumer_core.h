@@ -51,6 +51,9 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void Seek(const TopicPartition& partition, int64_t offset);
   // Goes on behind what Next has returned when it is resumed.
   void Pause(const TopicPartition& partition, bool paused);
+  bool Has(const TopicPartition& partition) const;
+  // With until_end: Next has returned all records of the partition.
+  bool HasEnded(const TopicPartition& partition) const;
   void LimitRecords(const TopicPartition& partition, int64_t records_max);
 
  private:
@@ -62,6 +65,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
     int64_t end = -1;           // with until_end: where it was when the consumer was opened
     int64_t read_since_ms = 0;  // as the broker told it
     bool finished = false;
+    bool at_end = false;  // finished by until_end, not by an error
     bool paused = false;
     std::shared_ptr<Subscription> from;
   };

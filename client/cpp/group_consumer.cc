@@ -45,7 +45,7 @@ Error GroupConsumer::Run(const std::function<void(const FetchedMessage& records)
     if (!records.ok()) return records.error();
     if (!records->batches.empty()) {
       handle(*records);
-    } else if (core_->interrupted()) {
+    } else if (core_->interrupted() || core_->at_end()) {
       return {};
     }
   }
@@ -57,6 +57,10 @@ Error GroupConsumer::Commit(Duration timeout) { return core_->Commit(nullptr, 0,
 Error GroupConsumer::Commit(const std::string& topic, int32_t partition, int64_t offset, Duration timeout) {
   const TopicPartition one{.topic = topic, .partition = partition};
   return core_->Commit(&one, offset, timeout);
+}
+
+Error GroupConsumer::StoreOffset(const std::string& topic, int32_t partition, int64_t offset) {
+  return core_->StoreOffset({.topic = topic, .partition = partition}, offset);
 }
 
 Error GroupConsumer::Seek(const std::string& topic, int32_t partition, int64_t offset) {
@@ -71,6 +75,8 @@ Error GroupConsumer::Resume(const std::string& topic, int32_t partition) {
 
 std::vector<GroupPlace> GroupConsumer::Places() const { return core_->Places(); }
 bool GroupConsumer::caught_up() const { return core_->caught_up(); }
+bool GroupConsumer::at_end() const { return core_->at_end(); }
+Error GroupConsumer::refusal() const { return core_->refusal(); }
 Error GroupConsumer::Close(Duration timeout) { return core_->Close(timeout); }
 
 }  // namespace flotilla::client

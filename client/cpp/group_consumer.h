@@ -49,6 +49,7 @@ struct GroupNotice {
     kLogCut = 3,           // the log lost its end, and the group goes on at `next_offset`
     kNothingAssigned = 4,  // others have all partitions
     kTopicMissing = 5,     // no topic has this name yet
+    kWaiting = 100,        // the client's own: the member has been waiting for partitions or for the cluster for a few seconds
   };
   Kind kind = Kind::kOther;
   std::string topic;
@@ -68,14 +69,14 @@ struct GroupConsumerOptions {
   // no others are moved. Such a member does not leave the group when it closes.
   std::string instance = {};
   // How long the process may be frozen or cut off until others get its partitions. 5 seconds or more.
-  Duration session = std::chrono::seconds(15);
-  // How long the records of one Next may take. After that others get them, and the commit of this member is refused.
+  Duration session = std::chrono::seconds(30);
+  // How long the program may go without Next or StoreOffset. After that others get them, and the commit of this member is refused.
   Duration handling_max = std::chrono::minutes(5);
   // Records that Next returns at a time, all of one partition.
   int64_t records_max = 500;
   // Bytes that are fetched ahead of Next, all partitions together.
   size_t buffer_bytes = size_t{4} << 20;
-  // Off: only Commit commits.
+  // Off: only Commit and StoreOffset commit.
   bool auto_commit = true;
   // How soon what was dealt with is committed: what a process that dies has to repeat.
   Duration commit_every = std::chrono::seconds(1);
@@ -92,10 +93,14 @@ struct GroupConsumerOptions {
   // Another member may have these partitions already, because this one was away for longer than its session. Nothing can be committed.
   // Also told when an operator has moved the group; then on_assigned follows, with the new place.
   std::function<void(const std::vector<GroupPlace>&)> on_lost = {};
+  // Default: kWaiting goes to std::clog, and the others are dropped.
   std::function<void(const GroupNotice&)> on_notice = {};
 
   // Where this process runs, as nodes say it in node.rack. As far as shares stay even, it gets partitions that are led in this rack.
   std::string rack = {};
+  // Reads each partition only up to the end that it has when it is assigned: see at_end. In a compacted topic the end moves on when
+  // compaction overtakes the member, so that no key is missed.
+  bool until_end = false;
 };
 
 class GroupConsumerCore;
@@ -111,9 +116,10 @@ class GroupConsumer {
   GroupConsumer& operator=(const GroupConsumer&) = delete;
 
   // The next records, all of one partition; none when nothing came in time. After MEMBER_REPLACED, another process took this one's
-  // place, nothing comes any more; after other errors Next may be called again.
+  // place, nothing comes any more; after other errors Next may be called again. While the group refuses the member with
+  // PERMISSION_DENIED or UNAUTHENTICATED, Next returns that error and no records.
   Result<FetchedMessage> Next(Duration wait);
-  // Hands all records to `handle`, until Stop or an error. What it has returned from is dealt with.
+  // Hands all records to `handle`, until Stop, at_end or an error. What it has returned from is dealt with.
   Error Run(const std::function<void(const FetchedMessage& records)>& handle);
   // Ends Run, and Next at once.
   void Stop();
@@ -123,6 +129,10 @@ class GroupConsumer {
   Error Commit(Duration timeout = std::chrono::seconds(30));
   // Commits one partition up to here, `offset` being the next record to deal with.
   Error Commit(const std::string& topic, int32_t partition, int64_t offset, Duration timeout = std::chrono::seconds(30));
+
+  // The same without waiting: the offset is committed within `commit_every`, before a rebalance, and on leaving. For programs that turn
+  // `auto_commit` off. PARTITION_NOT_FOUND: the partition was lost or revoked.
+  Error StoreOffset(const std::string& topic, int32_t partition, int64_t offset);
 
   // Goes on at another record of a partition that this member has. The group's place only moves forward: to go back for good, reset the
   // group. PARTITION_NOT_FOUND: another member has it.
@@ -135,6 +145,10 @@ class GroupConsumer {
   std::vector<GroupPlace> Places() const;
   // Whether Next has returned all that was in this member's partitions when their ends were reached. False while it has none.
   bool caught_up() const;
+  // With `until_end`: whether Next has returned all records of this member's partitions. False while it has none.
+  bool at_end() const;
+  // Why the group refuses this member (MEMBER_REPLACED, PERMISSION_DENIED, UNAUTHENTICATED), or OK. For handlers that take long.
+  Error refusal() const;
 
   // Commits what Next has returned, and leaves the group, so that others take over at once. TIMED_OUT: some of it could not be committed.
   Error Close(Duration timeout = std::chrono::seconds(10));

@@ -34,10 +34,13 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   bool interrupted() const;
   // With a partition: only that one, up to `offset`.
   Error Commit(const TopicPartition* partition, int64_t offset, Duration timeout);
+  Error StoreOffset(const TopicPartition& partition, int64_t offset);
   Error Seek(const TopicPartition& partition, int64_t offset);
   Error Pause(const TopicPartition& partition, bool paused);
   std::vector<GroupPlace> Places() const;
   bool caught_up() const;
+  bool at_end() const;
+  Error refusal() const;
   Error Close(Duration timeout);
   void Stop(Duration timeout);
 
@@ -62,6 +65,13 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   Error TakeError(const ConsumerEvent& event);
   Error WaitForCommit(std::unique_lock<std::mutex>& lock, Duration timeout);
   Error NotHere(const TopicPartition& partition) const;
+  // Null also when the partition was lost and the program does not know yet: its offsets belong to the old assignment.
+  GroupPlaces::Place* FindOwned(const TopicPartition& partition);
+  void ScheduleCommit();
+  bool AtEnd() const;
+  Error Refusal(MonotonicTime now) const;
+  // Queues one notice for each wait that lasts. False: nothing was queued.
+  bool NoteWaiting(MonotonicTime now);
   // The keeper's.
   bool MustCommit(MonotonicTime now) const;
   void CommitSome(std::unique_lock<std::mutex>& lock);
@@ -98,11 +108,16 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   Duration backoff_{};
   std::optional<MonotonicTime> failing_since_;
   Error last_error_;
+  std::optional<MonotonicTime> denied_since_;  // JoinGroup has been denied since then
+  Error denial_;
+  std::optional<MonotonicTime> waiting_since_;  // without partitions, or without the coordinator
+  bool waiting_reported_ = false;
 
   uint64_t commits_asked_ = 0;  // by Commit
   uint64_t commits_done_ = 0;   // so many of them were dealt with
   Error commit_error_;          // of the last one, or of the last attempt
   Error fenced_;                // some were refused since
+  Error lost_uncommitted_;      // for the next Commit: a partition was lost with records that were returned and not committed
   MonotonicTime commit_at_ = MonotonicTime::max();
   MonotonicTime commit_again_at_;  // not before, after a failure
 

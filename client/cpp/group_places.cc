@@ -9,6 +9,10 @@ namespace flotilla::client {
 GroupPlaces::Changes GroupPlaces::OnJoined(const v1::JoinGroupResponse& answer) {
   Changes changes;
   std::set<TopicPartition> told;
+  const auto lose = [&](const TopicPartition& partition, const Place& place) {
+    changes.lost.push_back(Describe(partition));
+    if (place.position > place.committed) changes.lost_uncommitted = partition;
+  };
   for (const v1::AssignedPartition& assigned : answer.partitions()) {
     const TopicPartition partition{.topic = assigned.topic().name(), .partition = assigned.partition()};
     told.insert(partition);
@@ -17,7 +21,7 @@ GroupPlaces::Changes GroupPlaces::OnJoined(const v1::JoinGroupResponse& answer) 
     const bool same = !added && place.epoch == assigned.epoch();
     const bool was_read = same && !place.revoked;
     if (!same) {
-      if (!added && !place.let_go) changes.lost.push_back(Describe(partition));  // who knows who had it meanwhile
+      if (!added && !place.let_go) lose(partition, place);  // who knows who had it meanwhile
       place = {.topic_id = assigned.topic().topic_id(),
                .epoch = assigned.epoch(),
                .position = assigned.offset(),
@@ -38,7 +42,7 @@ GroupPlaces::Changes GroupPlaces::OnJoined(const v1::JoinGroupResponse& answer) 
       ++it;
       continue;
     }
-    if (!it->second.let_go) changes.lost.push_back(Describe(it->first));
+    if (!it->second.let_go) lose(it->first, it->second);
     it = places_.erase(it);
   }
   return changes;

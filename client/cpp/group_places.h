@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,8 @@ class GroupPlaces {
     std::vector<GroupPlace> assigned;  // also with another epoch: reset
     std::vector<GroupPlace> revoked;
     std::vector<GroupPlace> lost;
+    // One of `lost` of which records were returned and not committed.
+    std::optional<TopicPartition> lost_uncommitted = {};
     bool empty() const { return assigned.empty() && revoked.empty() && lost.empty(); }
   };
   struct Commit {

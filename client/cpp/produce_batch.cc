@@ -6,6 +6,7 @@
 
 #include "client/cpp/utf8.h"
 #include "client/cpp/wire_walk.h"
+#include "proto/partitioner.h"
 
 namespace flotilla::client {
 namespace {
@@ -14,6 +15,7 @@ constexpr std::string_view kRecordTooLarge = "RECORD_TOO_LARGE";
 constexpr std::string_view kTimestampOutOfRange = "TIMESTAMP_OUT_OF_RANGE";
 constexpr std::string_view kCorruptRecords = "CORRUPT_RECORDS";
 constexpr uint32_t kHeaderKeyField = 1;  // Header.key
+constexpr uint32_t kKeyField = 1;        // Record.key
 constexpr uint32_t kHeadersField = 3;    // Record.headers
 constexpr uint32_t kTimestampField = 4;  // Record.timestamp_ms
 
@@ -97,7 +99,31 @@ Error JudgeHeaderNames(std::string_view record, const Error& refusal) {
   return {};
 }
 
-// Each record that is refused is a part of its own.
+std::optional<std::string_view> KeyOf(std::string_view record) {
+  for (WireWalk walk(record); walk.Next();) {
+    if (walk.field() == kKeyField && walk.is_bytes()) return walk.bytes();
+  }
+  return std::nullopt;
+}
+
+Error JudgeKeyPresent(std::string_view record, const Error& refusal) {
+  return KeyOf(record) ? Error() : Refuse(refusal, "the record has no key; a compacted topic needs one");
+}
+
+Error JudgeKeySize(std::string_view record, int64_t limit, const Error& refusal) {
+  const size_t bytes = KeyOf(record).value_or("").size();
+  if (static_cast<int64_t>(bytes) <= limit) return {};
+  return Refuse(refusal, "the key has " + std::to_string(bytes) + " bytes; the limit in a compacted topic is " + std::to_string(limit));
+}
+
+Error JudgeKeyPartition(std::string_view record, BatchTarget target, const Error& refusal) {
+  const std::optional<std::string_view> key = KeyOf(record);
+  if (!key || PartitionForKey(*key, target.partition_count) == target.partition) return {};
+  return Refuse(refusal, "the key does not belong in partition " + std::to_string(target.partition) +
+                             "; in a compacted topic the key chooses the partition, so leave the partition out");
+}
+
+// Neighbours with the same verdict share a part.
 template <typename Judge>
 std::vector<BatchPart> PartsByRecord(std::string_view set, Judge judge) {
   std::vector<BatchPart> parts;
@@ -105,7 +131,7 @@ std::vector<BatchPart> PartsByRecord(std::string_view set, Judge judge) {
   for (WireWalk walk(set); walk.Next();) {
     const Error refusal = judge(walk.bytes());
     refused |= !refusal.ok();
-    const bool joins = refusal.ok() && !parts.empty() && parts.back().refusal.ok();
+    const bool joins = !parts.empty() && parts.back().refusal.ok() == refusal.ok() && parts.back().refusal.message() == refusal.message();
     if (joins) {
       ++parts.back().records;
     } else {
@@ -130,6 +156,45 @@ std::vector<BatchPart> PartsBySize(std::string_view set, size_t limit) {
   }
   if (parts.size() == 1) parts.clear();
   return parts;
+}
+
+// For the refusals of a compacted topic.
+std::vector<BatchPart> PartsByKey(std::string_view set, const Error& refusal, BatchTarget target) {
+  const std::optional<std::string> field = refusal.Metadata("field");
+  const std::optional<int64_t> limit = NumberOf(refusal, "limit");
+  if (refusal.reason() == reasons::kLimitExceeded && limit) {
+    return PartsByRecord(set, [&](std::string_view record) { return JudgeKeySize(record, *limit, refusal); });
+  }
+  if (field == "batch.records") return PartsByRecord(set, [&](std::string_view record) { return JudgeKeyPresent(record, refusal); });
+  if (field == "partition" && target.partition_count > 0) {
+    return PartsByRecord(set, [&](std::string_view record) { return JudgeKeyPartition(record, target, refusal); });
+  }
+  return {};
+}
+
+// Applies the rule that the refusal names to all records, which saves a round trip for each. Empty: the rule is not known here.
+std::vector<BatchPart> PartsByRule(const ProduceBatch& batch, const Error& refusal, BatchTarget target) {
+  const std::string_view set = batch.records.view();
+  if (refusal.reason() == kRecordTooLarge) {
+    const std::optional<int64_t> limit = NumberOf(refusal, "limit");
+    if (limit) return PartsByRecord(set, [&](std::string_view record) { return JudgeSize(record, *limit, refusal); });
+  }
+  if (refusal.reason() == kCorruptRecords) {
+    return PartsByRecord(set, [&](std::string_view record) { return JudgeHeaderNames(record, refusal); });
+  }
+  if (refusal.reason() == kTimestampOutOfRange) {
+    const std::optional<int64_t> limit_ms = NumberOf(refusal, "limit_ms");
+    if (limit_ms) return PartsByRecord(set, [&](std::string_view record) { return JudgeTime(record, *limit_ms, refusal); });
+  }
+  // Keys are checked before duplicates are: an earlier attempt may have been appended before the topic became compacted.
+  if (refusal.Metadata("record")) return batch.maybe_applied ? std::vector<BatchPart>() : PartsByKey(set, refusal, target);
+  // A limit of compressed bytes, taken as one of plain ones: each part is within it, whatever compression makes of it.
+  if (const std::optional<size_t> limit = BatchLimitIn(refusal, batch.sent_bytes())) return PartsBySize(set, *limit);
+  if (refusal.reason() == reasons::kLimitExceeded) {
+    const std::optional<int64_t> limit = NumberOf(refusal, "limit");
+    if (limit) return PartsByRecord(set, [&](std::string_view record) { return JudgeHeaders(record, *limit, refusal); });
+  }
+  return {};
 }
 
 }  // namespace
@@ -208,26 +273,12 @@ std::optional<size_t> BatchLimitIn(const Error& refusal, size_t batch_bytes) {
   return static_cast<size_t>(*limit);
 }
 
-std::vector<BatchPart> PartsByRefusal(const ProduceBatch& batch, const Error& refusal) {
-  const std::string_view set = batch.records.view();
-  if (refusal.reason() == kRecordTooLarge) {
-    const std::optional<int64_t> limit = NumberOf(refusal, "limit");
-    if (limit) return PartsByRecord(set, [&](std::string_view record) { return JudgeSize(record, *limit, refusal); });
-  }
-  if (refusal.reason() == kCorruptRecords) {
-    return PartsByRecord(set, [&](std::string_view record) { return JudgeHeaderNames(record, refusal); });
-  }
-  if (refusal.reason() == kTimestampOutOfRange) {
-    const std::optional<int64_t> limit_ms = NumberOf(refusal, "limit_ms");
-    if (limit_ms) return PartsByRecord(set, [&](std::string_view record) { return JudgeTime(record, *limit_ms, refusal); });
-  }
-  // A limit of compressed bytes, taken as one of plain ones: each part is within it, whatever compression makes of it.
-  if (const std::optional<size_t> limit = BatchLimitIn(refusal, batch.sent_bytes())) return PartsBySize(set, *limit);
-  if (refusal.reason() == reasons::kLimitExceeded) {
-    const std::optional<int64_t> limit = NumberOf(refusal, "limit");
-    if (limit) return PartsByRecord(set, [&](std::string_view record) { return JudgeHeaders(record, *limit, refusal); });
-  }
-  return {};
+std::vector<BatchPart> PartsByRefusal(const ProduceBatch& batch, const Error& refusal, BatchTarget target) {
+  std::vector<BatchPart> parts = PartsByRule(batch, refusal, target);
+  const std::optional<int64_t> named = NumberOf(refusal, "record");
+  if (!parts.empty() || !named || batch.maybe_applied) return parts;
+  int64_t number = target.records_cut;
+  return PartsByRecord(batch.records.view(), [&](std::string_view) { return number++ == *named ? refusal : Error(); });
 }
 
 }  // namespace flotilla::client

@@ -84,13 +84,18 @@ struct ProduceBatch {
   void TakeRecords(int32_t count, ProduceBatch* to);
 };
 
-// What a broker that refused a batch for good would say of its parts, in their order: a record that is too large or has an impossible
-// time fails alone, and a batch that is too large is divided. Empty: the refusal is about all of it.
+// What a broker that refused a batch for good would say of its parts, in their order: a refused record fails without its neighbours, and
+// a batch that is too large is divided. Empty: the refusal is about all of it.
 struct BatchPart {
   int32_t records = 0;
   Error refusal;  // OK: send it again
 };
-std::vector<BatchPart> PartsByRefusal(const ProduceBatch& batch, const Error& refusal);
+struct BatchTarget {
+  int32_t partition = 0;
+  int32_t partition_count = 0;  // of the topic; 0: not known
+  int32_t records_cut = 0;      // off the front of the batch since it was sent
+};
+std::vector<BatchPart> PartsByRefusal(const ProduceBatch& batch, const Error& refusal, BatchTarget target = {});
 
 // The largest batch that the topic takes, when that is why one of so many bytes was refused.
 std::optional<size_t> BatchLimitIn(const Error& refusal, size_t batch_bytes);

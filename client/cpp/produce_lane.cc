@@ -12,10 +12,10 @@ Error OutcomeUnknown(std::string message) {
   return Error(ErrorCode::kUnknown, reasons::kOutcomeUnknown, Retry::kIfIdempotent, std::move(message));
 }
 
-Error TimeIsOver(const ProduceBatch& batch, bool unclear) {
-  if (!unclear && batch.last_error.reason() == reasons::kDiskFull) return batch.last_error;
+Error TimeIsOver(const Error& cause, bool unclear) {
+  if (!unclear && cause.reason() == reasons::kDiskFull) return cause;
   std::string why = unclear ? "not acknowledged in time; it may or may not be appended" : "not sent in time; it is not appended";
-  if (!batch.last_error.ok()) why += "; the last attempt ended with " + batch.last_error.ToString();
+  if (!cause.ok()) why += "; the last attempt ended with " + cause.ToString();
   return Error(ErrorCode::kDeadlineExceeded, unclear ? reasons::kOutcomeUnknown : reasons::kTimedOut,
                unclear ? Retry::kIfIdempotent : Retry::kSafe, std::move(why));
 }
@@ -63,16 +63,17 @@ void ProduceLane::OnAnswer(uint64_t id, const Delivery& answer, MonotonicTime no
   const Error& error = answer.error;
   if (error.ok()) {
     failures_ = 0;
+    stalled_by_ = {};
     Settle(index, answer, settled);
     return SettleRefused(settled);
   }
-  batches_[index]->last_error = error;
   if (error.reason() == reasons::kOutOfOrder || error.reason() == reasons::kUnknownProducer) {
     return OnSequenceRefused(index, error, now, settled);
   }
+  batches_[index]->last_error = error;
   if (error.reason() == reasons::kDiskFull && !options_.wait_for_disk) return FailForGood(index, error, settled);
   switch (error.retry()) {
-    case Retry::kSafe: return Rewind(error, now);
+    case Retry::kSafe: return OnLost(id, error, /*sent=*/false, now, settled);
     case Retry::kIfIdempotent: return OnLost(id, error, /*sent=*/true, now, settled);
     case Retry::kNever: return OnRefused(index, error, now, settled);
   }
@@ -83,7 +84,7 @@ void ProduceLane::OnLost(uint64_t id, const Error& error, bool sent, MonotonicTi
   const size_t index = Find(id);
   if (index == batches_.size()) return;
   ProduceBatch& batch = *batches_[index];
-  batch.last_error = error;
+  batch.last_error = stalled_by_ = error;
   if (!sent) return Rewind(error, now);
   if (!options_.idempotent) {
     SettleWithError(index,
@@ -100,6 +101,7 @@ void ProduceLane::OnSequenceRefused(size_t index, const Error& error, MonotonicT
   // Behind one that has failed: it is refused because of that one, and sent again after it.
   if (index > 0 || needs_identity_) return Rewind(error, now);
   ProduceBatch& batch = *batches_.front();
+  batch.last_error = error;
   const bool forgotten = error.reason() == reasons::kUnknownProducer;
   if (!forgotten && failures_ < kSequenceRefusalsMax) return Rewind(error, now);
   // All before it were acknowledged. What was certainly never appended goes on under a new id.
@@ -111,8 +113,9 @@ void ProduceLane::OnSequenceRefused(size_t index, const Error& error, MonotonicT
 void ProduceLane::OnRefused(size_t index, const Error& error, MonotonicTime now, std::vector<SettledBatch>* settled) {
   if (error.reason() == reasons::kPartitionNotFound) return OnPartitionGone(index, error, settled);
   ProduceBatch& batch = *batches_[index];
+  const BatchTarget target{.partition = options_.partition, .partition_count = partition_count_, .records_cut = batch.told};
   if (batch.told > 0) SettlePart(batch.CutTold(), {}, settled);
-  const std::vector<BatchPart> parts = PartsByRefusal(batch, error);
+  const std::vector<BatchPart> parts = PartsByRefusal(batch, error, target);
   if (parts.empty()) return FailForGood(index, error, settled);
   // The broker looks for a duplicate before it looks at the records: these were not appended by an earlier attempt either.
   Divide(index, parts);
@@ -199,14 +202,14 @@ void ProduceLane::Expire(MonotonicTime now, std::vector<SettledBatch>* settled) 
   for (size_t i = 0; i < batches_.size();) {
     ProduceBatch& batch = *batches_[i];
     if (all_due) {
-      FailForGood(i, TimeIsOver(batch, MayBeApplied(batch)), settled);
+      FailForGood(i, TimeIsOver(stalled_by_, MayBeApplied(batch)), settled);
       continue;
     }
     const int32_t due = batch.refusal.ok() ? batch.DueAt(now) : 0;
     if (due == 0 && batch.refusal.ok() && batch.waiting() > 0) return;  // those behind it are younger
     const bool needed = due > 0 && IsNeeded(i);
     if (due > 0 && due == batch.waiting() && !(needed && options_.idempotent)) {
-      FailForGood(i, TimeIsOver(batch, needed), settled);
+      FailForGood(i, TimeIsOver(stalled_by_, needed), settled);
       continue;
     }
     if (due > 0) FailFirst(&batch, due, needed, settled);
@@ -216,7 +219,7 @@ void ProduceLane::Expire(MonotonicTime now, std::vector<SettledBatch>* settled) 
 
 // Of a batch with others whose time is not over, or that is sent on.
 void ProduceLane::FailFirst(ProduceBatch* batch, int32_t due, bool needed, std::vector<SettledBatch>* settled) {
-  const Error error = TimeIsOver(*batch, needed);
+  const Error error = TimeIsOver(stalled_by_, needed);
   if (!needed && batch->told > 0) SettlePart(batch->CutTold(), {}, settled);
   const bool numbered = batch->base_sequence >= 0 && options_.idempotent;
   SettlePart(needed ? batch->Tell(due) : batch->Cut(due), error, settled);

@@ -66,6 +66,9 @@ class ProduceLane {
   bool NeedsIdentity() const { return needs_identity_ && outstanding_.empty(); }
   void SetIdentity(ProducerIdentity identity, std::vector<SettledBatch>* settled);
 
+  // Of the topic, to tell which keys a compacted topic refuses in this partition.
+  void SetPartitionCount(int32_t count) { partition_count_ = count; }
+
   // Batches up to this wave may be sent. At first those of wave 0.
   void Allow(uint32_t wave) { allowed_ = wave; }
 
@@ -106,6 +109,9 @@ class ProduceLane {
   bool rewinding_ = false;
   bool needs_identity_ = false;
   int failures_ = 0;  // since the last success
+  // The last transient error since the last success. It also holds up the batches behind the one that got it.
+  Error stalled_by_;
+  int32_t partition_count_ = 0;
   MonotonicTime retry_at_;
   uint32_t allowed_ = 0;
   uint64_t next_part_ = uint64_t{1} << 63;  // ids of parts; those that the producer gives are smaller

@@ -6,8 +6,8 @@
 //   (*producer)->Flush();
 //
 // What became of a record is told by its callback, or by its tag in a Delivery. A record that the broker refuses (too large for the
-// topic, an impossible time) fails alone, in a Delivery with its tag and no other, and the message speaks of this record. So a
-// program that reads lines sends each with `tag` = its number, and names file and line when it fails:
+// topic, an impossible time, no key in a compacted topic) fails alone; its Delivery holds only records refused with the same message.
+// So a program that reads lines sends each with `tag` = its number, and names file and line when it fails:
 //
 //   options.on_delivery = [](const Delivery& delivery) {
 //     if (!delivery.error.ok()) std::cerr << "line " << delivery.tags[0] << ": " << delivery.error << "\n";   // and those behind it
@@ -102,7 +102,7 @@ class Producer {
   Producer& operator=(const Producer&) = delete;
 
   // OK: taken, and what becomes of it is told to the callbacks. The record is copied. LIMIT_EXCEEDED, PARTITION_NOT_FOUND,
-  // BUFFER_FULL, CLOSED, FENCED: not taken.
+  // BUFFER_FULL, CLOSED, FENCED: not taken. A record has up to 8 MiB, or up to 32 MiB if it compresses to 8 MiB.
   Error Send(const RecordView& record, const SendOptions& options = {});
   // Sends it, with everything before it, at once, and waits. Where it is now.
   struct Place {

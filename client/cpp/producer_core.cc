@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cpp/producer_stream.h"
+#include "client/cpp/record_size.h"
 #include "flotilla/v1/produce.pb.h"
 #include "proto/partitioner.h"
 
@@ -10,14 +12,11 @@ namespace flotilla::client {
 namespace {
 
 constexpr char kProduceStream[] = "/flotilla.v1.ProduceService/ProduceStream";
-constexpr char kGetServerInfo[] = "/flotilla.v1.ClusterService/GetServerInfo";  // which a node answers by itself
-constexpr Duration kScanEvery = ProduceClock::kLookEvery;                       // how late retries and timeouts may be noticed
 constexpr Duration kRefreshTimeout = std::chrono::seconds(2);
 constexpr size_t kFirstChunkBytes = size_t{4} << 10;
 // While a node owes answers for so much, batches that are due and not full stay open: they would wait there, and can grow instead.
 // Else each batch stays small for ever when there are many partitions. 20 ms of 100 MB/s; full batches are sent nevertheless.
 constexpr size_t kUnansweredBytesMax = size_t{2} << 20;
-constexpr size_t kRecordBytesMax = size_t{8'000'000};  // a request has 8 MiB, of which a little frames it
 // Records of a batch that were sent soon after each other share a deadline, that of the last: within this part of delivery_timeout, and
 // at least this time, by which the clock may be behind that the timer looks at for them.
 constexpr int kDeadlinesPerTimeout = 500;
@@ -44,56 +43,6 @@ Delivery DeliveryOf(const v1::ProduceStreamResponse& answer) {
 }
 
 }  // namespace
-
-class ProducerCore::NodeStream final : public StreamEvents, public std::enable_shared_from_this<NodeStream> {
- public:
-  NodeStream(std::weak_ptr<ProducerCore> core, std::string to) : address(std::move(to)), core_(std::move(core)) {}
-
-  void OnMessage(Bytes message) override {
-    if (const auto core = core_.lock()) core->OnMessage(shared_from_this(), message);
-  }
-  void OnWritten() override {
-    if (const auto core = core_.lock()) core->OnWritten(shared_from_this());
-  }
-  void OnEnd(const Error& error) override {
-    if (const auto core = core_.lock()) core->OnEnd(shared_from_this(), error);
-  }
-
-  const std::string address;
-  // Guarded by the core's mutex.
-  std::shared_ptr<Stream> stream;
-  std::deque<Outgoing> queue;
-  size_t unanswered_bytes = 0;
-  std::deque<size_t> waiting;  // lanes whose batch is due, for answers; entries may be out of date
-  bool writing = false;
-  bool ended = false;
-  bool answered = false;          // the node is alive
-  MonotonicTime heard_at{};       // of the node, here or by the probe
-  std::shared_ptr<Stream> probe;  // null: none is on its way
-  MonotonicTime probed_at{};
-  std::map<int64_t, Written> unanswered;  // by correlation id, which is the order of sending
- private:
-  const std::weak_ptr<ProducerCore> core_;
-};
-
-class ProducerCore::Probe final : public StreamEvents {
- public:
-  Probe(std::weak_ptr<ProducerCore> core, std::shared_ptr<NodeStream> stream) : core_(std::move(core)), stream_(std::move(stream)) {}
-
-  void OnMessage(Bytes) override { Answered(); }
-  void OnWritten() override {}
-  void OnEnd(const Error& error) override {
-    const bool refused = !error.ok() && error.code() != ErrorCode::kUnavailable && error.code() != ErrorCode::kCancelled;
-    if (refused) Answered();
-  }
-
- private:
-  void Answered() {
-    if (const auto core = core_.lock()) core->OnProbeAnswered(stream_);
-  }
-  const std::weak_ptr<ProducerCore> core_;
-  const std::shared_ptr<NodeStream> stream_;
-};
 
 ProducerCore::ProducerCore(Client& client, const ProducerOptions& options, int32_t partition_count, ProducerIdentity identity)
     : client_(client),
@@ -124,16 +73,11 @@ void ProducerCore::Start() {
 
 Error ProducerCore::Send(const RecordView& record, const SendOptions& options, bool at_once) {
   const size_t size = EncodedSize(record);
-  if (size > kRecordBytesMax) {
-    return Error(ErrorCode::kInvalidArgument, reasons::kLimitExceeded, Retry::kNever,
-                 "a record of " + std::to_string(size) + " bytes; a request carries at most " + std::to_string(kRecordBytesMax) +
-                     ". Store it elsewhere and send a reference");
+  if (size > kSentRecordBytesMax) {
+    if (Error error = CheckLargeRecord(record, options_.compression); !error.ok()) return error;
   }
   if (options.partition && (*options.partition < 0 || *options.partition >= partition_count_)) {
-    AskForLeaders();  // it may have been added meanwhile; the next one will know
-    return Error(ErrorCode::kNotFound, reasons::kPartitionNotFound, Retry::kNever,
-                 "topic \"" + options_.topic + "\" has partitions 0 to " + std::to_string(partition_count_ - 1) + ", not " +
-                     std::to_string(*options.partition));
+    if (Error error = FindPartition(*options.partition, options.wait); !error.ok()) return error;
   }
   Todo todo;
   {
@@ -165,6 +109,18 @@ Error ProducerCore::Send(const RecordView& record, const SendOptions& options, b
   }
   Do(std::move(todo));
   return {};
+}
+
+Error ProducerCore::FindPartition(int32_t partition, bool wait) {
+  if (wait && partition >= 0) {
+    OnLeadersRefreshed(client_.RefreshTopic(options_.topic, kRefreshTimeout));
+  } else {
+    AskForLeaders();  // the next record will know
+  }
+  if (partition >= 0 && partition < partition_count_) return {};
+  return Error(ErrorCode::kNotFound, reasons::kPartitionNotFound, Retry::kNever,
+               "topic \"" + options_.topic + "\" has partitions 0 to " + std::to_string(partition_count_ - 1) + ", not " +
+                   std::to_string(partition));
 }
 
 size_t ProducerCore::ChooseLane(const RecordView& record, const SendOptions& options) {
@@ -402,6 +358,7 @@ void ProducerCore::TakeAnswer(const std::shared_ptr<NodeStream>& stream, const v
   if (delivery.error.reason() == reasons::kFenced) fatal_ = delivery.error;
   LearnPartitionCount(answer.response().partition_count(), delivery.error);
   if (const auto limit = BatchLimitIn(delivery.error, written.sent_bytes)) batch_bytes_ = std::min(batch_bytes_, *limit);
+  lanes_[written.lane]->batches.SetPartitionCount(std::max(partition_count_.load(), answer.response().partition_count()));
   lanes_[written.lane]->batches.OnAnswer(written.batch_id, delivery, now, &settled_);
   if (delivery.error.reason() == reasons::kNotLeader || delivery.error.reason() == reasons::kNoLeader) {
     todo->refresh = true;
@@ -586,79 +543,6 @@ void ProducerCore::Stop() {
   room_.wait(lock, [this] { return settled_.empty() && delivers_ == std::thread::id(); });  // nobody is told anything afterwards
 }
 
-// --- Time
-
-void ProducerCore::CheckTimes(MonotonicTime now, Todo* todo) {
-  while (!due_.empty() && due_.front().first <= now) {
-    const size_t lane = due_.front().second;
-    due_.pop_front();
-    Pump(lane, now, todo);
-  }
-  if (now < scanned_ + kScanEvery || buffered_bytes_ == 0) return;
-  scanned_ = now;
-  for (size_t number = 0; number < lanes_.size(); ++number) {
-    Lane& lane = *lanes_[number];
-    if (lane.batches.unsettled() == 0 && !lane.open) continue;
-    if (lane.open && lane.open_batch->deadline <= now) Complete(lane);  // it stays open while there is no room
-    lane.batches.Expire(now, &settled_);
-    Pump(number, now, todo);
-  }
-  for (const auto& [address, stream] : std::map(streams_)) CheckStream(stream, now, todo);
-}
-
-void ProducerCore::CheckStream(const std::shared_ptr<NodeStream>& stream, MonotonicTime now, Todo* todo) {
-  if (stream->unanswered.empty()) return;
-  const MonotonicTime since = stream->unanswered.begin()->second.since;
-  if (now - since >= options_.request_timeout) {
-    client_.view().Avoid(stream->address);
-    todo->cancelled.push_back(stream);  // OnEnd follows, and counts everything on it as lost
-    return;
-  }
-  if (!options_.idempotent) return;  // what is lost would not be repeated: better late than never
-  const Duration quiet = options_.silence_max / 3;
-  if (!stream->probe) {
-    if (now - std::max(since, stream->heard_at) >= quiet) StartProbe(stream, now);
-    return;
-  }
-  if (now - stream->probed_at < options_.silence_max - quiet) return;
-  const Error silent(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kIfIdempotent,
-                     stream->address + ": says nothing any more, not even that it is there; is it frozen?");
-  EndStream(stream, silent, now, todo);
-  todo->cancelled.push_back(stream);
-}
-
-// Only writes, as opening a stream does: gRPC calls back on its own threads, which wait for the mutex.
-void ProducerCore::StartProbe(const std::shared_ptr<NodeStream>& stream, MonotonicTime now) {
-  stream->probed_at = now;
-  stream->probe = client_.ConnectionTo(stream->address)->Open(kGetServerInfo, {}, std::make_shared<Probe>(weak_from_this(), stream));
-  stream->probe->Write({Bytes(std::string())}, false);  // the request has no fields
-  stream->probe->CloseWrites();
-}
-
-MonotonicTime ProducerCore::NextTime() const {
-  MonotonicTime next = buffered_bytes_ > 0 ? scanned_ + kScanEvery : MonotonicTime::max();
-  if (!due_.empty()) next = std::min(next, due_.front().first);
-  return next;
-}
-
-void ProducerCore::RunTimer() {
-  std::unique_lock lock(mutex_);
-  while (!stopped_) {
-    const MonotonicTime next = NextTime();
-    if (next == MonotonicTime::max()) {
-      timer_wakeup_.wait(lock);
-    } else {
-      timer_wakeup_.wait_until(lock, clock_.ToSystem(next));
-    }
-    if (stopped_) return;
-    Todo todo;
-    CheckTimes(Now(), &todo);
-    lock.unlock();
-    Do(std::move(todo));
-    lock.lock();
-  }
-}
-
 // --- What takes time, on the client's thread
 
 void ProducerCore::AskForLeaders() {
@@ -668,13 +552,15 @@ void ProducerCore::AskForLeaders() {
   }
   client_.Post([weak = weak_from_this(), &client = client_, topic = options_.topic] {
     // A failure shows again with the next attempt to send.
-    const Error ignored = client.RefreshTopic(topic, kRefreshTimeout);
-    if (const auto core = weak.lock()) {
-      const std::lock_guard lock(core->mutex_);
-      core->refresh_pending_ = false;
-      if (ignored.ok()) core->LearnPartitionCount(client.view().PartitionCount(topic).value_or(0), {});
-    }
+    const Error error = client.RefreshTopic(topic, kRefreshTimeout);
+    if (const auto core = weak.lock()) core->OnLeadersRefreshed(error);
   });
+}
+
+void ProducerCore::OnLeadersRefreshed(const Error& error) {
+  const std::lock_guard lock(mutex_);
+  refresh_pending_ = false;
+  if (error.ok()) LearnPartitionCount(client_.view().PartitionCount(options_.topic).value_or(0), {});
 }
 
 void ProducerCore::AskForIdentity(size_t number) {
@@ -690,9 +576,14 @@ void ProducerCore::AskForIdentity(size_t number) {
       const std::lock_guard lock(core->mutex_);
       Lane& lane = *core->lanes_[number];
       lane.identity_asked = false;  // after a failure the next scan asks again, until the records expire
-      if (core->stopped_ || !error.ok() || !lane.batches.NeedsIdentity()) return;
-      lane.batches.SetIdentity({response.producer_id(), response.producer_epoch()}, &core->settled_);
-      core->Pump(number, core->Now(), &todo);
+      if (core->stopped_ || !lane.batches.NeedsIdentity()) return;
+      if (error.ok()) {
+        lane.batches.SetIdentity({response.producer_id(), response.producer_epoch()}, &core->settled_);
+        core->Pump(number, core->Now(), &todo);
+      } else if (error.retry() == Retry::kNever) {
+        if (lane.open) core->Complete(lane);
+        lane.batches.FailAll(error, &core->settled_);
+      }
     }
     core->Do(std::move(todo));
   });

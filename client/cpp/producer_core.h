@@ -119,6 +119,9 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   size_t Tell(std::vector<SettledBatch>& settled) const;
   void RunTimer();
   void AskForLeaders();
+  void OnLeadersRefreshed(const Error& error);
+  // For a partition that is not known: it may have been added. PARTITION_NOT_FOUND.
+  Error FindPartition(int32_t partition, bool wait);
   void AskForIdentity(size_t lane);
 
   // --- from streams

@@ -242,6 +242,40 @@ TEST_F(GroupConsumerTest, WhoWasReplacedIsTold) {
   EXPECT_EQ(records.error().reason(), "MEMBER_REPLACED");
 }
 
+TEST_F(GroupConsumerTest, AMemberThatIsDeniedGetsTheErrorInsteadOfRecords) {
+  const auto consumer = Open();
+  broker.groups().RefuseJoins(MakeError(v1::ERROR_REASON_PERMISSION_DENIED, 7, v1::RETRY_NEVER, "no grant"));
+  Write(0, {"a"});
+  ASSERT_TRUE(WaitUntil([&] { return !consumer->refusal().ok(); }));
+  EXPECT_EQ(consumer->Next(kPatience).error().reason(), "PERMISSION_DENIED");
+}
+
+TEST_F(GroupConsumerTest, AnOffsetFromBeforeAResetIsNotCommitted) {
+  Write(0, {"a", "b", "c"});
+  const auto consumer = Open({.auto_commit = false});
+  EXPECT_EQ(Read(*consumer, 3).size(), 3U);
+  broker.groups().Reset("billing", "orders", 0, 1);
+  ASSERT_TRUE(WaitUntil([&] { return consumer->Places().front().offset == 1; }));
+  EXPECT_EQ(consumer->StoreOffset("orders", 0, 3).reason(), reasons::kPartitionNotFound);
+  EXPECT_EQ(consumer->Commit().reason(), reasons::kFenced);
+  EXPECT_THAT(Read(*consumer, 2), ElementsAre("b", "c"));
+  EXPECT_EQ(Committed(0), 1);
+  ASSERT_TRUE(consumer->StoreOffset("orders", 0, 2).ok());
+  EXPECT_TRUE(WaitUntil([&] { return Committed(0) == 2; }));
+}
+
+TEST_F(GroupConsumerTest, UntilEndEndsBesideAWriter) {
+  Write(0, {"a"});
+  const auto consumer = Open({.until_end = true});
+  std::vector<std::string> seen;
+  const Error error = consumer->Run([&](const FetchedMessage& records) {
+    for (const std::string& value : ValuesOf(records)) seen.push_back(value);
+    Write(0, {"later"});
+  });
+  EXPECT_TRUE(error.ok()) << error;
+  EXPECT_THAT(seen, ElementsAre("a"));
+}
+
 TEST_F(GroupConsumerTest, AHandlerThatHangsLosesItsPartitions) {
   Write(0, {"a"});
   const auto consumer = Open({.handling_max = std::chrono::milliseconds(100)});

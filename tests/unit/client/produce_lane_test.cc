@@ -148,6 +148,31 @@ TEST_F(ProduceLaneTest, AnExpiredBatchSaysWhetherItMayBeAppended) {
   EXPECT_THAT(Settled(), ElementsAre(Told(1, "OUTCOME_UNKNOWN"), Told(2, "TIMED_OUT")));
 }
 
+TEST_F(ProduceLaneTest, BatchesBehindOneThatAFullDiskRefusesExpireWithThatCause) {
+  for (uint64_t id = 1; id <= 3; ++id) Add(id);
+  SendAll();
+  Answer(1, Error(ErrorCode::kResourceExhausted, reasons::kDiskFull, Retry::kSafe, "the disk is full"));
+  Answer(2, kUnknownProducer);
+  Answer(3, kOutOfOrder);
+  Add(4);  // never sent
+  now += std::chrono::minutes(2);
+  lane.Expire(now, &settled);
+  EXPECT_THAT(Settled(), ElementsAre(Told(1, "DISK_FULL"), Told(2, "DISK_FULL"), Told(3, "DISK_FULL"), Told(4, "DISK_FULL")));
+}
+
+TEST_F(ProduceLaneTest, AFullDiskIsNoCauseOnceABatchWasAppended) {
+  Add(1);
+  SendAll();
+  Answer(1, Error(ErrorCode::kResourceExhausted, reasons::kDiskFull, Retry::kSafe, "the disk is full"));
+  Wait();
+  SendAll();
+  Answer(1);
+  Add(2);
+  now += std::chrono::minutes(2);
+  lane.Expire(now, &settled);
+  EXPECT_THAT(Settled(), ElementsAre(Told(1, ""), Told(2, "TIMED_OUT")));
+}
+
 // --- Single records
 
 using std::chrono::seconds;
@@ -306,6 +331,28 @@ TEST_F(RecordsOfALaneTest, RecordsThatAreTooLargeFailAloneAndInTheirTurn) {
   Answer(second);
   EXPECT_THAT(Told(), ElementsAre("c 7", "d 8", "E RECORD_TOO_LARGE"));
   EXPECT_EQ(lane.unsettled(), 0U);
+}
+
+TEST_F(RecordsOfALaneTest, ARecordThatAnUnknownRuleRefusesFailsAlone) {
+  AddRecords(1, {{"a"}, {"B"}, {"c"}});
+  Send();
+  Answer(1, Refusal(v1::ERROR_REASON_INVALID_ARGUMENT, {{"record", "1"}}));
+  lane.SetIdentity({.producer_id = 10}, &settled);
+  uint64_t first = 0;
+  EXPECT_THAT(Send(&first), ElementsAre("a"));
+  EXPECT_THAT(Send(), ElementsAre("c"));
+  Answer(first);
+  EXPECT_THAT(Told(), ElementsAre("a 7", "B INVALID_ARGUMENT"));
+}
+
+TEST_F(RecordsOfALaneTest, ABatchThatMayBeAppendedIsNotSentAgainInPartsAfterItsKeysAreRefused) {
+  AddRecords(1, {{"a"}, {"b"}});
+  Send();
+  Lose(1);
+  Wait();
+  Send();
+  Answer(1, Refusal(v1::ERROR_REASON_INVALID_ARGUMENT, {{"record", "0"}, {"field", "batch.records"}}));
+  EXPECT_THAT(Told(), ElementsAre("a OUTCOME_UNKNOWN", "b OUTCOME_UNKNOWN"));
 }
 
 TEST_F(RecordsOfALaneTest, ABatchThatIsTooLargeForTheTopicIsDivided) {

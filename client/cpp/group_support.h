@@ -1,0 +1,33 @@
+// What the two files of GroupConsumerCore share.
+#pragma once
+
+#include <charconv>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "client/cpp/consumer_core.h"
+#include "client/cpp/group_consumer.h"
+
+namespace flotilla::client::group_support {
+
+inline constexpr Duration kCommitTimeout = std::chrono::seconds(5);
+
+inline int64_t Millis(Duration duration) { return std::chrono::duration_cast<std::chrono::milliseconds>(duration).count(); }
+
+inline TopicPartition PartitionOf(const GroupPlace& place) { return {.topic = place.topic, .partition = place.partition}; }
+
+inline std::string Name(const TopicPartition& partition) { return partition.topic + "/" + std::to_string(partition.partition); }
+
+inline std::optional<int64_t> NumberIn(const Error& error, std::string_view key) {
+  const std::optional<std::string> text = error.Metadata(key);
+  int64_t number = 0;
+  if (!text || std::from_chars(text->data(), text->data() + text->size(), number).ec != std::errc()) return std::nullopt;
+  return number;
+}
+
+inline bool IsDenial(const Error& error) {
+  return error.code() == ErrorCode::kPermissionDenied || error.code() == ErrorCode::kUnauthenticated;
+}
+
+}  // namespace flotilla::client::group_support
