@@ -19,6 +19,7 @@ flotilla_library(
           files.cc
           group_commands.cc
           group_consume.cc
+          group_poll.cc
           group_reset_command.cc
           group_skip_command.cc
           group_text.cc
@@ -50,11 +51,13 @@ flotilla_library(
           retention_text.cc
           secrets.cc
           session.cc
+          signals.cc
           table.cc
           text.cc
           text_input.cc
           topic_commands.cc
           topic_delete_command.cc
+          tracked_output.cc
           unsafe_recover_command.cc
           upgrade_command.cc
           user_commands.cc

@@ -21,6 +21,7 @@ struct ConsumeOptions {
   std::vector<int32_t> partitions;
   std::string from = "start";
   std::string from_time;
+  std::string start_option;  // which of the two was given
   std::optional<uint64_t> count;
   bool until_end = false;
   bool skip_trimmed = false;
@@ -91,16 +92,18 @@ int Consume(Session& session, const ConsumeOptions& options) {
   if (options.count == 0U) return kExitOk;
   if (!options.group.empty()) {
     const bool as_json = options.json || session.json();
-    return ConsumeInGroup(session, {.group = options.group,
-                                    .topic = options.topic,
-                                    .rack = options.rack,
-                                    .start = *starts->others,
-                                    .count = options.count,
-                                    .until_end = options.until_end,
-                                    .print = [&](std::string_view topic, int32_t partition, const client::RecordCursor& record) {
-                                      if (as_json) session.out() << RecordJson(topic, partition, record) << "\n";
-                                      else format->Print(session.out(), topic, partition, record);
-                                    }});
+    return ConsumeInGroup(session,
+                          {.group = options.group,
+                           .topic = options.topic,
+                           .rack = options.rack,
+                           .start = *starts->others,
+                           .start_option = options.start_option,
+                           .count = options.count,
+                           .until_end = options.until_end,
+                           .print = [&](std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record) {
+                             if (as_json) out << RecordJson(topic, partition, record) << "\n";
+                             else format->Print(out, topic, partition, record);
+                           }});
   }
   std::vector<int32_t> partitions = options.partitions;
   if (!starts->others) {
@@ -147,6 +150,7 @@ int Consume(Session& session, const ConsumeOptions& options) {
           else format->Print(session.out(), options.topic, event->partition, cursor);
           if (++records == options.count) return end(kExitOk);
         }
+        last_news = std::chrono::steady_clock::now();  // the output may have blocked for long
         break;
       }
       case client::ConsumerEvent::Kind::kCaughtUp:
@@ -179,11 +183,19 @@ void AddConsumeCommand(CLI::App& app, Session& session) {
   auto* format =
       command.add_option("-f,--format", options->format, "%t topic %p partition %o offset %k key %v value %h headers %d time %s size");
   command.add_flag("--json", options->json, "An object per line, also with -o json")->excludes(format);
-  command.add_option("-g,--group", options->group, "As a member of this group: others share the topic, and what was printed is committed")
+  command.add_option("-g,--group", options->group, "As a member of this group: members share the topic and commit offsets")
       ->excludes(partitions);
   command.add_option("--rack", options->rack, "Where this member runs: it prefers partitions that are led in this rack")->needs("--group");
   command.add_flag("--skip-trimmed", options->skip_trimmed, "Go on at the oldest record when the next ones are gone")->excludes("--group");
-  command.callback([&session, options] { session.action = [&session, options] { return Consume(session, *options); }; });
+  command.footer(
+      "With --group, a record is committed once the next program has read it from the pipe, or once it is written to anything else.\n"
+      "That does not mean that it was processed. If that program dies, the record it was working on and all that it has buffered\n"
+      "(most programs read 4 KiB or more at a time) are not delivered again. A client package commits only processed records.\n"
+      "--from and --from-time count only in partitions without a committed offset.");
+  command.callback([&session, options, from] {
+    options->start_option = !options->from_time.empty() ? "--from-time" : from->count() > 0 ? "--from" : "";
+    session.action = [&session, options] { return Consume(session, *options); };
+  });
 }
 
 }  // namespace flotilla::cli

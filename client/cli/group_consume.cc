@@ -1,8 +1,7 @@
 #include "client/cli/group_consume.h"
 
 #include <algorithm>
-#include <limits>
-#include <ostream>
+#include <thread>
 
 #include "client/cli/exit_codes.h"
 #include "client/cpp/group_consumer.h"
@@ -11,137 +10,197 @@
 namespace flotilla::cli {
 namespace {
 
-// How late an interrupt is noticed.
-constexpr int32_t kGroupWaitMillis = 1000;
-constexpr int32_t kRecordsAtOnce = 1000;
-constexpr Duration kGroupPollEvery = std::chrono::milliseconds(100);
+// Below the default of --timeout, so that --until-end outwaits a predecessor that was killed.
+constexpr Duration kGroupSessionTimeout = std::chrono::seconds(15);
+constexpr Duration kReaderGrace = std::chrono::seconds(1);
+// A pipe does not signal that it has become empty.
+constexpr Duration kPipeCheckMin = std::chrono::microseconds(100);
+constexpr Duration kPipeCheckMax = std::chrono::milliseconds(20);
+constexpr Duration kOffsetsCheckTimeout = std::chrono::seconds(2);
 
-v1::StartPosition GroupStart(const client::StartAt& start) {
-  v1::StartPosition position;
-  switch (start.kind) {
-    case client::StartAt::Kind::kEarliest: position.set_point(v1::START_POINT_EARLIEST); break;
-    case client::StartAt::Kind::kLatest: position.set_point(v1::START_POINT_LATEST); break;
-    case client::StartAt::Kind::kOffset: position.set_offset(start.value); break;
-    case client::StartAt::Kind::kTime: position.set_timestamp_ms(start.value); break;
-    case client::StartAt::Kind::kLast: position.set_last_records(start.value); break;
-  }
-  return position;
-}
-
-// A PolledRecord has the fields of a Record, and a few more that a cursor passes over.
-client::FetchedMessage MessageOf(const v1::PolledRecord& record, const std::string& set) {
-  client::FetchedMessage message;
-  message.topic = record.topic();
-  message.partition = record.partition();
-  message.start_offset = record.offset();
-  message.next_offset = record.offset() + 1;
-  message.batches.push_back(
-      {.base_offset = record.offset(), .append_timestamp_ms = record.append_timestamp_ms(), .record_count = 1, .records = set});
-  return message;
-}
-
-std::string SetOf(const v1::PolledRecord& record) {
-  v1::RecordSet set;
-  set.add_records()->ParseFromString(record.SerializeAsString());
-  return set.SerializeAsString();
-}
-
-int EndGroup(Session& session, const GroupConsumeOptions& options, uint64_t records, const client::Error& error) {
-  session.Say("consumed " + std::to_string(records) + " records as a member of " + options.group);
-  if (error.ok()) return session.interrupted() ? kExitInterrupted : kExitOk;
-  const int code = session.Fail(error);
-  return records > 0 ? kExitPartial : code;
-}
-
-// For clusters whose feature level is below 3.
-int ConsumeByPolling(Session& session, const GroupConsumeOptions& options) {
-  v1::PollRequest request;
+void WarnIfStartIsIgnored(Session& session, const GroupConsumeOptions& options) {
+  v1::GetGroupRequest request;
   request.set_group(options.group);
-  request.add_topics(options.topic);
-  request.set_member(client::NewRequestId());
-  request.set_max_wait_ms(kGroupWaitMillis);
-  *request.mutable_start() = GroupStart(options.start);
-  uint64_t records = 0;
-  client::Error failed;
-  while (!session.ShouldEnd() && records != options.count) {
-    const uint64_t left = options.count ? *options.count - records : kRecordsAtOnce;
-    request.set_max_records(static_cast<int32_t>(std::min<uint64_t>(left, kRecordsAtOnce)));
-    v1::PollResponse answer;
-    failed = session.Call("/flotilla.v1.GroupService/Poll", request, &answer);
-    if (!failed.ok()) break;
-    for (const v1::PolledRecord& record : answer.records()) {
-      const std::string set = SetOf(record);
-      const client::FetchedMessage message = MessageOf(record, set);
-      client::RecordCursor cursor(message);
-      if (cursor.Next()) options.print(record.topic(), record.partition(), cursor);
-    }
-    session.out().flush();
-    if (session.output_lost()) break;  // what was not printed is not committed
-    for (const v1::PollNotice& notice : answer.notices()) session.Say(notice.message());
-    records += static_cast<uint64_t>(answer.records_size());
-    request.set_done(answer.token());
-    if (options.until_end && answer.records().empty() && answer.notices().empty()) break;
-  }
-  v1::LeaveGroupRequest leave;
-  leave.set_group(options.group);
-  leave.set_member(request.member());
-  leave.set_done(request.done());
-  v1::LeaveGroupResponse left;
-  const client::Error unsaid = session.Call("/flotilla.v1.GroupService/LeaveGroup", leave, &left);
-  if (failed.ok()) failed = unsaid;
-  return EndGroup(session, options, records, failed);
+  v1::GetGroupResponse group;
+  // Joining reports what is wrong with the cluster.
+  if (!session.Call("/flotilla.v1.GroupService/GetGroup", request, &group, {.timeout = kOffsetsCheckTimeout}).ok()) return;
+  const auto is_committed = [&](const v1::GroupPartition& one) { return one.topic().name() == options.topic && one.has_offset(); };
+  if (std::none_of(group.partitions().begin(), group.partitions().end(), is_committed)) return;
+  session.Say("warning: " + options.start_option + " is ignored where group " + options.group +
+              " has committed offsets; flotilla group reset changes them");
 }
 
-// Prints as many of the records as are wanted; how many that were.
-uint64_t Print(const client::FetchedMessage& message, uint64_t wanted, const GroupConsumeOptions& options, int64_t* next_offset) {
-  uint64_t printed = 0;
-  for (client::RecordCursor cursor(message); printed < wanted && cursor.Next(); ++printed) {
-    options.print(message.topic, message.partition, cursor);
-    *next_offset = cursor.offset() + 1;
+// A self-fetching member that stores the offsets of what the reader has taken.
+class PrintingMember {
+ public:
+  PrintingMember(Session& session, const GroupConsumeOptions& options, TrackedOutput& output)
+      : session_(session), options_(options), output_(output) {}
+
+  client::Error Join() {
+    client::GroupConsumerOptions options{.group = options_.group,
+                                         .topics = {options_.topic},
+                                         .start = options_.start,
+                                         .session = kGroupSessionTimeout,
+                                         .records_max = kGroupRecordsAtOnce,
+                                         .auto_commit = false,
+                                         .give_up_after = session_.timeout(),
+                                         .rack = options_.rack,
+                                         .until_end = options_.until_end};
+    options.on_assigned = [this](const Partitions&) { progress_at_ = SystemClock().Now(); };
+    options.on_revoked = [this](const Partitions& revoked) { OnRevoked(revoked); };
+    options.on_lost = [this](const Partitions& lost) { Forget(lost); };
+    options.on_notice = [this](const client::GroupNotice& notice) { OnNotice(notice); };
+    auto consumer = client::GroupConsumer::Open(session_.client(), options);
+    if (consumer.ok()) consumer_ = *std::move(consumer);
+    return consumer.error();
   }
-  return printed;
+
+  // Returns why it ended early.
+  client::Error Run() {
+    client::Error failed = PrintRecords();
+    if (failed.ok() && !Await([this] { return output_.UnreadRecords() == 0; })) failed = ReaderTimedOut();
+    if (failed.ok()) failed = consumer_->refusal();
+    output_.DropUnwritten();
+    GiveReaderGrace(session_, output_, [this] { StoreOffsets(); });
+    leaving_ = true;
+    const client::Error closed = consumer_->Close(session_.timeout());
+    return failed.ok() ? closed : failed;
+  }
+
+ private:
+  using Partitions = std::vector<client::GroupPlace>;
+
+  client::Error PrintRecords() {
+    progress_at_ = SystemClock().Now();
+    while (!session_.ShouldEnd() && printed_ != options_.count) {
+      const bool written = output_.Write(kGroupPollEvery);
+      StoreOffsets();
+      if (!written) {
+        if (client::Error refusal = consumer_->refusal(); !refusal.ok()) return refusal;
+        progress_at_ = SystemClock().Now();  // it is not the cluster that is slow
+        continue;
+      }
+      if (consumer_->at_end()) break;
+      const client::Result<client::FetchedMessage> next = consumer_->Next(kGroupPollEvery);
+      if (!next.ok()) return next.error();
+      if (!next->topic.empty()) {
+        Print(*next);
+      } else if (options_.until_end && SystemClock().Now() - progress_at_ > session_.timeout()) {
+        return EndNotReached(options_, !consumer_->Places().empty());
+      }
+    }
+    return {};
+  }
+
+  void Print(const client::FetchedMessage& message) {
+    progress_at_ = SystemClock().Now();
+    for (client::RecordCursor cursor(message); cursor.Next(); ++printed_) {
+      if (printed_ == options_.count) return;
+      options_.print(output_.text(), message.topic, message.partition, cursor);
+      output_.EndRecord(message.partition, cursor.offset() + 1);
+    }
+    output_.Skip(message.partition, message.next_offset);
+  }
+
+  void StoreOffsets() {
+    // A partition that was lost is refused; its next owner gets the records again.
+    for (const auto& [partition, offset] : output_.TakeOffsets()) (void)consumer_->StoreOffset(options_.topic, partition, offset);
+  }
+
+  // False: the reader has timed out.
+  bool Await(const std::function<bool()>& done) {
+    return AwaitReader(session_, output_, session_.timeout(), [&] {
+      StoreOffsets();
+      return done() || !consumer_->refusal().ok();
+    });
+  }
+
+  // The rebalance waits for the records that are in the pipe: else two readers would handle them.
+  void OnRevoked(const Partitions& revoked) {
+    if (leaving_) return;
+    const auto is_read = [this](const client::GroupPlace& one) { return output_.UnreadRecords(one.partition) == 0; };
+    if (!Await([&] { return std::all_of(revoked.begin(), revoked.end(), is_read); })) {
+      session_.Say("warning: the reader of the output takes nothing; another member also gets records that are still in the pipe");
+    }
+    Forget(revoked);
+    progress_at_ = SystemClock().Now();
+  }
+
+  void Forget(const Partitions& partitions) {
+    for (const client::GroupPlace& one : partitions) output_.Forget(one.partition);
+  }
+
+  void OnNotice(const client::GroupNotice& notice) {
+    session_.Say(notice.message);
+    if (notice.kind == client::GroupNotice::Kind::kTrimmed) output_.Skip(notice.partition, notice.next_offset);
+  }
+
+  Session& session_;
+  const GroupConsumeOptions& options_;
+  TrackedOutput& output_;
+  std::unique_ptr<client::GroupConsumer> consumer_;
+  uint64_t printed_ = 0;
+  MonotonicTime progress_at_;
+  bool leaving_ = false;
+};
+
+client::Error ConsumeAsMember(Session& session, const GroupConsumeOptions& options, TrackedOutput& output) {
+  PrintingMember member(session, options, output);
+  const client::Error error = member.Join();
+  if (error.reason() == "UNSUPPORTED") return ConsumeByPolling(session, options, output);
+  return error.ok() ? member.Run() : error;
 }
 
 }  // namespace
 
+bool AwaitReader(Session& session, TrackedOutput& output, Duration timeout, const std::function<bool()>& done) {
+  MonotonicTime progress_at = SystemClock().Now();
+  for (Duration pause = kPipeCheckMin;; pause = std::min(2 * pause, kPipeCheckMax)) {
+    const uint64_t read_before = output.bytes_read();
+    const bool written = output.Write(kGroupPollEvery);
+    if (done() || session.ShouldEnd()) return true;
+    const MonotonicTime now = SystemClock().Now();
+    if (output.bytes_read() != read_before) progress_at = now;
+    if (now - progress_at > timeout) return false;
+    if (written) std::this_thread::sleep_for(pause);
+  }
+}
+
+client::Error ReaderTimedOut() {
+  return client::Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kDeadlineExceeded, client::Retry::kSafe,
+                       "the reader of the output has taken nothing within --timeout");
+}
+
+void GiveReaderGrace(Session& session, TrackedOutput& output, const std::function<void()>& take_offsets) {
+  const MonotonicTime give_up = SystemClock().Now() + kReaderGrace;
+  for (take_offsets(); output.UnreadRecords() > 0 && SystemClock().Now() < give_up; take_offsets()) {
+    if (session.ShouldEnd() && session.output_lost()) return;
+    output.Write(Duration::zero());
+    std::this_thread::sleep_for(kPipeCheckMax);
+  }
+}
+
+client::Error EndNotReached(const GroupConsumeOptions& options, bool has_partitions) {
+  const std::string why = has_partitions
+                              ? "no record came within --timeout, and the end is not reached; a partition may have no leader"
+                              : "no partition was assigned within --timeout; other members of group " + options.group + " have them all";
+  return client::Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kDeadlineExceeded, client::Retry::kSafe, why);
+}
+
 int ConsumeInGroup(Session& session, const GroupConsumeOptions& options) {
-  client::GroupConsumerOptions consumer_options{.group = options.group,
-                                                .topics = {options.topic},
-                                                .start = options.start,
-                                                .records_max = kRecordsAtOnce,
-                                                .give_up_after = session.timeout()};
-  consumer_options.rack = options.rack;
-  consumer_options.on_notice = [&session](const client::GroupNotice& notice) { session.Say(notice.message); };
-  auto consumer = client::GroupConsumer::Open(session.client(), consumer_options);
-  if (!consumer.ok()) {
-    if (consumer.error().reason() == "UNSUPPORTED") return ConsumeByPolling(session, options);
-    return session.Fail(consumer.error());
+  if (!options.start_option.empty()) WarnIfStartIsIgnored(session, options);
+  TrackedOutput output(session.out(), session.out_pipe());
+  const client::Error error = ConsumeAsMember(session, options, output);
+  output.DropUnwritten();
+  output.Flush();  // the reader must not get half a record
+  const uint64_t unread = output.UnreadRecords();
+  if (error.ok() || output.records_read() + unread > 0) {
+    session.Say("consumed " + std::to_string(output.records_read()) + " records as a member of " + options.group +
+                (unread > 0 ? "; " + std::to_string(unread) + " more were not read from the pipe, and are not committed" : ""));
   }
-  uint64_t records = 0;
-  client::Error failed;
-  while (!session.ShouldEnd() && records != options.count) {
-    const client::Result<client::FetchedMessage> next = (*consumer)->Next(kGroupPollEvery);
-    if (!next.ok()) {
-      failed = next.error();
-      break;
-    }
-    int64_t next_offset = next->start_offset;
-    const uint64_t wanted = options.count ? *options.count - records : std::numeric_limits<uint64_t>::max();
-    const uint64_t printed = Print(*next, wanted, options, &next_offset);
-    session.out().flush();
-    if (session.output_lost()) break;
-    records += printed;
-    if (records == options.count) {
-      failed = (*consumer)->Commit(next->topic, next->partition, next_offset);
-      break;
-    }
-    if (options.until_end && next->batches.empty() && (*consumer)->caught_up()) break;
-  }
-  // Who leaves without Close does not commit the last records: not all of them were printed.
-  const bool all_printed = !session.output_lost() && records != options.count;
-  if (const client::Error unsaid = all_printed ? (*consumer)->Close(session.timeout()) : client::Error(); failed.ok()) failed = unsaid;
-  consumer->reset();
-  return EndGroup(session, options, records, failed);
+  if (error.ok()) return session.interrupted() ? kExitInterrupted : kExitOk;
+  const int code = session.Fail(error);
+  return output.records_read() > 0 ? kExitPartial : code;
 }
 
 }  // namespace flotilla::cli

@@ -3,11 +3,13 @@
 
 #include <cstdint>
 #include <functional>
+#include <iosfwd>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "client/cli/session.h"
+#include "client/cli/tracked_output.h"
 #include "client/cpp/consumer.h"
 #include "client/cpp/record_cursor.h"
 
@@ -17,13 +19,32 @@ struct GroupConsumeOptions {
   std::string group;
   std::string topic;
   std::string rack;
-  client::StartAt start;          // where a group begins that has no place yet
+  client::StartAt start;          // in partitions without a committed offset
+  std::string start_option;       // the option that chose `start`; empty: it is the default
   std::optional<uint64_t> count;  // end after so many
-  bool until_end = false;         // end when nothing is left for this member
-  std::function<void(std::string_view topic, int32_t partition, const client::RecordCursor& record)> print;
+  bool until_end = false;         // end where this member's partitions end when it gets them
+  std::function<void(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record)> print;
 };
 
-// What was printed is committed; the member leaves the group at the end. Returns the exit code.
+// Commits the records that the reader of the output has taken, and leaves the group at the end. Returns the exit code.
 int ConsumeInGroup(Session& session, const GroupConsumeOptions& options);
+
+// For clusters whose feature level is below 3. Prints to `output`, and returns why it ended early.
+client::Error ConsumeByPolling(Session& session, const GroupConsumeOptions& options, TrackedOutput& output);
+
+// --- For both kinds of members
+
+inline constexpr int32_t kGroupRecordsAtOnce = 1000;
+// How late an interrupt is noticed.
+inline constexpr Duration kGroupPollEvery = std::chrono::milliseconds(100);
+
+// Writes `output` and waits for its reader, until `done` says so or the command has to end. `done` calls TakeOffsets. False: the reader
+// has taken nothing for `timeout`.
+bool AwaitReader(Session& session, TrackedOutput& output, Duration timeout, const std::function<bool()>& done);
+client::Error ReaderTimedOut();
+// After an interrupt or an error: gives a reader that is still there a second to empty the pipe.
+void GiveReaderGrace(Session& session, TrackedOutput& output, const std::function<void()>& take_offsets);
+// With --until-end, after --timeout without progress.
+client::Error EndNotReached(const GroupConsumeOptions& options, bool has_partitions);
 
 }  // namespace flotilla::cli

@@ -14,6 +14,7 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <limits>
 #include <map>
 #include <sstream>
 #include <thread>
@@ -88,8 +89,14 @@ bool ReceivePermission(int socket, GuardedCommand::Permission* permission) {
   return recv(socket, permission, sizeof *permission, 0) == static_cast<ssize_t>(sizeof *permission);
 }
 
+void RelaySignals(pid_t command, uint32_t signals) {
+  for (int signal = 1; signal < std::numeric_limits<uint32_t>::digits; ++signal) {
+    if ((signals >> signal & 1) != 0) kill(command, signal);
+  }
+}
+
 // Until no process is left. Returns the status of the command.
-int WatchOver(pid_t command, int socket, GuardedCommand::Permission permission) {
+int WatchOver(pid_t command, pid_t terminal_group, int socket, GuardedCommand::Permission permission) {
   std::optional<int> ended;
   MonotonicTime leftovers_end = MonotonicTime::max();
   bool asked_to_stop = false;
@@ -108,13 +115,15 @@ int WatchOver(pid_t command, int socket, GuardedCommand::Permission permission) 
       std::this_thread::sleep_for(kGuardLooksEvery);
       continue;
     }
-    if ((permission.stop || ended) && !std::exchange(asked_to_stop, true)) SignalDescendants(SIGTERM);
+    if (!ended) RelaySignals(command, std::exchange(permission.signals, 0));
+    const bool stop = ended || permission.stop || (permission.ctrl_c && getpgid(command) != terminal_group);
+    if (stop && !std::exchange(asked_to_stop, true)) SignalDescendants(SIGTERM);
     const bool orphaned = BecomesReadable(socket, kGuardLooksEvery) && !ReceivePermission(socket, &permission);
     killing = orphaned || SystemClock().Now() >= std::min(permission.kill_at, leftovers_end);
   }
 }
 
-[[noreturn]] void BecomeGuard(int socket, const std::vector<std::string>& command, const std::string& lock) {
+[[noreturn]] void BecomeGuard(int socket, const std::vector<std::string>& command, const GuardedCommand::Environment& environment) {
   sigset_t all;
   sigset_t blocked_before;
   sigfillset(&all);
@@ -124,19 +133,23 @@ int WatchOver(pid_t command, int socket, GuardedCommand::Permission permission) 
   prctl(PR_SET_NAME, "lock-guard");
   GuardedCommand::Permission permission;
   if (!ReceivePermission(socket, &permission) || SystemClock().Now() >= permission.kill_at) _exit(kStatusCannotRun);
-  setenv("FLOTILLA_LOCK_NAME", lock.c_str(), 1);
+  for (const auto& [name, value] : environment) value ? setenv(name.c_str(), value->c_str(), 1) : unsetenv(name.c_str());
   setenv("FLOTILLA_LOCK_TOKEN", std::to_string(permission.token).c_str(), 1);
+  // A Ctrl-C from before the command's start would not reach it.
+  sigset_t pending;
+  if (sigpending(&pending) == 0 && sigismember(&pending, SIGINT) == 1) _exit(kStatusSignalled + SIGINT);
+  const pid_t terminal_group = getpgrp();
   const pid_t child = fork();
   if (child == 0) BecomeCommand(command, blocked_before);
   if (child < 0) std::perror("error: cannot start the command");
   // Not only a group of its own: within the same session, the command's end could orphan the caller's group, which brings it SIGHUP.
   setsid();
-  _exit(WatchOver(child, socket, permission));
+  _exit(WatchOver(child, terminal_group, socket, permission));
 }
 
 }  // namespace
 
-GuardedCommand::GuardedCommand(const std::vector<std::string>& command, const std::string& lock) {
+GuardedCommand::GuardedCommand(const std::vector<std::string>& command, const Environment& environment) {
   // If whoever started this program ignored the signal, no exit status could be read.
   std::signal(SIGCHLD, SIG_DFL);
   std::array<int, 2> ends{};
@@ -149,7 +162,7 @@ GuardedCommand::GuardedCommand(const std::vector<std::string>& command, const st
   if (guard_ < 0) error_ = errno;
   if (guard_ == 0) {
     close(socket_);
-    BecomeGuard(ends[1], command, lock);
+    BecomeGuard(ends[1], command, environment);
   }
   close(ends[1]);
 }

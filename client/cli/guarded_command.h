@@ -7,6 +7,7 @@
 #include <sys/types.h>
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -17,8 +18,11 @@ namespace flotilla::cli {
 
 class GuardedCommand {
  public:
-  // Forks the guard: make this before the program has threads. The command gets `lock` as FLOTILLA_LOCK_NAME.
-  GuardedCommand(const std::vector<std::string>& command, const std::string& lock);
+  // Changes to the command's environment. A variable without a value is removed.
+  using Environment = std::map<std::string, std::optional<std::string>>;
+
+  // Forks the guard: make this before the program has threads.
+  GuardedCommand(const std::vector<std::string>& command, const Environment& environment);
   // Kills what is left, and waits for that.
   ~GuardedCommand();
   GuardedCommand(const GuardedCommand&) = delete;
@@ -31,6 +35,9 @@ class GuardedCommand {
     int64_t token = 0;  // FLOTILLA_LOCK_TOKEN
     MonotonicTime kill_at;
     bool stop = false;  // every process gets SIGTERM, once
+    // The terminal has sent SIGINT to this program's process group. Counts as `stop` only if the command has left that group.
+    bool ctrl_c = false;
+    uint32_t signals = 0;  // to send to the command's first process, with bit N for signal N
   };
   // The first one starts the command.
   void Permit(const Permission& permission) const;

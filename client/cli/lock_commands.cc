@@ -10,6 +10,7 @@
 #include "client/cli/pages.h"
 #include "client/cli/path_options.h"
 #include "client/cli/session.h"
+#include "client/cli/signals.h"
 #include "client/cli/table.h"
 #include "flotilla/v1/coordination.pb.h"
 
@@ -29,28 +30,45 @@ struct LockLine {
   std::vector<std::string> topics;
   std::vector<std::string> parsed_command;
   bool now = false;
+  const CLI::App* command = nullptr;
 };
 
 // --- run, elect
 
-client::Result<std::unique_ptr<client::Lock>> WaitForLock(Session& session, const LockLine& line) {
+// A flotilla that the command runs has to reach the cluster that gave the lock.
+GuardedCommand::Environment EnvironmentOfCommand(const Session& session, const LockLine& line) {
+  GuardedCommand::Environment environment = {{"FLOTILLA_LOCK_NAME", line.lock.name}};
+  if (session.options.profile.empty()) return environment;
+  environment["FLOTILLA_PROFILE"] = session.options.profile;
+  const CLI::App* root = line.command;
+  while (root->get_parent() != nullptr) root = root->get_parent();
+  // --profile turns these variables off, and FLOTILLA_PROFILE does not.
+  if (!root->get_option("--brokers")->get_envname().empty()) return environment;
+  for (const char* name : {"BROKERS", "CA", "CERT", "KEY", "TLS_NAME", "API_KEY", "USER", "PASSWORD"}) {
+    environment[std::string("FLOTILLA_") + name] = std::nullopt;
+  }
+  return environment;
+}
+
+client::Result<std::unique_ptr<client::Lock>> WaitForLock(Session& session, const LockLine& line, const RelayedSignals& signals) {
   client::LockOptions options = line.lock;
   options.ttl = *ParseDuration(line.ttl);
   options.wait = line.try_once ? Duration::zero() : ParseDuration(line.wait);
-  options.on_waiting = [&session, said = std::optional<bool>()](const client::Error& why) mutable {
+  options.on_waiting = [&session, &signals, said = std::optional<bool>()](const client::Error& why) mutable {
     const bool held = why.reason() == client::reasons::kLockHeld;
     if (std::exchange(said, held) != held) session.Say("waiting: " + std::string(why.message()));
-    return !session.interrupted();
+    return !session.interrupted() && !signals.HungUp();
   };
   return line.elect ? client::Lock::Elect(session.client(), options, line.value) : client::Lock::Acquire(session.client(), options);
 }
 
 // The lock is renewed until the command has ended, however long it takes to stop.
-int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lock& lock, Duration ttl) {
+int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lock& lock, Duration ttl, RelayedSignals& signals) {
   const client::Error overdue(client::ErrorCode::kFailedPrecondition, client::reasons::kLockLost, client::Retry::kNever,
                               "lock " + lock.fence().name + " was not renewed in time");
   client::Error lost;
   GuardedCommand::Permission permission{.token = lock.token(), .kill_at = {}};
+  signals.Take();  // a reload that was asked for before the command's start could kill it before it has a handler
   for (std::optional<int> status;; status = command.Wait(kLockLooksEvery)) {
     if (lost.ok()) {
       permission.kill_at = lock.valid_until();
@@ -58,7 +76,10 @@ int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lo
       lost = SystemClock().Now() + ttl / 10 < permission.kill_at ? lock.lost() : overdue;
     }
     if (status) return lost.ok() ? *status : session.Fail(lost.Prefixed("the command was stopped"));
-    permission.stop = !lost.ok() || session.interrupted();
+    const bool interrupted = session.interrupted();
+    permission.ctrl_c = InterruptedOnlyByTerminal();
+    permission.stop = !lost.ok() || (interrupted && !permission.ctrl_c);
+    permission.signals = signals.Take();
     command.Permit(permission);
   }
 }
@@ -69,18 +90,19 @@ int RunUnderLock(Session& session, const LockLine& line) {
   if (session.arguments.end() - dashes < 2 || line.parsed_command.front() != dashes[1]) {
     return session.FailUsage("write the lock's name, then --, then the command: NAME -- COMMAND...");
   }
-  GuardedCommand command({dashes + 1, session.arguments.end()}, line.lock.name);
+  GuardedCommand command({dashes + 1, session.arguments.end()}, EnvironmentOfCommand(session, line));
   if (command.error() != 0) {
     return session.Fail(client::Error(client::ErrorCode::kResourceExhausted, "CANNOT_START", client::Retry::kSafe,
                                       std::string("cannot start a process: ") + std::strerror(command.error())));
   }
-  const auto lock = WaitForLock(session, line);
-  if (session.interrupted()) return kExitInterrupted;
+  RelayedSignals signals;  // after the fork: the command inherits what was ignored
+  const auto lock = WaitForLock(session, line, signals);
+  if (session.interrupted() || signals.HungUp()) return kExitInterrupted;
   if (!lock.ok()) return session.Fail(lock.error());
   for (const std::string& topic : line.topics) {
     if (const client::Error error = (*lock)->RaiseFence(topic); !error.ok()) return session.Fail(error);
   }
-  return SuperviseCommand(session, command, **lock, *ParseDuration(line.ttl));
+  return SuperviseCommand(session, command, **lock, *ParseDuration(line.ttl), signals);
 }
 
 // --- list, describe, release
@@ -195,6 +217,7 @@ LockLine& BindLockLine(CLI::App& command, Session& session, int (*run)(Session&,
 
 LockLine& AddRunOptions(CLI::App& command, Session& session) {
   LockLine& line = BindLockLine(command, session, RunUnderLock);
+  line.command = &command;
   AddPathArgument(command, "NAME", line.lock.name, "A path such as /billing/nightly")->required();
   command.add_option("COMMAND", line.parsed_command, "After --; gets FLOTILLA_LOCK_NAME and FLOTILLA_LOCK_TOKEN")->required();
   command.add_option("--ttl", line.ttl, "How long others wait when this machine dies, 5s to 60s; default: 10s")

@@ -1,5 +1,6 @@
 #include <absl/synchronization/mutex.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -11,21 +12,9 @@
 #include "client/cli/files.h"
 #include "client/cli/program.h"
 #include "client/cli/secrets.h"
+#include "client/cli/signals.h"
 
 namespace {
-
-std::atomic<bool> interrupted{false};
-static_assert(std::atomic<bool>::is_always_lock_free);
-
-// The first one asks, the second one kills.
-void OnSignal(int /*signal*/) { interrupted.store(true); }
-
-void AskOn(int signal) {
-  struct sigaction action {};
-  action.sa_handler = OnSignal;
-  action.sa_flags = static_cast<int>(SA_RESETHAND);  // and no SA_RESTART: who waits for input is woken
-  sigaction(signal, &action, nullptr);
-}
 
 // A standard descriptor that is closed would become that of the next connection, and be written to. It is opened the wrong way
 // round, so that its use fails.
@@ -37,15 +26,18 @@ void KeepStandardDescriptors() {
   }
 }
 
+bool IsPipe(int descriptor) {
+  struct stat found {};
+  return fstat(descriptor, &found) == 0 && S_ISFIFO(found.st_mode);
+}
+
 std::string ConfigDirectory() {
   if (const char* base = std::getenv("XDG_CONFIG_HOME"); base != nullptr && *base == '/') return std::string(base) + "/flotilla";
   const char* home = std::getenv("HOME");
   return home == nullptr || *home == '\0' ? "" : std::string(home) + "/.config/flotilla";
 }
 
-std::string AskSecret(const std::string& question) {
-  return flotilla::cli::AskTerminalForSecret(question, [] { return interrupted.load(); });
-}
+std::string AskSecret(const std::string& question) { return flotilla::cli::AskTerminalForSecret(question, flotilla::cli::Interrupted); }
 
 }  // namespace
 
@@ -55,11 +47,11 @@ int main(int argc, char** argv) {
   setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
   // Debian's Abseil looks for deadlocks whenever gRPC takes a lock, in a graph that all threads share.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-  AskOn(SIGINT);
-  AskOn(SIGTERM);
+  flotilla::cli::CatchInterrupts();
   // Else a message that nobody reads would end a command in the middle of its work.
   const auto on_pipe = std::signal(SIGPIPE, SIG_IGN);
-  flotilla::cli::InputFile input(STDIN_FILENO, [] { return interrupted.load(); });
+  std::atomic<bool> input_ended{false};
+  flotilla::cli::InputFile input(STDIN_FILENO, [&input_ended] { return input_ended || flotilla::cli::Interrupted(); });
   flotilla::cli::OutputFile output(STDOUT_FILENO);
   std::istream in(&input);
   std::ostream out(&output);
@@ -69,13 +61,16 @@ int main(int argc, char** argv) {
                                                  .in_is_terminal = isatty(STDIN_FILENO) != 0,
                                                  .out_is_terminal = isatty(STDOUT_FILENO) != 0,
                                                  .err_is_terminal = isatty(STDERR_FILENO) != 0,
-                                                 .interrupted = [] { return interrupted.load(); },
+                                                 .interrupted = flotilla::cli::Interrupted,
                                                  .in_error = [&input] { return input.error(); },
                                                  .out_error = [&output] { return output.error(); },
                                                  .out_abandoned = [&output] { return output.abandoned(); },
                                                  .config_directory = ConfigDirectory(),
-                                                 .ask_secret = AskSecret};
+                                                 .ask_secret = AskSecret,
+                                                 .out_pipe = IsPipe(STDOUT_FILENO) ? STDOUT_FILENO : -1,
+                                                 .end_input = [&input_ended] { input_ended = true; }};
   const int code = flotilla::cli::RunProgram({argv + 1, argv + argc}, surroundings);
+  flotilla::cli::DieIfSigintWasCaught();
   if (code != flotilla::cli::kExitNoReader) return code;
   std::signal(SIGPIPE, on_pipe);
   std::raise(SIGPIPE);

@@ -31,6 +31,7 @@ struct ProduceOptions {
   bool jsonl = false;
   bool tombstones = false;
   bool raw = false;
+  bool repartition = false;
   std::vector<std::string> headers;
   std::optional<int32_t> partition;
   client::Acks acks = client::Acks::kQuorum;
@@ -45,6 +46,7 @@ struct LineForm {
   bool jsonl = false;
   bool tombstones = false;
   bool raw = false;
+  bool repartition = false;  // the partition of a JSON line is ignored
 };
 
 client::Error Unusable(std::string message) {
@@ -59,7 +61,11 @@ bool IsLeftOut(std::string_view line, const LineForm& form) {
 }
 
 client::Result<OwnedRecord> RecordOf(std::string_view line, const LineForm& form) {
-  if (form.jsonl) return ParseRecordJson(line);
+  if (form.jsonl) {
+    client::Result<OwnedRecord> record = ParseRecordJson(line);
+    if (record.ok() && form.repartition) record->partition.reset();
+    return record;
+  }
   OwnedRecord record;
   if (form.key_delimiter.empty()) {
     record.value = line;
@@ -76,14 +82,18 @@ client::Result<OwnedRecord> RecordOf(std::string_view line, const LineForm& form
 // Sends lines as records.
 class LineSender {
  public:
-  LineSender(client::Producer& producer, ProduceOutcome& outcome, LineForm form, std::optional<int32_t> partition,
+  LineSender(Session& session, client::Producer& producer, ProduceOutcome& outcome, LineForm form, std::optional<int32_t> partition,
              std::vector<client::HeaderView> headers)
-      : producer_(producer), outcome_(outcome), form_(std::move(form)), partition_(partition), headers_(std::move(headers)) {}
+      : session_(session),
+        producer_(producer),
+        outcome_(outcome),
+        form_(std::move(form)),
+        partition_(partition),
+        headers_(std::move(headers)) {}
 
-  // All lines of an input. An error is one of the input, or the one that ended the producer; a record that is too long fails
-  // alone.
+  // All lines of an input. An error is one of the input, or the one that ended the producer; a refused record fails alone.
   client::Error Send(TextInput& input, size_t number) {
-    while (true) {
+    while (!outcome_.producer_refused()) {
       const auto line = input.Next();
       const bool at_end = line.ok() && !*line;
       if (at_end) return {};
@@ -97,6 +107,7 @@ class LineSender {
       if (error.reason() != client::reasons::kLimitExceeded) return line.ok() ? error.Prefixed(input.Place()) : error;
       outcome_.AddFailure(error, tag);
     }
+    return {};
   }
 
  private:
@@ -106,33 +117,42 @@ class LineSender {
     std::vector<client::HeaderView> headers = headers_;
     for (const auto& [key, value] : record->headers) headers.push_back({key, value});
     const client::RecordView view{.key = record->key, .value = record->value, .headers = headers, .timestamp_ms = record->timestamp_ms};
-    return producer_.Send(view, {.partition = record->partition ? record->partition : partition_, .tag = tag.Pack()});
+    if (record->partition && partition_ && record->partition != partition_ && !std::exchange(warned_of_partition_, true)) {
+      session_.Say("warning: line " + std::to_string(tag.line) + " names partition " + std::to_string(*record->partition) +
+                   ", and -p counts only for lines that name none; add --repartition to ignore the partitions of the lines");
+    }
+    client::Error error = producer_.Send(view, {.partition = record->partition ? record->partition : partition_, .tag = tag.Pack()});
+    if (!record->partition || error.reason() != client::reasons::kPartitionNotFound) return error;
+    outcome_.AddFailure(error, tag);  // unlike a wrong -p, this is about one line
+    return {};
   }
 
+  Session& session_;
   client::Producer& producer_;
   ProduceOutcome& outcome_;
   const LineForm form_;
   const std::optional<int32_t> partition_;
   const std::vector<client::HeaderView> headers_;
+  bool warned_of_partition_ = false;
 };
 
-client::Error SendInputs(Session& session, const std::vector<std::string>& inputs, const TextOptions& text, LineSender& sender) {
+client::Error SendInputs(Session& session, const std::vector<std::string>& inputs, const TextOptions& text, LineSender& sender,
+                         const ProduceOutcome& outcome) {
+  const auto stopped = [&] { return session.interrupted() || outcome.producer_refused(); };
   for (size_t number = 0; number < inputs.size(); ++number) {
-    if (number > 0 && session.interrupted()) break;  // of the first one, what was typed before the interrupt is taken
+    if (number > 0 && stopped()) break;  // of the first one, what was typed before the interrupt is taken
     const std::string& name = inputs[number];
     std::optional<InputFile> file;
-    if (!name.empty()) file.emplace(name, [&session] { return session.interrupted(); });
+    if (!name.empty()) file.emplace(name, stopped);
     std::istream stream(file ? &*file : nullptr);
-    TextInput input(file ? TextSource{.in = stream,
-                                      .name = name,
-                                      .error = [&file] { return file->error(); },
-                                      .interrupted = [&session] { return session.interrupted(); }}
-                         : session.input(),
-                    text);
+    TextSource source = file ? TextSource{.in = stream, .name = name, .error = [&file] { return file->error(); }} : session.input();
+    source.interrupted = stopped;
+    TextInput input(std::move(source), text);
     const client::Error error = sender.Send(input, number);
     if (const std::string changes = input.Changes(); !changes.empty()) session.Say(changes);
     if (!error.ok()) return error;
     if (session.interrupted() && file) session.Say("interrupted after " + input.Place());
+    if (outcome.producer_refused()) session.Say("the broker refuses this producer; stopped reading after " + input.Place());
   }
   return {};
 }
@@ -169,15 +189,21 @@ int Produce(Session& session, const ProduceOptions& options) {
                                            .delivery_timeout = session.timeout(),
                                            .compression = options.compression};
   producer_options.fence = options.fence;
-  producer_options.on_delivery = [&outcome](const client::Delivery& delivery) { outcome.Add(delivery); };
+  producer_options.on_delivery = [&](const client::Delivery& delivery) {
+    outcome.Add(delivery);
+    if (outcome.producer_refused()) session.EndInput();
+  };
   auto producer = client::Producer::Open(session.client(), producer_options);
   if (!producer.ok()) return session.Fail(producer.error());
 
-  LineSender sender(
-      **producer, outcome,
-      {.key_delimiter = Unescape(options.key_delimiter), .jsonl = options.jsonl, .tombstones = options.tombstones, .raw = options.raw},
-      options.partition, headers);
-  const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl}, sender);
+  LineSender sender(session, **producer, outcome,
+                    {.key_delimiter = Unescape(options.key_delimiter),
+                     .jsonl = options.jsonl,
+                     .tombstones = options.tombstones,
+                     .raw = options.raw,
+                     .repartition = options.repartition},
+                    options.partition, headers);
+  const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl}, sender, outcome);
   if (session.interrupted() && !(*producer)->Flush(kQuietWait).ok()) {
     session.Say("waiting for records that are not acknowledged; interrupt again to leave them to chance");
   }
@@ -208,7 +234,8 @@ void AddProduceCommand(CLI::App& app, Session& session) {
   command.add_flag("--jsonl", options->jsonl, "Each line is an object as consume --json prints it")->excludes("--key-delimiter");
   command.add_flag("--tombstones", options->tombstones, "An empty value deletes the key");
   command.add_option("-H,--header", options->headers, "KEY=VALUE, for every record")->expected(1)->take_all();
-  command.add_option("-p,--partition", options->partition, "Where they go; default: by the key");
+  command.add_option("-p,--partition", options->partition, "Where they go, unless a JSON line names a partition; default: by the key");
+  command.add_flag("--repartition", options->repartition, "Ignore the partitions that JSON lines name")->needs("--jsonl");
   command.add_flag("--raw", options->raw, "Every byte of a line counts: no decoding, and CR and blank lines stay")->excludes("--jsonl");
   AddFenceFlag(command, options->fence);
   command.add_option("--acks", options->acks, "When a record counts as written: quorum, leader or none")

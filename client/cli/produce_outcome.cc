@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "client/cli/text_input.h"
+#include "client/cpp/coordination.h"
 
 namespace flotilla::cli {
 namespace {
@@ -11,12 +12,20 @@ namespace {
 constexpr size_t kFailuresMax = 10;
 constexpr size_t kLineRangesMax = 8;
 
+bool RefusesTheProducer(const client::Error& error) {
+  return error.code() == client::ErrorCode::kPermissionDenied || error.code() == client::ErrorCode::kUnauthenticated ||
+         error.reason() == client::reasons::kLockFenced;
+}
+
 }  // namespace
 
 void ProduceOutcome::Add(const client::Delivery& delivery) {
   const std::lock_guard lock(mutex_);
   (delivery.error.ok() ? written_ : failed_) += static_cast<uint64_t>(delivery.record_count);
   if (delivery.error.ok()) return;
+  // That failure decides the exit code, and must not be left out of the report.
+  if (RefusesTheProducer(delivery.error) && !producer_refused_.exchange(true))
+    failures_.insert(failures_.begin(), {.error = delivery.error});
   for (const uint64_t tag : delivery.tags) Remember(delivery.error, LineTag::Unpack(tag));
 }
 
@@ -30,7 +39,7 @@ void ProduceOutcome::Remember(const client::Error& error, LineTag tag) {
   const auto same = [&error](const Failure& known) { return known.error.message() == error.message(); };
   auto failure = std::find_if(failures_.begin(), failures_.end(), same);
   if (failure == failures_.end()) {
-    if (failures_.size() == kFailuresMax) {
+    if (failures_.size() >= kFailuresMax) {
       ++forgotten_;
       return;
     }

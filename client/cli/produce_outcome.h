@@ -1,6 +1,7 @@
 // What became of the records that `produce` sent, and from which lines those came that failed.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <mutex>
 #include <string>
@@ -33,6 +34,8 @@ class ProduceOutcome {
   // One that was never sent.
   void AddFailure(const client::Error& error, LineTag tag);
 
+  // The broker has refused the producer itself, so every further record would fail too: no permission, or a lock that was lost.
+  bool producer_refused() const { return producer_refused_; }
   uint64_t written() const;
   uint64_t failed() const;
   // All failures as one, with the code and the reason of the first. OK: there are none.
@@ -53,6 +56,7 @@ class ProduceOutcome {
   std::string Text(const Failure& failure) const;
 
   const std::vector<std::string> inputs_;
+  std::atomic<bool> producer_refused_{false};
   mutable std::mutex mutex_;
   uint64_t written_ = 0;
   uint64_t failed_ = 0;

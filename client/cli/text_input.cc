@@ -9,7 +9,7 @@
 namespace flotilla::cli {
 namespace {
 
-// No record is longer, however it is written down: 8 MB, and six characters for a byte in JSON.
+// Twice the largest record, which leaves space for base64 and escapes in JSON.
 constexpr size_t kLineBytesMax = size_t{64} << 20;
 constexpr size_t kMarkBytesMax = 4;
 

@@ -31,7 +31,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   set_tests_properties(cluster_access_manual_test cluster_access_revoke_test PROPERTIES RESOURCE_LOCK light_cluster
                                                                                         COST ${FLOTILLA_LIGHT_SCENE_COST})
   foreach(test produce producers consume topics bad_input failures disk life nodes moves recovery metadata_recovery upheaval groups growth
-               consumers keys retention tls certificates)
+               consumers keys pipes retention tls certificates)
     file(STRINGS ${test}_test.py long_scenes REGEX "@long_scene")
     if(long_scenes AND NOT FLOTILLA_SANITIZE)
       flotilla_cluster_test(cluster_${test}_test ${test}_test.py cluster FLOTILLA_SCENES=short)
@@ -51,6 +51,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_cluster_test(cluster_paths_test paths_test.py cluster)
   flotilla_cluster_test(cluster_path_faults_test path_faults_test.py scenes)
   flotilla_cluster_test(cluster_crowd_test crowd_test.py scenes)
+  set_tests_properties(cluster_pipes_test PROPERTIES RESOURCE_LOCK light_cluster COST ${FLOTILLA_LIGHT_SCENE_COST})
   # These put little load on the machine. They run beside the others, once the background tests have begun.
   foreach(test access access_calls bad_input certificates command_line consume keeping keys leaderless paths peer_authority produce profiles released retention topics)
     set_tests_properties(cluster_${test}_test PROPERTIES RESOURCE_LOCK light_cluster COST ${FLOTILLA_LIGHT_SCENE_COST})

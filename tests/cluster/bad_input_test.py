@@ -621,7 +621,7 @@ class CommandLineTest(ClusterTest):
                 process.stdin.write(b"more\n")
                 process.stdin.flush()
                 process.send_signal(number)
-                self.assertEqual(process.wait(PATIENCE_S), 130)
+                self.assertEqual(process.wait(PATIENCE_S), -signal.SIGINT if number == signal.SIGINT else 130)
                 self.assertEqual(self.client.values(self.topic)[end:], [b"typed", b"more"])
 
     def test_a_directory_is_no_input(self):

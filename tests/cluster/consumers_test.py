@@ -53,8 +53,8 @@ class ConsumersTest(ClusterTest):
         keys = [f"{i}:{i}" for i in range(3000)]
         self.write(keys[:1000], "-K", ":")
         members = [self.consume() for _ in range(3)]
-        wait_until("each has its share", lambda: self.shares() == [2, 2, 2])
         wait_until("all is printed", lambda: len(self.times_printed()) == 1000)
+        wait_until("each has its share", lambda: self.shares() == [2, 2, 2])
         self.write(keys[1000:2000], "-K", ":", "--compression", "zstd")
         wait_until("what was compressed is printed, too", lambda: len(self.times_printed()) == 2000)
         members[0].kill()
