@@ -6,11 +6,13 @@ flotilla_library(
   flotilla_client
   SOURCES client.cc
           cluster_view.cc
+          compacted_topic.cc
           compression.cc
           connection.cc
           consumer.cc
           consumer_core.cc
           coordination.cc
+          discovery.cc
           error.cc
           group_consumer.cc
           group_consumer_core.cc
@@ -28,6 +30,7 @@ flotilla_library(
           record_set_writer.cc
           record_size.cc
           tls.cc
+          topics.cc
   HEADERS services
   PUBLIC flotilla_base flotilla_tls
   PRIVATE flotilla_proto flotilla_partitioner ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

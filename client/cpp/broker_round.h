@@ -6,19 +6,15 @@
 #include <vector>
 
 #include "client/cpp/client.h"
+#include "client/cpp/discovery.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::client {
 
 // Tells the client of all nodes, and returns the address of one that has just answered. UNREACHABLE and the like.
 inline Result<std::string> MeetBrokers(Client& client) {
-  v1::GetMetadataRequest request;
-  request.set_nodes_only(true);
-  v1::GetMetadataResponse nodes;
-  if (Error error = client.Call("/flotilla.v1.ClusterService/GetMetadata", request, &nodes); !error.ok()) return error;
-  std::string answered = client.view().Addresses().front();
-  client.view().Learn(nodes);
-  return answered;
+  if (Error error = client.discovery().Fetch(std::nullopt, std::nullopt); !error.ok()) return error;
+  return client.view().Addresses().front();
 }
 
 inline std::string BrokerAfter(Client& client, const std::string& failed) {

@@ -6,9 +6,9 @@
 #include <array>
 #include <random>
 
+#include "client/cpp/discovery.h"
 #include "client/cpp/identity.h"
 #include "client/cpp/utf8.h"
-#include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/security.pb.h"
 
 namespace flotilla::client {
@@ -138,6 +138,7 @@ Client::Client(ClientOptions options)
       brokers_(BrokersOf(options_, tls_keys_.error())),
       view_(clock_, brokers_.ok() ? *brokers_ : std::vector<std::string>()),
       identity_(brokers_.ok() ? IdentityOf(*this) : nullptr),
+      discovery_(std::make_shared<Discovery>(*this)),
       worker_([this] { RunTasks(); }) {}
 
 Client::~Client() {
@@ -158,7 +159,9 @@ std::shared_ptr<Connection> Client::ConnectionTo(const std::string& address) {
   const std::lock_guard lock(mutex_);
   std::shared_ptr<Connection>& connection = connections_[address];
   if (connection) return connection;
-  connection = std::make_shared<Connection>(address, options_.connection, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
+  ConnectionOptions options = options_.connection;
+  if (std::string name = discovery_->AuthorityOf(address); !name.empty()) options.authority = std::move(name);
+  connection = std::make_shared<Connection>(address, options, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
   if (stopping_) connection->CancelCalls();
   return connection;
 }
@@ -175,7 +178,13 @@ void Client::Post(std::function<void()> task) {
 void Client::RunTasks() {
   std::unique_lock lock(mutex_);
   while (true) {
-    wakeup_.wait(lock, [this] { return stopping_ || !tasks_.empty(); });
+    const auto has_work = [this] { return stopping_ || !tasks_.empty(); };
+    const MonotonicTime refresh_at = discovery_->refresh_at();
+    if (refresh_at == MonotonicTime::max()) {
+      wakeup_.wait(lock, has_work);
+    } else if (!wakeup_.wait_until(lock, refresh_at, has_work)) {
+      tasks_.emplace_back([this] { discovery_->Refresh(); });
+    }
     if (stopping_) return;
     const std::function<void()> task = std::move(tasks_.front());
     tasks_.pop_front();
@@ -246,12 +255,8 @@ Result<int32_t> Client::PartitionCount(const std::string& topic, std::optional<D
 }
 
 Error Client::RefreshTopic(const std::string& topic, std::optional<Duration> timeout) {
-  v1::GetMetadataRequest request;
-  request.add_topics()->set_name(topic);
-  v1::GetMetadataResponse response;
-  Error error = Call("/flotilla.v1.ClusterService/GetMetadata", request, &response, {.timeout = timeout});
+  Error error = discovery_->Fetch(topic, timeout);
   if (error.reason() == reasons::kTopicNotFound) view_.Forget(topic);
-  if (error.ok()) view_.Learn(response);
   return error;
 }
 

@@ -5,6 +5,13 @@
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::client {
+namespace {
+
+bool IsListed(const std::vector<std::string>& list, const std::string& address) {
+  return std::find(list.begin(), list.end(), address) != list.end();
+}
+
+}  // namespace
 
 void ClusterView::Learn(const v1::GetMetadataResponse& answer) {
   const MutexLock lock(mutex_);
@@ -54,6 +61,20 @@ void ClusterView::Reached(const std::string& address) {
   avoided_until_.erase(address);
 }
 
+std::vector<std::string> ClusterView::Advertised() const {
+  const MutexLock lock(mutex_);
+  std::vector<std::string> addresses;
+  for (const auto& [id, address] : nodes_) {
+    if (!IsListed(bootstrap_, address)) addresses.push_back(address);
+  }
+  return addresses;
+}
+
+void ClusterView::SetVerified(std::vector<std::string> addresses) {
+  const MutexLock lock(mutex_);
+  verified_ = std::move(addresses);
+}
+
 std::optional<int32_t> ClusterView::PartitionCount(std::string_view topic) const {
   const MutexLock lock(mutex_);
   const auto it = topics_.find(topic);
@@ -71,7 +92,8 @@ std::string ClusterView::AddressFor(std::string_view topic, int32_t partition) c
   if (const auto it = topics_.find(topic); it != topics_.end()) {
     if (const auto leader = it->second.leaders.find(partition); leader != it->second.leaders.end()) {
       const auto node = nodes_.find(leader->second.node_id);
-      if (node != nodes_.end() && !Avoided(node->second)) return node->second;
+      const bool trusted = node != nodes_.end() && (IsListed(bootstrap_, node->second) || IsListed(verified_, node->second));
+      if (trusted && !Avoided(node->second)) return node->second;
     }
   }
   const std::vector<std::string> addresses = AddressesLocked();
@@ -91,9 +113,7 @@ bool ClusterView::Avoided(const std::string& address) const {
 std::vector<std::string> ClusterView::AddressesLocked() const {
   // Bootstrap addresses first: they are what the caller is known to reach.
   std::vector<std::string> addresses = bootstrap_;
-  for (const auto& [id, address] : nodes_) {
-    if (std::find(addresses.begin(), addresses.end(), address) == addresses.end()) addresses.push_back(address);
-  }
+  addresses.insert(addresses.end(), verified_.begin(), verified_.end());
   if (addresses.empty()) return addresses;
   std::rotate(addresses.begin(), addresses.begin() + static_cast<std::ptrdiff_t>(first_ % addresses.size()), addresses.end());
   std::stable_partition(addresses.begin(), addresses.end(),

@@ -260,7 +260,11 @@ class GrpcStream final : public Stream,
 
 grpc::ChannelArguments ArgumentsFor(const ConnectionOptions& options, const TlsKeys* tls) {
   grpc::ChannelArguments arguments;
-  if (tls != nullptr && !tls->server_name.empty()) arguments.SetSslTargetNameOverride(tls->server_name);
+  if (tls != nullptr && !tls->server_name.empty()) {
+    arguments.SetSslTargetNameOverride(tls->server_name);
+  } else if (!options.authority.empty()) {
+    arguments.SetString(tls != nullptr ? GRPC_SSL_TARGET_NAME_OVERRIDE_ARG : GRPC_ARG_DEFAULT_AUTHORITY, options.authority);
+  }
   arguments.SetMaxReceiveMessageSize(ReceiveBytesMax(options));
   arguments.SetMaxSendMessageSize(-1);
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kReconnectMsMin);

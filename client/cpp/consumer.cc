@@ -28,13 +28,38 @@ Result<std::unique_ptr<Consumer>> Consumer::Open(Client& client, const ConsumerO
   }
   auto core = std::make_shared<ConsumerCore>(client, options);
   for (const auto& [number, start] : starts) core->Add({.topic = options.topic, .partition = number}, {.start = start});
-  return std::unique_ptr<Consumer>(new Consumer(std::move(core)));
+  return std::unique_ptr<Consumer>(new Consumer(std::move(core), options.topic));
 }
 
-Consumer::Consumer(std::shared_ptr<ConsumerCore> core) : core_(std::move(core)) {}
+Consumer::Consumer(std::shared_ptr<ConsumerCore> core, std::string topic) : core_(std::move(core)), topic_(std::move(topic)) {}
 Consumer::~Consumer() { core_->Stop(); }
 
 Result<ConsumerEvent> Consumer::Next(Duration wait) { return core_->Next(wait); }
 std::vector<std::pair<int32_t, int64_t>> Consumer::Positions() const { return core_->Positions(); }
+
+Error Consumer::Seek(int32_t partition, int64_t offset) {
+  if (offset < 0) {
+    return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever,
+                 "offset " + std::to_string(offset) + " is negative; offsets begin at 0");
+  }
+  core_->Seek({.topic = topic_, .partition = partition}, offset);
+  return CheckPartition(partition);
+}
+
+Error Consumer::Pause(int32_t partition) {
+  core_->Pause({.topic = topic_, .partition = partition}, true);
+  return CheckPartition(partition);
+}
+
+Error Consumer::Resume(int32_t partition) {
+  core_->Pause({.topic = topic_, .partition = partition}, false);
+  return CheckPartition(partition);
+}
+
+Error Consumer::CheckPartition(int32_t partition) const {
+  if (core_->Has({.topic = topic_, .partition = partition})) return {};
+  return Error(ErrorCode::kNotFound, reasons::kPartitionNotFound, Retry::kNever,
+               "this consumer does not read " + topic_ + "/" + std::to_string(partition));
+}
 
 }  // namespace flotilla::client

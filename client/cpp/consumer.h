@@ -12,7 +12,7 @@
 // A program that keeps its own places writes down Positions(), and opens the next consumer with `resume`. The cluster keeps them for
 // groups: group_consumer.h.
 //
-// Next: one thread. Everything else: any.
+// Next, Seek, Pause and Resume: one thread. Everything else: any.
 #pragma once
 
 #include <cstdint>
@@ -92,9 +92,17 @@ class Consumer {
   // Where each partition goes on after what Next has returned. -1: not known yet, nothing was heard of it.
   std::vector<std::pair<int32_t, int64_t>> Positions() const;
 
+  // The next record of the partition is the one at `offset`. PARTITION_NOT_FOUND: this consumer does not read the partition.
+  Error Seek(int32_t partition, int64_t offset);
+  // Next returns nothing of the partition until Resume, and skips nothing. PARTITION_NOT_FOUND.
+  Error Pause(int32_t partition);
+  Error Resume(int32_t partition);
+
  private:
-  explicit Consumer(std::shared_ptr<ConsumerCore> core);
+  Consumer(std::shared_ptr<ConsumerCore> core, std::string topic);
+  Error CheckPartition(int32_t partition) const;
   const std::shared_ptr<ConsumerCore> core_;
+  const std::string topic_;
 };
 
 }  // namespace flotilla::client

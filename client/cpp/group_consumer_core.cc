@@ -82,7 +82,7 @@ Result<FetchedMessage> GroupConsumerCore::NextUntil(std::unique_lock<std::mutex>
       case ConsumerEvent::Kind::kNothing: break;
     }
     const MonotonicTime now = client_.clock().Now();
-    if (failing_since_ && options_.give_up_after > Duration::zero() && now - *failing_since_ > options_.give_up_after) {
+    if (HasTimedOut(now)) {
       return last_error_.Prefixed("group " + options_.group + ": gave up after " + std::to_string(Millis(now - *failing_since_) / 1000) +
                                   " s");
     }
@@ -92,6 +92,13 @@ Result<FetchedMessage> GroupConsumerCore::NextUntil(std::unique_lock<std::mutex>
     reader_->Wait(until);
     lock.lock();
   }
+}
+
+bool GroupConsumerCore::HasTimedOut(MonotonicTime now) const {
+  if (!failing_since_ || options_.give_up_after <= Duration::zero()) return false;
+  // On a slow link the coordinator's responses queue up behind records, while the requests still keep the session alive.
+  const bool only_silent = last_error_.reason() == reasons::kConnectionLost;
+  return now - (only_silent ? std::max(*failing_since_, records_at_) : *failing_since_) > options_.give_up_after;
 }
 
 void GroupConsumerCore::ScheduleCommit() {
@@ -118,6 +125,7 @@ std::optional<FetchedMessage> GroupConsumerCore::TakeRecords(ConsumerEvent event
   const TopicPartition partition{.topic = event.topic, .partition = event.partition};
   const GroupPlaces::Place* place = places_.Find(partition);
   if (place == nullptr || place->revoked) return std::nullopt;
+  records_at_ = client_.clock().Now();
   const bool was_careful = place->careful > 0;
   places_.OnReturned(partition, event.next_offset);
   if (was_careful && place->careful == 0) reader_->LimitRecords(partition, options_.records_max);

@@ -67,6 +67,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   Error NotHere(const TopicPartition& partition) const;
   // Null also when the partition was lost and the program does not know yet: its offsets belong to the old assignment.
   GroupPlaces::Place* FindOwned(const TopicPartition& partition);
+  bool HasTimedOut(MonotonicTime now) const;
   void ScheduleCommit();
   bool AtEnd() const;
   Error Refusal(MonotonicTime now) const;
@@ -123,6 +124,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
 
   bool in_next_ = false;
   MonotonicTime returned_at_;
+  MonotonicTime records_at_;  // when records last came
   bool interrupted_ = false;
   std::optional<MonotonicTime> stop_until_;
 };

@@ -1,23 +1,34 @@
-// The driver for C++. ../README.md has its commands; this one knows produce, consume and bench.
+// The driver for C++. ../README.md has its commands; this one lacks send, create, pour, relay, lock and elect.
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <deque>
 #include <functional>
 #include <iostream>
+#include <iterator>
 #include <memory>
+#include <sstream>
+#include <stdexcept>
 #include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "client/cpp/compacted_topic.h"
+#include "client/cpp/consumer.h"
 #include "client/cpp/group_consumer.h"
 #include "client/cpp/producer.h"
+#include "client/cpp/topics.h"
 
 namespace flotilla::client {
 namespace {
 
+using std::chrono::milliseconds;
 using std::chrono::seconds;
 using std::chrono::steady_clock;
+using Words = std::vector<std::string>;
+
+constexpr milliseconds kPollTimeout(500);
 
 void Check(const Error& error) {
   if (error.ok()) return;
@@ -101,20 +112,227 @@ void Bench(Client& client, const std::string& topic, seconds length, int tasks) 
   Check(producer->Close());
 }
 
-int Run(const std::vector<std::string>& words) {
+// --- Producers
+
+// The words of the next line of the input. Empty at its end.
+Words ReadWords() {
+  std::string line;
+  std::getline(std::cin, line);
+  std::istringstream words(line);
+  return {std::istream_iterator<std::string>(words), {}};
+}
+
+void Write(Client& client, const std::string& topic, const std::string& codec) {
+  const auto producer = Must(Producer::Open(client, {.topic = topic, .compression = codec == "any" ? Codec::kZstd : Codec::kNone}));
+  std::deque<std::string> results;
+  for (Words words = ReadWords(); !words.empty(); words = ReadWords()) {
+    RecordView record{.value = words.at(1)};
+    if (words[0] != "-") record.key = words[0];
+    const auto report = [&result = results.emplace_back()](const Error& error, int32_t partition, int64_t offset) {
+      result = error.ok() ? std::to_string(partition) + " " + std::to_string(offset) : std::string(error.reason());
+    };
+    SendOptions options{.callback = report};
+    if (words.size() > 2) options.partition = std::stoi(words[2]);
+    if (const Error error = producer->Send(record, options); !error.ok()) report(error, 0, 0);
+  }
+  Check(producer->Close());
+  for (const std::string& result : results) Say(result);
+}
+
+// The outcome is printed when the client is destroyed too, so that the test's time includes that.
+void Flood(const ClientOptions& options, const std::string& topic, int count, milliseconds timeout) {
+  Error failed;
+  {
+    Client client(options);
+    const auto note = [&failed](const Delivery& delivery) { failed = failed.ok() ? delivery.error : failed; };
+    const auto producer = Must(Producer::Open(client, {.topic = topic, .delivery_timeout = timeout, .on_delivery = note}));
+    const std::string value(100, 'x');
+    Must(producer->SendAndWait({.value = value}));
+    Say("ready");
+    ReadWords();
+    for (int i = 0; i < count; ++i) Check(producer->Send({.value = value}));
+    Check(producer->Close());
+  }
+  Say(failed.ok() ? "written" : std::string(failed.reason()));
+}
+
+// --- Loops
+
+void ConsumeAndRetry(Client& client, const std::string& topic, std::string fail, const std::string& last) {
+  while (true) {
+    try {
+      const auto consumer = Must(GroupConsumer::Open(client, {.group = topic, .topics = {topic}}));
+      Check(consumer->Run([&](const FetchedMessage& records) {
+        for (RecordCursor cursor(records); cursor.Next();) {
+          const std::string value(cursor.value().value_or(""));
+          Say(value);
+          if (value == fail) throw std::runtime_error("cannot handle " + value);
+          if (value == last) return consumer->Stop();
+        }
+      }));
+      return;
+    } catch (const std::runtime_error&) {
+      fail.clear();
+    }
+  }
+}
+
+// A client outlives its consumers and producers, so the other thread stops the loop, and the loop's thread closes.
+void Serve(Client& client, const std::string& topic) {
+  const auto producer = OpenProducer(client, topic + ".out");
+  const auto consumer = Must(GroupConsumer::Open(client, {.group = topic, .topics = {topic}, .records_max = 1}));
+  const std::jthread stopper([&] {
+    ReadWords();
+    consumer->Stop();
+  });
+  Check(consumer->Run([&](const FetchedMessage& records) {
+    for (RecordCursor cursor(records); cursor.Next();) {
+      std::this_thread::sleep_for(milliseconds(200));
+      Must(producer->SendAndWait({.value = cursor.value()}));
+      Say(std::string(cursor.value().value_or("")));
+    }
+  }));
+  Check(consumer->Close());
+  Check(producer->Close());
+}
+
+void Batches(Client& client, const std::string& topic, const std::string& last) {
+  const auto consumer = Must(
+      GroupConsumer::Open(client, {.group = topic, .topics = {topic}, .session = seconds(5), .records_max = 10, .auto_commit = false}));
+  Check(consumer->Run([&](const FetchedMessage& records) {
+    std::string line;
+    bool has_last = false;
+    for (RecordCursor cursor(records); cursor.Next();) {
+      line += (line.empty() ? "" : " ") + std::string(cursor.value().value_or(""));
+      has_last |= cursor.value() == last;
+    }
+    Say(line);
+    has_last ? consumer->Stop() : Check(consumer->Commit());
+  }));
+}
+
+void SayRecords(const FetchedMessage& records) {
+  for (RecordCursor cursor(records); cursor.Next();) {
+    Say(std::to_string(records.partition) + " " + std::to_string(cursor.offset()) + " " + std::string(cursor.value().value_or("")));
+  }
+}
+
+StartAt StartOf(const std::string& word) {
+  if (word.starts_with("offset:")) return StartAt::Offset(std::stoll(word.substr(word.find(':') + 1)));
+  if (word.starts_with("time:")) return StartAt::Time(std::stoll(word.substr(word.find(':') + 1)));
+  return word == "latest" ? StartAt::Latest() : StartAt::Earliest();
+}
+
+void Read(Client& client, const std::string& topic, const std::string& start, const std::string& partition) {
+  ConsumerOptions options{.topic = topic, .start = StartOf(start), .until_end = true};
+  if (!partition.empty()) options.partitions = {std::stoi(partition)};
+  const auto consumer = Must(Consumer::Open(client, options));
+  for (ConsumerEvent event; event.kind != ConsumerEvent::Kind::kEnded; event = Must(consumer->Next(seconds(1)))) {
+    Check(event.error);
+    SayRecords(event.message);
+  }
+}
+
+// --- Dialogs
+
+void Obey(const std::function<Error(const Words&)>& run) {
+  for (Words words = ReadWords(); !words.empty(); words = ReadWords()) {
+    const Error error = run(words);
+    Say(error.ok() ? "ok" : std::string(error.reason()));
+  }
+}
+
+std::function<void(const std::vector<GroupPlace>&)> SayPartitions(const std::string& event) {
+  return [event](const std::vector<GroupPlace>& partitions) {
+    std::string line = event;
+    for (const GroupPlace& one : partitions) line += " " + std::to_string(one.partition);
+    Say(line);
+  };
+}
+
+void Member(Client& client, const std::string& topic, const std::string& mode, const std::string& instance) {
+  GroupConsumerOptions options{.group = topic, .topics = {topic}, .instance = instance, .session = seconds(5), .records_max = 10};
+  if (mode == "manual") {
+    options.auto_commit = false;
+    options.on_assigned = SayPartitions("assigned");
+    options.on_revoked = SayPartitions("revoked");
+    options.on_lost = SayPartitions("lost");
+  }
+  const auto consumer = Must(GroupConsumer::Open(client, options));
+  Obey([&](const Words& words) {
+    if (words[0] == "commit") return consumer->Commit();
+    if (words[0] == "seek") return consumer->Seek(topic, std::stoi(words.at(1)), std::stoll(words.at(2)));
+    if (words[0] == "pause") return consumer->Pause(topic, std::stoi(words.at(1)));
+    if (words[0] == "resume") return consumer->Resume(topic, std::stoi(words.at(1)));
+    const Result<FetchedMessage> records = consumer->Next(kPollTimeout);
+    if (records.ok()) SayRecords(*records);
+    return records.error();
+  });
+  Check(consumer->Close());
+}
+
+void Reader(Client& client, const std::string& topic, const std::string& start) {
+  const auto consumer = Must(Consumer::Open(client, {.topic = topic, .start = StartOf(start)}));
+  Obey([&](const Words& words) {
+    if (words[0] == "seek") return consumer->Seek(std::stoi(words.at(1)), std::stoll(words.at(2)));
+    if (words[0] == "pause") return consumer->Pause(std::stoi(words.at(1)));
+    if (words[0] == "resume") return consumer->Resume(std::stoi(words.at(1)));
+    Result<ConsumerEvent> event = consumer->Next(kPollTimeout);
+    while (event.ok() && event->kind == ConsumerEvent::Kind::kCaughtUp) event = consumer->Next(kPollTimeout);
+    if (!event.ok()) return event.error();
+    SayRecords(event->message);
+    return event->error;
+  });
+}
+
+KeyCondition ConditionAt(const Words& words, size_t at) {
+  if (at >= words.size()) return {};
+  return words[at] == "absent" ? KeyCondition::Absent() : KeyCondition::Offset(std::stoll(words[at]));
+}
+
+bool SayKeyAndValue(const KeyedRecord& record) {
+  Say(record.key + " " + record.value);
+  return true;
+}
+
+void Keys(Client& client, const std::string& topic) {
+  Say(Must(CreateTopic(client, {.name = topic, .partitions = 3, .compacted = true})) ? "created" : "exists");
+  CompactedTopic keys(client, topic);
+  Obey([&](const Words& words) {
+    const std::string& key = words.at(1);
+    if (words[0] == "scan") return keys.Scan(key, SayKeyAndValue);
+    if (words[0] == "get") {
+      const Result<std::optional<KeyedRecord>> found = keys.Get(key);
+      if (found.ok() && *found) Say(std::to_string((*found)->offset) + " " + (*found)->value);
+      return found.error();
+    }
+    const auto written = words[0] == "put" ? keys.Put(key, words.at(2), ConditionAt(words, 3)) : keys.Delete(key, ConditionAt(words, 2));
+    if (written.ok()) Say(std::to_string(written->offset));
+    return written.error();
+  });
+}
+
+int Run(Words words) {
   if (words.size() < 3) return 2;
+  words.resize(5);
+  const std::string& command = words[0];
+  const std::string& topic = words[2];
   ClientOptions options;
   options.brokers = {words[1]};
   Client client(options);
-  if (words[0] == "produce") {
-    Produce(client, words[2]);
-  } else if (words[0] == "consume") {
-    Consume(client, words[2], words.size() > 3 ? words[3] : "");
-  } else if (words[0] == "bench" && words.size() == 5) {
-    Bench(client, words[2], seconds(std::stoi(words[3])), std::stoi(words[4]));
-  } else {
-    return 2;
-  }
+  if (command == "produce") Produce(client, topic);
+  else if (command == "consume") Consume(client, topic, words[3]);
+  else if (command == "bench") Bench(client, topic, seconds(std::stoi(words[3])), std::stoi(words[4]));
+  else if (command == "write") Write(client, topic, words[3]);
+  else if (command == "flood") Flood(options, topic, std::stoi(words[3]), milliseconds(std::stoi(words[4])));
+  else if (command == "retry") ConsumeAndRetry(client, topic, words[3], words[4]);
+  else if (command == "serve") Serve(client, topic);
+  else if (command == "batches") Batches(client, topic, words[3]);
+  else if (command == "read") Read(client, topic, words[3], words[4]);
+  else if (command == "member") Member(client, topic, words[3], words[4]);
+  else if (command == "reader") Reader(client, topic, words[3]);
+  else if (command == "keys") Keys(client, topic);
+  else return 2;
   return 0;
 }
 

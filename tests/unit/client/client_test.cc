@@ -223,6 +223,39 @@ TEST_F(ClientTest, TheProducerGoesOnThroughAnotherNodeWhenTheLeaderDies) {
   EXPECT_EQ(log->Values("logs", 0), Numbers(11));
 }
 
+TEST_F(ClientTest, NoRecordGoesToAnotherClusterAtTheLeadersAdvertisedAddress) {
+  const auto foreign_log = std::make_shared<FakeLog>();
+  foreign_log->CreateTopic("logs", 1);
+  FakeBroker foreign(foreign_log, {.node_id = 2, .cluster_id = "another"});
+  broker.SetCluster({{1, broker.address()}, {2, foreign.address()}}, 2);
+  const auto producer = OpenProducer({});
+  ASSERT_TRUE(producer->SendAndWait({.value = "0"}).ok());
+  EXPECT_EQ(log->Values("logs", 0), Numbers(1));
+  EXPECT_EQ(foreign.produce_streams(), 0);
+}
+
+TEST_F(ClientTest, AClientEndsWithoutWaitingForItsBackgroundCalls) {
+  broker.Hold(FakeBroker::Held::kAll);
+  Error ended;
+  {
+    Client other({.brokers = {broker.address()}});
+    other.Post([&] {
+      v1::GetServerInfoResponse info;
+      ended = other.Call("/flotilla.v1.ClusterService/GetServerInfo", v1::GetServerInfoRequest(), &info);
+    });
+    while (broker.server_info_calls() == 0) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+  EXPECT_EQ(ended.code(), ErrorCode::kCancelled) << ended;
+}
+
+TEST_F(ClientTest, ARecordForAPartitionThatWasJustAddedIsTaken) {
+  const auto producer = OpenProducer({});
+  log->SetPartitions("logs", 2);
+  const auto place = producer->SendAndWait({.value = "a"}, {.partition = 1});
+  EXPECT_TRUE(place.ok()) << place.error();
+  EXPECT_EQ(producer->Send({.value = "b"}, {.partition = 2}).reason(), reasons::kPartitionNotFound);
+}
+
 TEST_F(ClientTest, ANodeThatIsFrozenIsLeftForAnother) {
   FakeBroker second(log, {.node_id = 2});
   const std::map<int32_t, std::string> nodes = {{1, broker.address()}, {2, second.address()}};

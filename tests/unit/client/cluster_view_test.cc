@@ -32,7 +32,18 @@ TEST(ClusterViewTest, TheOnlyNodeIsCalledWhereItWasReachedUntilAnotherJoins) {
   EXPECT_THAT(view.Addresses(), ::testing::ElementsAre("tunnel:19650"));
 
   view.Learn(ClusterOf(2));
+  view.SetVerified(view.Advertised());
   EXPECT_EQ(view.AddressFor("orders", 0), "node1:9650");
+}
+
+TEST(ClusterViewTest, AnAdvertisedAddressIsUsedOnlyOnceItIsVerified) {
+  const SystemClock clock;
+  ClusterView view(clock, {"proxy:9650"});
+  view.Learn(ClusterOf(2));
+  EXPECT_EQ(view.AddressFor("orders", 0), "proxy:9650");
+  view.SetVerified({"node2:9650"});
+  EXPECT_EQ(view.AddressFor("orders", 0), "proxy:9650");
+  EXPECT_THAT(view.Addresses(), ::testing::ElementsAre("proxy:9650", "node2:9650"));
 }
 
 }  // namespace

@@ -20,7 +20,6 @@ namespace flotilla::testing {
 namespace {
 
 constexpr char kNamespace[] = "default";
-constexpr char kClusterId[] = "11111111-2222-3333-4444-555555555555";
 
 grpc::Status Refuse(grpc::ServerContext* context, const v1::Error& error) {
   context->AddTrailingMetadata("flotilla-error-bin", error.SerializeAsString());
@@ -346,7 +345,7 @@ struct FakeBroker::Impl final : v1::ProduceService::Service,
     ++server_info_calls;
     PassGate(Held::kAll);
     response->set_node_id(options.node_id);
-    response->set_cluster_id(kClusterId);
+    response->set_cluster_id(options.cluster_id);
     response->set_software_version("0.1.0");
     return {};
   }
@@ -367,6 +366,7 @@ struct FakeBroker::Impl final : v1::ProduceService::Service,
     PassGate(Held::kAll);
     grpc::Status status;
     if (!Ready(context, &status)) return status;
+    response->set_cluster_id(options.cluster_id);
     const std::lock_guard lock(mutex);
     for (const auto& [id, node_address] : nodes) {
       v1::Node& node = *response->add_nodes();

@@ -72,6 +72,7 @@ class FakeBroker {
   struct Options {
     int32_t node_id = 1;
     bool initialized = true;
+    const char* cluster_id = "11111111-2222-3333-4444-555555555555";
   };
   FakeBroker(std::shared_ptr<FakeLog> log, Options options);
   explicit FakeBroker(std::shared_ptr<FakeLog> log);

@@ -1,0 +1,129 @@
+#include "client/cpp/compacted_topic.h"
+
+#include <algorithm>
+#include <thread>
+
+#include "flotilla/v1/consume.pb.h"
+#include "flotilla/v1/produce.pb.h"
+
+namespace flotilla::client {
+namespace {
+
+constexpr Duration kResultRetryPause = std::chrono::milliseconds(100);
+constexpr int32_t kScanPageRecords = 1000;
+
+KeyedRecord KeyedRecordOf(const v1::StoredRecord& stored) {
+  const v1::Record& record = stored.record();
+  KeyedRecord keyed{.key = record.key(),
+                    .value = record.value(),
+                    .timestamp_ms = record.has_timestamp_ms() ? record.timestamp_ms() : stored.append_timestamp_ms(),
+                    .partition = stored.partition(),
+                    .offset = stored.offset()};
+  for (const v1::Header& header : record.headers()) keyed.headers.emplace_back(header.key(), header.value());
+  return keyed;
+}
+
+// For an idempotent call with one result, which has an error of its own: Client::Call retries only the errors of the call.
+template <typename Response>
+Error CallForResult(Client& client, const std::string& method, const google::protobuf::MessageLite& request, Response* response) {
+  const MonotonicTime deadline = client.clock().Now() + client.options().call_timeout;
+  Error unclear;
+  while (true) {
+    Error error = client.Call(method, request, response, {.timeout = deadline - client.clock().Now()});
+    if (error.ok() && response->results_size() != 1) {
+      return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent, "the response to " + method + " has no result");
+    }
+    const bool of_result = error.ok() && response->results(0).has_error();
+    if (of_result) error = Error::From(response->results(0).error());
+    if (error.ok() || error.retry() == Retry::kNever) return error;
+    if (error.retry() == Retry::kIfIdempotent) unclear = error;
+    const Duration pause = std::max(kResultRetryPause, error.retry_after());
+    // A later attempt that surely failed does not undo an earlier one that may have been applied.
+    if (!of_result || client.clock().Now() + pause >= deadline) return unclear.ok() ? error : unclear;
+    std::this_thread::sleep_for(pause);
+  }
+}
+
+}  // namespace
+
+Result<std::optional<KeyedRecord>> CompactedTopic::Get(std::string_view key) {
+  if (const Result<int32_t> known = client_.PartitionCount(topic_); !known.ok()) return known.error();  // discovers the nodes
+  v1::LookupRequest request;
+  request.mutable_topic()->set_name(topic_);
+  request.add_keys(std::string(key));
+  v1::LookupResponse response;
+  if (Error error = CallForResult(client_, "/flotilla.v1.ConsumeService/Lookup", request, &response); !error.ok()) return error;
+  if (!response.results(0).has_record()) return std::optional<KeyedRecord>();
+  return std::optional(KeyedRecordOf(response.results(0).record()));
+}
+
+Error CompactedTopic::Scan(std::string_view prefix, const std::function<bool(const KeyedRecord&)>& visit) {
+  if (const Result<int32_t> known = client_.PartitionCount(topic_); !known.ok()) return known.error();
+  v1::ScanRequest request;
+  request.mutable_topic()->set_name(topic_);
+  request.set_key_prefix(std::string(prefix));
+  request.set_page_size(kScanPageRecords);
+  do {
+    v1::ScanResponse page;
+    if (Error error = client_.Call("/flotilla.v1.ConsumeService/Scan", request, &page); !error.ok()) return error;
+    for (const v1::StoredRecord& record : page.records()) {
+      if (!visit(KeyedRecordOf(record))) return {};
+    }
+    request.set_page_token(page.next_page_token());
+  } while (!request.page_token().empty());
+  return {};
+}
+
+Result<RecordMetadata> CompactedTopic::Put(std::string_view key, std::string_view value, KeyCondition condition) {
+  return Write(key, value, condition);
+}
+
+Result<RecordMetadata> CompactedTopic::Delete(std::string_view key, KeyCondition condition) { return Write(key, std::nullopt, condition); }
+
+Result<CompactedTopic::Writer> CompactedTopic::TakeWriter() {
+  if (const std::lock_guard lock(mutex_); !idle_writers_.empty()) {
+    const Writer writer = idle_writers_.back();
+    idle_writers_.pop_back();
+    return writer;
+  }
+  if (const Result<int32_t> known = client_.PartitionCount(topic_); !known.ok()) return known.error();
+  v1::InitProducerRequest request;
+  request.mutable_topic()->set_name(topic_);
+  request.set_request_id(NewRequestId());
+  v1::InitProducerResponse response;
+  if (Error error = client_.Call("/flotilla.v1.ProduceService/InitProducer", request, &response); !error.ok()) return error;
+  return Writer{.producer_id = response.producer_id(), .epoch = response.producer_epoch(), .partition_count = response.partition_count()};
+}
+
+Result<RecordMetadata> CompactedTopic::Write(std::string_view key, std::optional<std::string_view> value, KeyCondition condition) {
+  Result<Writer> writer = TakeWriter();
+  if (!writer.ok()) return writer.error();
+  v1::ProduceRequest request;
+  request.mutable_topic()->set_name(topic_);
+  request.set_partition_count(writer->partition_count);
+  v1::ProduceItem& item = *request.add_items();
+  if (condition.kind == KeyCondition::Kind::kOffset) item.set_expected_key_offset(condition.offset);
+  item.set_expected_key_absent(condition.kind == KeyCondition::Kind::kAbsent);
+  v1::RecordBatch& batch = *item.mutable_batch();
+  batch.set_producer_id(writer->producer_id);
+  batch.set_producer_epoch(writer->epoch);
+  batch.set_base_sequence(writer->next_sequence++);
+  v1::Record& record = *batch.mutable_records()->add_records();
+  record.set_key(std::string(key));
+  if (value) record.set_value(std::string(*value));
+  v1::ProduceResponse response;
+  Error error = CallForResult(client_, "/flotilla.v1.ProduceService/Produce", request, &response);
+  // After any other failure the write may still be in flight, so its producer id is not used again.
+  if (error.ok() || error.reason() == reasons::kKeyChanged) {
+    const std::lock_guard lock(mutex_);
+    idle_writers_.push_back(*writer);
+  }
+  if (!error.ok()) return error;
+  const v1::ProduceResult& result = response.results(0);
+  if (result.placements().empty()) {
+    return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent, "the response does not say where the record is");
+  }
+  return RecordMetadata{.partition = result.placements(0).partition(), .offset = result.placements(0).base_offset()};
+}
+
+}  // namespace flotilla::client

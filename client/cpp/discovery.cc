@@ -1,0 +1,200 @@
+#include "client/cpp/discovery.h"
+
+#include <netdb.h>
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <set>
+#include <thread>
+#include <utility>
+
+#include "flotilla/v1/cluster.pb.h"
+
+namespace flotilla::client {
+namespace {
+
+constexpr Duration kDiscoverEvery = std::chrono::seconds(30);
+constexpr Duration kDiscoverTimeout = std::chrono::seconds(2);
+// What an advertised address that drops packets costs, once. Also how long the client's thread waits for DNS.
+constexpr Duration kDiscoverWait = std::chrono::milliseconds(200);
+
+// As "IP:PORT". Empty for a target of gRPC's, such as "unix:/run/flotilla.sock".
+std::set<std::string> IpAddressesOf(const std::string& address) {
+  const size_t colon = address.find(':');
+  if (colon == std::string::npos || colon != address.rfind(':') || address.starts_with("unix")) return {};
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* list = nullptr;
+  if (getaddrinfo(address.substr(0, colon).c_str(), address.substr(colon + 1).c_str(), &hints, &list) != 0) return {};
+  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owner(list, &freeaddrinfo);
+  std::set<std::string> found;
+  for (const addrinfo* one = list; one != nullptr; one = one->ai_next) {
+    std::array<char, NI_MAXHOST> host{};
+    if (getnameinfo(one->ai_addr, one->ai_addrlen, host.data(), host.size(), nullptr, 0, NI_NUMERICHOST) != 0) continue;
+    const std::string ip = host.data();
+    found.insert((one->ai_family == AF_INET6 ? "[" + ip + "]" : ip) + address.substr(colon));
+  }
+  return found;
+}
+
+std::map<std::string, std::string> ResolveBootstrap(const std::vector<std::string>& bootstrap) {
+  std::map<std::string, std::string> authorities;
+  for (const std::string& name : bootstrap) {
+    const std::set<std::string> addresses = IpAddressesOf(name);
+    if (addresses.size() < 2) continue;
+    for (const std::string& address : addresses) authorities.emplace(address, name);
+  }
+  for (const std::string& address : bootstrap) authorities.erase(address);
+  return authorities;
+}
+
+// Whether it is no IPv4 or IPv6 address.
+bool MayBeDnsName(const std::string& address) {
+  return !address.starts_with('[') && address.find_first_not_of("0123456789.:") != std::string::npos;
+}
+
+}  // namespace
+
+// One GetServerInfo, which nobody waits for. The connection's timeouts end it.
+class Discovery::Probe final : public StreamEvents {
+ public:
+  Probe(Discovery& discovery, std::string address) : discovery_(discovery), address_(std::move(address)) {}
+
+  static void Start(Discovery& discovery, const std::string& address) {
+    const auto probe = std::make_shared<Probe>(discovery, address);
+    const auto stream = discovery.client_.ConnectionTo(address)->Open("/flotilla.v1.ClusterService/GetServerInfo", {}, probe);
+    {
+      const std::lock_guard lock(probe->mutex_);
+      probe->stream_ = stream;
+    }
+    stream->Write({Bytes(std::string())}, false);  // the request has no fields
+    stream->CloseWrites();
+    stream->Read();  // in case something that is no broker has answered already
+  }
+
+  void OnMessage(Bytes message) override {
+    v1::GetServerInfoResponse info;
+    if (info.ParseFromArray(message.data(), static_cast<int>(message.size()))) cluster_id_ = info.cluster_id();
+    std::unique_lock lock(mutex_);
+    const std::shared_ptr<Stream> stream = stream_.lock();
+    lock.unlock();
+    if (stream) stream->Read();  // to its end
+  }
+  void OnWritten() override {}
+  void OnEnd(const Error& /*error*/) override { discovery_.OnProbed(address_, cluster_id_); }
+
+ private:
+  Discovery& discovery_;
+  const std::string address_;
+  std::optional<std::string> cluster_id_;
+  std::mutex mutex_;
+  std::weak_ptr<Stream> stream_;  // guarded by mutex_
+};
+
+Error Discovery::Fetch(const std::optional<std::string>& topic, std::optional<Duration> timeout) {
+  v1::GetMetadataRequest request;
+  if (topic) request.add_topics()->set_name(*topic);
+  request.set_nodes_only(!topic);
+  v1::GetMetadataResponse response;
+  Error error = client_.Call("/flotilla.v1.ClusterService/GetMetadata", request, &response, {.timeout = timeout});
+  if (error.ok()) {
+    client_.view().Learn(response);
+    std::unique_lock lock(mutex_);
+    if (std::exchange(cluster_id_, response.cluster_id()) != response.cluster_id()) candidates_.clear();
+    const bool first = refresh_at_ == MonotonicTime::max();
+    if (first) refresh_at_ = client_.clock().Now() + kDiscoverEvery;
+    lock.unlock();
+    if (first) client_.Post([this] { ResolveNames(); });
+  }
+  ProbeCandidates(/*verified_too=*/false);  // also after a failure: a node that was down may be the only one now
+  if (topic && error.ok()) AwaitNewCandidates();
+  return error;
+}
+
+MonotonicTime Discovery::refresh_at() const {
+  const std::lock_guard lock(mutex_);
+  return refresh_at_;
+}
+
+void Discovery::Refresh() {
+  {
+    const std::lock_guard lock(mutex_);
+    refresh_at_ = client_.clock().Now() + kDiscoverEvery;
+  }
+  (void)Fetch(std::nullopt, kDiscoverTimeout);  // producers and consumers report an outage themselves
+  ResolveNames();
+  ProbeCandidates(/*verified_too=*/true);
+}
+
+std::string Discovery::AuthorityOf(const std::string& address) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = authorities_.find(address);
+  return found == authorities_.end() ? std::string() : found->second;
+}
+
+void Discovery::ResolveNames() {
+  const std::vector<std::string>& bootstrap = client_.view().bootstrap();
+  if (std::none_of(bootstrap.begin(), bootstrap.end(), MayBeDnsName)) return;
+  if (!resolving_.valid()) {
+    // getaddrinfo cannot be cancelled, and must not hold up the end of the client.
+    std::packaged_task<Authorities()> task([bootstrap] { return ResolveBootstrap(bootstrap); });
+    resolving_ = task.get_future();
+    std::thread(std::move(task)).detach();
+  }
+  if (resolving_.wait_for(kDiscoverWait) != std::future_status::ready) return;  // the next Refresh takes the result
+  {
+    const std::lock_guard lock(mutex_);
+    authorities_ = resolving_.get();
+  }
+  ProbeCandidates(/*verified_too=*/false);
+}
+
+void Discovery::ProbeCandidates(bool verified_too) {
+  std::vector<std::string> to_probe;
+  {
+    const std::lock_guard lock(mutex_);
+    std::vector<std::string> addresses = client_.view().Advertised();
+    for (const auto& [address, name] : authorities_) addresses.push_back(address);
+    std::erase_if(candidates_, [&](const auto& row) { return std::count(addresses.begin(), addresses.end(), row.first) == 0; });
+    const Candidate fresh{.awaited_until = client_.clock().Now() + kDiscoverWait};
+    for (const std::string& address : addresses) {
+      Candidate& candidate = candidates_.try_emplace(address, fresh).first->second;
+      if ((verified_too || !candidate.verified) && !std::exchange(candidate.probing, true)) to_probe.push_back(address);
+    }
+    PublishLocked();
+  }
+  for (const std::string& address : to_probe) Probe::Start(*this, address);
+}
+
+void Discovery::OnProbed(const std::string& address, const std::optional<std::string>& cluster_id) {
+  const std::lock_guard lock(mutex_);
+  const auto found = candidates_.find(address);
+  if (found == candidates_.end()) return;
+  Candidate& candidate = found->second;
+  candidate.probing = false;
+  candidate.awaited_until = {};
+  if (cluster_id) candidate.verified = *cluster_id == cluster_id_;  // a node that is down stays verified
+  PublishLocked();
+  probed_.notify_all();
+}
+
+void Discovery::AwaitNewCandidates() {
+  std::unique_lock lock(mutex_);
+  while (true) {
+    MonotonicTime until{};
+    for (const auto& [address, candidate] : candidates_) until = std::max(until, candidate.awaited_until);
+    if (until <= client_.clock().Now()) return;
+    probed_.wait_until(lock, until);
+  }
+}
+
+void Discovery::PublishLocked() {
+  std::vector<std::string> verified;
+  for (const auto& [address, candidate] : candidates_) {
+    if (candidate.verified) verified.push_back(address);
+  }
+  client_.view().SetVerified(std::move(verified));
+}
+
+}  // namespace flotilla::client
