@@ -1,4 +1,5 @@
 """`produce`, `consume --group`, `lock run` and `elect` among pipes, signals and terminals."""
+import concurrent.futures
 import fcntl
 import json
 import os
@@ -12,6 +13,8 @@ import subprocess
 import sys
 import tempfile
 import termios
+
+import grpc
 
 from access_scene import AccessScene
 from nodes import PATIENCE_S, cli, spawn, wait_until
@@ -44,9 +47,20 @@ def unread_bytes(pipe):
     return struct.unpack("i", fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)))[0]
 
 
+class WithoutJoinGroup(grpc.GenericRpcHandler):
+    """Plays a cluster below feature level 3: forwards all other unary calls."""
+
+    def __init__(self, channel):
+        self._channel = channel
+
+    def service(self, call):
+        forward = self._channel.unary_unary(call.method)
+        return None if call.method.endswith("/JoinGroup") else grpc.unary_unary_rpc_method_handler(lambda request, _: forward(request))
+
+
 class Processes:
-    def start(self, *arguments, wrapper=(), stdin=subprocess.PIPE, env=None):
-        command = [*wrapper, cli(), "-b", self.cluster.addresses(), *arguments]
+    def start(self, *arguments, wrapper=(), stdin=subprocess.PIPE, env=None, brokers=None):
+        command = [*wrapper, cli(), "-b", brokers or self.cluster.addresses(), *arguments]
         process = spawn(command, stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0, env=env)
         self.enterContext(process)
         self.addCleanup(process.kill)
@@ -151,6 +165,30 @@ class PipesTest(Processes, ClusterTest):
         again = self.flotilla(*arguments)
         self.assertEqual(again.stdout, "c\n")
         self.assertIn("--from is ignored", again.stderr)
+
+    def test_a_member_that_polls_commits_only_what_was_read_and_ends_at_the_end(self):
+        proxy = grpc.server(concurrent.futures.ThreadPoolExecutor(2), handlers=[WithoutJoinGroup(self.client.channel)])
+        address = f"127.0.0.1:{proxy.add_insecure_port('127.0.0.1:0')}"
+        proxy.start()
+        self.addCleanup(proxy.stop, None)
+        self.create()
+        self.produce(range(10))
+        arguments = ("consume", self.topic, "-g", self.group, "--until-end")
+        member = self.start(*arguments, brokers=address)
+        read_line(member.stdout)
+        member.terminate()
+        self.assertEqual((member.wait(PATIENCE_S), self.committed()), (130, 0))
+        member = self.start(*arguments, brokers=address)
+        for number in range(10):
+            self.assertEqual(read_line(member.stdout), str(number))
+        for _ in range(100):  # a writer that has a record for every poll
+            self.client.write(self.topic, b"later")
+            if not read_line(member.stdout):
+                break
+        else:
+            self.fail("it does not end beside a writer")
+        self.assertEqual(member.wait(PATIENCE_S), 0)
+        self.assertGreaterEqual(self.committed(), 10)
 
     @long_scene
     def test_until_end_has_every_key_when_compaction_overtakes_the_member(self):
