@@ -5,8 +5,16 @@ if(NOT TARGET flotillad OR NOT TARGET flotilla_cli)
 endif()
 flotilla_binary(flotilla_cpp_driver SOURCES cpp/driver.cc LIBRARIES flotilla_client)
 
+# The C++ examples of the manual, as one program.
+file(GLOB manual_pages ${PROJECT_SOURCE_DIR}/client/docs/*.md)
+set(manual_source ${CMAKE_CURRENT_BINARY_DIR}/manual_examples.cc)
+add_custom_command(OUTPUT ${manual_source} COMMAND ${FLOTILLA_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/manual.py cpp ${manual_source}
+                   DEPENDS manual.py ${manual_pages} VERBATIM)
+flotilla_binary(flotilla_cpp_manual SOURCES ${manual_source} LIBRARIES flotilla_client)
+
 set(programs FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>
-             FLOTILLA_CPP_DRIVER=$<TARGET_FILE:flotilla_cpp_driver> FLOTILLA_DRIVERS=${CMAKE_CURRENT_BINARY_DIR}/drivers)
+             FLOTILLA_CPP_DRIVER=$<TARGET_FILE:flotilla_cpp_driver> FLOTILLA_DRIVERS=${CMAKE_CURRENT_BINARY_DIR}/drivers
+             FLOTILLA_CPP_MANUAL=$<TARGET_FILE:flotilla_cpp_manual>)
 function(flotilla_client_test name)
   flotilla_python_test(${name} ${ARGN} ENVIRONMENT ${programs})
   set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77)
@@ -18,7 +26,7 @@ flotilla_client_test(client_python_edges_test SCRIPT python/edges_test.py LABEL 
 flotilla_client_test(client_conformance_test SCRIPT conformance_test.py ARGUMENTS python,cpp FaultsTest
                      LABEL cluster LOCK cluster TIMEOUT 240)
 flotilla_client_test(client_conformance_features_test SCRIPT conformance_test.py
-                     ARGUMENTS python CommitsTest ReadersTest ProducersTest KeysTest LABEL cluster LOCK cluster TIMEOUT 180)
+                     ARGUMENTS python,cpp CommitsTest ReadersTest ProducersTest KeysTest LABEL cluster LOCK cluster TIMEOUT 180)
 flotilla_client_test(client_protos_test SCRIPT protos_test.py)
 flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
 
@@ -30,7 +38,7 @@ foreach(language python cpp pip asyncio go java node)
                        LABEL clients LOCK cluster TIMEOUT 1200)
   flotilla_client_test(clients_dns_${language} SCRIPT dns_test.py ARGUMENTS ${language} LABEL clients LOCK cluster TIMEOUT 900)
 endforeach()
-foreach(language pip go java node)
+foreach(language pip cpp go java node)
   flotilla_client_test(clients_manual_${language} SCRIPT manual_test.py ARGUMENTS ${language} LABEL clients LOCK cluster TIMEOUT 900)
 endforeach()
 foreach(script install_test moved_brokers_test)

@@ -13,6 +13,7 @@ import textwrap
 import typing
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "client/docs"
+CPP_HEADERS = ("compacted_topic", "consumer", "coordination", "group_consumer", "producer", "topics")
 
 # The program, with @EXAMPLES@ and @CALLS@; an example as a function; its call.
 FRAMES = {
@@ -47,8 +48,8 @@ FRAMES = {
         'if os.Args[1] == "@NAME@" { @NAME@() }',
     ),
     "cpp": (
-        "".join(f"#include <{name}>\n" for name in ("chrono", "csignal", "cstdlib", "iostream", "string", "thread"))
-        + "".join(f'#include "client/cpp/{name}.h"\n' for name in ("consumer", "coordination", "group_consumer", "producer"))
+        "".join(f"#include <{name}>\n" for name in ("atomic", "chrono", "csignal", "cstdlib", "iostream", "string", "vector"))
+        + "".join(f'#include "client/cpp/{name}.h"\n' for name in CPP_HEADERS)
         + "using namespace flotilla::client;\nusing namespace std::chrono_literals;\nstatic std::string ADDRESS;\n@EXAMPLES@\n"
         "int main(int, char** words) {\nADDRESS = words[2];\nClient client({.brokers = {ADDRESS}});\nError error;\n@CALLS@\n"
         'if (!error.ok()) std::cerr << error << "\\n";\nreturn error.ok() ? 0 : 1;\n}\n',

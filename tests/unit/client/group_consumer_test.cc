@@ -25,7 +25,7 @@ using ::testing::UnorderedElementsAre;
 constexpr Duration kPatience = std::chrono::seconds(20);
 constexpr Duration kMoment = std::chrono::milliseconds(300);
 
-// As client/README.md has it.
+// As group_consumer.h has it.
 Error Work(Client& client, const std::atomic<bool>& running,
            const std::function<void(std::optional<std::string_view> key, std::optional<std::string_view> value)>& Handle) {
   auto worker = GroupConsumer::Open(client, {.group = "billing", .topics = {"orders"}});
