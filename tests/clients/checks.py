@@ -32,7 +32,8 @@ def go_test(_):
 
 def node_test(_):
     """With tsc."""
-    run(HERE / "node", "node", "--test", "client_test.mjs")
+    for file in ("client_test.mjs", "details_test.mjs"):  # one at a time: each packs the package
+        run(HERE / "node", "node", "--test", file)
 
 
 def javac_lint(scratch):

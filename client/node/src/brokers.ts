@@ -1,11 +1,11 @@
-// The brokers that were named, one of them in use. Any node serves any call, so the next one is asked whenever a call ends in a way that
-// another attempt may cure.
+// Calls and streams with their retries. Any node serves any call, so another one is asked after a transient error.
 import * as grpc from "@grpc/grpc-js";
 import { readFileSync } from "node:fs";
 import { isIPv6 } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
-import { decode, type Method, typeNamed } from "./codec";
-import { type BrokerError, FlotillaError, fromBroker, invalid, type Retry } from "./errors";
+import { decode, encode, type Method, methodNamed, typeNamed } from "./codec";
+import { type BrokerError, FlotillaError, fromBroker, invalid, isTransient, type Retry } from "./errors";
+import { type Endpoint, Nodes, stateOf } from "./nodes";
+import { backoffMs, pause } from "./waiting";
 
 export interface ConnectOptions {
   /** The authority's certificate, and TLS with it: the path of a file, or PEM text. */
@@ -32,13 +32,23 @@ export interface Attempts {
   attemptMs?: number;
   /** A second time does no harm. */
   repeatable: boolean;
+  /** The caller retries by itself. */
+  once?: boolean;
+  /** The timeouts end when the response begins: on a slow link a large one takes long. Keepalive pings notice a node that stops. */
+  largeResponse?: boolean;
   signal?: AbortSignal | undefined;
+  /** Told of each attempt that is followed by another one. */
+  onRetry?: (error: FlotillaError) => void;
 }
 
 const PORT = 9650;
 // Brokers allow a ping each 10 seconds. One that is frozen is noticed after 14.
 const PING_EVERY_MS = 10_000;
 const PING_PATIENCE_MS = 4_000;
+// The kernel of a frozen node still accepts connections, and pings begin only after the handshake.
+const CONNECT_TIMEOUT_MS = 5_000;
+// The reasons of errors that no node has sent.
+const NO_ANSWER = new Set(["UNREACHABLE", "CONNECTION_LOST", "TIMED_OUT"]);
 /**
  * Records of up to 32 MiB, and what is around them.
  * @internal
@@ -113,7 +123,7 @@ function errorOf(failure: grpc.ServiceError, address: string): FlotillaError {
         ? make("UNREACHABLE", "SAFE", `cannot connect (${details})`)
         : make("CONNECTION_LOST", "IF_IDEMPOTENT", `the connection broke (${details})`);
     case grpc.status.DEADLINE_EXCEEDED:
-      return make("TIMED_OUT", "IF_IDEMPOTENT", "no answer in time");
+      return timedOut(address);
     case grpc.status.UNIMPLEMENTED:
       return make("UNSUPPORTED", "NEVER", `no such call there; is this the client port of a broker? ${details}`);
     case grpc.status.INVALID_ARGUMENT:
@@ -133,43 +143,57 @@ export interface Work {
 /** @internal */
 export class Brokers {
   readonly timeoutMs: number;
-  readonly work = new Set<Work>();
-  private readonly addresses: string[];
-  private readonly channels: grpc.Client[];
+  /** Closed in this order: a handler may still send, and records may be written under a lock. */
+  readonly work = { consumers: new Set<Work>(), producers: new Set<Work>(), locks: new Set<Work>() };
+  private readonly nodes: Nodes;
   private readonly metadata: grpc.Metadata;
-  private at: number;
+  private closing: Promise<void> | undefined;
   private closed = false;
 
   constructor(addresses: string | readonly string[], options: ConnectOptions) {
     this.timeoutMs = options.timeoutMs ?? 30_000;
-    this.addresses = parseAddresses(addresses);
+    const bootstrap = parseAddresses(addresses);
     const credentials = credentialsOf(options);
     this.metadata = metadataOf(options);
     const tlsName = options.tlsName ?? "flotilla.internal";
-    this.channels = this.addresses.map(
-      (address) =>
-        new grpc.Client(`dns:${address}`, credentials, {
-          "grpc.keepalive_time_ms": PING_EVERY_MS,
-          "grpc.keepalive_timeout_ms": PING_PATIENCE_MS,
-          "grpc.max_receive_message_length": RECEIVE_BYTES_MAX,
-          // A broker that is back, perhaps at another address, is used at once.
-          "grpc.initial_reconnect_backoff_ms": 100,
-          "grpc.max_reconnect_backoff_ms": 1000,
-          "grpc.dns_min_time_between_resolutions_ms": 1000,
-          "grpc.service_config_disable_resolution": 1,
-          "grpc.enable_http_proxy": 0,
-          "grpc.use_local_subchannel_pool": 1,
-          ...(options.ca === undefined ? {} : { "grpc.ssl_target_name_override": tlsName, "grpc.default_authority": tlsName }),
-        }),
-    );
-    // Clients begin with different ones.
-    this.at = Math.floor(Math.random() * this.channels.length);
+    const channelOptions = {
+      "grpc.keepalive_time_ms": PING_EVERY_MS,
+      "grpc.keepalive_timeout_ms": PING_PATIENCE_MS,
+      "grpc.max_receive_message_length": RECEIVE_BYTES_MAX,
+      // A broker that is back, perhaps at another address, is used at once.
+      "grpc.initial_reconnect_backoff_ms": 100,
+      "grpc.max_reconnect_backoff_ms": 1000,
+      "grpc.dns_min_time_between_resolutions_ms": 1000,
+      "grpc.service_config_disable_resolution": 1,
+      "grpc.enable_http_proxy": 0,
+      "grpc.use_local_subchannel_pool": 1,
+      ...(options.ca === undefined ? {} : { "grpc.ssl_target_name_override": tlsName, "grpc.default_authority": tlsName }),
+    };
+    this.nodes = new Nodes(bootstrap, {
+      open: (address) => ({ address, channel: new grpc.Client(`dns:${address}`, credentials, channelOptions) }),
+      call: async (endpoint, name, request, timeoutMs, signal) => {
+        const method = methodNamed(name);
+        return decode(method.response, await this.attempt(endpoint, method, encode(method.request, request), timeoutMs, { signal }));
+      },
+    });
   }
 
-  async close(): Promise<void> {
-    await Promise.all([...this.work].map((one) => one.close()));
-    this.closed = true;
-    for (const channel of this.channels) channel.close();
+  close(): Promise<void> {
+    return (this.closing ??= this.closeInOrder());
+  }
+
+  throwIfClosing(): void {
+    if (this.closing) throw closedError();
+  }
+
+  /** `call` for a request that is safe to repeat, with plain objects. `check` may throw as `read` does there. */
+  ask<T>(name: string, request: object, how: Omit<Attempts, "repeatable">, check?: (answer: T) => void): Promise<T> {
+    const method = methodNamed(name);
+    return this.call(method, encode(method.request, request), { ...how, repeatable: true }, (bytes) => {
+      const answer = decode<T>(method.response, bytes);
+      check?.(answer);
+      return answer;
+    });
   }
 
   /**
@@ -180,33 +204,46 @@ export class Brokers {
     const until = performance.now() + how.timeoutMs;
     let said: FlotillaError | undefined; // before the last attempt
     for (let failures = 0; ; ++failures) {
-      const at = this.at;
-      const now = performance.now();
+      if (this.nodes.failover) await this.nodes.failover;
+      if (this.closed) throw closedError();
+      const endpoint = this.nodes.current;
       try {
-        return read(await this.attempt(at, method, request, Math.min(until - now, how.attemptMs ?? Infinity), how.signal));
+        const timeoutMs = Math.min(until - performance.now(), how.attemptMs ?? Infinity);
+        const answer = read(await this.attempt(endpoint, method, request, timeoutMs, how));
+        this.nodes.succeeded(endpoint);
+        return answer;
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        const again = error.reason !== "NOT_INITIALIZED" && (error.retry === "SAFE" || (error.retry === "IF_IDEMPOTENT" && how.repeatable));
-        // A little random, lest all clients of a broker that failed come back in the same moment.
-        const pause = Math.max(error.retryAfterMs, Math.min(1000, 25 * 2 ** failures) * (0.5 + Math.random() / 2));
-        if (error.retry !== "NEVER" && !how.signal?.aborted && this.at === at) this.at = (at + 1) % this.channels.length;
-        if (!again || this.closed || how.signal?.aborted || performance.now() + pause >= until) {
+        const again = isTransient(error) && (error.retry === "SAFE" || how.repeatable) && !how.once;
+        const pauseMs = backoffMs(error, failures);
+        if (!how.signal?.aborted) this.failed(endpoint, error);
+        if (!again || this.closed || how.signal?.aborted || performance.now() + pauseMs >= until) {
           const last = this.withWhatWasSaid(error, said);
           Error.captureStackTrace(last); // of who asked, not of gRPC's callback
           throw last;
         }
         if (error.reason !== "TIMED_OUT") said = error;
-        await sleep(pause, undefined, how.signal ? { signal: how.signal } : {}).catch(() => undefined);
+        how.onRetry?.(error);
+        await pause(pauseMs, how.signal);
       }
     }
   }
 
-  /** A stream to one broker. Whoever wants to go on after an error opens another one. */
-  async *stream(method: Method, requests: AsyncIterable<Buffer>, signal?: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+  /**
+   * A stream to one broker. Whoever wants to go on after an error opens another one. A signal that is aborted with a FlotillaError says
+   * that the broker has failed.
+   */
+  async *stream(method: Method, requests: Iterable<Buffer> | AsyncIterable<Buffer>, signal?: AbortSignal): AsyncGenerator<Buffer, void> {
+    if (this.nodes.failover) await this.nodes.failover;
     if (this.closed) throw closedError();
-    const at = this.at;
-    const call = this.channels[at]!.makeBidiStreamRequest(method.path, same, same, this.metadata.clone());
+    const endpoint = this.nodes.current;
+    const call = endpoint.channel.makeBidiStreamRequest(method.path, same, same, this.metadata.clone());
     const cancel = (): void => call.cancel();
+    let stalled: FlotillaError | undefined;
+    const connecting = watchConnect(endpoint, (error) => {
+      stalled = error;
+      cancel();
+    });
     signal?.addEventListener("abort", cancel);
     if (signal?.aborted) cancel();
     call.on("error", () => undefined); // also after the last message that anybody waits for
@@ -218,28 +255,57 @@ export class Brokers {
       call.end();
     })().catch((error) => call.destroy(error));
     try {
-      for await (const answer of call) yield answer as Buffer;
-    } catch (error) {
-      if (typeof (error as grpc.ServiceError).code !== "number") throw error;
-      if (this.at === at) this.at = (at + 1) % this.channels.length;
-      throw errorOf(error as grpc.ServiceError, this.addresses[at]!);
+      for await (const answer of call) {
+        this.nodes.succeeded(endpoint);
+        yield answer as Buffer;
+      }
+    } catch (failure) {
+      if (typeof (failure as grpc.ServiceError).code !== "number") throw failure;
+      const error = stalled ?? errorOf(failure as grpc.ServiceError, endpoint.address);
+      const cause: unknown = signal?.aborted ? signal.reason : error;
+      if (cause instanceof FlotillaError) this.failed(endpoint, cause);
+      throw error;
     } finally {
+      clearTimeout(connecting);
       signal?.removeEventListener("abort", cancel);
       call.cancel();
     }
   }
 
-  private attempt(at: number, method: Method, request: Buffer, timeoutMs: number, signal?: AbortSignal): Promise<Buffer> {
+  private async closeInOrder(): Promise<void> {
+    const outcomes = [];
+    for (const stage of Object.values(this.work)) outcomes.push(...(await Promise.allSettled([...stage].map((one) => one.close()))));
+    // What was sent while the locks were released.
+    await Promise.all([...this.work.producers].map((producer) => producer.close()));
+    this.closed = true;
+    this.nodes.close();
+    for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+  }
+
+  private failed(endpoint: Endpoint, error: FlotillaError): void {
+    if (error.retry !== "NEVER") this.nodes.fail(endpoint, !NO_ANSWER.has(error.reason));
+  }
+
+  private attempt(endpoint: Endpoint, method: Method, request: Buffer, timeoutMs: number, how: Partial<Attempts>): Promise<Buffer> {
     return new Promise((resolve, reject) => {
-      if (this.closed) return reject(closedError());
-      const deadline = Date.now() + Math.max(1, timeoutMs);
+      const { signal, largeResponse } = how;
+      const options = largeResponse ? {} : { deadline: Date.now() + Math.max(1, timeoutMs) };
       const metadata = this.metadata.clone();
-      const call = this.channels[at]!.makeUnaryRequest(method.path, same, same, request, metadata, { deadline }, (failure, answer) => {
+      const call = endpoint.channel.makeUnaryRequest(method.path, same, same, request, metadata, options, (failure, answer) => {
         signal?.removeEventListener("abort", cancel);
-        if (failure) reject(errorOf(failure, this.addresses[at]!));
+        clearTimeout(connecting);
+        clearTimeout(silent);
+        if (failure) reject(errorOf(failure, endpoint.address));
         else resolve(answer!);
       });
       const cancel = (): void => call.cancel();
+      const giveUp = (error: FlotillaError): void => {
+        reject(error);
+        cancel();
+      };
+      const connecting = watchConnect(endpoint, giveUp);
+      const silent = largeResponse ? setTimeout(() => giveUp(timedOut(endpoint.address)), timeoutMs) : undefined;
+      if (silent) call.on("metadata", () => clearTimeout(silent));
       signal?.addEventListener("abort", cancel);
       if (signal?.aborted) cancel();
     });
@@ -250,6 +316,20 @@ export class Brokers {
     if (said === undefined || error.reason !== "TIMED_OUT") return error;
     return new FlotillaError(error.reason, `no answer in time; before, it was ${said.message}`, { retry: error.retry, hint: said.hint });
   }
+}
+
+// Gives up a call that is still waiting for its connection after the timeout. Nothing was sent then.
+function watchConnect(endpoint: Endpoint, giveUp: (error: FlotillaError) => void): NodeJS.Timeout | undefined {
+  if (stateOf(endpoint) === grpc.connectivityState.READY) return undefined;
+  return setTimeout(() => {
+    if (stateOf(endpoint) !== grpc.connectivityState.CONNECTING) return;
+    giveUp(new FlotillaError("UNREACHABLE", `${endpoint.address}: cannot connect within ${CONNECT_TIMEOUT_MS} ms`, { retry: "SAFE" }));
+  }, CONNECT_TIMEOUT_MS);
+}
+
+/** @internal */
+export function timedOut(what: string): FlotillaError {
+  return new FlotillaError("TIMED_OUT", `${what}: no answer in time`, { retry: "IF_IDEMPOTENT" });
 }
 
 const closedError = (): FlotillaError => new FlotillaError("CLOSED", "the client was closed");

@@ -2,10 +2,12 @@
 import { randomUUID } from "node:crypto";
 import type { Brokers } from "./brokers";
 import { decode, encode, type Method, methods } from "./codec";
+import { isTransient } from "./errors";
 import type { Calls, TopicRef } from "./generated";
+import { backoffMs, pause } from "./waiting";
 
 export interface CallOptions {
-  /** With all attempts, milliseconds. Default: the client's. Streams have no limit. */
+  /** With all attempts, milliseconds. Default: the client's. A stream is retried so long, until its first message. */
   timeoutMs?: number;
   /** Ends the call. */
   signal?: AbortSignal;
@@ -48,10 +50,28 @@ function unary(brokers: Brokers, method: Method) {
 
 function streaming(brokers: Brokers, method: Method) {
   return async function* (requests: object = {}, options: CallOptions = {}): AsyncGenerator<unknown, void, undefined> {
-    const given = (method.requestStream ? requests : [requests]) as AsyncIterable<object>;
-    const encoded = (async function* () {
-      for await (const request of given) yield encode(method.request, request);
-    })();
-    for await (const answer of brokers.stream(method, encoded, options.signal)) yield decode(method.response, answer);
+    if (method.requestStream) {
+      const encoded = (async function* () {
+        for await (const request of requests as AsyncIterable<object>) yield encode(method.request, request);
+      })();
+      for await (const answer of brokers.stream(method, encoded, options.signal)) yield decode(method.response, answer);
+      return;
+    }
+    // A stream of responses only reads, so it is opened again until a node has sent something.
+    let until = performance.now() + (options.timeoutMs ?? brokers.timeoutMs);
+    for (let failures = 0; ; ++failures) {
+      try {
+        for await (const answer of brokers.stream(method, [encode(method.request, requests)], options.signal)) {
+          until = 0;
+          yield decode(method.response, answer);
+        }
+        return;
+      } catch (error) {
+        if (!isTransient(error) || options.signal?.aborted) throw error;
+        const pauseMs = backoffMs(error, failures);
+        if (performance.now() + pauseMs >= until) throw error;
+        await pause(pauseMs, options.signal);
+      }
+    }
   };
 }

@@ -21,7 +21,7 @@ const HINTS: { [reason: string]: string } = {
   CONNECTION_LOST: "if it happens at once: is this the client port (9650), and does the cluster want TLS?",
   NOT_INITIALIZED: "run: flotilla cluster init",
   NO_LEADER: "run: flotilla cluster health",
-  TOPIC_NOT_FOUND: "create it with client.admin.createTopic or: flotilla topic create NAME",
+  TOPIC_NOT_FOUND: "create it with client.createTopic or: flotilla topic create NAME",
   UNAUTHENTICATED: "connect with apiKey, or with cert and key",
   UNREACHABLE: "name running brokers as HOST:PORT; the port for clients is 9650",
 };
@@ -50,6 +50,11 @@ export class FlotillaError extends Error {
 }
 
 export const invalid = (message: string): FlotillaError => new FlotillaError("INVALID_ARGUMENT", message);
+
+/** Whether the same call may succeed later without anybody's help. */
+export function isTransient(error: unknown): error is FlotillaError {
+  return error instanceof FlotillaError && error.retry !== "NEVER" && error.reason !== "NOT_INITIALIZED";
+}
 
 /** An Error as brokers put it into results and trailers. */
 export interface BrokerError {

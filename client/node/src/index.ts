@@ -5,19 +5,36 @@
 //   for await (const record of client.consume("orders", { group: "billing" })) await handle(record);
 import { Brokers, type ConnectOptions } from "./brokers";
 import { makeCalls } from "./calls";
+import { CompactedTopic } from "./compacted";
 import { type ConsumeOptions, Consumer } from "./consumer";
+import { FlotillaError } from "./errors";
 import type * as messages from "./generated";
 import { type ElectOptions, type HeldLock, hold, type LockOptions } from "./lock";
 import { Producer, type ProducerOptions } from "./producer";
+import { Reader, type ReadOptions } from "./reader";
 
 export type { ConnectOptions } from "./brokers";
 export type { CallOptions, Input } from "./calls";
-export type { ConsumedRecord, ConsumeOptions, Consumer } from "./consumer";
+export type { CompactedTopic, DeleteOptions, PutOptions } from "./compacted";
+export type { ConsumeOptions, Consumer, RebalanceCallback } from "./consumer";
 export { FlotillaError, type Retry } from "./errors";
 export type { ElectOptions, HeldLock, LockOptions } from "./lock";
 export type { HeadersInput, Producer, ProducerOptions, RecordInput, RecordPlace } from "./producer";
+export type { Reader, ReadOptions } from "./reader";
+export type { ConsumedRecord, TopicPartition } from "./records";
 export { inTrace } from "./tracing";
 export type { Client, messages };
+
+export interface TopicOptions {
+  /** Default: the cluster's. */
+  partitions?: number;
+  /** 1, 3 or 5. Default: the cluster's. */
+  replicationFactor?: number;
+  /** Keeps the newest record of each key: sets `cleanup` to `compact`, unless `config` has that entry. */
+  compacted?: boolean;
+  /** Config entries, such as `{ retention_ms: "86400000" }`. */
+  config?: { readonly [name: string]: string };
+}
 
 /** Connects when it is first used, and keeps no program from ending. Addresses: "a:9650,b:9650", or a list; one that is up is enough. */
 export function connect(addresses: string | readonly string[], options: ConnectOptions = {}): Client {
@@ -43,6 +60,28 @@ class Client {
     return new Consumer(this.brokers, typeof topics === "string" ? [topics] : topics, options);
   }
 
+  /** Reads without a group: from an end, an offset or a time, and for ever or to the end. */
+  read(topic: string, options: ReadOptions = {}): Reader {
+    return new Reader(this.brokers, topic, options);
+  }
+
+  /** Reads and writes a compacted topic by key. */
+  compacted(topic: string): CompactedTopic {
+    return new CompactedTopic(this.brokers, topic);
+  }
+
+  /** True: it was created. False: it exists already; its settings are not compared. */
+  async createTopic(topic: string, { partitions, replicationFactor, compacted, config }: TopicOptions = {}): Promise<boolean> {
+    const entries = { ...(compacted && { cleanup: "compact" }), ...config };
+    try {
+      await this.admin.createTopic({ topic, partitionCount: partitions, replicationFactor, config: entries });
+      return true;
+    } catch (error) {
+      if (error instanceof FlotillaError && error.reason === "TOPIC_EXISTS") return false;
+      throw error;
+    }
+  }
+
   /** Waits for the lock with this path, such as "/billing/nightly", and holds it until `work` has ended. */
   lock<T>(name: string, work: (lock: HeldLock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
     const fields = { mode: options.shared ? "LOCK_MODE_SHARED" : undefined, permits: options.permits };
@@ -54,7 +93,10 @@ class Client {
     return hold(this.brokers, { name, call: "campaign", fields: { value } }, options, work);
   }
 
-  /** Waits until everything that was sent is answered, and all loops have left their groups. */
+  /**
+   * Closes the consumers and readers, whose running handlers can still send; then flushes the producers; then ends the locks. A handler
+   * calls it without `await`, because it waits for that handler.
+   */
   close(): Promise<void> {
     return this.brokers.close();
   }

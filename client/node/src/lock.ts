@@ -1,9 +1,11 @@
 // Locks and elections. Each has a session of its own, which is renewed while its work goes on.
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Attempts, Brokers } from "./brokers";
-import { decode, encode, methodNamed, show } from "./codec";
+import { show } from "./codec";
 import { FlotillaError, invalid } from "./errors";
 import type { LockResponse, OpenSessionResponse } from "./generated";
+import { atMost } from "./waiting";
 
 export interface ElectOptions {
   /** How long the lock outlives a holder that died, milliseconds. 5,000 to 60,000. Default: 10,000. */
@@ -45,6 +47,8 @@ const CALL_MS = 1_000;
 const PAUSE_MS = 50;
 const OPEN_ATTEMPT_MS = 5_000;
 const RELEASE_MS = 5_000;
+// How long `client.close` waits for a holder's work to end. Work that goes on keeps its lock until the TTL is over.
+const CLOSE_WAIT_MS = 1_000;
 // Of the TTL, from the sending of a renewal. The rest is for clocks that drift, and for the holder to stop.
 const VALID_SHARE = 0.9;
 
@@ -57,10 +61,14 @@ export async function hold<T>(brokers: Brokers, claim: Claim, options: ElectOpti
   for (let patienceMs = brokers.timeoutMs; ; patienceMs = brokers.timeoutMs + end - performance.now()) {
     const session = new Session(brokers, claim.name.startsWith("/") ? claim.name : `/${claim.name}`);
     await session.open(options, patienceMs);
+    const closer = { close: () => session.interrupt() };
     try {
-      if (await session.queue(claim, end, options.signal)) return await work(session);
+      if (!(await session.queue(claim, end, options.signal))) continue;
+      brokers.work.locks.add(closer);
+      return await work(session);
     } finally {
       await session.close();
+      brokers.work.locks.delete(closer);
     }
   }
 }
@@ -74,6 +82,7 @@ class Session implements HeldLock {
   private renewedAt = performance.now();
   private readonly losing = new AbortController();
   private readonly closing = new AbortController();
+  private releasing: Promise<unknown> | undefined;
   readonly lost = this.losing.signal;
 
   constructor(
@@ -115,10 +124,21 @@ class Session implements HeldLock {
   }
 
   async close(): Promise<void> {
-    this.closing.abort();
-    await this.call("closeSession", { path: this.name, session: this.#id }, { timeoutMs: RELEASE_MS, attemptMs: CALL_MS }).catch((error) =>
+    const how = { timeoutMs: RELEASE_MS, attemptMs: CALL_MS };
+    this.releasing = this.call("closeSession", { path: this.name, session: this.#id }, how).catch((error) =>
       process.emitWarning(`${this.name} is free only after its TTL: ${error.message}`, "FlotillaWarning"),
     );
+    this.closing.abort();
+    await this.releasing;
+  }
+
+  /** The client is closing: tells the holder, and waits for the release if the work ends soon. */
+  async interrupt(): Promise<void> {
+    if (!this.releasing) {
+      this.losing.abort(new FlotillaError("CLOSED", `the client that holds ${this.name} was closed`));
+      await atMost(once(this.closing.signal, "abort"), CLOSE_WAIT_MS);
+    }
+    await this.releasing;
   }
 
   // A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster.
@@ -147,8 +167,6 @@ class Session implements HeldLock {
   }
 
   private call<T>(name: string, request: object, how: Omit<Attempts, "repeatable">): Promise<T> {
-    const method = methodNamed(name);
-    const read = (answer: Buffer): T => decode<T>(method.response, answer);
-    return this.#brokers.call(method, encode(method.request, request), { ...how, repeatable: true }, read);
+    return this.#brokers.ask<T>(name, request, how);
   }
 }

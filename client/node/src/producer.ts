@@ -1,17 +1,20 @@
 // Writes records to one topic, each exactly once. Records that come while a batch is on its way make up the next one. A batch that is alone
 // goes by Produce; when full ones wait behind it, up to five are on their way on one ProduceStream. Batches are numbered in the producer's
 // own count, and sent again unchanged, the oldest first, until they are answered: so nothing is there twice or out of order.
+//
+// The broker partitions a batch, and the producer has one sequence for the topic. Compression and explicit partitions need a partition in
+// each item: such a producer partitions by itself, with one sequence for each partition. A producer id is used in only one of these ways.
 import { randomUUID } from "node:crypto";
 import { writeSync } from "node:fs";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
-import protobuf = require("protobufjs/light");
-import type { Brokers } from "./brokers";
-import { bytesOf, decode, encode, int64Of, methodNamed, show, typeNamed } from "./codec";
-import { type BrokerError, FlotillaError, fromBroker, invalid } from "./errors";
+import { type Compressor, compressorOf, serialize, serializeItem, throwIfTransient, within } from "./batches";
+import { type Attempts, type Brokers, timedOut } from "./brokers";
+import { bytesOf, decode, methodNamed, show } from "./codec";
+import { type BrokerError, FlotillaError, fromBroker, invalid, isTransient } from "./errors";
 import type { InitProducerResponse, ProduceResponse, ProduceResult, ProduceStreamResponse } from "./generated";
 import { hashOfItem, murmur2 } from "./placing";
-import { traceHeaders } from "./tracing";
+import { backoffMs } from "./waiting";
 
 export interface ProducerOptions {
   /** How long a record waits for others when no batch is on its way, milliseconds. Default: 0, those of the same turn go together. */
@@ -20,8 +23,10 @@ export interface ProducerOptions {
   batchBytes?: number;
   /** Memory for records that are not acknowledged. When it is used up, `send` fails with BUFFER_FULL. Default: 64 MiB. */
   bufferBytes?: number;
-  /** How long a batch is tried before its records fail, milliseconds. Default: 120,000. */
+  /** How long after `send` a record fails, milliseconds. Also the longest that `flush` and `close` take. Default: 120,000. */
   deliveryTimeoutMs?: number;
+  /** Of each batch. "zstd" needs Node 22.15 or later. Default: "none". */
+  compression?: "none" | "lz4" | "zstd";
   /** A lock to write under. The records of earlier holders fail with LOCK_FENCED once the producer is `ready`. */
   fence?: { readonly name: string; readonly token: bigint };
 }
@@ -31,13 +36,15 @@ export type HeadersInput =
   | readonly { readonly key: string; readonly value: string | Uint8Array }[]
   | { readonly [key: string]: string | Uint8Array };
 
-/** What to write. Text becomes UTF-8. A record that was consumed can be sent as it is; its place is left out. */
+/** What to write. Text becomes UTF-8. A record that was consumed can be sent as it is; its partition and offset are ignored. */
 export interface RecordInput {
   /** Records with the same key keep their order. Default: none. */
   key?: string | Uint8Array | null;
   /** null deletes the key, in a topic that keeps keys. */
   value: string | Uint8Array | null;
   headers?: HeadersInput;
+  /** Default: by the key. Ignored in a record that also has an `offset`, as a consumed one does. */
+  partition?: number | null;
   /** When it happened, milliseconds since 1970. Default: when it is appended. */
   timestampMs?: bigint | number | Date | null;
 }
@@ -52,28 +59,39 @@ interface Waiting {
   number: number;
   bytes: Uint8Array; // a serialized Record
   hash: number | undefined; // of its key
+  partition: number | undefined; // an explicit one
+  deadline: number;
   resolve(place: RecordPlace): void;
   reject(error: Error): void;
 }
 
-interface Batch {
+interface Item {
   records: Waiting[];
-  request: Buffer; // a serialized ProduceRequest
-  producerId: bigint;
+  partition: number | undefined; // undefined: the broker partitions it
   baseSequence: bigint;
+}
+
+interface Batch {
+  id: bigint;
+  items: Item[];
+  request: Buffer; // a serialized ProduceRequest
+  identity: Identity;
   partitionCount: number;
   largestBytes: number;
+  deadline: number; // of its newest record
 }
 
 interface Identity {
   producerId: bigint;
   producerEpoch: number;
-  nextSequence: bigint;
+  nextSequences: Map<number | undefined, bigint>; // by Item.partition
+  gaps: Set<number>; // partitions that have refused an item, and therefore refuse all later ones
 }
 
-const RECORD = typeNamed("Record");
 const REQUEST_BYTES_MAX = 8 << 20;
 const BATCH_RECORDS_MAX = 100_000;
+const ITEMS_MAX = 1_000;
+const ITEM_OVERHEAD = 64;
 // A partition recognises a producer's last five batches when they come again.
 const UNANSWERED_MAX = 5;
 const ATTEMPT_MS = 10_000;
@@ -101,10 +119,12 @@ export class Producer {
   ) {
     if (typeof topic !== "string" || topic === "") throw invalid(`the topic is ${show(topic)}; it has to be a name`);
     this.lingerMs = options.lingerMs ?? 0;
-    this.batchBytes = Math.min(options.batchBytes ?? 512 << 10, REQUEST_BYTES_MAX - 1024);
+    this.batchBytes = Math.min(options.batchBytes ?? 512 << 10, REQUEST_BYTES_MAX - 1024 - ITEMS_MAX * ITEM_OVERHEAD);
     this.bufferBytes = options.bufferBytes ?? 64 << 20;
     this.deliveryTimeoutMs = options.deliveryTimeoutMs ?? 120_000;
     this.fence = options.fence && { name: options.fence.name, token: options.fence.token };
+    this.compressor = compressorOf(options.compression);
+    this.partitionsItself = this.compressor !== undefined;
   }
 
   private readonly lingerMs: number;
@@ -112,11 +132,17 @@ export class Producer {
   private readonly bufferBytes: number;
   private readonly deliveryTimeoutMs: number;
   private readonly fence: ProducerOptions["fence"];
+  private readonly compressor: Compressor | undefined;
+  private partitionsItself: boolean;
   private queue: Waiting[] = [];
   private readonly unanswered: Batch[] = []; // the oldest first
   private largestWrittenBytes = 0;
   private beginning: Promise<Identity> | undefined;
-  private readonly pending = new Set<number>(); // numbers, in their order
+  private readonly pending = new Set<Waiting>(); // in the order of `send`, and so of their deadlines
+  private expiry: NodeJS.Timeout | undefined;
+  private lastError: FlotillaError | undefined; // transient, since the last acknowledgement
+  private streaming: AbortController | undefined;
+  private lastBatchId = 0n;
   private flushes: { upTo: number; resolve: () => void }[] = [];
   private bytes = 0;
   private lastNumber = 0;
@@ -134,7 +160,8 @@ export class Producer {
   async ready(): Promise<void> {
     if (this.identity !== undefined) return;
     this.beginning ??= this.begin().finally(() => (this.beginning = undefined));
-    this.identity = await this.beginning;
+    const identity = await this.beginning;
+    this.identity ??= identity;
   }
 
   /** Resolves when a majority of the replicas has the record on disk. Any number of calls may be on their way at once. */
@@ -143,6 +170,7 @@ export class Producer {
       if (this.closed) throw new FlotillaError("CLOSED", `the producer for ${this.topic} was closed`);
       const key = record?.key === undefined || record.key === null ? undefined : bytesOf(record.key, "the record's key");
       const bytes = serialize(record, key);
+      const partition = explicitPartitionOf(record);
       if (bytes.length > REQUEST_BYTES_MAX - 1024) {
         throw new FlotillaError("RECORD_TOO_LARGE", `the record takes ${bytes.length} bytes; a request holds ${REQUEST_BYTES_MAX}`);
       }
@@ -150,11 +178,12 @@ export class Producer {
         const text = `${this.pending.size} records for ${this.topic} wait for their acknowledgement, with ${this.bytes} bytes`;
         throw new FlotillaError("BUFFER_FULL", text, { retry: "SAFE" });
       }
-      const number = ++this.lastNumber;
+      const deadline = performance.now() + this.deliveryTimeoutMs;
+      const waiting = { number: ++this.lastNumber, bytes, hash: key && murmur2(key), partition, deadline, resolve, reject };
       this.bytes += bytes.length + RECORD_OVERHEAD;
-      this.watch();
-      this.pending.add(number);
-      this.queue.push({ number, bytes, hash: key && murmur2(key), resolve, reject });
+      if (this.pending.size === 0) this.watch();
+      this.pending.add(waiting);
+      this.queue.push(waiting);
       if (!this.running) void this.run();
     });
   }
@@ -190,17 +219,46 @@ export class Producer {
     if (!watching) process.on("exit", sayWhatIsLost);
     watching = true;
     busy.add(this);
-    this.brokers.work.add(this);
+    this.brokers.work.producers.add(this);
+    this.expireIn(this.deliveryTimeoutMs);
+  }
+
+  private expireIn(ms: number): void {
+    this.expiry = setTimeout(() => this.expire(), Math.min(ms, 2 ** 31 - 1));
+  }
+
+  // Each record fails at its own deadline. A batch in flight is retried until all its records have timed out.
+  private expire(): void {
+    const now = performance.now();
+    const live = this.queue.findIndex(({ deadline }) => deadline > now);
+    this.refuse(this.queue.splice(0, live < 0 ? this.queue.length : live), this.timeoutError("SAFE"));
+    const inFlight = [];
+    for (const waiting of this.pending) {
+      if (waiting.deadline > now) break;
+      inFlight.push(waiting);
+    }
+    this.refuse(inFlight, this.timeoutError("IF_IDEMPOTENT"));
+    const [oldest] = this.pending;
+    if (oldest) this.expireIn(oldest.deadline - now);
+    else this.streaming?.abort(timedOut(this.topic));
+  }
+
+  private timeoutError(retry: "SAFE" | "IF_IDEMPOTENT"): FlotillaError {
+    const { reason = "TIMED_OUT", message, hint, metadata } = this.lastError ?? {};
+    const text = `the record for ${this.topic} was not acknowledged within the delivery timeout of ${this.deliveryTimeoutMs} ms`;
+    return new FlotillaError(reason, message ? `${text}; the last error was ${message}` : text, { retry, hint, metadata });
+  }
+
+  private attempts(timeoutMs: number): Attempts {
+    return { timeoutMs, attemptMs: ATTEMPT_MS, repeatable: true, onRetry: (error) => (this.lastError = error) };
   }
 
   private async run(): Promise<void> {
     this.running = true;
     await (this.lingerMs > 0 ? sleep(this.lingerMs) : nextTurn());
     while (this.queue.length > 0) {
-      try {
-        await this.ready();
-      } catch (error) {
-        this.refuse(this.queue.splice(0, this.nextCount()), error as Error);
+      if (this.identity === undefined || !this.canPartition(this.queue[0]!)) {
+        await this.prepare();
         continue;
       }
       this.take();
@@ -211,13 +269,49 @@ export class Producer {
     this.running = false;
   }
 
+  private canPartition({ partition }: Waiting): boolean {
+    return partition === undefined || (this.partitionsItself && partition < this.partitionCount);
+  }
+
+  // Gets the producer id and the partition count that the first record in the queue needs. Nothing is in flight.
+  private async prepare(): Promise<void> {
+    const newest = this.queue.at(-1)!;
+    if (!this.partitionsItself && this.queue[0]!.partition !== undefined) {
+      this.partitionsItself = true;
+      this.identity = undefined;
+    }
+    // The answer says nothing about records that are sent while it is awaited.
+    const covered = (): Waiting[] => this.queue.filter(({ number }) => number <= newest.number);
+    try {
+      const identity = await (this.beginning ?? this.begin(Math.min(this.brokers.timeoutMs, newest.deadline - performance.now())));
+      this.identity ??= identity;
+    } catch (error) {
+      // A producer that has never reached the cluster probably has a wrong address, and says so after the client's timeout.
+      if (!isTransient(error) || this.partitionCount === 0) return this.refuse(this.queue.splice(0, covered().length), error as Error);
+      this.lastError = error;
+      return sleep(Math.min(backoffMs(error, 2), Math.max(0, newest.deadline - performance.now())));
+    }
+    for (const waiting of covered()) {
+      if ((waiting.partition ?? 0) >= this.partitionCount) this.refuse([waiting], this.noSuchPartition(waiting.partition!));
+    }
+    this.queue = this.queue.filter((waiting) => this.pending.has(waiting));
+  }
+
+  private noSuchPartition(partition: number): FlotillaError {
+    const metadata = { topic: this.topic, partition: String(partition), partition_count: String(this.partitionCount) };
+    const text = `${this.topic} has no partition ${partition}; it has 0 to ${this.partitionCount - 1}`;
+    return new FlotillaError("PARTITION_NOT_FOUND", text, { metadata });
+  }
+
   // How many records the next batch would have.
   private nextCount(): number {
+    // Each record may need an item of its own.
+    const countMax = this.partitionsItself && this.partitionCount > ITEMS_MAX ? ITEMS_MAX : BATCH_RECORDS_MAX;
     let bytes = 0;
     let count = 0;
     for (const waiting of this.queue) {
       bytes += waiting.bytes.length + 8;
-      if (count > 0 && (bytes > this.batchBytes || count === BATCH_RECORDS_MAX)) break;
+      if (!this.canPartition(waiting) || (count > 0 && (bytes > this.batchBytes || count === countMax))) break;
       ++count;
     }
     return count;
@@ -225,11 +319,24 @@ export class Producer {
 
   private take(): Batch {
     const records = this.queue.splice(0, this.nextCount());
-    const { producerId, producerEpoch, nextSequence: baseSequence } = this.identity!;
-    this.identity!.nextSequence += BigInt(records.length);
-    const request = this.requestOf(records, { producerId, producerEpoch, baseSequence });
+    const { topic, fence, partitionCount } = this;
+    const identity = this.identity!;
+    const { producerId, producerEpoch, nextSequences } = identity;
+    const id = ++this.lastBatchId;
+    const parts = this.partitionsItself
+      ? byPartition(records, hashOfItem(producerId, id), partitionCount)
+      : new Map([[undefined, records]]);
+    const items = [...parts].map(([partition, part]) => {
+      const baseSequence = nextSequences.get(partition) ?? 0n;
+      nextSequences.set(partition, baseSequence + BigInt(part.length));
+      return { records: part, partition, baseSequence };
+    });
+    const serialized = items.map(({ records: part, partition, baseSequence }) =>
+      serializeItem({ partition }, { producerId, producerEpoch, baseSequence }, part, this.compressor),
+    );
+    const request = within("ProduceRequest", "items", { topic, partitionCount, fence }, ...serialized);
     const largestBytes = records.reduce((most, { bytes }) => Math.max(most, bytes.length), 0);
-    const batch = { records, request, producerId, baseSequence, partitionCount: this.partitionCount, largestBytes };
+    const batch = { id, items, request, identity, partitionCount, largestBytes, deadline: records.at(-1)!.deadline };
     this.unanswered.push(batch);
     return batch;
   }
@@ -239,7 +346,9 @@ export class Producer {
   private mayAdd(): boolean {
     const last = this.unanswered.at(-1);
     if (last === undefined || this.unanswered.length === UNANSWERED_MAX || last.partitionCount !== this.partitionCount) return false;
-    return last.largestBytes <= this.largestWrittenBytes && this.nextCount() < this.queue.length;
+    if (last.largestBytes > this.largestWrittenBytes) return false;
+    const count = this.nextCount();
+    return count > 0 && count < this.queue.length;
   }
 
   // Sends batches for as long as all goes well. What is not written stays unanswered.
@@ -247,30 +356,29 @@ export class Producer {
     const method = methodNamed("produceStream");
     const requests = new PassThrough({ objectMode: true });
     const send = (batch: Batch): unknown =>
-      requests.write(within("ProduceStreamRequest", "request", { correlationId: batch.baseSequence + 1n }, batch.request));
+      requests.write(within("ProduceStreamRequest", "request", { correlationId: batch.id }, batch.request));
     const heard = new Map<bigint, ProduceStreamResponse>();
-    const silence = new AbortController();
-    const patience = setTimeout(() => silence.abort(), ATTEMPT_MS);
+    const silence = (this.streaming = new AbortController());
+    const patience = setTimeout(() => silence.abort(timedOut(this.topic)), ATTEMPT_MS);
     const answers = this.brokers.stream(method, requests, silence.signal);
     try {
       this.unanswered.forEach(send);
       for (let oldest; (oldest = this.unanswered[0]); patience.refresh()) {
         while (this.mayAdd()) send(this.take());
-        const id = oldest.baseSequence + 1n;
-        while (!heard.has(id)) {
+        while (!heard.has(oldest.id)) {
           const next = await answers.next();
           if (next.done) return;
           const answer = decode<ProduceStreamResponse>(method.response, next.value);
           heard.set(answer.correlationId, answer);
         }
-        const { error, response } = heard.get(id)!;
-        heard.delete(id);
-        const failure = error ?? response!.results[0]!.error;
+        const { error, response } = heard.get(oldest.id)!;
+        heard.delete(oldest.id);
+        const failure = error ?? response!.results.find((result) => result.error)?.error;
         if (failure) throw fromBroker(failure as BrokerError);
-        const result = this.resultOf(response!);
-        this.settle(this.unanswered.shift()!, result);
+        this.settle(this.unanswered.shift()!, response!);
       }
     } finally {
+      this.streaming = undefined;
       clearTimeout(patience);
       requests.end();
       await answers.return();
@@ -278,57 +386,42 @@ export class Producer {
   }
 
   private async deliver(batch: Batch): Promise<void> {
-    const how = { timeoutMs: this.deliveryTimeoutMs, attemptMs: ATTEMPT_MS, repeatable: true };
     const produce = methodNamed("produce");
-    try {
-      this.settle(batch, await this.brokers.call(produce, batch.request, how, (answer) => this.resultOf(decode(produce.response, answer))));
-    } catch (error) {
-      this.refuse(batch.records, error as Error);
-    }
+    const read = (answer: Buffer): ProduceResponse => throwIfTransient(decode(produce.response, answer));
+    const timeoutMs = batch.deadline - performance.now();
+    const outcome =
+      timeoutMs > 0
+        ? await this.brokers.call(produce, batch.request, this.attempts(timeoutMs), read).catch((error: Error) => error)
+        : timedOut(this.topic);
+    if (!(outcome instanceof Error)) return this.settle(batch, outcome);
+    if (isTransient(outcome) && outcome.reason !== "TIMED_OUT") this.lastError = outcome;
+    // The sequences of its partitions may have gaps now.
+    if (this.partitionsItself) this.identity = undefined;
+    for (const { records } of batch.items) this.refuse(records, isTransient(outcome) ? this.timeoutError("IF_IDEMPOTENT") : outcome);
   }
 
-  // Throws as long as a part may still succeed. Then all is sent again: what is there already is recognised.
-  private resultOf(response: ProduceResponse): ProduceResult {
-    const result = response.results[0]!;
-    const errors = [result.error, ...result.placements.map((placement) => placement.error)];
-    const passing = errors.find((error) => error && error.retry !== "RETRY_NEVER");
-    if (passing) throw fromBroker(passing as BrokerError);
-    if (response.partitionCount > 0) this.partitionCount = response.partitionCount;
-    return result;
-  }
-
-  private async begin(): Promise<Identity> {
-    const init = methodNamed("initProducer");
-    const request = encode(init.request, { topic: { name: this.topic }, requestId: randomUUID() });
-    const how = { timeoutMs: this.brokers.timeoutMs, attemptMs: ATTEMPT_MS, repeatable: true };
-    const answer = await this.brokers.call(init, request, how, (bytes) => decode<InitProducerResponse>(init.response, bytes));
-    if (this.fence) {
-      const raise = methodNamed("raiseFence");
-      await this.brokers.call(raise, encode(raise.request, { ...this.fence, topic: this.topic }), how, () => undefined);
-    }
-    this.partitionCount = answer.partitionCount;
-    return { producerId: answer.producerId, producerEpoch: answer.producerEpoch, nextSequence: 0n };
-  }
-
-  private requestOf(batch: Waiting[], count: object): Buffer {
-    const records = protobuf.Writer.create();
-    for (const { bytes } of batch) records.uint32(tagOf("RecordSet", "records")).bytes(bytes);
-    const item = within("ProduceItem", "batch", {}, within("RecordBatch", "records", count, records.finish()));
-    return within("ProduceRequest", "items", { topic: this.topic, partitionCount: this.partitionCount, fence: this.fence }, item);
+  private async begin(timeoutMs = this.brokers.timeoutMs): Promise<Identity> {
+    const how = this.attempts(timeoutMs);
+    const request = { topic: this.topic, requestId: randomUUID() };
+    const { producerId, producerEpoch, partitionCount } = await this.brokers.ask<InitProducerResponse>("initProducer", request, how);
+    if (this.fence) await this.brokers.ask("raiseFence", { ...this.fence, topic: this.topic }, how);
+    this.partitionCount = partitionCount;
+    return { producerId, producerEpoch, nextSequences: new Map(), gaps: new Set() };
   }
 
   // Tells each sender what became of its record.
-  private settle(batch: Batch, result: ProduceResult): void {
-    if (result.placements.length === 0) return this.refusePart(batch.records, fromBroker(result.error as BrokerError));
-    if (!result.error) this.largestWrittenBytes = Math.max(this.largestWrittenBytes, batch.largestBytes);
-    const hashWithoutKey = hashOfItem(batch.producerId, batch.baseSequence);
-    const parts = new Map<number, Waiting[]>();
-    for (const waiting of batch.records) {
-      const partition = (waiting.hash ?? hashWithoutKey) % batch.partitionCount;
-      const part = parts.get(partition);
-      if (part) part.push(waiting);
-      else parts.set(partition, [waiting]);
-    }
+  private settle(batch: Batch, response: ProduceResponse): void {
+    this.lastError = undefined;
+    if (response.partitionCount > 0) this.partitionCount = response.partitionCount;
+    if (!response.results.some(({ error }) => error)) this.largestWrittenBytes = Math.max(this.largestWrittenBytes, batch.largestBytes);
+    batch.items.forEach((item, i) => this.settleItem(batch, item, response.results[i]!));
+  }
+
+  private settleItem(batch: Batch, item: Item, result: ProduceResult): void {
+    if (item.partition !== undefined && result.error) return this.refuseItem(batch.identity, item, fromBroker(result.error as BrokerError));
+    if (result.placements.length === 0) return this.refusePart(item.records, fromBroker(result.error as BrokerError));
+    const withoutKey = item.partition ?? hashOfItem(batch.identity.producerId, item.baseSequence);
+    const parts = byPartition(item.records, withoutKey, batch.partitionCount);
     for (const { partition, error, baseOffset } of result.placements) {
       const part = parts.get(partition) ?? [];
       parts.delete(partition);
@@ -345,11 +438,23 @@ export class Producer {
   }
 
   // Nothing of the part was appended. Where a single record is to blame, the others are sent without it, unless later records have left.
-  private refusePart(part: Waiting[], error: FlotillaError): void {
+  private refusePart(part: Waiting[], error: FlotillaError, mayResend = this.unanswered.length === 0): void {
     const blamed = part[Number(error.metadata["record"] ?? NaN)];
-    if (blamed === undefined || this.unanswered.length > 0) return this.refuse(part, error);
+    if (blamed === undefined || !mayResend) return this.refuse(part, error);
     this.refuse([blamed], error);
-    this.queue = [...part.filter((waiting) => waiting !== blamed), ...this.queue].sort((a, b) => a.number - b.number);
+    this.requeue(part);
+  }
+
+  // A refused item leaves a gap in its partition's sequence, so nothing overtakes it. What is resent goes under a new producer id.
+  private refuseItem({ gaps }: Identity, item: Item, error: FlotillaError): void {
+    this.identity = undefined;
+    if (gaps.has(item.partition!)) return this.requeue(item.records);
+    if (!COUNT_LOST.has(error.reason)) gaps.add(item.partition!);
+    this.refusePart(item.records, error, true);
+  }
+
+  private requeue(records: Waiting[]): void {
+    this.queue = [...records.filter((waiting) => this.pending.has(waiting)), ...this.queue].sort((a, b) => a.number - b.number);
   }
 
   private refuse(records: Waiting[], error: Error): void {
@@ -358,47 +463,36 @@ export class Producer {
     this.forget(records);
   }
 
+  // A record that has timed out in flight comes here again with its batch.
   private forget(records: Waiting[]): void {
-    for (const { number, bytes } of records) {
-      this.pending.delete(number);
-      this.bytes -= bytes.length + RECORD_OVERHEAD;
-    }
+    for (const waiting of records) if (this.pending.delete(waiting)) this.bytes -= waiting.bytes.length + RECORD_OVERHEAD;
     if (this.pending.size === 0) {
+      clearTimeout(this.expiry);
       busy.delete(this);
-      this.brokers.work.delete(this);
+      this.brokers.work.producers.delete(this);
     }
-    const oldest = this.pending.values().next().value ?? Infinity;
+    if (this.flushes.length === 0) return;
+    const oldest = this.pending.values().next().value?.number ?? Infinity;
     for (const { resolve } of this.flushes.filter(({ upTo }) => upTo < oldest)) resolve();
     this.flushes = this.flushes.filter(({ upTo }) => upTo >= oldest);
   }
 }
 
-const tagOf = (type: string, field: string): number => (typeNamed(type).fields[field]!.id << 3) | 2;
-
-// The message with one more field, which is serialized already.
-function within(type: string, field: string, message: object, content: Uint8Array): Buffer {
-  const head = protobuf.Writer.create().uint32(tagOf(type, field)).uint32(content.length).finish();
-  return Buffer.concat([encode(typeNamed(type), message), head, content]);
+// `withoutKey` stands for the hash of records that have no key: they stay together.
+function byPartition(records: Waiting[], withoutKey: number, partitionCount: number): Map<number, Waiting[]> {
+  const parts = new Map<number, Waiting[]>();
+  for (const waiting of records) {
+    const partition = waiting.partition ?? (waiting.hash ?? withoutKey) % partitionCount;
+    const part = parts.get(partition);
+    if (part) part.push(waiting);
+    else parts.set(partition, [waiting]);
+  }
+  return parts;
 }
 
-function serialize(record: RecordInput, key: Uint8Array | undefined): Uint8Array {
-  if (typeof record !== "object" || record === null) throw invalid(`the record is ${show(record)}; write { key, value }`);
-  const message: { [name: string]: unknown } = {};
-  if (key) message["key"] = key;
-  if (record.value === undefined) throw invalid("the record has no value; null deletes the key, and an empty one is ''");
-  if (record.value !== null) message["value"] = bytesOf(record.value, "the record's value");
-  const { headers, timestampMs } = record;
-  const trace = traceHeaders();
-  if (headers || trace) {
-    const list = Array.isArray(headers) ? [...headers] : Object.entries(headers ?? {}).map(([name, value]) => ({ key: name, value }));
-    if (trace && !list.some((header) => header?.key === "traceparent")) list.push(...trace);
-    message["headers"] = list.map((header) => {
-      if (typeof header?.key !== "string") throw invalid(`the name of a header is ${show(header?.key)}; it has to be a string`);
-      return { key: header.key, value: bytesOf(header.value, `the header ${header.key}`) };
-    });
-  }
-  if (timestampMs !== undefined && timestampMs !== null) {
-    message["timestampMs"] = int64Of(timestampMs instanceof Date ? timestampMs.getTime() : timestampMs, "the record's timestampMs");
-  }
-  return RECORD.encode(message).finish();
+function explicitPartitionOf(record: RecordInput): number | undefined {
+  const { partition } = record;
+  if (partition === undefined || partition === null || "offset" in record) return undefined;
+  if (!Number.isInteger(partition) || partition < 0) throw invalid(`the record's partition is ${show(partition)}; it has to be 0 or more`);
+  return partition;
 }

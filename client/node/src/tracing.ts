@@ -1,6 +1,6 @@
 // Carries W3C trace context in the headers of records, where OpenTelemetry's API is installed.
 import type * as OpenTelemetry from "@opentelemetry/api";
-import type { ConsumedRecord } from "./consumer";
+import type { ConsumedRecord } from "./records";
 
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(?:$|-)/;
 

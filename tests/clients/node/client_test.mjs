@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { flotilla, folder, install, read, start, startNodes, stopAll, tsc, until } from "./nodes.mjs";
+import { flotilla, folder, install, read, start, startNodes, stopAll, tsc, until, unusedAddress } from "./nodes.mjs";
 
 const { files, client: package_ } = install();
 const { connect, FlotillaError } = package_;
@@ -172,7 +172,7 @@ test("mistakes are named", async () => {
   for (const address of ["", "http://a:9650", "a:b", "a:0", "a:1:2"]) assert.throws(() => connect(address), FlotillaError);
   for (const address of ["a", " a:1, b:2 ;c", "::1", "[::1]:1", ["a", "b:1"]]) connect(address).close();
   assert.throws(() => connect("a", { ca: "/nowhere" }), /ca cannot be read/);
-  await assert.rejects(connect("127.0.0.1:1", { timeoutMs: 300 }).admin.getHealth(), { reason: "UNREACHABLE", retry: "SAFE" });
+  await assert.rejects(connect(await unusedAddress(), { timeoutMs: 300 }).admin.getHealth(), { reason: "UNREACHABLE", retry: "SAFE" });
 });
 
 test("programs end by themselves, with everything sent or a word about what is not", async () => {

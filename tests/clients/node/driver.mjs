@@ -12,7 +12,8 @@ const client = connect(addresses, { ca, cert, key, apiKey });
 
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const say = (line) => process.stdout.write(`${line}\n`);
-const outcome = (promise) => promise.then(() => "written", (error) => error.reason);
+const reasonOf = (error) => error.reason ?? Promise.reject(error);
+const outcome = (promise) => promise.then(() => "written", reasonOf);
 const together = (count, work) => Promise.all(Array.from({ length: count }, (_, task) => work(task)));
 
 async function writeUnder(lock) {
@@ -21,6 +22,33 @@ async function writeUnder(lock) {
   await producer.ready();
   say(lock.token);
   for await (const value of input) say(await outcome(producer.send({ value })));
+}
+
+const sayRecord = ({ partition, offset, value }) => say(`${partition} ${offset} ${value}`);
+const partitionOf = (number) => ({ topic, partition: Number(number) });
+
+function startOf(text) {
+  const [kind, number] = text.split(":");
+  return kind === "offset" ? BigInt(number) : kind === "time" ? new Date(Number(number)) : kind;
+}
+
+/** Answers each line of the input with the action that its first word names. */
+async function obey(actions) {
+  for await (const line of input) {
+    const [action, ...words] = line.split(" ");
+    say(await actions[action](...words).then(() => "ok", reasonOf));
+  }
+}
+
+async function steer(source) {
+  await obey({
+    poll: async () => (await source.poll(500)).forEach(sayRecord),
+    commit: () => source.commit(),
+    seek: (partition, offset) => source.seek(partitionOf(partition), BigInt(offset)),
+    pause: (partition) => source.pause([partitionOf(partition)]),
+    resume: (partition) => source.resume([partitionOf(partition)]),
+  });
+  await source.close();
 }
 
 const commands = {
@@ -79,6 +107,95 @@ const commands = {
     }
   },
 
+  async write(codec) {
+    const producer = client.producer(topic, { compression: codec === "any" ? "lz4" : codec });
+    const results = [];
+    for await (const line of input) {
+      const [key, value, partition] = line.split(" ");
+      const sent = producer.send({ key: key === "-" ? null : key, value, partition: partition && Number(partition) });
+      results.push(sent.then((place) => `${place.partition} ${place.offset}`, reasonOf));
+    }
+    (await Promise.all(results)).forEach(say);
+    await producer.close();
+  },
+
+  // Each `send` reports its own error, so the outcome of closing is the first of those.
+  async flood(count, timeoutMs) {
+    const producer = client.producer(topic, { deliveryTimeoutMs: Number(timeoutMs) });
+    await producer.send({ value: "first" });
+    say("ready");
+    await input.next();
+    const sent = outcome(together(Number(count), () => producer.send({ value: Buffer.alloc(100) })));
+    await producer.close();
+    say(await sent);
+  },
+
+  async retry(fail, last) {
+    const failure = new Error("the handler has failed");
+    for (let failed = false; ; failed = true) {
+      try {
+        for await (const { value } of client.consume(topic, { group: topic })) {
+          say(value);
+          if (String(value) === fail && !failed) throw failure;
+          if (String(value) === last) return;
+        }
+      } catch (error) {
+        if (error !== failure) throw error;
+      }
+    }
+  },
+
+  async serve() {
+    const producer = client.producer(`${topic}.out`);
+    const closed = input.next().then(() => client.close());
+    for await (const { value } of client.consume(topic, { group: topic })) {
+      await sleep(200);
+      await producer.send({ value });
+      say(value);
+    }
+    await closed;
+  },
+
+  async batches(last) {
+    const consumer = client.consume(topic, { group: topic, sessionMs: 5000, autoCommit: false, maxRecords: 10 });
+    for await (const batch of consumer.batches()) {
+      const values = batch.map(({ value }) => String(value));
+      say(values.join(" "));
+      if (values.includes(last)) break;
+      await consumer.commit();
+    }
+  },
+
+  async read(start, partition) {
+    const partitions = partition === undefined ? undefined : [Number(partition)];
+    for await (const record of client.read(topic, { start: startOf(start), partitions, untilEnd: true })) sayRecord(record);
+  },
+
+  member(mode, instance) {
+    const report = (what) => (partitions) => say([what, ...partitions.map(({ partition }) => partition).sort((a, b) => a - b)].join(" "));
+    const manual = { autoCommit: false, onAssigned: report("assigned"), onRevoked: report("revoked"), onLost: report("lost") };
+    return steer(client.consume(topic, { group: topic, sessionMs: 5000, maxRecords: 10, instance, ...(mode === "manual" && manual) }));
+  },
+
+  reader: (start) => steer(client.read(topic, { start: startOf(start), maxRecords: 10 })),
+
+  async keys() {
+    say((await client.createTopic(topic, { partitions: 3, compacted: true })) ? "created" : "exists");
+    const table = client.compacted(topic);
+    const conditionOf = (word) => (word === "absent" ? { ifAbsent: true } : { ifOffset: word && BigInt(word) });
+    await obey({
+      async get(key) {
+        const record = await table.get(key);
+        if (record) say(`${record.offset} ${record.value}`);
+      },
+      put: async (key, value, condition) => say((await table.put(key, value, conditionOf(condition))).offset),
+      delete: async (key, condition) => say((await table.delete(key, conditionOf(condition))).offset),
+      async scan(prefix) {
+        for await (const record of table.scan(prefix)) say(`${record.key} ${record.value}`);
+      },
+    });
+  },
+
   lock: (waitMs) => client.lock(`${topic}/lock`, writeUnder, { ttlMs: 5000, waitMs: waitMs && Number(waitMs) }),
 
   elect: () => client.elect(`/${topic}/lock`, "here", writeUnder, { ttlMs: 5000, owner: "driver" }),
@@ -97,3 +214,4 @@ const commands = {
   },
 };
 await commands[command](...rest);
+process.stdin.destroy();

@@ -59,6 +59,9 @@ async function freePort() {
   }
 }
 
+/** Nothing listens there. */
+export const unusedAddress = async () => `127.0.0.1:${await freePort()}`;
+
 class Node {
   constructor(name, address, config) {
     Object.assign(this, { address, config, log: join(folder, `${name}.log`) });
@@ -74,8 +77,8 @@ class Node {
   }
 }
 
-/** Started, not yet one cluster. `settings`: lines of the configuration. */
-export async function startNodes(count, settings = "") {
+/** Started, not yet one cluster. `settings`: lines of the configuration. `advertise`: the address that they give to clients. */
+export async function startNodes(count, settings = "", advertise = undefined) {
   const nodes = [];
   const ports = [];
   while (ports.length < 2 * count) ports.push(await freePort());
@@ -88,7 +91,7 @@ export async function startNodes(count, settings = "") {
       config,
       `node: { name: ${name}, data_dir: ${join(folder, name)} }
 cluster: { name: test, seeds: [${seeds.join(", ")}] }
-listen: { client: "127.0.0.1:${ports[i]}", peer: "${seeds[i]}", http: "" }
+listen: { client: "127.0.0.1:${ports[i]}", peer: "${seeds[i]}", http: ""${advertise ? `, advertise_client: "${advertise}"` : ""} }
 ${settings}`,
     );
     nodes.push(new Node(name, `127.0.0.1:${ports[i]}`, config));

@@ -1,0 +1,79 @@
+// Records as the bytes of a ProduceRequest. A record is serialized once, when it is sent.
+import * as zlib from "node:zlib";
+import protobuf = require("protobufjs/light");
+import { bytesOf, encode, int64Of, show, typeNamed } from "./codec";
+import { type BrokerError, FlotillaError, fromBroker, invalid } from "./errors";
+import type { Codec, ProduceResponse } from "./generated";
+import { lz4 } from "./lz4";
+import type { ProducerOptions, RecordInput } from "./producer";
+import { traceHeaders } from "./tracing";
+
+const RECORD = typeNamed("Record");
+
+export interface Compressor {
+  codec: Codec;
+  compress(records: Buffer): Buffer;
+}
+
+export function compressorOf(compression: ProducerOptions["compression"] = "none"): Compressor | undefined {
+  if (compression === "none") return undefined;
+  if (compression === "lz4") return { codec: "CODEC_LZ4", compress: lz4 };
+  if (compression !== "zstd") throw invalid(`compression is ${show(compression)}; it has to be "none", "lz4" or "zstd"`);
+  const compress = (zlib as { zstdCompressSync?: Compressor["compress"] }).zstdCompressSync;
+  if (!compress) throw new FlotillaError("UNSUPPORTED", `zstd needs Node 22.15 or later, and this is ${process.version}; use "lz4"`);
+  return { codec: "CODEC_ZSTD", compress };
+}
+
+/** A ProduceItem with these fields. A batch that compression would not make smaller is sent uncompressed. */
+export function serializeItem(item: object, batch: object, records: readonly { bytes: Uint8Array }[], compressor?: Compressor): Buffer {
+  const writer = protobuf.Writer.create();
+  const tag = tagOf("RecordSet", "records");
+  for (const { bytes } of records) writer.uint32(tag).bytes(bytes);
+  const plain = writer.finish() as Buffer;
+  const compressed = compressor?.compress(plain);
+  if (!compressed || compressed.length >= plain.length) {
+    return within("ProduceItem", "batch", item, within("RecordBatch", "records", batch, plain));
+  }
+  const fields = { ...batch, codec: compressor!.codec, recordCount: records.length, uncompressedBytes: plain.length };
+  return within("ProduceItem", "batch", item, within("RecordBatch", "compressedRecords", fields, compressed));
+}
+
+/** Throws while a part of the request may still succeed. Then all of it is sent again, and what was appended is deduplicated. */
+export function throwIfTransient(response: ProduceResponse): ProduceResponse {
+  for (const result of response.results) {
+    for (const { error } of [result, ...result.placements]) {
+      if (error && error.retry !== "RETRY_NEVER") throw fromBroker(error as BrokerError);
+    }
+  }
+  return response;
+}
+
+const tagOf = (type: string, field: string): number => (typeNamed(type).fields[field]!.id << 3) | 2;
+
+/** The message with one more field, whose contents are serialized already. */
+export function within(type: string, field: string, message: object, ...contents: Uint8Array[]): Buffer {
+  const head = (content: Uint8Array): Uint8Array => protobuf.Writer.create().uint32(tagOf(type, field)).uint32(content.length).finish();
+  return Buffer.concat([encode(typeNamed(type), message), ...contents.flatMap((content) => [head(content), content])]);
+}
+
+export function serialize(record: RecordInput, key: Uint8Array | undefined): Uint8Array {
+  if (typeof record !== "object" || record === null) throw invalid(`the record is ${show(record)}; write { key, value }`);
+  const message: { [name: string]: unknown } = {};
+  if (key) message["key"] = key;
+  if (record.value === undefined) throw invalid("the record has no value; null deletes the key, and an empty one is ''");
+  if (record.value !== null) message["value"] = bytesOf(record.value, "the record's value");
+  const { headers, timestampMs } = record;
+  const trace = traceHeaders();
+  if (headers || trace) {
+    const list = Array.isArray(headers) ? [...headers] : Object.entries(headers ?? {}).map(([name, value]) => ({ key: name, value }));
+    if (trace && !list.some((header) => header?.key === "traceparent")) list.push(...trace);
+    message["headers"] = list.map((header) => {
+      if (typeof header?.key !== "string") throw invalid(`the name of a header is ${show(header?.key)}; it has to be a string`);
+      return { key: header.key, value: bytesOf(header.value, `the header ${header.key}`) };
+    });
+  }
+  if (timestampMs !== undefined && timestampMs !== null) {
+    message["timestampMs"] = int64Of(timestampMs instanceof Date ? timestampMs.getTime() : timestampMs, "the record's timestampMs");
+  }
+  return RECORD.encode(message).finish();
+}
