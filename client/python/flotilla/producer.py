@@ -108,7 +108,7 @@ class Producer:
     ) -> Delivery:
         """Returns at once unless the buffer is full; then it waits, or without `wait` raises BUFFER_FULL. Records with
         one key stay in order. The value None is a tombstone. `partition` overrides the choice by key."""
-        since, key_bytes = time.monotonic(), as_bytes(key, "key")
+        since, key_bytes = time.monotonic(), None if key is None else as_bytes(key, "key")
         if partition is not None and not isinstance(partition, int):
             raise TypeError(f"the partition is of type {type(partition).__name__}; it has to be int")
         alone = records_pb2.RecordSet()
@@ -245,11 +245,12 @@ class Producer:
     def _take(self) -> Batch:
         with self._lock:
             records: list[Pending] = []
-            size, most = 0, ITEMS_MAX if self._by_partition and self._partitions > ITEMS_MAX else len(self._queue)
-            for _ in range(min(most, len(self._queue))):
-                if size and size + len(self._queue[0].data) > self._batch_bytes:
+            size, queued = 0, len(self._queue)
+            for _ in range(min(queued, ITEMS_MAX) if self._by_partition and self._partitions > ITEMS_MAX else queued):
+                grown = size + len(self._queue[0].data)
+                if size and grown > self._batch_bytes:
                     break
-                size += len(self._queue[0].data)
+                size = grown
                 records.append(self._queue.popleft())
             self._queued -= size
             self._unanswered.append(Batch(records))

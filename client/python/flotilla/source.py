@@ -150,16 +150,16 @@ class RecordSource(abc.ABC):
     def take_one(self) -> Record | None:
         """None: fetch() has to come first."""
         self._progress[0] = time.monotonic()
-        try:
-            if not self._returned:  # else an abandoned iterator has left it unprocessed
-                if not self._budget:
-                    return None
-                self._returned.append(self._buffer.popleft())
-                self._budget -= 1
-            self._one_by_one = True
-            return self._returned[0]
-        except IndexError:  # the buffer is empty, perhaps through close() on another thread
+        if not self._budget:
             return None
+        try:
+            record = self._buffer.popleft()
+        except IndexError:  # not checked beforehand: close() on another thread may empty the buffer
+            return None
+        self._budget -= 1
+        self._one_by_one = True
+        self._returned.append(record)
+        return record
 
     def take_batch(self) -> list[Record]:
         self._progress[0] = time.monotonic()
@@ -199,10 +199,10 @@ class RecordSource(abc.ABC):
             time.sleep(pause)
 
     def begin_loop(self, owner: Any) -> Loop:
-        if not self._one_by_one:
-            self._buffer.extendleft(reversed(self._returned))  # an unprocessed batch comes again
-            self._budget += len(self._returned)
-            self._returned.clear()
+        """Records that were returned and not processed, as by an abandoned iterator, come again."""
+        self._buffer.extendleft(reversed(self._returned))
+        self._budget = min(self._budget + len(self._returned), self.max_records)
+        self._returned.clear()
         self.loop = Loop(owner)
         return self.loop
 

@@ -56,6 +56,13 @@ class BlockingTest(OnOneNode):
         consumer = self.connected.consume(self.topic, self.topic)
         self.assertEqual([len(consumer.poll(PATIENCE_S)) for _ in range(2)], [1, 4])
 
+    def test_the_record_of_an_iterator_that_is_kept_comes_again_in_the_next_loop(self):
+        self.fill(2)
+        consumer = self.connected.consume(self.topic, self.topic)
+        kept = iter(consumer)
+        self.assertEqual(next(kept).offset, 0)
+        self.assertEqual([record.offset for record in next(consumer.batches())], [0, 1])
+
     def test_a_commit_works_after_stop_and_fails_after_break(self):
         self.fill(5)
         consumer = self.connected.consume(self.topic, self.topic, auto_commit=False)
