@@ -16,6 +16,7 @@ import wire
 from brokers import error_of
 from calls import TIMEOUT_S, Client, failing, text_of
 from flotilla.v1 import admin_pb2, cluster_pb2, common_pb2, consume_pb2, produce_pb2, records_pb2
+from looks import node_metrics, wait_until_calls_are_freed
 from nodes import PATIENCE_S, cli, free_ports, wait_until
 from scene import ClusterTest, main
 
@@ -456,6 +457,7 @@ class BadInputTest(ClusterTest):
                 with contextlib.closing(client), failing() as failure:
                     client.produce.Produce(request, timeout=TIMEOUT_S)
             self.assertEqual(failure.code, grpc.StatusCode.UNAVAILABLE)
+        wait_until_calls_are_freed(self.cluster)
         for i, node in enumerate(self.nodes):
             self.assert_written(self.produce(item, node=node).results[0], base_offset=7 * i)
 
@@ -472,22 +474,27 @@ class BadInputTest(ClusterTest):
                 except grpc.RpcError as failure:
                     self.assertEqual(failure.code(), grpc.StatusCode.DEADLINE_EXCEEDED)
             self.assertFalse(node.client.fetch(self.topic).HasField("error"))
+        wait_until_calls_are_freed(self.cluster)
 
-    def test_calls_that_are_cancelled(self):
+    def test_calls_that_are_cancelled_are_freed(self):
+        # A fetch waits for 60 seconds, which is longer than the wait below: only the cancellation can free it in time.
         for node in self.nodes:
             place = consume_pb2.FetchPartition(topic={"name": self.topic}, start={"offset": 1})
             request = consume_pb2.FetchRequest(partitions=[place], max_wait_ms=60_000)
-            calls = [node.client.consume.Fetch.future(request, timeout=60) for _ in range(50)]
+            calls = [node.client.consume.Fetch.future(request, timeout=600) for _ in range(50)]
             streams = [
                 node.client.consume.Subscribe(
-                    consume_pb2.SubscribeRequest(topics=[{"topic": {"name": self.topic}}]), timeout=60
+                    consume_pb2.SubscribeRequest(topics=[{"topic": {"name": self.topic}}]), timeout=600
                 )
                 for _ in range(10)
             ]
             for stream in streams:
                 next(stream)
+            gauges = ("flotilla_client_calls", "flotilla_client_streams", "flotilla_subscriptions")
+            wait_until("the node holds them all", lambda: node_metrics(node, *gauges) == [60, 10, 10])
             for call in calls + streams:
-                call.cancel()
+                self.assertTrue(call.cancel())
+            wait_until_calls_are_freed(self.cluster)
 
     def test_the_port_for_peers_serves_no_clients_and_the_other_way_round(self):
         stranger = Client(self.nodes[0].peer_address)

@@ -255,7 +255,7 @@ class ConsumeTest(ClusterTest):
     def test_credits_hold_a_subscription_until_more_are_granted_through_any_node(self):
         self.create_topic()
         for i in range(20):
-            self.client.write(self.topic, bytes([i]) * 10_000)
+            self.client.write(self.topic, bytes([i]) * 100_000)  # several messages
         events = self.subscribe(self.nodes[0], credit_bytes=1, min_bytes=1)
         subscription = next(events).started.subscription_id
         received, lock = [], threading.Lock()
@@ -276,10 +276,10 @@ class ConsumeTest(ClusterTest):
 
         wait_until("the first message came", lambda: count() > 0)
         held = count()
-        # A message overdraws the credit once; nothing comes after it. Longer than any message would take.
-        time.sleep(0.5)
+        # One message overdraws the credit. No other follows, while a later subscription on the same connection reads everything.
+        self.assertEqual(len(self.client.values(self.topic)), 20)
         self.assertEqual(count(), held)
-        self.assertLess(held, 20 + 1)
+        self.assertLessEqual(held * 100_000, 256 << 10)
         granted = self.nodes[0].client.consume.GrantCredit(
             consume_pb2.GrantCreditRequest(subscription_id=subscription, total_bytes=10 << 20), timeout=TIMEOUT_S
         )

@@ -6,6 +6,7 @@ import uuid
 from calls import TIMEOUT_S, failing, reason_name, text_of
 from flotilla.v1 import cluster_pb2, common_pb2, consume_pb2, metadata_pb2, produce_pb2
 from load import Load
+from looks import unread_bytes
 from nodes import PATIENCE_S, cli, spawn, wait_until
 from scene import ClusterTest, main
 
@@ -66,6 +67,7 @@ class FailuresTest(ClusterTest):
             self.assert_written(other.write(self.topic, b"meanwhile"), base_offset=1 + i)
         # Sent after all that was acknowledged; it is the first that the node hears when it awakes.
         starts = [{"offset": 1}, {"point": common_pb2.START_POINT_LATEST}]
+        unread = unread_bytes(victim)
         calls = [
             victim.client.consume.Fetch.future(
                 consume_pb2.FetchRequest(partitions=[{"topic": {"name": self.topic}, "start": start}], max_wait_ms=0),
@@ -73,7 +75,7 @@ class FailuresTest(ClusterTest):
             )
             for start in starts
         ]
-        time.sleep(0.2)
+        wait_until("both requests are in its socket", lambda: unread_bytes(victim) >= unread + 2 * len(self.topic))
         victim.resume()
         for call in calls:
             (fetched,) = call.result().partitions

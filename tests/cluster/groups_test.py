@@ -202,13 +202,15 @@ class GroupsTest(ClusterTest):
         self.create_topic()
         done = self.poll(max_wait_ms=0).token
         request = group_pb2.PollRequest(group=self.group, topics=[self.topic], member="one", done=done)
-        request.max_wait_ms = 10_000
-        began = time.monotonic()
-        call = self.groups.Poll.future(request, timeout=TIMEOUT_S)
-        time.sleep(0.5)
+        # The long session timeout shows when the coordinator has the call. Only a record can end the wait before the result is due.
+        request.max_wait_ms, request.session_ms = 60_000, 600_000
+        call = self.groups.Poll.future(request, timeout=120)
+        self.addCleanup(call.cancel)
+        describe = group_pb2.GetGroupRequest(group=self.group)
+        wait_until("the poll is pending", lambda: self.groups.GetGroup(describe, timeout=TIMEOUT_S).members[0].session_left_ms > 300_000)
+        self.assertFalse(call.done())
         self.write(10)
-        self.assertEqual(len(call.result().records), 10)
-        self.assertLess(time.monotonic() - began, 5)
+        self.assertEqual(len(call.result(TIMEOUT_S).records), 10)
 
     def test_trimmed_records_are_told_and_others_go_on(self):
         self.create_topic()

@@ -1,7 +1,6 @@
 """A cluster of one node gets others: topics get copies, groups are kept on several nodes, and whoever keeps a group tells how far it is."""
 import re
 import subprocess
-import time
 import urllib.request
 
 import grpc
@@ -69,7 +68,6 @@ class GrowthTest(GroupScene):
         self.write(20)
         self.commit("billing", 5)
         wait_until("15 records wait", lambda: self.told("billing") == [15])
-        time.sleep(1)  # a record that waits gets older
         wait_until("they wait for a while", lambda: self.told("billing", "lag_seconds")[0] >= 1)
         self.assertGreaterEqual(self.told("billing", "standstill_seconds")[0], 0)
         partition = common_pb2.PartitionRef(topic={"name": self.topic}, partition=0)

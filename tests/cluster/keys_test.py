@@ -3,14 +3,13 @@ import json
 import random
 import subprocess
 import threading
-import time
 
 import grpc
 
 from brokers import error_of
 from calls import TIMEOUT_S, failing, text_of
 from flotilla.v1 import admin_pb2, consume_pb2, produce_pb2, records_pb2
-from looks import flotilla, metric
+from looks import flotilla, metric, node_metrics
 from nodes import cli, wait_until
 from scene import ClusterTest, main
 
@@ -171,16 +170,33 @@ class KeysTest(ClusterTest):
         values = [record.value for records in self.client.read(self.topic).values() for _, record in records]
         self.assertCountEqual(values, [b"2", b"without a key", b"astray", b"3", b"new"])
 
-    def test_the_leader_is_killed_while_a_compressed_log_becomes_a_table(self):
+    def compaction(self, node):
+        """How many records the node's compactions have read, and how many compactions it has finished."""
+        return node_metrics(node, "flotilla_cleaning_records_total", "flotilla_cleanings_total", topic=self.topic)
+
+    def kill_the_leader_of_a_new_topic_during_its_conversion(self):
+        """False: the first compaction was over before the kill."""
+        self.topic += "-"
         self.create_topic(1, config={"compression": "zstd"})
         lines = "".join(f"{number % 30_000}={number:0100}\n" for number in range(150_000))
         flotilla(self.cluster, "produce", self.topic, "--key-delimiter", "=", stdin=lines)
-        leader = self.cluster.leader_of(self.topic)
         self.alter("cleanup=compact", "--yes")
-        time.sleep(0.25)
+        leader = wait_until("compaction has begun", lambda: [node for node in self.nodes if self.compaction(node)[0]], timeout_s=120)[0]
         leader.kill()
+        survivors = self.cluster.others(leader)
+        wait_until(
+            "it is compacted",
+            lambda: [batch.base_offset for batch in survivors[0].client.fetch(self.topic).batches[:1]] == [120_000],
+            timeout_s=60,
+        )
+        # Only a compaction that the old leader left unfinished has records for the new one to read.
+        interrupted = any(self.compaction(node)[0] for node in survivors)
         self.cluster.heal()
-        wait_until("it is cleaned", lambda: self.client.fetch(self.topic).batches[0].base_offset == 120_000, timeout_s=60)
+        return interrupted
+
+    def test_the_leader_is_killed_while_a_compressed_log_becomes_a_table(self):
+        attempts = (self.kill_the_leader_of_a_new_topic_during_its_conversion() for _ in range(5))
+        self.assertTrue(any(attempts), "no kill came while the compaction was running")
         expected = {b"%d" % (number % 30_000): b"%0100d" % number for number in range(120_000, 150_000)}
         self.assertTrue(self.scan(page_size=10_000) == self.table() == expected)
         self.assert_written(self.put(b"7", b"x" * 1000, expected_key_offset=120_007))
@@ -206,6 +222,19 @@ class KeysTest(ClusterTest):
             self.assert_written(self.put(b"k", b"x" * 500_000))
         request = admin_pb2.ListPartitionsRequest(topic={"name": self.topic})
         wait_until("it is small", lambda: 0 < self.client.admin.ListPartitions(request, timeout=TIMEOUT_S).partitions[0].size_bytes < 5e6)
+
+    def wait_for_a_compacting_leader(self):
+        """The node whose compaction has read records since the scrape before, and is not finished."""
+        before = {}
+
+        def compacting():
+            leader = self.cluster.leader_of(self.topic)
+            records, finished = now = self.compaction(leader)
+            records_before, finished_before = before.get(leader, now)
+            before[leader] = now
+            return records > records_before and finished == finished_before and leader
+
+        return wait_until("a compaction is running", compacting, timeout_s=120)
 
     def test_nodes_are_killed_while_they_clean(self):
         """Many changes to four hundred keys: what stays is a part of them, and has everything."""
@@ -244,12 +273,12 @@ class KeysTest(ClusterTest):
         writer.start()
         try:
             for _ in range(4):
-                time.sleep(1.5)
-                node = self.cluster.leader_of(self.topic)
+                node = self.wait_for_a_compacting_leader()
                 node.kill()
-                time.sleep(0.5)
+                self.cluster.leader_of(self.topic)  # another one takes the compaction over
                 node.start()
                 self.cluster.wait_until_healthy()
+            wait_until("enough is written", lambda: self.client.place(self.topic) > 2000)
         finally:
             stop.set()
             writer.join()
@@ -267,9 +296,7 @@ class KeysTest(ClusterTest):
         self.assertEqual(tables[0], tables[1])
         self.assertEqual(tables[0], tables[2])
         written = self.client.place(self.topic)
-        self.assertGreater(written, 2000)
-        read = len(self.client.read(self.topic)[0])
-        self.assertLess(read, written / 2, "old records are still there")
+        wait_until("old records are compacted away", lambda: len(self.client.read(self.topic)[0]) < written / 2)
 
 
 if __name__ == "__main__":

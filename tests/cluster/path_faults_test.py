@@ -12,6 +12,7 @@ import grpc
 from brokers import error_of
 from calls import failing, reason_name
 from linearizable import Call, is_linearizable
+from looks import wait_until_calls_are_freed
 from nodes import Cluster, wait_until
 from operations import Operations
 from path_scene import PathScene
@@ -78,6 +79,7 @@ class HoldersTest(PathScene):
         with concurrent.futures.ThreadPoolExecutor(20) as pool:
             list(pool.map(give_up, range(10_000)))
         wait_until("nobody waits", lambda: not self.described().waiters, 3)
+        wait_until_calls_are_freed(self.cluster)
         self.call("Unlock", name=self.lock, session=holder)
         self.acquire(self.session(), max_wait_ms=1000)
 
@@ -126,6 +128,17 @@ class NodesTest(PathScene):
         self.assertEqual(watch.line(), "reset")
         return watch
 
+    def wait_until_held_for_another_ttl(self, token):
+        """By the coordinator's clock, which stands still during elections: the holder must have renewed its session meanwhile."""
+
+        def age_ms():
+            holders = self.described().holders
+            self.assertEqual([holder.token for holder in holders], [token])
+            return holders[0].age_ms
+
+        before_ms = wait_until("the coordinator answers", age_ms)
+        wait_until("the lock is held for another TTL", lambda: age_ms() > before_ms + 5000)
+
     def test_a_place_in_the_queue_outlives_the_node_that_it_was_asked_at(self):
         for end in ("kill", "stop"):
             holder, first, second = (self.session() for _ in range(3))
@@ -152,31 +165,37 @@ class NodesTest(PathScene):
             holder.line()
             token = self.described().holders[0].token
             hurt(node)
-            time.sleep(8)
+            self.wait_until_held_for_another_ttl(token)
             self.call("Put", key=self.key, value=b"meanwhile")
             self.assertIn("meanwhile", watch.line(1))
             with failing():
                 self.call("Get", node, timeout=1, key=self.key)
             self.heal()
-            time.sleep(1)
+            self.wait_until_held_for_another_ttl(token)
             self.assertIsNone(holder.process.poll())
-            self.assertEqual(self.described().holders[0].token, token)
 
     def test_the_lock_of_a_dead_client_is_free_however_many_elections_there_are(self):
         self.acquire(self.session(ttl_ms=10_000))
-        began = time.monotonic()
-        for round_ends in (5, 10, 15, 20):
+
+        def left_ms():
+            return sum(holder.expires_in_ms for holder in self.described().holders)
+
+        for kill_at_ms in (7000, 5000, 3000, 1000):
+            wait_until(f"{kill_at_ms} ms of the TTL are left", lambda: left_ms() <= kill_at_ms)
             node = self.coordinator()
             node.kill()
             node.start()
-            time.sleep(max(0, began + round_ends - time.monotonic()))
-        self.assertFalse(self.described().holders)
+            self.coordinator()
+            # A new coordinator goes on from the last clock record, and those are written twice a second.
+            self.assertLess(left_ms(), kill_at_ms + 2000, "the election has renewed the session")
+            self.cluster.wait_until_healthy()
+        wait_until("the lock is free", lambda: not self.described().holders)
 
     def test_a_node_without_a_majority_answers_stale_reads(self):
         self.call("Put", key=self.key, value=b"known")
         self.coordinator()
         self.cluster.wait_until_healthy()
-        time.sleep(1)  # a follower hears of the commit with the next heartbeat
+        wait_until("the follower has applied it", lambda: self.call("Get", key=self.key, stale_ok=True).entry.value == b"known")
         for node in self.cluster.others(self.via):
             node.kill()
         self.assertEqual(self.flotilla("kv", "get", self.key, "--stale").stdout, "known\n")
@@ -200,20 +219,25 @@ class NodesTest(PathScene):
         watch = self.watch()
         histories = {f"{self.key}{i}": [] for i in range(4)}
         acknowledged, over = set(), threading.Event()
+
+        def wait_for_writes():
+            # Far more than can have been in flight before, so they need a coordinator that works now.
+            enough = len(acknowledged) + 50
+            wait_until("50 more writes are acknowledged", lambda: len(acknowledged) >= enough)
+
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
             clients = [pool.submit(self.use_keys, number, histories, acknowledged, over) for number in range(6)]
             try:
                 for hurt in [lambda node: node.kill(), lambda node: node.pause(), self.cut] * 2:
-                    time.sleep(1)
+                    wait_for_writes()
                     hurt(self.coordinator())
-                    time.sleep(3)
+                    wait_for_writes()
                     self.heal()
             finally:
                 over.set()
         for client in clients:
             client.result()
         print(f"{sum(map(len, histories.values()))} calls, {len(acknowledged)} acknowledged writes")
-        self.assertGreater(len(acknowledged), 100)
         self.call("Put", key=self.key, value=b"last", request_id="last")
         wait_until("the watch has caught up", lambda: any(line.endswith("last") for line in watch.lines()))
         changes = [line.split("\t") for line in watch.lines()[1:]]

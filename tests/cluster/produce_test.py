@@ -6,6 +6,7 @@ import uuid
 import wire
 from calls import REQUIRE_LEADER, TIMEOUT_S, failing, reason_name
 from flotilla.v1 import cluster_pb2, produce_pb2, records_pb2
+from looks import wait_until_calls_are_freed
 from nodes import wait_until
 from scene import ClusterTest, main
 
@@ -300,6 +301,7 @@ class ProduceTest(ClusterTest):
         next(iter(call))  # one is answered, the others are somewhere on their way
         call.cancel()
         outgoing.put(None)
+        wait_until_calls_are_freed(self.cluster)
         self.assert_written(self.client.write(self.topic, b"after"))
         values = self.client.values(self.topic)
         self.assertEqual(values[:1], [b"0"])

@@ -5,6 +5,7 @@ import time
 
 from calls import TIMEOUT_S
 from flotilla.v1 import admin_pb2
+from looks import unread_bytes
 from nodes import PATIENCE_S, cli, spawn, wait_until
 from scene import ClusterTest, main
 
@@ -37,12 +38,12 @@ class ProducersTest(ClusterTest):
         wait_until("the first lines are there", lambda: self.client.place(self.topic) == 10)
         for node in self.nodes:
             node.pause()
-        self.write(producer, range(10, 20))  # on their way, and not answered
-        time.sleep(0.5)
+        self.write(producer, range(10, 20))
+        wait_until("a batch is in flight", lambda: sum(map(unread_bytes, self.nodes)) > len(self.topic))
         producer.send_signal(signal.SIGSTOP)
         for node in self.nodes:
             node.resume()
-        time.sleep(10)
+        time.sleep(10)  # the fault itself: a suspension that is longer than the delivery timeout
         self.cluster.wait_until_healthy()
         producer.send_signal(signal.SIGCONT)
         self.write(producer, range(20, 30))
