@@ -40,7 +40,8 @@ class TextTest(unittest.TestCase):
 
     def test_links_lead_somewhere(self):
         for manual in manuals():
-            for target in re.findall(r"\]\((?!https?:)([^)\s]+)\)", manual.read_text()):
+            prose = re.sub(r"```.*?```", "", manual.read_text(), flags=re.S)  # a C++ lambda looks like a link
+            for target in re.findall(r"\]\((?!https?:)([^)\s]+)\)", prose):
                 path, _, anchor = target.partition("#")
                 linked = manual.parent / path if path else manual
                 self.assertTrue(linked.exists(), f"{manual}: {target}")
