@@ -46,6 +46,18 @@
       <version>1.44.1</version>
       <optional>true</optional>
     </dependency>
+    <dependency>
+      <groupId>at.yawk.lz4</groupId>
+      <artifactId>lz4-java</artifactId>
+      <version>1.10.2</version>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>com.github.luben</groupId>
+      <artifactId>zstd-jni</artifactId>
+      <version>1.5.7-6</version>
+      <optional>true</optional>
+    </dependency>
   </dependencies>
 
   <build>

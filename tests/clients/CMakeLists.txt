@@ -33,6 +33,7 @@ flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
 # The set `clients`. The lock also keeps two tests from installing one package at the same time.
 flotilla_client_test(client_python_package_test SCRIPT python/package_test.py LABEL clients)
 flotilla_client_test(clients_python_newest_test SCRIPT python/newest_test.py LABEL clients LOCK cluster TIMEOUT 900)
+flotilla_client_test(clients_java_test SCRIPT java/client_test.py LABEL clients LOCK cluster TIMEOUT 900)
 foreach(language python cpp pip asyncio go java node)
   flotilla_client_test(clients_conformance_${language} SCRIPT conformance_test.py ARGUMENTS ${language}
                        LABEL clients LOCK cluster TIMEOUT 1200)

@@ -17,7 +17,18 @@
       <artifactId>flotilla-client</artifactId>
       <version>0.1.0</version>
     </dependency>
-    <!-- In target/dependency only: the packed jars show that the client runs without it. -->
+    <dependency>
+      <groupId>at.yawk.lz4</groupId>
+      <artifactId>lz4-java</artifactId>
+      <version>1.10.2</version>
+    </dependency>
+    <!-- In target/dependency only: the packed jars show that the client runs without these two. -->
+    <dependency>
+      <groupId>com.github.luben</groupId>
+      <artifactId>zstd-jni</artifactId>
+      <version>1.5.7-6</version>
+      <scope>provided</scope>
+    </dependency>
     <dependency>
       <groupId>io.opentelemetry</groupId>
       <artifactId>opentelemetry-api</artifactId>

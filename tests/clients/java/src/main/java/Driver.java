@@ -1,3 +1,5 @@
+import flotilla.client.CompactedTopic.Condition;
+import flotilla.client.Compression;
 import flotilla.client.ConnectOptions;
 import flotilla.client.ConsumeOptions;
 import flotilla.client.Flotilla;
@@ -6,20 +8,24 @@ import flotilla.client.HeldLock;
 import flotilla.client.LockOptions;
 import flotilla.client.Producer;
 import flotilla.client.ProducerOptions;
+import flotilla.client.ProducerRecord;
+import flotilla.client.TopicOptions;
 import flotilla.v1.CreateTopicRequest;
 import flotilla.v1.TopicRef;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
 import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 import java.util.function.IntConsumer;
 import java.util.stream.IntStream;
 
 /** The driver for Java. The README of tests/clients has its commands. */
 public record Driver(Flotilla client, String topic, List<String> arguments) {
-  private static final Scanner INPUT = new Scanner(System.in);
-  private static final Duration SESSION = Duration.ofSeconds(5);
+  static final Scanner INPUT = new Scanner(System.in);
+  static final Duration SESSION = Duration.ofSeconds(5);
 
   public static void main(String[] words) throws InterruptedException {
     var options = new ConnectOptions().ca(System.getenv("FLOTILLA_CA"));
@@ -40,6 +46,15 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
       case "lock" -> driver.lock();
       case "elect" -> driver.elect();
       case "bench" -> driver.bench();
+      case "write" -> driver.write();
+      case "flood" -> driver.flood();
+      case "keys" -> driver.keys();
+      case "retry" -> new Consumers(driver).retry();
+      case "serve" -> new Consumers(driver).serve();
+      case "batches" -> new Consumers(driver).batches();
+      case "read" -> new Consumers(driver).read();
+      case "member" -> new Consumers(driver).member();
+      case "reader" -> new Consumers(driver).reader();
       default -> throw new IllegalArgumentException(words[0]);
     }
   }
@@ -54,6 +69,18 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
       System.out.println("written");
     } catch (RuntimeException failure) {
       System.out.println(FlotillaException.from(failure).reason());
+    }
+  }
+
+  /** Runs each line of the input, split into words, and prints "ok" or the reason of its error. */
+  static void obey(Consumer<String[]> command) {
+    while (INPUT.hasNextLine()) {
+      try {
+        command.accept(INPUT.nextLine().split(" "));
+        System.out.println("ok");
+      } catch (FlotillaException failure) {
+        System.out.println(failure.reason());
+      }
     }
   }
 
@@ -101,9 +128,55 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
     try (var producer = client.producer(topic)) {
       arguments.stream().map(size -> producer.send(null, new byte[Integer.parseInt(size)]))
           .toList().forEach(written -> tell(written::join));
-    } catch (FlotillaException failure) {
-      System.err.println(failure); // close tells of refused records once more
     }
+  }
+
+  private void write() {
+    var options = new ProducerOptions().compression(arguments.contains("any") ? Compression.LZ4 : Compression.NONE);
+    try (var producer = client.producer(topic, options)) {
+      List<CompletableFuture<String>> outcomes = new ArrayList<>();
+      while (INPUT.hasNextLine()) {
+        String[] words = INPUT.nextLine().split(" ");
+        var record = ProducerRecord.of(words[0].equals("-") ? null : words[0], words[1]);
+        outcomes.add(producer.produce(words.length > 2 ? record.partition(Integer.parseInt(words[2])) : record)
+            .thenApply(written -> written.partition() + " " + written.offset())
+            .exceptionally(failure -> FlotillaException.from(failure).reason()));
+      }
+      outcomes.forEach(outcome -> System.out.println(outcome.join()));
+    }
+  }
+
+  private void flood() {
+    var producer = client.producer(topic, new ProducerOptions().deliveryTimeout(Duration.ofMillis(number(1))));
+    producer.send(null, "first").join();
+    System.out.println("ready");
+    INPUT.hasNextLine();
+    for (int i = 0; i < number(0); ++i) {
+      producer.send(null, new byte[100]);
+    }
+    tell(producer::close);
+  }
+
+  private void keys() {
+    boolean created = client.createTopic(topic, new TopicOptions().partitions(3).compacted());
+    System.out.println(created ? "created" : "exists");
+    var table = client.compacted(topic);
+    obey(words -> {
+      String key = words.length > 1 ? words[1] : "";
+      switch (words[0]) {
+        case "get" -> table.get(key).ifPresent(found -> System.out.println(found.offset() + " " + found.valueText()));
+        case "scan" -> table.scan(key).forEach(found -> System.out.println(found.keyText() + " " + found.valueText()));
+        case "put" -> System.out.println(
+            (words.length > 3 ? table.put(key, words[2], condition(words[3])) : table.put(key, words[2])).offset());
+        case "delete" -> System.out.println(
+            (words.length > 2 ? table.delete(key, condition(words[2])) : table.delete(key)).offset());
+        default -> throw new IllegalArgumentException(words[0]);
+      }
+    });
+  }
+
+  private static Condition condition(String word) {
+    return word.equals("absent") ? Condition.ifAbsent() : Condition.ifOffset(Long.parseLong(word));
   }
 
   private void create() {

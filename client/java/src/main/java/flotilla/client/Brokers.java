@@ -4,29 +4,29 @@ import flotilla.v1.Retry;
 import io.grpc.CallOptions;
 import io.grpc.Context;
 import io.grpc.Deadline;
-import io.grpc.Grpc;
 import io.grpc.LoadBalancerProvider;
 import io.grpc.LoadBalancerRegistry;
-import io.grpc.ManagedChannel;
-import io.grpc.ManagedChannelBuilder;
 import io.grpc.MethodDescriptor;
 import io.grpc.NameResolverProvider;
 import io.grpc.NameResolverRegistry;
+import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import io.grpc.stub.ClientCalls;
-import io.grpc.stub.MetadataUtils;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** The brokers that were named, one of them in use. Any node serves any call, so a failure moves on to the next. */
+/** Calls to the cluster, with retries. Any node serves any call, so a failed call fails over to another node. */
 final class Brokers {
   /** The largest record that a topic can allow, and what is around it. */
   static final int RECEIVE_BYTES_MAX = 40 << 20;
@@ -41,52 +41,72 @@ final class Brokers {
   final Duration timeout;
   /** What is open, and is closed with the client. */
   final Set<Producer> producers = ConcurrentHashMap.newKeySet();
-  final Set<GroupConsumer> consumers = ConcurrentHashMap.newKeySet();
+  final Set<RecordSource> consumers = ConcurrentHashMap.newKeySet();
   final Set<HeldLock> locks = ConcurrentHashMap.newKeySet();
-  private final List<ManagedChannel> channels;
-  private final AtomicInteger inUse = new AtomicInteger();
+  private final Endpoints endpoints;
+  private final Discovery discovery;
 
-  /** How long to try a call. {@code repeatable}: a second time does no harm. */
-  record Attempts(Duration total, Duration each, boolean repeatable) {
+  /**
+   * How long to try a call. {@code repeatable}: a second time does no harm. {@code large}: the response may be large,
+   * so an attempt does not time out while data arrives.
+   */
+  record Attempts(Duration total, Duration each, boolean repeatable, boolean large) {
+    Attempts(Duration total, Duration each, boolean repeatable) {
+      this(total, each, repeatable, false);
+    }
+
     static Attempts within(Duration total) {
       return new Attempts(total, ATTEMPT, true);
+    }
+
+    static Attempts downloadWithin(Duration total) {
+      return new Attempts(total, ATTEMPT, true, true);
     }
   }
 
   Brokers(String addresses, ConnectOptions options) {
     restoreProviders();
     timeout = options.timeout;
-    channels = parseAddresses(addresses).stream().map(address -> open(address, options)).toList();
+    List<String> bootstrap = parseAddresses(addresses);
+    endpoints = new Endpoints(bootstrap, options);
+    discovery = new Discovery(bootstrap, endpoints);
   }
 
-  ManagedChannel channel() {
-    return channels.get(inUse.get());
+  /** Where the next call goes. Throws CLOSED. */
+  Endpoint endpoint() {
+    discovery.awaitFirstLookup();
+    return endpoints.inUse();
   }
 
-  /** The next call goes to the next node, unless another thread has moved on already. */
-  void moveOnFrom(ManagedChannel failed) {
-    int at = channels.indexOf(failed);
-    inUse.compareAndSet(at, (at + 1) % channels.size());
-    failed.resetConnectBackoff(); // gRPC would wait up to two minutes before it tries a node again
+  /** The next call goes to another node, unless another thread has failed over already. */
+  void failOverFrom(Endpoint failed) {
+    endpoints.failOverFrom(failed);
+    discovery.refreshSoon();
   }
 
   /** Asks until there is an answer, the time is up, the gRPC context is cancelled, or asking again is of no use. */
   <Q, A> A call(MethodDescriptor<Q, A> method, Q request, Attempts attempts) {
+    return call(method, request, attempts, response -> { });
+  }
+
+  /** {@code check} throws the error that a response contains. A transient one is retried like an error of the call. */
+  <Q, A> A call(MethodDescriptor<Q, A> method, Q request, Attempts attempts, Consumer<A> check) {
     Deadline end = after(attempts.total);
     for (int failures = 0; ; ++failures) {
-      ManagedChannel channel = channel();
-      if (channel.isShutdown()) {
-        throw FlotillaException.closed("client");
-      }
+      Endpoint endpoint = endpoint();
       try {
-        CallOptions options = CallOptions.DEFAULT.withDeadline(end.minimum(after(attempts.each)));
-        return ClientCalls.blockingUnaryCall(channel, method, options, request);
-      } catch (StatusRuntimeException status) {
-        FlotillaException failure = FlotillaException.from(status);
+        Deadline limit = end.minimum(after(attempts.each));
+        A response = attempts.large
+            ? download(endpoint, method, request, limit.timeRemaining(TimeUnit.NANOSECONDS))
+            : ClientCalls.blockingUnaryCall(endpoint.channel, method, CallOptions.DEFAULT.withDeadline(limit), request);
+        check.accept(response);
+        return response;
+      } catch (StatusRuntimeException | FlotillaException thrown) {
+        FlotillaException failure = FlotillaException.from(thrown);
         if (failure.retry() == Retry.RETRY_NEVER || Context.current().isCancelled()) {
           throw failure;
         }
-        moveOnFrom(channel);
+        failOverFrom(endpoint);
         long pauseMs = pauseMs(failures, failure);
         boolean harmless = attempts.repeatable || failure.retry() == Retry.RETRY_SAFE;
         if (!harmless || pauseMs >= end.timeRemaining(TimeUnit.MILLISECONDS)) {
@@ -97,8 +117,37 @@ final class Brokers {
     }
   }
 
+  /** One attempt without a deadline, which a slow link would miss. It times out when the node has been silent. */
+  static <Q, A> A download(Endpoint endpoint, MethodDescriptor<Q, A> method, Q request, long silenceNanos) {
+    long start = System.nanoTime();
+    Future<A> response = endpoint.start(method, request, null);
+    try {
+      while (true) {
+        try {
+          return response.get(silenceNanos - endpoint.nanosSilentSince(start), TimeUnit.NANOSECONDS);
+        } catch (TimeoutException timeout) {
+          if (endpoint.nanosSilentSince(start) >= silenceNanos) {
+            throw noResponse();
+          }
+        }
+      }
+    } catch (ExecutionException failure) {
+      throw FlotillaException.from(failure);
+    } catch (InterruptedException interruption) {
+      throw FlotillaException.interrupted();
+    } finally {
+      response.cancel(false);
+    }
+  }
+
+  static FlotillaException noResponse() {
+    return new FlotillaException(
+        "DEADLINE_EXCEEDED", Status.Code.DEADLINE_EXCEEDED, Retry.RETRY_IF_IDEMPOTENT, "no broker answered in time");
+  }
+
   void close() {
-    channels.forEach(ManagedChannel::shutdownNow);
+    endpoints.close();
+    discovery.close();
   }
 
   /** A little random, lest all clients of a node that failed come back in the same moment. */
@@ -135,7 +184,7 @@ final class Brokers {
     return addresses;
   }
 
-  private static String parseAddress(String given) {
+  static String parseAddress(String given) {
     boolean bareIpv6 = given.indexOf(':') != given.lastIndexOf(':') && !given.startsWith("[");
     Matcher parts = ADDRESS.matcher(bareIpv6 ? "[" + given + "]" : given);
     if (parts.matches()) {
@@ -145,19 +194,6 @@ final class Brokers {
       }
     }
     throw new IllegalArgumentException("'" + given + "' is no address of a broker; write HOST:PORT");
-  }
-
-  private static ManagedChannel open(String address, ConnectOptions options) {
-    String target = "dns:///" + address.replace("[", "%5B").replace("]", "%5D");
-    ManagedChannelBuilder<?> builder = Grpc.newChannelBuilder(target, options.credentials())
-        .keepAliveTime(10, TimeUnit.SECONDS) // brokers allow no more pings than this
-        .keepAliveTimeout(4, TimeUnit.SECONDS)
-        .maxInboundMessageSize(RECEIVE_BYTES_MAX)
-        .disableRetry() // what may be repeated is known only here
-        .disableServiceConfigLookUp()
-        .proxyDetector(server -> null)
-        .intercept(MetadataUtils.newAttachHeadersInterceptor(options.headers()));
-    return (options.ca == null ? builder : builder.overrideAuthority(options.tlsName)).build();
   }
 
   /** Several of gRPC's jars have service files of the same name, and tools that pack one jar keep only one of each. */

@@ -8,9 +8,29 @@ import java.util.List;
 /** A record that was read, and where it is from. */
 public final class ConsumedRecord {
   private final PolledRecord polled;
+  /** Of the partition that it was fetched from. Null for a record of Poll, Lookup or Scan. */
+  PartitionState state;
 
   ConsumedRecord(PolledRecord polled) {
     this.polled = polled;
+  }
+
+  static ConsumedRecord of(flotilla.v1.Record record, TopicPartition partition, long offset, long appendTimestampMs) {
+    PolledRecord.Builder polled = PolledRecord.newBuilder().setTopic(partition.topic())
+        .setPartition(partition.partition()).setOffset(offset).setAppendTimestampMs(appendTimestampMs);
+    if (record.hasKey()) {
+      polled.setKey(record.getKey());
+    }
+    if (record.hasValue()) {
+      polled.setValue(record.getValue());
+    }
+    if (record.hasTimestampMs()) {
+      polled.setTimestampMs(record.getTimestampMs());
+    }
+    if (record.getHeadersCount() > 0) {
+      polled.addAllHeaders(record.getHeadersList());
+    }
+    return new ConsumedRecord(polled.build());
   }
 
   public String topic() {
@@ -19,6 +39,11 @@ public final class ConsumedRecord {
 
   public int partition() {
     return polled.getPartition();
+  }
+
+  /** Topic and partition, as {@link RecordSource#seek} and {@link RecordSource#pause} take them. */
+  public TopicPartition topicPartition() {
+    return new TopicPartition(topic(), partition());
   }
 
   public long offset() {

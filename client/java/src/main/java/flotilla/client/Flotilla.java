@@ -2,11 +2,16 @@ package flotilla.client;
 
 import flotilla.v1.AdminServiceGrpc;
 import flotilla.v1.ClusterServiceGrpc;
+import flotilla.v1.CreateTopicRequest;
 import flotilla.v1.GroupServiceGrpc;
+import flotilla.v1.TopicRef;
 import io.grpc.Channel;
 import io.grpc.Deadline;
+import io.grpc.StatusRuntimeException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -16,13 +21,15 @@ import java.util.concurrent.ConcurrentHashMap;
  * <pre>{@code
  * try (var client = Flotilla.connect("a:9650,b:9650")) {
  *   client.producer("orders").send("customer-7", "two apples");
- *   for (var record : client.consume("orders", "billing")) handle(record);
+ *   client.consume("orders", "billing").run(record -> handle(record));
  * }
  * }</pre>
  */
 public final class Flotilla implements AutoCloseable {
   /** Once the program has ended, records are sent for so long. */
   private static final Duration EXIT_PATIENCE = Duration.ofSeconds(5);
+  /** How long closing waits for the body of a {@code for} loop, which may have been left long ago. */
+  private static final Duration LOOP_TIMEOUT = Duration.ofSeconds(5);
   private static final Set<Brokers> OPEN = ConcurrentHashMap.newKeySet();
 
   static {
@@ -34,13 +41,17 @@ public final class Flotilla implements AutoCloseable {
   }
 
   private final Brokers brokers;
+  private final Map<String, CompactedTopic> compactedTopics = new ConcurrentHashMap<>();
 
   private Flotilla(Brokers brokers) {
     this.brokers = brokers;
     OPEN.add(brokers);
   }
 
-  /** Takes HOST:PORT, or several with commas between; one of them has to be up. Does not wait for a connection. */
+  /**
+   * Takes HOST:PORT, or several with commas between; one of them has to be up. The client discovers the other nodes in
+   * the background. Does not wait for a connection.
+   */
   public static Flotilla connect(String addresses) {
     return connect(addresses, new ConnectOptions());
   }
@@ -65,9 +76,49 @@ public final class Flotilla implements AutoCloseable {
     return consume(List.of(topic), group, new ConsumeOptions());
   }
 
+  /** As {@link #consume(String, String)}. */
+  public GroupConsumer consume(String topic, String group, ConsumeOptions options) {
+    return consume(List.of(topic), group, options);
+  }
+
   /** Reads topics as a member of a group. Topics are names, or beginnings of names followed by "*". */
   public GroupConsumer consume(List<String> topics, String group, ConsumeOptions options) {
     return new GroupConsumer(brokers, topics, group, options);
+  }
+
+  /** Reads a topic without a group, from its earliest record. Fails with TOPIC_NOT_FOUND. */
+  public TopicReader read(String topic) {
+    return read(topic, new ReadOptions());
+  }
+
+  /** As {@link #read(String)}. The start offsets are looked up before it returns. */
+  public TopicReader read(String topic, ReadOptions options) {
+    return new TopicReader(brokers, topic, options);
+  }
+
+  /** Reads and writes a compacted topic by key. */
+  public CompactedTopic compacted(String topic) {
+    return compactedTopics.computeIfAbsent(topic, name -> new CompactedTopic(brokers, name));
+  }
+
+  /** Creates a topic with the cluster's defaults. Returns false if it already exists. */
+  public boolean createTopic(String name) {
+    return createTopic(name, new TopicOptions());
+  }
+
+  /** As {@link #createTopic(String)}. The settings of an existing topic are not compared. */
+  public boolean createTopic(String name, TopicOptions options) {
+    CreateTopicRequest request = options.request.clone().setTopic(TopicRef.newBuilder().setName(name)).build();
+    try {
+      admin().createTopic(request);
+      return true;
+    } catch (StatusRuntimeException status) {
+      FlotillaException failure = FlotillaException.from(status);
+      if (failure.reason().equals("TOPIC_EXISTS")) {
+        return false;
+      }
+      throw failure;
+    }
   }
 
   /** Waits for the lock with this path, such as "/billing/nightly", and holds it until it is closed or lost. */
@@ -110,32 +161,50 @@ public final class Flotilla implements AutoCloseable {
     return new RetryingChannel(brokers);
   }
 
-  /** Closes producers, consumers and locks, in this order. Throws when records were not written. */
+  /**
+   * Stops all loops, and waits for the records that other threads are processing: 30 s for a handler, 5 s for the body
+   * of a {@code for} loop or a batch of {@code poll}. Handlers can still send. Then it closes consumers, producers and
+   * locks, in this order. Throws for records that were not written, unless their futures have reported that.
+   */
   @Override
   public void close() {
-    FlotillaException first = null;
-    for (Producer producer : brokers.producers) {
-      try {
-        producer.close();
-      } catch (FlotillaException failure) {
-        if (first == null) {
-          first = failure;
-        } else {
-          first.addSuppressed(failure);
-        }
-      }
-    }
-    brokers.consumers.forEach(GroupConsumer::close);
+    stopLoops(List.copyOf(brokers.consumers), RecordSource.HANDLER_TIMEOUT, LOOP_TIMEOUT);
+    List<RuntimeException> failures = new ArrayList<>();
+    // What handlers have sent is written before their records are committed.
+    Deadline never = Brokers.after(Brokers.FOREVER);
+    brokers.producers.forEach(producer -> collect(failures, () -> producer.awaitDelivery(never)));
+    brokers.consumers.forEach(consumer -> collect(failures, consumer::closeNow));
+    brokers.producers.forEach(producer -> collect(failures, producer::close));
     brokers.locks.forEach(HeldLock::close);
     brokers.close();
     OPEN.remove(brokers);
-    if (first != null) {
+    if (!failures.isEmpty()) {
+      RuntimeException first = failures.get(0);
+      failures.stream().filter(other -> other != first).forEach(first::addSuppressed);
       throw first;
     }
   }
 
+  private static void collect(List<RuntimeException> failures, Runnable step) {
+    try {
+      step.run();
+    } catch (RuntimeException failure) {
+      failures.add(failure);
+    }
+  }
+
+  private static void stopLoops(List<RecordSource> consumers, Duration handlerTimeout, Duration loopTimeout) {
+    consumers.forEach(RecordSource::stop);
+    Deadline handlerEnd = Brokers.after(handlerTimeout);
+    Deadline loopEnd = Brokers.after(loopTimeout);
+    consumers.forEach(consumer -> consumer.awaitProcessed(handlerEnd, loopEnd));
+  }
+
   /** Locks are left to expire: the threads that work under them run until the very end. */
   private static void atExit() {
+    List<RecordSource> consumers =
+        OPEN.stream().flatMap(open -> open.consumers.stream()).filter(consumer -> !consumer.isExiting()).toList();
+    runAtMost(EXIT_PATIENCE, () -> stopLoops(consumers, EXIT_PATIENCE, Duration.ZERO));
     Deadline end = Brokers.after(EXIT_PATIENCE);
     boolean lost = false;
     for (Brokers open : OPEN) {
@@ -151,6 +220,17 @@ public final class Flotilla implements AutoCloseable {
     if (lost) {
       Runtime.getRuntime().halt(1); // the only way to set the status from a hook
     }
-    OPEN.forEach(open -> open.consumers.forEach(GroupConsumer::close));
+    runAtMost(RecordSource.HANDLER_TIMEOUT, () -> consumers.forEach(RecordSource::closeNow));
+  }
+
+  /** A rebalance callback that hangs must not keep the program from ending. */
+  private static void runAtMost(Duration limit, Runnable work) {
+    Thread thread = Brokers.daemon("exit", work);
+    thread.start();
+    try {
+      thread.join(limit.toMillis());
+    } catch (InterruptedException interruption) {
+      Thread.currentThread().interrupt();
+    }
   }
 }

@@ -17,7 +17,7 @@ public final class FlotillaException extends RuntimeException {
       Metadata.Key.of("flotilla-error-bin", ProtoUtils.metadataMarshaller(flotilla.v1.Error.getDefaultInstance()));
   private static final Map<String, String> HINTS = Map.of(
       "UNREACHABLE", "is a broker up there, is it the port for clients (9650), and does the cluster want TLS?",
-      "TOPIC_NOT_FOUND", "create it: flotilla topic create NAME, or client.admin().createTopic",
+      "TOPIC_NOT_FOUND", "create it: flotilla topic create NAME, or client.createTopic",
       "COORDINATORS_MISSING", "flotilla cluster upgrade",
       "NOT_INITIALIZED", "flotilla cluster init",
       "NO_LEADER", "flotilla cluster health tells which nodes are missing",
@@ -93,6 +93,12 @@ public final class FlotillaException extends RuntimeException {
     return error.getMetadataMap();
   }
 
+  /** Why a call has ended without the response that was awaited. */
+  static FlotillaException endOfCall(Status status, Metadata trailers) {
+    Status why = status.isOk() ? Status.UNAVAILABLE.withDescription("the node ended the stream") : status;
+    return from(why.asRuntimeException(trailers));
+  }
+
   static FlotillaException closed(String what) {
     return new FlotillaException("CLOSED", Status.Code.CANCELLED, Retry.RETRY_NEVER, "the " + what + " is closed");
   }
@@ -108,6 +114,10 @@ public final class FlotillaException extends RuntimeException {
     Retry known = retry == Retry.UNRECOGNIZED ? Retry.RETRY_IF_IDEMPOTENT : retry;
     return new FlotillaException(
         reason, error.toBuilder().setMessage(text + error.getMessage()).setRetry(known).build());
+  }
+
+  boolean isTransient() {
+    return retry() != Retry.RETRY_NEVER;
   }
 
   Status toStatus() {

@@ -2,6 +2,7 @@ package flotilla.client;
 
 import flotilla.v1.Fence;
 import java.time.Duration;
+import java.util.Objects;
 
 /** Options of {@link Flotilla#producer}. */
 public final class ProducerOptions {
@@ -9,6 +10,7 @@ public final class ProducerOptions {
   int batchBytes = 1 << 20;
   long bufferBytes = 32 << 20;
   Duration deliveryTimeout = Duration.ofMinutes(2);
+  Compression compression = Compression.NONE;
   Fence fence;
 
   /** How long a record waits for others while there are too few for a batch. Default: 2 ms. */
@@ -29,9 +31,15 @@ public final class ProducerOptions {
     return this;
   }
 
-  /** After so long without success a record has failed. Default: 2 minutes. */
+  /** A record fails if it is not written so long after {@code send}. Bounds flush and close. Default: 2 minutes. */
   public ProducerOptions deliveryTimeout(Duration time) {
     deliveryTimeout = time;
+    return this;
+  }
+
+  /** Compresses each batch. Larger batches compress better: raise {@link #linger} too. Default: none. */
+  public ProducerOptions compression(Compression codec) {
+    compression = Objects.requireNonNull(codec, "the codec");
     return this;
   }
 

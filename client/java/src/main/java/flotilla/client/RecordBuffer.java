@@ -2,14 +2,13 @@ package flotilla.client;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
-import flotilla.v1.Retry;
 import io.grpc.Deadline;
-import io.grpc.Status;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
+import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
+import java.util.Map;
 
 /** A producer's records from {@code send} until they are settled: all that its callers and its thread share. */
 final class RecordBuffer {
@@ -17,46 +16,38 @@ final class RecordBuffer {
   static final int BATCH_BYTES_MAX = (8 << 20) - 4096;
   /** What a record takes in memory beside its bytes. */
   private static final int OVERHEAD_BYTES = 256;
-  /** The tag and the length before each record of a batch. */
-  private static final int FRAME_BYTES = 8;
+  /** What the up to 1,000 items of a request take beside their records. */
+  private static final int ITEM_HEADERS_BYTES = 64 << 10;
 
   private final String topic;
   private final long lingerNanos;
   private final int batchBytes;
   private final long bufferBytes;
-  private final Deque<Entry> queue = new ArrayDeque<>();
+  private final long timeoutNanos;
+  /** The records that wait for a batch. */
+  private final Deque<PendingRecord> queue = new ArrayDeque<>();
+  /** All records from the oldest unfinished one on, queued or in flight, in the order of {@code send}. */
+  private final Deque<PendingRecord> unsettled = new ArrayDeque<>();
+  /** The failures since the last flush, by reason. */
+  private final Map<String, SendFuture.Failures> failures = new LinkedHashMap<>();
   private long queuedBytes;
   private long usedBytes;
   private long added;
   private long settled;
   /** So many of all records do not linger. */
   private long hurried;
-  private long failed;
-  private FlotillaException firstFailure;
   private boolean closed;
-
-  /** A record that waits. {@code since} is a reading of System.nanoTime. */
-  record Entry(flotilla.v1.Record message, long since, CompletableFuture<Void> written) {
-    int bytes() {
-      return message.getSerializedSize() + FRAME_BYTES;
-    }
-
-    /** A partition may refuse such a time, and with it the record's neighbours. So the record travels alone. */
-    boolean hasOddTime() {
-      return message.hasTimestampMs()
-          && (message.getTimestampMs() < 0 || message.getTimestampMs() > System.currentTimeMillis() + 60_000);
-    }
-  }
 
   RecordBuffer(String topic, ProducerOptions options) {
     this.topic = topic;
-    lingerNanos = options.linger.toNanos();
-    batchBytes = Math.min(options.batchBytes, BATCH_BYTES_MAX);
+    timeoutNanos = NANOSECONDS.convert(options.deliveryTimeout);
+    lingerNanos = Math.min(options.linger.toNanos(), timeoutNanos / 2);
+    batchBytes = Math.min(options.batchBytes, BATCH_BYTES_MAX - ITEM_HEADERS_BYTES);
     bufferBytes = options.bufferBytes;
   }
 
   /** Returns whether the next batch is due earlier than it was. */
-  synchronized boolean add(Entry entry, boolean waitForRoom) {
+  synchronized boolean add(PendingRecord entry, boolean waitForRoom) {
     while (waitForRoom && !closed && usedBytes > 0 && usedBytes + entry.bytes() + OVERHEAD_BYTES > bufferBytes) {
       await(Long.MAX_VALUE);
     }
@@ -65,6 +56,7 @@ final class RecordBuffer {
     }
     boolean wasFull = queuedBytes >= batchBytes;
     queue.add(entry);
+    unsettled.add(entry);
     ++added;
     queuedBytes += entry.bytes();
     usedBytes += entry.bytes() + OVERHEAD_BYTES;
@@ -80,31 +72,62 @@ final class RecordBuffer {
     return urgent ? 0 : lingerNanos - (System.nanoTime() - queue.getFirst().since);
   }
 
-  /** The records of the next batch. There has to be one. */
-  synchronized List<Entry> take() {
-    List<Entry> batch = new ArrayList<>();
+  /** The records of the next batch. */
+  synchronized List<PendingRecord> take() {
+    List<PendingRecord> batch = new ArrayList<>();
     int bytes = 0;
-    do {
-      bytes += queue.getFirst().bytes();
-      batch.add(queue.removeFirst());
-    } while (!queue.isEmpty() && bytes + queue.getFirst().bytes() <= batchBytes
-        && !batch.get(0).hasOddTime() && !queue.getFirst().hasOddTime());
-    queuedBytes -= bytes;
+    while (!queue.isEmpty() && (batch.isEmpty() || bytes + queue.getFirst().bytes() <= batchBytes)) {
+      PendingRecord entry = queue.removeFirst();
+      queuedBytes -= entry.bytes();
+      if (!entry.finished) {
+        bytes += entry.bytes();
+        batch.add(entry);
+      }
+    }
     return batch;
   }
 
-  /** Notes records that were not written, for the next flush. */
-  synchronized void noteFailure(int records, FlotillaException failure) {
-    failed += records;
-    if (firstFailure == null) {
-      firstFailure = failure;
+  /** Puts records that were taken back at the head of the queue. They are due at once. */
+  synchronized void requeue(List<PendingRecord> entries) {
+    for (int i = entries.size() - 1; i >= 0; --i) {
+      queue.addFirst(entries.get(i));
+      queuedBytes += entries.get(i).bytes();
     }
+    hurried = added;
   }
 
-  /** Frees a batch whose futures are complete. Batches are settled in the order in which they were taken. */
-  synchronized void settle(List<Entry> batch) {
-    settled += batch.size();
-    batch.forEach(entry -> usedBytes -= entry.bytes() + OVERHEAD_BYTES);
+  /** Zero or less: the delivery timeout of the oldest record has expired. */
+  synchronized long nanosUntilExpiry() {
+    return unsettled.isEmpty() ? Long.MAX_VALUE : timeoutNanos - (System.nanoTime() - unsettled.getFirst().since);
+  }
+
+  /** The oldest records, as far as their delivery timeout has expired. */
+  synchronized List<PendingRecord> expired() {
+    long now = System.nanoTime();
+    return unsettled.stream().takeWhile(entry -> now - entry.since >= timeoutNanos).toList();
+  }
+
+  /** Fails a record unless it is finished. The next flush reports the failure unless the future does. */
+  void fail(PendingRecord entry, FlotillaException failure) {
+    if (entry.finished) {
+      return;
+    }
+    entry.finished = true;
+    synchronized (this) {
+      entry.future.countIn(failures.computeIfAbsent(failure.reason(), reason -> new SendFuture.Failures(failure)));
+    }
+    entry.future.completeExceptionally(failure);
+  }
+
+  /** Frees the oldest records, as far as they are finished. */
+  synchronized void settle() {
+    while (!unsettled.isEmpty() && unsettled.getFirst().finished) {
+      usedBytes -= unsettled.removeFirst().bytes() + OVERHEAD_BYTES;
+      ++settled;
+    }
+    while (!queue.isEmpty() && queue.getFirst().finished) {
+      queuedBytes -= queue.removeFirst().bytes();
+    }
     notifyAll();
   }
 
@@ -114,20 +137,30 @@ final class RecordBuffer {
     return added;
   }
 
-  /** Waits until so many records are settled. Throws for those that are not in time, and for those that failed. */
-  synchronized void awaitSettled(long records, Deadline end) {
+  /** Waits until so many records are settled. Returns how many of them are unfinished at the deadline. */
+  synchronized long awaitSettled(long records, Deadline end) {
     while (settled < records && !end.isExpired()) {
       await(end.timeRemaining(NANOSECONDS));
     }
-    long missing = failed + Math.max(0, records - settled);
-    if (missing == 0) {
-      return;
+    return unsettled.stream().limit(Math.max(0, records - settled)).filter(entry -> !entry.finished).count();
+  }
+
+  /** Throws if there are unfinished records, or failures that nobody has seen. */
+  synchronized void reportFailures(long unfinished) {
+    long missing = unfinished;
+    FlotillaException why = null;
+    for (SendFuture.Failures group : failures.values()) {
+      long unseen = group.unseen().get();
+      missing += unseen;
+      if (why == null && unseen > 0) {
+        why = group.first();
+      }
     }
-    FlotillaException why = firstFailure != null ? firstFailure : new FlotillaException(
-        "DEADLINE_EXCEEDED", Status.Code.DEADLINE_EXCEEDED, Retry.RETRY_IF_IDEMPOTENT, "no broker answered in time");
-    failed = 0;
-    firstFailure = null;
-    throw why.prefixed(missing + " records to '" + topic + "' were not written: ", why.retry());
+    failures.clear();
+    if (missing > 0) {
+      why = why == null ? Brokers.noResponse() : why;
+      throw why.prefixed(missing + " records to '" + topic + "' were not written: ", why.retry());
+    }
   }
 
   synchronized void close() {

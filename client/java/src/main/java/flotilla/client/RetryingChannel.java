@@ -10,7 +10,6 @@ import io.grpc.Context;
 import io.grpc.Deadline;
 import io.grpc.ForwardingClientCall.SimpleForwardingClientCall;
 import io.grpc.ForwardingClientCallListener.SimpleForwardingClientCallListener;
-import io.grpc.ManagedChannel;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.Status;
@@ -32,13 +31,13 @@ final class RetryingChannel extends Channel {
 
   @Override
   public String authority() {
-    return brokers.channel().authority();
+    return brokers.endpoint().channel.authority();
   }
 
   @Override
   public <Q, A> ClientCall<Q, A> newCall(MethodDescriptor<Q, A> method, CallOptions options) {
     boolean unary = method.getType() == MethodDescriptor.MethodType.UNARY;
-    return unary ? new Unary<>(method, options) : new Stream<>(brokers.channel(), method, options);
+    return unary ? new Unary<>(method, options) : new Stream<>(brokers.endpoint(), method, options);
   }
 
   /** With a request id, done twice is done once. */
@@ -60,11 +59,11 @@ final class RetryingChannel extends Channel {
 
   /** After a stream has lost its node, the next one is opened at another node. */
   private final class Stream<Q, A> extends SimpleForwardingClientCall<Q, A> {
-    private final ManagedChannel channel;
+    private final Endpoint endpoint;
 
-    Stream(ManagedChannel channel, MethodDescriptor<Q, A> method, CallOptions options) {
-      super(channel.newCall(method, options));
-      this.channel = channel;
+    Stream(Endpoint endpoint, MethodDescriptor<Q, A> method, CallOptions options) {
+      super(endpoint.channel.newCall(method, options));
+      this.endpoint = endpoint;
     }
 
     @Override
@@ -73,7 +72,7 @@ final class RetryingChannel extends Channel {
         @Override
         public void onClose(Status status, Metadata trailers) {
           if (status.getCode() == Status.Code.UNAVAILABLE) {
-            brokers.moveOnFrom(channel);
+            brokers.failOverFrom(endpoint);
           }
           super.onClose(status, trailers);
         }

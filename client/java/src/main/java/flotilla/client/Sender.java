@@ -3,12 +3,11 @@ package flotilla.client;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import flotilla.client.Brokers.Attempts;
-import flotilla.client.RecordBuffer.Entry;
 import flotilla.v1.CoordinationServiceGrpc;
 import flotilla.v1.InitProducerRequest;
 import flotilla.v1.InitProducerResponse;
-import flotilla.v1.Placement;
 import flotilla.v1.ProduceRequest;
+import flotilla.v1.ProduceResponse;
 import flotilla.v1.ProduceResult;
 import flotilla.v1.ProduceServiceGrpc;
 import flotilla.v1.ProduceStreamRequest;
@@ -17,64 +16,80 @@ import flotilla.v1.RaiseFenceRequest;
 import flotilla.v1.RecordSet;
 import flotilla.v1.Retry;
 import flotilla.v1.TopicRef;
-import io.grpc.CallOptions;
-import io.grpc.ClientCall;
 import io.grpc.Deadline;
-import io.grpc.ManagedChannel;
-import io.grpc.Metadata;
-import io.grpc.Status;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * A producer's thread. It numbers batches and keeps up to five unanswered on one ProduceStream. After a failure it
- * sends them again on a new stream, unchanged and the oldest first. The comment of ProduceService is the contract.
+ * A producer's thread. It partitions records, numbers them per partition, and keeps up to five requests in flight on
+ * one ProduceStream. After a transient error it resends them on a new stream, unchanged and the oldest first. The
+ * comment of ProduceService is the contract.
+ *
+ * <p>A batch that is refused or abandoned leaves a gap in its partition's sequence numbers. The broker then refuses
+ * the later batches of that partition. Their records are requeued and sent under a new producer epoch.
+ *
+ * <p>The thread blocks only in {@link #run}, and never beyond the next delivery timeout.
  */
 final class Sender implements Runnable {
-  /** A partition recognises a producer's last five batches when they come again. */
-  private static final int UNANSWERED_MAX = 5;
+  /** A partition deduplicates a producer's last five batches. */
+  private static final int IN_FLIGHT_MAX = 5;
+  private static final int BATCHES_PER_REQUEST_MAX = 1000;
 
   private final Brokers brokers;
   private final RecordBuffer buffer;
-  private final Duration deliveryTimeout;
-  /** What all requests have in common: topic, fence and the number of partitions. */
+  private final Compression compression;
+  /** What all requests have in common: topic and fence. */
   private final ProduceRequest.Builder common = ProduceRequest.newBuilder();
   private final Semaphore news = new Semaphore(0);
-  private final Deque<Batch> unanswered = new ArrayDeque<>();
-  /** Null: a new producer id is needed, once nothing is unanswered. */
+  private final Deque<Request> inFlight = new ArrayDeque<>();
+  private final Map<Integer, Long> nextSequences = new HashMap<>();
+  /** Records that were refused only because of another record. They are requeued once nothing is in flight. */
+  private final List<PendingRecord> toRequeue = new ArrayList<>();
   private InitProducerResponse identity;
-  private long sequence;
-  /** How many partitions the topic has by now. Requests say so once nothing is unanswered. */
+  private boolean needsNewEpoch;
+  private Init init;
+  /** The partition count that keys are hashed with. It follows the latest one once nothing is in flight. */
   private int partitions;
-  private int largestWrittenBytes;
+  private int latestPartitions;
+  private int keylessPartition = ThreadLocalRandom.current().nextInt(1 << 20);
+  /** One after a refusal: a lone request leaves no gap, so a run of bad records needs no new epoch for each. */
+  private int inFlightMax = IN_FLIGHT_MAX;
+  private long correlationId;
+  private ProduceStream stream;
+  // Of the transient errors since the last response.
   private int failures;
-  private Stream stream;
+  private FlotillaException lastFailure;
+  private Deadline retryAt = Brokers.after(Duration.ZERO);
 
-  private static final class Batch {
-    final List<Entry> taken;
-    /** Those of {@code taken} that were not refused. */
-    final List<Entry> entries;
-    ProduceStreamRequest request;
-    int largestBytes;
+  /** The records of one partition in a request. */
+  private record Batch(int partition, long baseSequence, List<PendingRecord> entries) {}
 
-    Batch(List<Entry> taken) {
-      this.taken = taken;
-      entries = new ArrayList<>(taken);
+  private record Request(ProduceStreamRequest message, List<Batch> batches) {
+    boolean isFinished() {
+      return batches.stream().flatMap(batch -> batch.entries.stream()).allMatch(entry -> entry.finished);
     }
   }
+
+  /** An InitProducer call in flight. */
+  private record Init(Endpoint endpoint, CompletableFuture<InitProducerResponse> response) {}
 
   Sender(Brokers brokers, String topic, ProducerOptions options, RecordBuffer buffer) {
     this.brokers = brokers;
     this.buffer = buffer;
-    deliveryTimeout = options.deliveryTimeout;
+    compression = options.compression;
+    compression.checkAvailable();
     common.setTopic(TopicRef.newBuilder().setName(topic));
-    introduce(brokers.timeout);
+    adopt(brokers.call(ProduceServiceGrpc.getInitProducerMethod(), initRequest(), Attempts.within(brokers.timeout)));
     if (options.fence != null) {
       common.setFence(options.fence);
       RaiseFenceRequest request = RaiseFenceRequest.newBuilder()
@@ -92,212 +107,266 @@ final class Sender implements Runnable {
   public void run() {
     while (!buffer.isFinished()) {
       try {
-        step();
-      } catch (InterruptedException | RuntimeException failure) {
+        long expiryNanos = buffer.nanosUntilExpiry();
+        if (expiryNanos <= 0) {
+          expire();
+        }
+        long idleNanos = Math.min(step(), expiryNanos);
+        if (idleNanos > 0) {
+          news.tryAcquire(idleNanos, NANOSECONDS);
+          news.drainPermits();
+        }
+      } catch (InterruptedException byCallback) {
+        Brokers.LOG.log(System.Logger.Level.DEBUG, "a producer's thread ignores an interrupt: it has records to send");
+      } catch (RuntimeException failure) {
         recover(FlotillaException.from(failure));
       }
     }
     closeStream();
   }
 
-  private void step() throws InterruptedException {
-    long idleNanos = mayAdd() ? buffer.nanosUntilDue() : Long.MAX_VALUE;
-    if (idleNanos <= 0) {
-      add(new Batch(buffer.take()));
+  /** Does the next thing. Returns for how many nanoseconds there is nothing to do unless {@link #wake} is called. */
+  private long step() {
+    if (!retryAt.isExpired()) {
+      return retryAt.timeRemaining(NANOSECONDS);
+    }
+    if (stream == null && !inFlight.isEmpty() && inFlight.stream().allMatch(Request::isFinished)) {
+      inFlight.clear(); // requests are retried until all their records have timed out
+      needsNewEpoch = true;
+    }
+    if (inFlight.isEmpty() && !toRequeue.isEmpty()) {
+      buffer.requeue(toRequeue);
+      toRequeue.clear();
+    }
+    long dueNanos = mayAddRequest() ? buffer.nanosUntilDue() : Long.MAX_VALUE;
+    if (dueNanos <= 0) {
+      if (needsNewEpoch) {
+        return renewEpoch() ? 0 : Long.MAX_VALUE;
+      }
+      addRequest(buffer.take());
+      return 0;
+    }
+    return inFlight.isEmpty() ? dueNanos : Math.min(dueNanos, receive());
+  }
+
+  private boolean mayAddRequest() {
+    return inFlight.isEmpty()
+        || (inFlight.size() < inFlightMax && !needsNewEpoch && partitions == latestPartitions);
+  }
+
+  private void addRequest(List<PendingRecord> entries) {
+    if (entries.isEmpty()) {
       return;
     }
-    if (!unanswered.isEmpty()) {
-      if (stream == null) {
-        stream = new Stream();
-        unanswered.forEach(stream::send);
+    partitions = latestPartitions;
+    ProduceRequest.Builder request = common.clone();
+    List<Batch> batches = partition(entries);
+    for (Batch batch : batches) {
+      RecordSet.Builder records = RecordSet.newBuilder();
+      for (PendingRecord entry : batch.entries) {
+        records.addRecords(entry.message);
+        entry.inFlight = true;
       }
-      ProduceStreamResponse answer = stream.answerTo(unanswered.getFirst());
-      if (answer != null) {
-        hear(answer);
-        return;
-      }
-      idleNanos = Math.min(idleNanos, stream.answerDue.timeRemaining(NANOSECONDS));
+      request.addItemsBuilder().setPartition(batch.partition).setBatch(compression.encode(records.build())
+          .setProducerId(identity.getProducerId()).setProducerEpoch(identity.getProducerEpoch())
+          .setBaseSequence(batch.baseSequence));
+      nextSequences.put(batch.partition, batch.baseSequence + batch.entries.size());
     }
-    news.tryAcquire(idleNanos, NANOSECONDS);
-    news.drainPermits();
-  }
-
-  /**
-   * Nothing follows a record that is larger than any that the topic has taken. If it is refused, the others of its
-   * batch can then be sent without it, and keep their order.
-   */
-  private boolean mayAdd() {
-    return unanswered.isEmpty() || (unanswered.size() < UNANSWERED_MAX && identity != null
-        && partitions == common.getPartitionCount() && unanswered.getLast().largestBytes <= largestWrittenBytes);
-  }
-
-  private void add(Batch batch) {
-    if (identity == null) {
-      try {
-        introduce(timeLeft(batch));
-      } catch (FlotillaException failure) {
-        finish(batch, failure);
-        return;
-      }
-    }
-    RecordSet.Builder records = RecordSet.newBuilder();
-    batch.entries.forEach(entry -> records.addRecords(entry.message()));
-    ProduceRequest.Builder request = common.setPartitionCount(partitions).clone();
-    request.addItemsBuilder().getBatchBuilder().setRecords(records).setBaseSequence(sequence)
-        .setProducerId(identity.getProducerId()).setProducerEpoch(identity.getProducerEpoch());
-    sequence += batch.entries.size();
-    batch.request = ProduceStreamRequest.newBuilder().setCorrelationId(sequence).setRequest(request).build();
-    batch.largestBytes = batch.entries.stream().mapToInt(Entry::bytes).max().orElseThrow();
-    unanswered.add(batch);
+    var message = ProduceStreamRequest.newBuilder().setCorrelationId(++correlationId).setRequest(request).build();
+    inFlight.add(new Request(message, batches));
     if (stream != null) {
-      stream.send(batch);
+      stream.send(message);
     }
   }
 
-  private void introduce(Duration patience) {
-    InitProducerRequest request = InitProducerRequest.newBuilder().setTopic(common.getTopic()).build();
-    identity = brokers.call(ProduceServiceGrpc.getInitProducerMethod(), request, Attempts.within(patience));
-    partitions = identity.getPartitionCount();
-    sequence = 0;
+  /** The records without a key go to one partition, and those of the next request to the next one. */
+  private List<Batch> partition(List<PendingRecord> entries) {
+    keylessPartition = (keylessPartition + 1) % partitions;
+    Map<Integer, Batch> batches = new LinkedHashMap<>();
+    for (int i = 0; i < entries.size(); ++i) {
+      int partition = partitionOf(entries.get(i));
+      Batch batch = batches.get(partition);
+      if (batch == null) {
+        if (batches.size() == BATCHES_PER_REQUEST_MAX) {
+          buffer.requeue(entries.subList(i, entries.size()));
+          break;
+        }
+        batch = new Batch(partition, nextSequences.getOrDefault(partition, 0L), new ArrayList<>());
+        batches.put(partition, batch);
+      }
+      batch.entries.add(entries.get(i));
+    }
+    return List.copyOf(batches.values());
   }
 
-  /** Takes the answer to the oldest batch. Throws what has kept the batch from being written. */
-  private void hear(ProduceStreamResponse answer) {
-    if (answer.hasError()) {
-      throw new FlotillaException(answer.getError());
+  private int partitionOf(PendingRecord entry) {
+    if (entry.partition != Partitioner.ANY) {
+      return entry.partition;
     }
-    ProduceResult result = answer.getResponse().getResults(0);
-    if (result.hasError()) {
-      refused(result);
-      return;
+    return entry.message.hasKey() ? Partitioner.partitionOf(entry.message.getKey(), partitions) : keylessPartition;
+  }
+
+  /** Returns false while InitProducer is in flight. A higher epoch fences batches that a frozen node still holds. */
+  private boolean renewEpoch() {
+    if (init == null) {
+      Endpoint endpoint = brokers.endpoint();
+      init = new Init(endpoint,
+          endpoint.start(ProduceServiceGrpc.getInitProducerMethod(), initRequest(), Brokers.after(Brokers.ATTEMPT)));
+      init.response.whenComplete((response, failure) -> wake());
     }
-    Batch batch = unanswered.removeFirst();
+    if (!init.response.isDone()) {
+      return false;
+    }
+    Init done = init;
+    init = null;
+    try {
+      adopt(done.response.join());
+    } catch (CompletionException thrown) {
+      FlotillaException failure = FlotillaException.from(thrown);
+      if (failure.isTransient()) {
+        backOff(done.endpoint, failure);
+      } else if (identity != null) {
+        identity = null; // FENCED after a lost response, for example: a new producer id does as well
+      } else {
+        throw failure;
+      }
+    }
+    return true;
+  }
+
+  private InitProducerRequest initRequest() {
+    InitProducerRequest.Builder request = InitProducerRequest.newBuilder().setTopic(common.getTopic());
+    if (identity != null) {
+      request.setProducerId(identity.getProducerId()).setProducerEpoch(identity.getProducerEpoch());
+    }
+    return request.build();
+  }
+
+  private void adopt(InitProducerResponse response) {
+    identity = response;
+    needsNewEpoch = false;
+    nextSequences.clear();
+    partitions = response.getPartitionCount();
+    latestPartitions = partitions;
+  }
+
+  /** Handles the response to the oldest request. Returns how many nanoseconds to wait for it. */
+  private long receive() {
+    if (stream == null) {
+      stream = new ProduceStream(brokers.endpoint(), this::wake);
+      inFlight.forEach(request -> stream.send(request.message));
+    }
+    ProduceStreamResponse response = stream.responseTo(inFlight.getFirst().message);
+    if (response == null) {
+      return stream.nanosUntilTimeout();
+    }
+    if (response.hasError()) {
+      throw new FlotillaException(response.getError());
+    }
+    try {
+      handle(response.getResponse());
+    } finally {
+      buffer.settle();
+    }
+    return 0;
+  }
+
+  /** Throws if a batch has a transient error. The whole request is then resent, and the rest is deduplicated. */
+  private void handle(ProduceResponse response) {
+    List<Batch> batches = inFlight.getFirst().batches;
+    FlotillaException transientError = null;
+    for (int i = 0; i < batches.size(); ++i) {
+      ProduceResult result = response.getResults(i);
+      if (!result.hasError()) {
+        succeed(batches.get(i), result.getPlacements(0).getBaseOffset());
+      } else if (result.getError().getRetry() != Retry.RETRY_NEVER) {
+        transientError = new FlotillaException(result.getError());
+      }
+    }
+    if (transientError != null) {
+      throw transientError;
+    }
+    inFlight.removeFirst();
+    inFlightMax = IN_FLIGHT_MAX;
     failures = 0;
-    partitions = Math.max(partitions, answer.getResponse().getPartitionCount());
-    largestWrittenBytes = Math.max(largestWrittenBytes, batch.largestBytes);
-    finish(batch, null);
+    lastFailure = null;
+    latestPartitions = Math.max(latestPartitions, response.getPartitionCount());
+    for (int i = 0; i < batches.size(); ++i) {
+      if (response.getResults(i).hasError()) {
+        refused(batches.get(i), new FlotillaException(response.getResults(i).getError()));
+      }
+    }
   }
 
-  private void refused(ProduceResult result) {
-    FlotillaException failure = new FlotillaException(result.getError());
-    if (failure.retry() != Retry.RETRY_NEVER) {
-      throw failure;
+  private void succeed(Batch batch, long baseOffset) {
+    String topic = common.getTopic().getName();
+    for (int i = 0; i < batch.entries.size(); ++i) {
+      batch.entries.get(i).succeed(topic, batch.partition, baseOffset + i);
     }
-    String blamed = failure.metadata().get("record"); // with placements, it counts within a partition's part
-    Batch batch = unanswered.getFirst();
-    if (blamed != null && result.getPlacementsCount() <= 1 && unanswered.size() == 1 && batch.entries.size() > 1) {
-      closeStream();
-      fail(List.of(batch.entries.remove(Integer.parseInt(blamed))), failure);
-      add(unanswered.removeFirst());
-    } else if (result.getPlacementsList().stream().allMatch(Placement::hasError)) {
-      giveUpOldest(failure);
+  }
+
+  /** Fails the records that are at fault, and requeues the others. */
+  private void refused(Batch batch, FlotillaException failure) {
+    String reason = failure.reason();
+    String culprit = failure.metadata().get("record");
+    boolean afterGap = batch.baseSequence > 0 && (reason.equals("OUT_OF_ORDER") || reason.equals("UNKNOWN_PRODUCER"));
+    inFlightMax = 1;
+    if (culprit != null && inFlight.isEmpty()) {
+      nextSequences.put(batch.partition, batch.baseSequence);
     } else {
-      giveUpOldest(failure.prefixed("only a part of the batch was written: ", Retry.RETRY_IF_IDEMPOTENT));
+      needsNewEpoch = true;
+    }
+    int culpritIndex = culprit == null ? -1 : Integer.parseInt(culprit);
+    for (int i = 0; i < batch.entries.size(); ++i) {
+      PendingRecord entry = batch.entries.get(i);
+      entry.inFlight = false;
+      // The topic was recreated with fewer partitions.
+      boolean misrouted = reason.equals("PARTITION_NOT_FOUND") && entry.partition == Partitioner.ANY;
+      if (afterGap || misrouted || (culprit != null && i != culpritIndex)) {
+        toRequeue.add(entry);
+      } else {
+        buffer.fail(entry, failure);
+      }
     }
   }
 
+  /** After an error of a whole request, of the stream, or of InitProducer. */
   private void recover(FlotillaException failure) {
-    Thread.interrupted(); // by a callback, perhaps; records still have to be settled
-    if (unanswered.isEmpty()) {
+    Endpoint endpoint = stream == null ? null : stream.endpoint;
+    closeStream();
+    if (failure.isTransient()) {
+      backOff(endpoint, failure);
       return;
     }
-    if (failure.retry() == Retry.RETRY_NEVER) {
-      giveUpOldest(failure);
-      return;
-    }
-    if (stream != null) {
-      brokers.moveOnFrom(stream.channel);
-    }
-    closeStream();
-    while (!unanswered.isEmpty() && timeLeft(unanswered.getFirst()).isNegative()) {
-      giveUpOldest(failure.prefixed("the delivery timeout is over: ", Retry.RETRY_IF_IDEMPOTENT));
-    }
-    Brokers.sleep(Brokers.pauseMs(failures++, failure));
-  }
-
-  /** The batches behind it would be refused on this stream because one is missing, so they go on a new one. */
-  private void giveUpOldest(FlotillaException failure) {
-    closeStream();
-    if (failure.retry() == Retry.RETRY_NEVER) {
-      identity = null;
-    }
-    finish(unanswered.removeFirst(), failure);
-  }
-
-  private void finish(Batch batch, FlotillaException failure) {
-    if (failure == null) {
-      batch.entries.forEach(entry -> entry.written().complete(null));
+    needsNewEpoch = true;
+    if (inFlight.isEmpty()) {
+      buffer.take().forEach(entry -> buffer.fail(entry, failure));
     } else {
-      fail(batch.entries, failure);
+      inFlight.removeFirst().batches.forEach(batch -> batch.entries.forEach(entry -> buffer.fail(entry, failure)));
     }
-    buffer.settle(batch.taken);
+    buffer.settle();
   }
 
-  private void fail(List<Entry> entries, FlotillaException failure) {
-    buffer.noteFailure(entries.size(), failure);
-    entries.forEach(entry -> entry.written().completeExceptionally(failure));
+  private void backOff(Endpoint failed, FlotillaException failure) {
+    if (failed != null) {
+      brokers.failOverFrom(failed);
+    }
+    lastFailure = failure;
+    retryAt = Brokers.after(Duration.ofMillis(Brokers.pauseMs(failures++, failure)));
   }
 
-  private Duration timeLeft(Batch batch) {
-    return deliveryTimeout.minusNanos(System.nanoTime() - batch.entries.get(0).since());
+  private void expire() {
+    FlotillaException cause = lastFailure == null ? Brokers.noResponse() : lastFailure;
+    FlotillaException unknown = cause.prefixed("the delivery timeout has expired: ", Retry.RETRY_IF_IDEMPOTENT);
+    FlotillaException unsent = cause.prefixed("the delivery timeout has expired: ", Retry.RETRY_SAFE);
+    buffer.expired().forEach(entry -> buffer.fail(entry, entry.inFlight ? unknown : unsent));
+    buffer.settle();
   }
 
   private void closeStream() {
     if (stream != null) {
-      stream.call.cancel("the producer has no more use for it", null);
+      stream.cancel();
       stream = null;
-    }
-  }
-
-  /** One ProduceStream. gRPC's threads leave what they hear here, and the sender picks it up. */
-  private final class Stream extends ClientCall.Listener<ProduceStreamResponse> {
-    final ManagedChannel channel = brokers.channel();
-    final ClientCall<ProduceStreamRequest, ProduceStreamResponse> call =
-        channel.newCall(ProduceServiceGrpc.getProduceStreamMethod(), CallOptions.DEFAULT.withExecutor(Runnable::run));
-    /** When the node counts as frozen. Null while no answer is waited for. */
-    Deadline answerDue;
-    private final Map<Long, ProduceStreamResponse> answers = new ConcurrentHashMap<>();
-    private volatile FlotillaException ended;
-
-    Stream() {
-      call.start(this, new Metadata());
-      call.request(1);
-    }
-
-    void send(Batch batch) {
-      call.sendMessage(batch.request);
-    }
-
-    /** Null: not yet. Throws when there will be none. */
-    ProduceStreamResponse answerTo(Batch batch) {
-      FlotillaException end = ended; // read first: answers come before the end
-      ProduceStreamResponse answer = answers.remove(batch.request.getCorrelationId());
-      if (answer != null) {
-        answerDue = null;
-      } else if (end != null) {
-        throw end;
-      } else if (answerDue == null) {
-        answerDue = Brokers.after(Brokers.ATTEMPT);
-      } else if (answerDue.isExpired()) {
-        throw Status.DEADLINE_EXCEEDED.withDescription("the node does not answer").asRuntimeException();
-      }
-      return answer;
-    }
-
-    @Override
-    public void onMessage(ProduceStreamResponse answer) {
-      if (answer.hasResponse() || answer.hasError()) {
-        answers.put(answer.getCorrelationId(), answer);
-        wake();
-      }
-      call.request(1);
-    }
-
-    @Override
-    public void onClose(Status status, Metadata trailers) {
-      Status why = status.isOk() ? Status.UNAVAILABLE.withDescription("the node ended the stream") : status;
-      ended = FlotillaException.from(why.asRuntimeException(trailers));
-      wake();
     }
   }
 }
