@@ -7,6 +7,8 @@ namespace {
 
 // A refused sequence of the oldest batch can be a race with an election: it is tried again before it counts.
 constexpr int kSequenceRefusalsMax = 3;
+// A full disk refuses a retry at once. Waiting for that response turns "may or may not be appended" into DISK_FULL.
+constexpr Duration kDiskFullResponseWait = std::chrono::seconds(1);
 
 Error OutcomeUnknown(std::string message) {
   return Error(ErrorCode::kUnknown, reasons::kOutcomeUnknown, Retry::kIfIdempotent, std::move(message));
@@ -195,6 +197,8 @@ bool ProduceLane::IsNeeded(size_t index) const {
 }
 
 void ProduceLane::Expire(MonotonicTime now, std::vector<SettledBatch>* settled) {
+  const bool retry_in_flight = stalled_by_.reason() == reasons::kDiskFull && !outstanding_.empty() && !batches_.empty();
+  if (retry_in_flight && now - kDiskFullResponseWait < batches_.front()->deadline) return;
   // From the youngest on: as long as somebody waits it is found at once.
   const bool all_due = std::all_of(batches_.rbegin(), batches_.rend(), [now](const std::unique_ptr<ProduceBatch>& batch) {
     return !batch->refusal.ok() || batch->DueAt(now) == batch->waiting();

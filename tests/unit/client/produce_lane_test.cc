@@ -160,6 +160,19 @@ TEST_F(ProduceLaneTest, BatchesBehindOneThatAFullDiskRefusesExpireWithThatCause)
   EXPECT_THAT(Settled(), ElementsAre(Told(1, "DISK_FULL"), Told(2, "DISK_FULL"), Told(3, "DISK_FULL"), Told(4, "DISK_FULL")));
 }
 
+TEST_F(ProduceLaneTest, ARetryInFlightToAFullDiskIsAwaitedBeforeItExpires) {
+  const Error full(ErrorCode::kResourceExhausted, reasons::kDiskFull, Retry::kSafe, "the disk is full");
+  Add(1);
+  SendAll();
+  Answer(1, full);
+  now += std::chrono::seconds(60);
+  SendAll();
+  lane.Expire(now, &settled);
+  Answer(1, full);
+  lane.Expire(now, &settled);
+  EXPECT_THAT(Settled(), ElementsAre(Told(1, "DISK_FULL")));
+}
+
 TEST_F(ProduceLaneTest, AFullDiskIsNoCauseOnceABatchWasAppended) {
   Add(1);
   SendAll();
