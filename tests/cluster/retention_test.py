@@ -1,5 +1,6 @@
 """Data that does not grow for ever: records go when they are old, whatever the clocks do, and deleted topics can come back."""
 import contextlib
+import itertools
 import json
 import pathlib
 import subprocess
@@ -21,6 +22,8 @@ YEAR_S = 365 * 24 * 60 * 60
 
 class RetentionTest(ClusterTest):
     """The second node has a clock that can be set."""
+
+    minutes = itertools.count(61)
 
     @classmethod
     def setUpClass(cls):
@@ -57,21 +60,44 @@ class RetentionTest(ClusterTest):
 
         wait_until("it leads", leads)
 
+    def wait_for_a_retention_check(self):
+        """The leader applies age and size together, so a trim for size shows that it has checked the age."""
+        start = self.details().log_start_offset
+
+        def trimmed():
+            self.client.write(self.topic, b"x" * 100_000)
+            # A changed setting makes the leader check at once.
+            self.flotilla("topic", "alter", self.topic, "--retention", f"{next(self.minutes)}m")
+            return self.details().log_start_offset > start
+
+        wait_until("the log is trimmed for its size", trimmed)
+
     def test_records_go_for_their_age_and_an_idle_partition_is_emptied(self):
         self.flotilla("topic", "create", self.topic, "-p", "1", "--retention", "5s")
-        self.client.write(self.topic, b"first")
-        time.sleep(3)
-        self.assertEqual(self.details().log_start_offset, 0)
-        self.assertGreater(self.details().next_expiry_time_ms, self.details().oldest_append_time_ms)
-        self.client.write(self.topic, *[b"x" * 1000] * 100)
-        wait_until("the first one goes alone", lambda: self.details().log_start_offset == 1)
-        wait_until("the others go, too", lambda: self.details().log_start_offset == 101)
+        sent = []  # by offset, the time before the write
+
+        def log_start():
+            start = self.details().log_start_offset
+            if start > 0:
+                self.assertGreaterEqual(time.monotonic() - sent[start - 1], 5, "a record was deleted early")
+            return start
+
+        def write_and_check():
+            before = time.monotonic()
+            if not sent or before - sent[-1] > 0.2:
+                self.assert_written(self.client.write(self.topic, b"x" * 1000), base_offset=len(sent))
+                sent.append(before)
+            details = self.details()
+            return log_start() > 0 and details.next_expiry_time_ms > details.oldest_append_time_ms > 0
+
+        wait_until("the oldest record is deleted while new ones arrive", write_and_check)
+        wait_until("the others are deleted, too", lambda: log_start() == len(sent))
         # Whoever leads next says the same.
         for node in self.nodes:
             self.lead(node)
-            wait_until("it is known what the leader has", lambda: self.details().high_watermark == 101)
-            self.assertEqual(self.details().log_start_offset, 101)
-        self.assert_written(self.client.write(self.topic, b"next"), base_offset=101)
+            wait_until("it is known what the leader has", lambda: self.details().high_watermark == len(sent))
+            self.assertEqual(self.details().log_start_offset, len(sent))
+        self.assert_written(self.client.write(self.topic, b"next"), base_offset=len(sent))
 
     def test_the_clusters_setting_holds_for_topics_that_say_nothing(self):
         self.flotilla("topic", "create", self.topic, "-p", "1", "--retention", "forever")
@@ -100,7 +126,9 @@ class RetentionTest(ClusterTest):
         self.assertGreaterEqual(kept(), 5e6)
 
     def test_a_clock_that_is_a_year_off_deletes_nothing(self):
-        self.flotilla("topic", "create", self.topic, "-p", "1", "--retention", "1h")
+        self.flotilla("topic", "create", self.topic, "-p", "1", "--retention", "1h", "--retention-bytes", "5MiB")
+        for _ in range(56):
+            self.client.write(self.topic, b"x" * 100_000)
         self.addCleanup(self.wrong.set_clock, 0)
         wrong = self.nodes[1]
         for ahead_s in (YEAR_S, -YEAR_S):
@@ -112,12 +140,10 @@ class RetentionTest(ClusterTest):
                 self.cluster.wait_until_healthy()
                 for leader in (wrong, self.nodes[0]):  # which goes by what the other one wrote
                     self.lead(leader)
-                    self.client.write(self.topic, b"x")
-                    # Another setting, and the leader looks at once.
-                    for minutes in ("61m", "62m"):
-                        self.flotilla("topic", "alter", self.topic, "--retention", minutes)
-                        time.sleep(1)
-                    self.assertEqual(self.details().log_start_offset, 0)
+                    for _ in range(2):
+                        self.wait_for_a_retention_check()
+                    details = self.details()
+                    self.assertGreaterEqual((details.high_watermark - details.log_start_offset) * 100_000, 5e6)
                 health = self.client.cluster.GetHealth(cluster_pb2.GetHealthRequest(), timeout=TIMEOUT_S)
                 self.assertIn("CLOCK_SKEW", [problem.kind for problem in health.problems])
 
