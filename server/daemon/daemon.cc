@@ -1,7 +1,6 @@
 #include "server/daemon/daemon.h"
 
 #include <glog/logging.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -29,6 +28,7 @@
 #include "server/rpc/peer/peer_network.h"
 #include "server/rpc/peer/peer_server.h"
 #include "storage/base/random.h"
+#include "storage/rocks/posix_file.h"
 #include "storage/rocks/rocks_store.h"
 
 namespace flotilla {
@@ -217,9 +217,8 @@ broker::BrokerOptions RunningNode::BrokerOptionsOf() const {
 }
 
 broker::DiskSpace RunningNode::Disk() const {
-  struct statvfs status {};
-  if (::statvfs(config_.node.data_dir.c_str(), &status) != 0) return {};
-  return {.total_bytes = uint64_t{status.f_blocks} * status.f_frsize, .free_bytes = uint64_t{status.f_bavail} * status.f_frsize};
+  const storage::FileSystemSpace space = storage::SpaceOf(config_.node.data_dir).value_or(storage::FileSystemSpace());
+  return {.total_bytes = space.total_bytes, .free_bytes = space.free_bytes};
 }
 
 Status RunningNode::StartBroker() {

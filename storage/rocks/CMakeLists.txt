@@ -1,9 +1,12 @@
 flotilla_library(
   flotilla_rocks
-  SOURCES batch_places.cc
+  SOURCES ballast.cc
+          batch_places.cc
           compaction_brake.cc
+          compaction_guard.cc
           crc_interposition.cc
           data_directory.cc
+          deleted_rows.cc
           engine.cc
           engine_observers.cc
           evidence.cc
@@ -21,7 +24,9 @@ flotilla_library(
           rocks_store.cc
           rows.cc
           stopped_store.cc
+          sweeper.cc
           table_pointers.cc
+          table_usage.cc
           task_batch.cc
           turns.cc
           wal_file_system.cc

@@ -91,8 +91,11 @@ Result<FileHandle> Lock(const std::string& path) {
   if (!file.ok()) return file.status();
   FLOTILLA_RETURN_IF_ERROR(TakeLock(*file, path, file_path));
   const std::string pid = std::to_string(::getpid()) + "\n";
-  if (::ftruncate(file->get(), 0) != 0) return FileError("truncate", file_path, errno);
-  if (::pwrite(file->get(), pid.data(), pid.size(), 0) < 0) return FileError("write", file_path, errno);
+  const bool written = ::pwrite(file->get(), pid.data(), pid.size(), 0) >= 0;
+  // The pid is only for messages: a full disk must not prevent the start.
+  if (!written && errno != ENOSPC && errno != EDQUOT) return FileError("write", file_path, errno);
+  if (::ftruncate(file->get(), written ? static_cast<off_t>(pid.size()) : 0) != 0 && written)
+    return FileError("truncate", file_path, errno);
   return file;
 }
 

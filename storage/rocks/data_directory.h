@@ -4,7 +4,7 @@
 //   "orders"}); data->identity().node_uuid   // made at the first opening, never again: a wiped disk is
 //   another node
 //
-// In it: IDENTITY (text, see storage/README.md), LOCK, EVIDENCE, and the database in db/.
+// In it: IDENTITY (text, see storage/README.md), LOCK, EVIDENCE, BALLAST, and the database in db/.
 #pragma once
 
 #include <memory>
@@ -41,6 +41,7 @@ class DataDirectory {
 
   std::string database_path() const { return path_ + "/db"; }
   std::string evidence_path() const { return path_ + "/EVIDENCE"; }
+  std::string ballast_path() const { return path_ + "/BALLAST"; }
 
  private:
   DataDirectory(std::string path, FileHandle lock, DirectoryIdentity identity)

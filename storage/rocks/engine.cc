@@ -10,8 +10,10 @@
 #include <rocksdb/write_buffer_manager.h>
 
 #include <algorithm>
+#include <charconv>
 #include <map>
 
+#include "storage/rocks/log_filter.h"
 #include "storage/rocks/rocks_status.h"
 #include "storage/rocks/table_pointers.h"
 
@@ -20,6 +22,7 @@ namespace {
 
 constexpr const char* kFixedFamilies[] = {"default", "meta", "state", "snapshots"};
 constexpr const char* kLogFamilyPrefix = "log-";
+constexpr int kLevels = 7;
 
 rocksdb::ColumnFamilyOptions FamilyOptions(const RocksStoreOptions& options, const std::shared_ptr<rocksdb::Cache>& cache) {
   rocksdb::BlockBasedTableOptions table;
@@ -36,6 +39,15 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksStoreOptions& options, con
   family.bottommost_compression = rocksdb::kDisableCompressionOption;
   // Keys of a log only grow, so leveled compaction moves files without rewriting them; universal rewrites.
   family.compaction_style = rocksdb::kCompactionStyleLevel;
+  // The compaction brake relies on this shape: level 0 is compacted into level 1. RocksDB 8.4 and later default to the last level.
+  family.level_compaction_dynamic_level_bytes = false;
+  family.num_levels = kLevels;
+  family.target_file_size_base = kTableBytesTarget;
+  family.target_file_size_multiplier = 1;
+  // No table is rewritten for its age. Both default to 30 days, the first one only with a compaction filter.
+  family.periodic_compaction_seconds = 0;
+  family.ttl = 0;
+  family.enable_blob_files = false;  // the filters and the lists of pointers have to see the values
   family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return family;
 }
@@ -60,6 +72,13 @@ std::optional<std::vector<std::string>> Arrange(const std::vector<std::string>& 
   return arranged;
 }
 
+Family LogFamilyOf(std::string_view name) {
+  name.remove_prefix(std::string_view(kLogFamilyPrefix).size());
+  uint32_t number = 0;
+  std::from_chars(name.begin(), name.end(), number);
+  return kFirstLogFamily + number;
+}
+
 std::map<std::string, size_t> PlacesOf(uint32_t log_families) {
   std::map<std::string, size_t> places;
   for (const char* name : kFixedFamilies) places.emplace(name, places.size());
@@ -72,6 +91,17 @@ std::map<std::string, size_t> PlacesOf(uint32_t log_families) {
 std::string LogFamilyName(uint32_t number) { return kLogFamilyPrefix + std::string(number < 10 ? "0" : "") + std::to_string(number); }
 
 bool IsLogFamily(const std::string& name) { return name.starts_with(kLogFamilyPrefix); }
+
+uint64_t BytesOfFiles(rocksdb::Env& env, const std::string& directory, std::string_view suffix) {
+  std::vector<std::string> children;
+  if (!env.GetChildren(directory, &children).ok()) return 0;
+  uint64_t sum = 0;
+  for (const std::string& name : children) {
+    uint64_t bytes = 0;
+    if (name.ends_with(suffix) && env.GetFileSize(directory + "/" + name, &bytes).ok()) sum += bytes;
+  }
+  return sum;
+}
 
 rocksdb::DBOptions DatabaseOptions(const RocksStoreOptions& options, const EngineFiles& files) {
   rocksdb::DBOptions database;
@@ -93,6 +123,11 @@ rocksdb::DBOptions DatabaseOptions(const RocksStoreOptions& options, const Engin
   // A flush in larger pieces keeps the disk from the WAL, which waits behind each of them (the default halves the ratio of merged
   // commits to a plain file); in smaller ones it falls behind what is written, and memtables fill up.
   database.writable_file_max_buffer_size = 256 * limits::kKiB;
+  database.wal_compression = rocksdb::kNoCompression;  // pointers name bytes of the WAL
+  database.avoid_flush_during_recovery = false;        // the WAL is deleted after a start, which repays the ballast
+  database.paranoid_checks = true;                     // a failure in the background reaches the latch
+  database.max_subcompactions = 1;
+  database.fail_if_options_file_error = false;  // nothing reads that file, and the brake changes options on a full disk
   database.stats_dump_period_sec = 0;
   database.stats_persist_period_sec = 0;
   return database;
@@ -146,7 +181,9 @@ Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles&
   }
   const auto log_families = arranged ? static_cast<uint32_t>(arranged->size() - kFirstLogFamily) : options.log_families;
   rocksdb::ColumnFamilyOptions family_options = FamilyOptions(options, cache);
-  family_options.disable_auto_compactions = !may_create && IsScarce(FreeBytes(), options.disk_reserve_bytes);  // see CompactionBrake
+  // Unless any compaction fits, none starts before the CompactionBrake has checked its family.
+  const uint64_t stored_bytes = BytesOfFiles(*files.env, files.path, kTableSuffix) + WalBytesOnDisk();
+  family_options.disable_auto_compactions = stored_bytes > FreeBytes() / 2;
   pins_ = std::make_unique<WalPins>(kFirstLogFamily + log_families);
   listener_ = std::make_shared<EngineListener>(latch, *pins_, PlacesOf(log_families));
   database.listeners.push_back(listener_);
@@ -165,10 +202,13 @@ Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles&
 
 rocksdb::ColumnFamilyDescriptor Engine::DescribeFamily(const std::string& name, rocksdb::ColumnFamilyOptions common) {
   if (IsLogFamily(name)) {
-    FilterLogRows(trimmed_, *files_.places, kept_, &common);
+    FilterLogRows(deleted_, LogFamilyOf(name), *files_.places, kept_, &common);
     ListPointers(&common);
   }
   if (name == kFixedFamilies[kStateFamily]) TuneForLookups(&common);
+  for (const Family family : {kStateFamily, kSnapshotsFamily}) {
+    if (name == kFixedFamilies[family]) FilterDestroyedRows(deleted_, family, &common);
+  }
   return {name, common};
 }
 
@@ -230,26 +270,41 @@ void Engine::Count(StoreCounters* counters) {
   counters->wal_bytes = WalBytesOnDisk();
 }
 
-uint64_t Engine::TableBytes(Family family) const {
+uint64_t Engine::Property(Family family, const std::string& name) const {
+  uint64_t value = 0;
+  db_->GetIntProperty(handles_[family], name, &value);
+  return value;
+}
+
+uint64_t Engine::TableBytes(Family family) const { return Property(family, rocksdb::DB::Properties::kLiveSstFilesSize); }
+
+uint64_t Engine::TableBytes() const {
   uint64_t bytes = 0;
-  db_->GetIntProperty(handles_[family], rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
+  for (Family family = 0; family < handles_.size(); ++family) bytes += TableBytes(family);
   return bytes;
 }
 
-uint64_t Engine::FreeBytes() const {
-  uint64_t bytes = 0;
-  return files_.env->GetFreeSpace(files_.path, &bytes).ok() ? bytes : UINT64_MAX;
+rocksdb::ColumnFamilyMetaData Engine::Tables(Family family) const {
+  rocksdb::ColumnFamilyMetaData tables;
+  db_->GetColumnFamilyMetaData(handles_[family], &tables);
+  return tables;
 }
 
-uint64_t Engine::WalBytesOnDisk() const {
-  std::vector<std::string> children;
-  if (!files_.env->GetChildren(files_.path, &children).ok()) return 0;
-  uint64_t sum = 0;
-  for (const std::string& name : children) {
-    uint64_t bytes = 0;
-    if (name.ends_with(".log") && files_.env->GetFileSize(files_.path + "/" + name, &bytes).ok()) sum += bytes;
-  }
-  return sum;
+bool Engine::HasTables(const std::vector<rocksdb::SstFileMetaData>& tables) const {
+  return std::all_of(tables.begin(), tables.end(),
+                     [this](const auto& table) { return files_.env->FileExists(table.db_path + table.name).ok(); });
 }
+
+uint64_t Engine::UnflushedBytes(Family family) const { return Property(family, rocksdb::DB::Properties::kCurSizeAllMemTables); }
+
+uint64_t Engine::UnflushedBytes() const {
+  uint64_t bytes = 0;
+  db_->GetAggregatedIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &bytes);
+  return bytes;
+}
+
+bool Engine::Flushing(Family family) const { return Property(family, rocksdb::DB::Properties::kNumImmutableMemTable) != 0; }
+
+uint64_t Engine::WalBytesOnDisk() const { return BytesOfFiles(*files_.env, files_.path, kWalSuffix); }
 
 }  // namespace flotilla::storage

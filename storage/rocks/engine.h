@@ -17,20 +17,16 @@
 
 #include "storage/base/status.h"
 #include "storage/rocks/batch_places.h"
+#include "storage/rocks/deleted_rows.h"
 #include "storage/rocks/engine_observers.h"
 #include "storage/rocks/kept_files.h"
-#include "storage/rocks/log_filter.h"
 #include "storage/rocks/rocks_store.h"
+#include "storage/rocks/store_hooks.h"
 
 namespace flotilla::storage {
 
-// A family's place in the pool of all families.
-using Family = size_t;
-inline constexpr Family kDefaultFamily = 0;
-inline constexpr Family kMetaFamily = 1;
-inline constexpr Family kStateFamily = 2;
-inline constexpr Family kSnapshotsFamily = 3;
-inline constexpr Family kFirstLogFamily = 4;
+// The size at which a compaction starts a new table.
+inline constexpr uint64_t kTableBytesTarget = 64 * limits::kMiB;
 
 inline rocksdb::Slice ToSlice(std::string_view view) { return {view.data(), view.size()}; }
 inline std::string_view ToView(const rocksdb::Slice& slice) { return {slice.data(), slice.size()}; }
@@ -42,14 +38,17 @@ inline bool IsScarce(uint64_t free_bytes, uint64_t reserve_bytes) { return free_
 struct EngineFiles {
   std::string path;
   rocksdb::Env* env = nullptr;
-  bool direct_io = false;         // past the page cache, where that helps
-  BatchPlaces* places = nullptr;  // what `env` reports to; only for writing
+  bool direct_io = false;           // past the page cache, where that helps
+  BatchPlaces* places = nullptr;    // what `env` reports to; only for writing
+  FreeSpace* free_space = nullptr;  // only for writing
 };
 
 // Settings of the database as a whole and of a family.
 rocksdb::DBOptions DatabaseOptions(const RocksStoreOptions& options, const EngineFiles& files);
 std::string LogFamilyName(uint32_t number);  // "log-07"
 bool IsLogFamily(const std::string& name);
+// The size of the files in `directory` whose names end with `suffix`.
+uint64_t BytesOfFiles(rocksdb::Env& env, const std::string& directory, std::string_view suffix);
 
 class Engine {
  public:
@@ -68,7 +67,7 @@ class Engine {
   std::span<rocksdb::ColumnFamilyHandle* const> logs() const { return std::span(handles_).subspan(kFirstLogFamily); }
   BatchPlaces& places() const { return *files_.places; }
   KeptFiles& kept() { return kept_; }
-  TrimmedRows& trimmed() { return trimmed_; }
+  DeletedRows& deleted() { return deleted_; }
 
   // Writes and syncs. The caller latches a failure.
   rocksdb::Status WriteSynced(rocksdb::WriteBatch* batch);
@@ -81,19 +80,29 @@ class Engine {
   void Count(StoreCounters* counters);
   uint64_t WalBytesOnDisk() const;
   uint64_t TableBytes(Family family) const;
+  uint64_t TableBytes() const;
+  rocksdb::ColumnFamilyMetaData Tables(Family family) const;
+  // Whether the files still exist.
+  bool HasTables(const std::vector<rocksdb::SstFileMetaData>& tables) const;
+  // The size of the memtables: an upper bound of what a flush, or a recovery, writes.
+  uint64_t UnflushedBytes(Family family) const;
+  uint64_t UnflushedBytes() const;
+  // Whether a flush is running or queued.
+  bool Flushing(Family family) const;
   // Of the file system. Unknown counts as plenty.
-  uint64_t FreeBytes() const;
+  uint64_t FreeBytes() const { return files_.free_space->FreeBytes(); }
 
  private:
   explicit Engine(const EngineFiles& files) : files_(files), kept_(*files.env, files.path) {}
   Status OpenDatabase(const RocksStoreOptions& options, const EngineFiles& files, bool may_create, FailureLatch& latch);
   // `common`, and what the family of that name needs besides.
   rocksdb::ColumnFamilyDescriptor DescribeFamily(const std::string& name, rocksdb::ColumnFamilyOptions common);
+  uint64_t Property(Family family, const std::string& name) const;
   Status CreateFamilies(const RocksStoreOptions& options, const rocksdb::ColumnFamilyOptions& common, uint32_t log_families);
 
   EngineFiles files_;
   KeptFiles kept_;
-  TrimmedRows trimmed_;
+  DeletedRows deleted_;
   std::shared_ptr<rocksdb::Statistics> statistics_;
   std::unique_ptr<WalPins> pins_;
   std::shared_ptr<EngineListener> listener_;

@@ -5,6 +5,8 @@
 #include <cstdarg>
 #include <cstdio>
 
+#include "storage/rocks/compaction_guard.h"
+
 namespace flotilla::storage {
 namespace {
 
@@ -64,7 +66,13 @@ void EngineListener::OnMemTableSealed(const rocksdb::MemTableInfo& info) {
   if (family != families_.end()) pins_.Sealed(family->second);
 }
 
+void EngineListener::OnTableFileCreationStarted(const rocksdb::TableFileCreationBriefInfo& info) { NoteTableCreation(info); }
+
 void EngineListener::OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) {
+  if (reason == rocksdb::BackgroundErrorReason::kCompaction && IsCancelledCompaction(*status)) {
+    *status = rocksdb::Status::OK();
+    return;
+  }
   background_errors_.fetch_add(1, std::memory_order_relaxed);
   latch_.Set(Status(Reason::kStorageFailed, "RocksDB failed in the background (reason " + std::to_string(static_cast<int>(reason)) +
                                                 "): " + status->ToString() + "; restart after looking at the disk"));

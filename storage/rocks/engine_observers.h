@@ -62,6 +62,7 @@ class EngineListener : public rocksdb::EventListener {
       : latch_(latch), pins_(pins), families_(std::move(families)) {}
 
   void OnMemTableSealed(const rocksdb::MemTableInfo& info) override;
+  void OnTableFileCreationStarted(const rocksdb::TableFileCreationBriefInfo& info) override;
   void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) override;
   void OnStallConditionsChanged(const rocksdb::WriteStallInfo& info) override;
 

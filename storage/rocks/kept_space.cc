@@ -18,17 +18,28 @@ constexpr std::chrono::milliseconds kRestMin{100};
 constexpr std::chrono::seconds kRestMax{10};
 constexpr std::chrono::seconds kRetryAfter{30};
 
+template <typename Visit>
+void ForEachLive(const TablePointers& pointers, const std::vector<DeletedRanges>& deleted, const Visit& visit) {
+  for (size_t log = 0; log < deleted.size(); ++log) {
+    pointers.ForEachIn(log, [&](const PointerList::Item& item) {
+      if (deleted[log].Find(item.key) == nullptr) visit(item);
+    });
+  }
+}
+
 }  // namespace
 
 bool KeptSpace::Due() const {
   const Time::time_point now = Time::now();
-  return !deletions_ || now >= retry_at_ || (deletions_ != engine_.places().deletions() && now >= rest_until_);
+  return !deletions_ || now >= retry_at_ || ((rows_deleted_ || deletions_ != engine_.places().deletions()) && now >= rest_until_);
 }
 
 void KeptSpace::Round() {
   deletions_ = engine_.places().deletions();
+  rows_deleted_ = false;
   if (Time::now() >= retry_at_) {
-    for (const uint64_t file : std::exchange(put_off_, {})) judged_at_.erase(file);
+    for (const auto& [file, bytes] : std::exchange(put_off_, {})) judged_at_.erase(file);
+    error_.clear();
     retry_at_ = Time::time_point::max();
   }
   // In this order: a flush between the two steps retires a file and points into it.
@@ -44,7 +55,12 @@ void KeptSpace::Release(const std::vector<uint64_t>& retired, const TablePointer
   const Time::time_point began = Time::now();
   std::unordered_map<uint64_t, Use> uses;
   pointed_bytes_ = 0;
-  pointers.ForEach([&](const PointerList::Item& item) {
+  // Copied after the tables were read: see DeletedRows.
+  std::vector<DeletedRanges> deleted;
+  deleted.reserve(pointers.lists.size());
+  for (size_t log = 0; log < pointers.lists.size(); ++log) deleted.push_back(engine_.deleted().Copy(kFirstLogFamily + log));
+  pointers.ForEach([&uses](const PointerList::Item& item) { uses[item.place.file].named = true; });
+  ForEachLive(pointers, deleted, [&](const PointerList::Item& item) {
     Use& use = uses[item.place.file];
     use.bytes += item.bytes;
     if (use.stretches == 0 || item.place.offset - use.end >= KeptFiles::kPageBytes) ++use.stretches;
@@ -65,31 +81,44 @@ void KeptSpace::Release(const std::vector<uint64_t>& retired, const TablePointer
     }
   }
   if (needed.empty()) return;
-  pointers.ForEach([&needed](const PointerList::Item& item) {
+  ForEachLive(pointers, deleted, [&needed](const PointerList::Item& item) {
     const auto file = needed.find(item.place.file);
     if (file != needed.end()) file->second.push_back({.begin = item.place.offset, .end = item.end()});
   });
   for (const auto& [file, extents] : needed) {
-    const Status status = extents.empty() ? engine_.kept().Remove(file) : engine_.kept().Thin(file, extents);
-    if (status.ok() && extents.empty()) judged_at_.erase(file);
-    if (!status.ok()) PutOff(file, status);
+    const Use& use = uses[file];
+    const Status status = use.named ? engine_.kept().Thin(file, extents) : engine_.kept().Remove(file);
+    if (status.ok()) {
+      if (!use.named) judged_at_.erase(file);
+      if (put_off_.erase(file) != 0 && put_off_.empty()) error_.clear();
+    } else {
+      PutOff(file, status, std::max(engine_.kept().AllocatedBytes(file), use.bytes) - use.bytes);
+    }
   }
 }
 
 bool KeptSpace::HasSpaceToGive(uint64_t file, const Use& use) {
-  const auto [judged, fresh] = judged_at_.try_emplace(file, use.bytes);
-  if (!fresh && std::exchange(judged->second, use.bytes) == use.bytes) return false;
+  const std::pair now{use.bytes, use.named};
+  const auto [judged, fresh] = judged_at_.try_emplace(file, now);
+  if (!fresh && std::exchange(judged->second, now) == now) return false;
   // A stretch shares a page with its neighbours, on average.
   const uint64_t slack = std::max(use.bytes / kThinningShare, use.stretches * KeptFiles::kPageBytes);
-  return use.stretches == 0 || engine_.kept().AllocatedBytes(file) > use.bytes + slack;
+  return !use.named || engine_.kept().AllocatedBytes(file) > use.bytes + slack;
 }
 
-void KeptSpace::PutOff(uint64_t file, const Status& why) {
+void KeptSpace::PutOff(uint64_t file, const Status& why, uint64_t stuck_bytes) {
   if (put_off_.empty()) {
     LOG(WARNING) << "space of removed entries stays error=" << why;
     retry_at_ = Time::now() + kRetryAfter;
   }
-  put_off_.push_back(file);
+  put_off_[file] = stuck_bytes;
+  error_ = why.message();
+}
+
+uint64_t KeptSpace::stuck_bytes() const {
+  uint64_t sum = 0;
+  for (const auto& [file, bytes] : put_off_) sum += bytes;
+  return sum;
 }
 
 }  // namespace flotilla::storage

@@ -1,7 +1,8 @@
-// Gives back the space of kept files, by one rule: a byte stays while a table points to it, or a flush still could.
+// Gives back the space of kept files, by one rule: a byte stays while a live row of a table points to it, or a flush still could.
 //
 // A file that nothing points into is deleted. A file that is needed in part gets holes, so a topic that is kept for long does not hold
-// the space of its neighbours. No payload moves and nothing is written, so this works on a full disk.
+// the space of its neighbours. No payload moves and nothing is written, so this works on a full disk. A file that only deleted rows
+// point into becomes one hole. It keeps its name and size until those rows are compacted away, because recovery checks both.
 #pragma once
 
 #include <chrono>
@@ -9,6 +10,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -28,28 +30,36 @@ class KeptSpace {
   // Whether a round could free something, and the last one is long enough ago.
   bool Due() const;
   void Round();
-  // Of all payloads that tables point to, as of the last round.
+  // Rows were deleted: a round is due although no file was.
+  void RowsDeleted() { rows_deleted_ = true; }
+  // Of all payloads that live rows point to, as of the last round.
   uint64_t pointed_bytes() const { return pointed_bytes_; }
+  // What rounds could not free and will retry, and why. Empty: nothing.
+  uint64_t stuck_bytes() const;
+  const std::string& error() const { return error_; }
 
  private:
   struct Use {
     uint64_t bytes = 0;
     uint64_t stretches = 0;  // of payloads that stand side by side
     uint64_t end = 0;        // of the one that was counted last
+    bool named = false;      // by any row, deleted or not
   };
 
   void Release(const std::vector<uint64_t>& retired, const TablePointers& pointers);
   bool HasSpaceToGive(uint64_t file, const Use& use);
   // File 0: the whole round.
-  void PutOff(uint64_t file, const Status& why);
+  void PutOff(uint64_t file, const Status& why, uint64_t stuck_bytes = 0);
 
   Engine& engine_;
   const std::function<void()> amid_round_;
   std::optional<uint64_t> deletions_;  // when the last round began; nothing: it left work
+  bool rows_deleted_ = false;
   Time::time_point rest_until_;
   uint64_t pointed_bytes_ = 0;
-  std::map<uint64_t, uint64_t> judged_at_;  // by file: the bytes that were needed of it when it was last looked at
-  std::vector<uint64_t> put_off_;           // files that are looked at again at `retry_at_`
+  std::map<uint64_t, std::pair<uint64_t, bool>> judged_at_;  // by file: Use::bytes and Use::named when it was last looked at
+  std::map<uint64_t, uint64_t> put_off_;  // files that are looked at again at `retry_at_`, with the bytes that they could free
+  std::string error_;
   Time::time_point retry_at_ = Time::time_point::max();
 };
 

@@ -171,4 +171,18 @@ Result<LoadedStore> LoadStore(Engine& engine) {
   return store;
 }
 
+std::vector<GroupId> GroupsWithRows(Engine& engine, Family family) {
+  rocksdb::ReadOptions options;
+  options.fill_cache = false;
+  options.ignore_range_deletions = true;
+  const std::unique_ptr<rocksdb::Iterator> row(engine.db().NewIterator(options, engine.family(family)));
+  std::vector<GroupId> groups;
+  for (row->SeekToFirst(); row->Valid(); row->Seek(GroupEnd(groups.back()))) {
+    const std::optional<GroupId> group = GroupOfKey(ToView(row->key()));
+    if (!group) break;
+    groups.push_back(*group);
+  }
+  return groups;
+}
+
 }  // namespace flotilla::storage

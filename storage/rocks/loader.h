@@ -27,4 +27,7 @@ struct LoadedStore {
 // bounds say.
 Result<LoadedStore> LoadStore(Engine& engine);
 
+// The groups that have rows in a family of logs, state or snapshots, also rows that a range tombstone hides. Stops at damage.
+std::vector<GroupId> GroupsWithRows(Engine& engine, Family family);
+
 }  // namespace flotilla::storage

@@ -9,24 +9,21 @@
 
 #include "storage/log/entry.h"
 #include "storage/rocks/log_row.h"
-#include "storage/rocks/rows.h"
 
 namespace flotilla::storage {
 namespace {
 
 class LogFilter final : public rocksdb::CompactionFilter {
  public:
-  LogFilter(std::map<GroupId, LogIndex> trimmed, bool makes_pointers, const BatchPlaces& places, KeptFiles& kept)
-      : trimmed_(std::move(trimmed)), makes_pointers_(makes_pointers), places_(places), kept_(kept) {}
+  LogFilter(DeletedRanges deleted, bool makes_pointers, const BatchPlaces& places, KeptFiles& kept)
+      : deleted_(std::move(deleted)), makes_pointers_(makes_pointers), places_(places), kept_(kept) {}
 
   const char* Name() const override { return "flotilla.LogFilter"; }
 
   Decision FilterV2(int /*level*/, const rocksdb::Slice& key, ValueType /*type*/, const rocksdb::Slice& value, std::string* changed,
                     std::string* skip_until) const override {
-    const std::optional<LogPlace> place = ParseLogKey(key.ToStringView());
-    const auto trimmed = place ? trimmed_.find(place->group) : trimmed_.end();
-    if (trimmed != trimmed_.end() && place->index <= trimmed->second) {
-      *skip_until = LogKey(place->group, trimmed->second + 1);
+    if (const DeletedRanges::Range* range = deleted_.Find(key.ToStringView())) {
+      *skip_until = range->end;
       return Decision::kRemoveAndSkipUntil;  // kRemove would leave a deletion for each row
     }
     return makes_pointers_ && MakePointer(ParseLogRow(value.ToStringView()), changed) ? Decision::kChangeValue : Decision::kKeep;
@@ -42,7 +39,7 @@ class LogFilter final : public rocksdb::CompactionFilter {
     return true;
   }
 
-  const std::map<GroupId, LogIndex> trimmed_;
+  const DeletedRanges deleted_;
   const bool makes_pointers_;
   const BatchPlaces& places_;
   KeptFiles& kept_;
@@ -50,7 +47,8 @@ class LogFilter final : public rocksdb::CompactionFilter {
 
 class LogFilters final : public rocksdb::CompactionFilterFactory {
  public:
-  LogFilters(const TrimmedRows& trimmed, const BatchPlaces& places, KeptFiles& kept) : trimmed_(trimmed), places_(places), kept_(kept) {}
+  LogFilters(const DeletedRows& deleted, Family family, const BatchPlaces& places, KeptFiles& kept)
+      : deleted_(deleted), family_(family), places_(places), kept_(kept) {}
 
   const char* Name() const override { return "flotilla.LogFilters"; }
   bool ShouldFilterTableFileCreation(rocksdb::TableFileCreationReason reason) const override {
@@ -59,34 +57,60 @@ class LogFilters final : public rocksdb::CompactionFilterFactory {
   std::unique_ptr<rocksdb::CompactionFilter> CreateCompactionFilter(const rocksdb::CompactionFilter::Context& context) override {
     // Only a flush holds the WAL's file until its table is installed.
     const bool makes_pointers = context.reason == rocksdb::TableFileCreationReason::kFlush;
-    return std::make_unique<LogFilter>(trimmed_.Copy(), makes_pointers, places_, kept_);
+    return std::make_unique<LogFilter>(deleted_.Copy(family_), makes_pointers, places_, kept_);
   }
 
  private:
-  const TrimmedRows& trimmed_;
+  const DeletedRows& deleted_;
+  const Family family_;
   const BatchPlaces& places_;
   KeptFiles& kept_;
 };
 
+class DestroyedFilter final : public rocksdb::CompactionFilter {
+ public:
+  explicit DestroyedFilter(DeletedRanges deleted) : deleted_(std::move(deleted)) {}
+
+  const char* Name() const override { return "flotilla.DestroyedFilter"; }
+
+  Decision FilterV2(int /*level*/, const rocksdb::Slice& key, ValueType /*type*/, const rocksdb::Slice& /*value*/, std::string* /*changed*/,
+                    std::string* skip_until) const override {
+    if (deleted_.Find(key.ToStringView()) == nullptr) return Decision::kKeep;
+    // One key at a time. A longer skip could pass over a whole table and lose its range tombstones, and a group that is created with the
+    // same id would then see the rows of lower levels.
+    *skip_until = key.ToString() + '\0';
+    return Decision::kRemoveAndSkipUntil;
+  }
+
+ private:
+  const DeletedRanges deleted_;
+};
+
+class DestroyedFilters final : public rocksdb::CompactionFilterFactory {
+ public:
+  DestroyedFilters(const DeletedRows& deleted, Family family) : deleted_(deleted), family_(family) {}
+
+  const char* Name() const override { return "flotilla.DestroyedFilters"; }
+  std::unique_ptr<rocksdb::CompactionFilter> CreateCompactionFilter(const rocksdb::CompactionFilter::Context& /*context*/) override {
+    DeletedRanges deleted = deleted_.Copy(family_);
+    if (deleted.by_group.empty()) return nullptr;
+    return std::make_unique<DestroyedFilter>(std::move(deleted));
+  }
+
+ private:
+  const DeletedRows& deleted_;
+  const Family family_;
+};
+
 }  // namespace
 
-void TrimmedRows::Set(GroupId group, LogIndex upto) {
-  const MutexLock lock(mutex_);
-  upto_[group] = upto;
+void FilterLogRows(const DeletedRows& deleted, Family family, const BatchPlaces& places, KeptFiles& kept,
+                   rocksdb::ColumnFamilyOptions* options) {
+  options->compaction_filter_factory = std::make_shared<LogFilters>(deleted, family, places, kept);
 }
 
-void TrimmedRows::Forget(GroupId group) {
-  const MutexLock lock(mutex_);
-  upto_.erase(group);
-}
-
-std::map<GroupId, LogIndex> TrimmedRows::Copy() const {
-  const MutexLock lock(mutex_);
-  return upto_;
-}
-
-void FilterLogRows(const TrimmedRows& trimmed, const BatchPlaces& places, KeptFiles& kept, rocksdb::ColumnFamilyOptions* family) {
-  family->compaction_filter_factory = std::make_shared<LogFilters>(trimmed, places, kept);
+void FilterDestroyedRows(const DeletedRows& deleted, Family family, rocksdb::ColumnFamilyOptions* options) {
+  options->compaction_filter_factory = std::make_shared<DestroyedFilters>(deleted, family);
 }
 
 }  // namespace flotilla::storage

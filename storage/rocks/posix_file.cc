@@ -2,6 +2,8 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -110,5 +112,16 @@ Status SyncDirectory(const std::string& path) {
 }
 
 bool PathExists(const std::string& path) { return ::access(path.c_str(), F_OK) == 0; }
+
+std::optional<FileSystemSpace> SpaceOf(const std::string& path) {
+  struct statvfs found {};
+  if (::statvfs(path.c_str(), &found) != 0) return std::nullopt;
+  return FileSystemSpace{.total_bytes = uint64_t{found.f_blocks} * found.f_frsize, .free_bytes = uint64_t{found.f_bavail} * found.f_frsize};
+}
+
+uint32_t FileSystemTypeOf(const std::string& path) {
+  struct statfs found {};
+  return ::statfs(path.c_str(), &found) == 0 ? static_cast<uint32_t>(found.f_type) : 0;
+}
 
 }  // namespace flotilla::storage

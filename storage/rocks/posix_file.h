@@ -41,4 +41,13 @@ Status EnsureDirectory(const std::string& path);
 Status SyncDirectory(const std::string& path);
 bool PathExists(const std::string& path);
 
+struct FileSystemSpace {
+  uint64_t total_bytes = 0;
+  uint64_t free_bytes = 0;  // without the blocks that are reserved for root, whoever asks
+};
+// The one source of free space, for the store and the broker. Nothing: unknown.
+std::optional<FileSystemSpace> SpaceOf(const std::string& path);
+// The magic number of statfs(2). 0: unknown.
+uint32_t FileSystemTypeOf(const std::string& path);
+
 }  // namespace flotilla::storage

@@ -126,7 +126,9 @@ Status Judge(const BatchWalk& walk, uint64_t in_tables, uint64_t evidence, const
   return {};
 }
 
-Status AddLogFamilies(const rocksdb::DBOptions& options, const EngineFiles& files, std::vector<rocksdb::ColumnFamilyDescriptor>* families) {
+// The logs first.
+Status AddOtherFamilies(const rocksdb::DBOptions& options, const EngineFiles& files,
+                        std::vector<rocksdb::ColumnFamilyDescriptor>* families) {
   std::vector<std::string> names;
   const rocksdb::Status listed = rocksdb::DB::ListColumnFamilies(options, files.path, &names);
   if (!listed.ok()) return FromOpen(listed, files.path);
@@ -134,7 +136,32 @@ Status AddLogFamilies(const rocksdb::DBOptions& options, const EngineFiles& file
   for (const std::string& name : names) {
     if (IsLogFamily(name)) families->emplace_back(name, any);
   }
+  for (const std::string& name : names) {
+    if (!IsLogFamily(name) && name != "default" && name != "meta") families->emplace_back(name, any);
+  }
   return {};
+}
+
+std::set<uint64_t> LiveTables(rocksdb::DB& database) {
+  std::vector<rocksdb::LiveFileMetaData> tables;
+  database.GetLiveFilesMetaData(&tables);
+  std::set<uint64_t> numbers;
+  for (const rocksdb::LiveFileMetaData& table : tables) numbers.insert(table.file_number);
+  return numbers;
+}
+
+// After a crash of the process, the last change of the manifest may be in the page cache only. A power cut would undo it.
+rocksdb::Status SyncManifests(const EngineFiles& files, const std::vector<std::string>& names) {
+  for (const std::string& name : names) {
+    if (!name.starts_with("MANIFEST-")) continue;
+    std::unique_ptr<rocksdb::WritableFile> manifest;
+    rocksdb::Status status = files.env->ReopenWritableFile(files.path + "/" + name, &manifest, rocksdb::EnvOptions());
+    if (status.ok()) status = manifest->Sync();
+    if (!status.ok()) return status;
+  }
+  std::unique_ptr<rocksdb::Directory> directory;
+  const rocksdb::Status status = files.env->NewDirectory(files.path, &directory);
+  return status.ok() ? directory->Fsync() : status;
 }
 
 Status CheckKeptFiles(const TablePointers& pointers, const EngineFiles& files) {
@@ -167,14 +194,18 @@ Result<Recoverable> LookBeforeOpening(const RocksStoreOptions& options, const En
   look.wal_recovery_mode = rocksdb::WALRecoveryMode::kSkipAnyCorruptedRecords;
   std::vector<rocksdb::ColumnFamilyDescriptor> families = {{"default", rocksdb::ColumnFamilyOptions()},
                                                            {"meta", rocksdb::ColumnFamilyOptions()}};
-  if (expected.identity.format >= kWriteOnceFormat) FLOTILLA_RETURN_IF_ERROR(AddLogFamilies(look, files, &families));
+  FLOTILLA_RETURN_IF_ERROR(AddOtherFamilies(look, files, &families));
+  const auto logs =
+      static_cast<size_t>(std::count_if(families.begin(), families.end(), [](const auto& one) { return IsLogFamily(one.name); }));
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* opened = nullptr;
   const rocksdb::Status status = rocksdb::DB::OpenForReadOnly(look, files.path, families, &handles, &opened);
   if (!status.ok()) return FromOpen(status, files.path);
   const std::unique_ptr<rocksdb::DB> database(opened);
   const Result<BatchRow> in_tables = BatchInTables(database.get(), handles[1], files);
-  const Result<TablePointers> pointers = ReadPointers(*database, std::span(handles).subspan(2));
+  const Result<TablePointers> pointers =
+      ReadPointers(*database, std::span(handles).subspan(2, expected.identity.format >= kWriteOnceFormat ? logs : 0));
+  std::set<uint64_t> tables = LiveTables(*database);
   for (rocksdb::ColumnFamilyHandle* handle : handles) database->DestroyColumnFamilyHandle(handle);
   if (!in_tables.ok()) return in_tables.status();
   if (walk.foreign() || (in_tables->number != 0 && in_tables->node_mark != node_mark)) {
@@ -184,7 +215,21 @@ Result<Recoverable> LookBeforeOpening(const RocksStoreOptions& options, const En
   FLOTILLA_RETURN_IF_ERROR(Judge(walk, in_tables->number, expected.evidence, files));
   if (!pointers.ok()) return pointers.status();
   FLOTILLA_RETURN_IF_ERROR(CheckKeptFiles(*pointers, files));
-  return Recoverable{.batch_number = std::max(in_tables->number, walk.last())};
+  return Recoverable{.batch_number = std::max(in_tables->number, walk.last()), .tables = std::move(tables)};
+}
+
+uint64_t DeleteOrphanTables(const EngineFiles& files, const Recoverable& found) {
+  std::vector<std::string> names;
+  if (!files.env->GetChildren(files.path, &names).ok() || !SyncManifests(files, names).ok()) return 0;
+  uint64_t freed = 0;
+  for (const std::string& name : names) {
+    const std::optional<uint64_t> number = NumberOfFile(name, kTableSuffix);
+    if (!number || found.tables.contains(*number)) continue;
+    const std::string path = files.path + "/" + name;
+    uint64_t bytes = 0;
+    if (files.env->GetFileSize(path, &bytes).ok() && files.env->DeleteFile(path).ok()) freed += bytes;
+  }
+  return freed;
 }
 
 }  // namespace flotilla::storage

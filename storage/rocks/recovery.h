@@ -13,6 +13,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 #include "storage/base/status.h"
@@ -22,6 +23,7 @@ namespace flotilla::storage {
 
 struct Recoverable {
   uint64_t batch_number = 0;  // of the last batch; 0: none was written
+  std::set<uint64_t> tables;  // the numbers of all tables that the manifest names
 };
 
 struct Expected {
@@ -33,5 +35,9 @@ struct Expected {
 // DATA_LOSS names the file, the number that was
 // expected and the one that was found. DIRECTORY_MISMATCH: another node wrote it.
 Result<Recoverable> LookBeforeOpening(const RocksStoreOptions& options, const EngineFiles& files, const Expected& expected);
+
+// Deletes the output of flushes and compactions that were interrupted. RocksDB does that too, but only after it has written the
+// tables of its recovery, which may need this space. Returns the bytes that it freed.
+uint64_t DeleteOrphanTables(const EngineFiles& files, const Recoverable& found);
 
 }  // namespace flotilla::storage

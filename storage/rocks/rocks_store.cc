@@ -1,13 +1,15 @@
 #include "storage/rocks/rocks_store.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <rocksdb/env.h>
 #include <rocksdb/file_system.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <utility>
 
+#include "storage/rocks/ballast.h"
+#include "storage/rocks/compaction_guard.h"
 #include "storage/rocks/crc_interposition.h"
 #include "storage/rocks/data_directory.h"
 #include "storage/rocks/engine.h"
@@ -29,14 +31,12 @@ namespace {
 // Below it the interposition is missing or the processor lacks the instruction; the WAL would feel it.
 constexpr double kCrcGigabytesPerSecondMin = 5;
 
-class FileSystemSpace final : public FreeSpace {
+class RealFreeSpace final : public FreeSpace {
  public:
-  explicit FileSystemSpace(std::string path) : path_(std::move(path)) {}
+  explicit RealFreeSpace(std::string path) : path_(std::move(path)) {}
   uint64_t FreeBytes() override {
-    struct statvfs found;
-    // Unknown is not full: the write itself will tell.
-    if (::statvfs(path_.c_str(), &found) != 0) return UINT64_MAX;
-    return uint64_t{found.f_bavail} * found.f_frsize;
+    const std::optional<FileSystemSpace> space = SpaceOf(path_);
+    return space ? space->free_bytes : UINT64_MAX;  // unknown is not full: the write itself will tell
   }
 
  private:
@@ -58,8 +58,17 @@ bool DirectIoWorks(const std::string& directory) {
   return descriptor >= 0;
 }
 
+// Btrfs frees an extent only when no part of it is in use, although it accepts holes and reports them as free.
+bool FreesPartsOfExtents(const std::string& directory, const StoreHooks& hooks) {
+  return hooks.file_system_type.value_or(FileSystemTypeOf(directory)) != BTRFS_SUPER_MAGIC;
+}
+
 // Without holes, one payload that stays would hold the space of its whole file.
-bool HolesWork(const std::string& directory) {
+bool HolesWork(const std::string& directory, const StoreHooks& hooks) {
+  if (!FreesPartsOfExtents(directory, hooks)) {
+    LOG(INFO) << "payloads are written twice: holes free no space on Btrfs directory=" << directory;
+    return false;
+  }
   const std::string path = directory + "/.holes";
   const FileHandle file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0640));
   const bool works = ::fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, KeptFiles::kPageBytes) == 0;
@@ -68,10 +77,11 @@ bool HolesWork(const std::string& directory) {
   return works;
 }
 
-std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io, BatchPlaces& places) {
+std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io, BatchPlaces& places, FreeSpace& free_space,
+                                      uint64_t reserve_bytes) {
   std::shared_ptr<rocksdb::FileSystem> files = hooks.file_system != nullptr ? hooks.file_system : rocksdb::FileSystem::Default();
   if (direct_io) files = std::make_shared<WalFileSystem>(files);
-  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(ReportingTo(places, files));
+  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(ReportingTo(places, GuardingCompactions(free_space, reserve_bytes, files)));
   if (hooks.rocks_clock != nullptr) (*env).*ClockOf::kMember = hooks.rocks_clock;
   return env;
 }
@@ -79,6 +89,9 @@ std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io, B
 // Everything below the store's interface, in the order in which it is made.
 struct Foundation {
   std::unique_ptr<DataDirectory> directory;
+  std::unique_ptr<FreeSpace> real_free_space;
+  FreeSpace* free_space = nullptr;  // the real one, or that of the hooks
+  uint64_t released_ballast_bytes = 0;
   BatchPlaces places;
   std::unique_ptr<rocksdb::Env> env;
   FailureLatch latch;
@@ -91,17 +104,20 @@ class RocksStoreImpl final : public RocksStore {
  public:
   RocksStoreImpl(std::unique_ptr<Foundation> foundation, const RocksStoreOptions& options, const StoreHooks& hooks)
       : foundation_(std::move(foundation)),
-        write_once_bytes_(options.write_once_bytes != 0 && HolesWork(options.directory) ? options.write_once_bytes : 0),
-        free_space_(options.directory),
+        write_once_bytes_(options.write_once_bytes != 0 && HolesWork(options.directory, hooks) ? options.write_once_bytes : 0),
+        ballast_(*foundation_->engine, {.path = foundation_->directory->ballast_path(),
+                                        .base_bytes = options.ballast_base_bytes,
+                                        .shrinks_in_place = FreesPartsOfExtents(options.directory, hooks)}),
         reader_(*foundation_->engine, table_, hooks.before_look),
         writer_({.engine = *foundation_->engine,
                  .table = table_,
                  .evidence = *foundation_->evidence,
                  .latch = foundation_->latch,
-                 .free_space = hooks.free_space != nullptr ? *hooks.free_space : free_space_,
+                 .free_space = *foundation_->free_space,
+                 .ballast = ballast_,
                  .clock = hooks.clock != nullptr ? *hooks.clock : clock_},
                 options, WriterStart(*foundation_)),
-        janitor_(*foundation_->engine, options, hooks, [this](const ReclaimJob& job) { writer_.Reclaimed(job); }) {
+        janitor_(*foundation_->engine, ballast_, options, hooks, [this](const ReclaimJob& job) { writer_.Reclaimed(job); }) {
     ScheduleWhatWasLeft();
     for (LoadedGroup& group : foundation_->loaded.groups) {
       const GroupId id = group.state.group;
@@ -166,6 +182,11 @@ class RocksStoreImpl final : public RocksStore {
     return counters;
   }
   Status health() const override { return foundation_->latch.status(); }
+  SpaceProblems space_problems() const override {
+    SpaceProblems problems = janitor_.problems();
+    problems.ballast_missing = ballast_.missing();
+    return problems;
+  }
 
  private:
   static Writer::Start WriterStart(const Foundation& foundation) {
@@ -187,16 +208,14 @@ class RocksStoreImpl final : public RocksStore {
       janitor_.Schedule({.kind = ReclaimJob::Kind::kDestroy, .group = group, .family = family, .upto = {}});
     }
   }
-  // A sweep that was due when the node stopped is forgotten, and a small table can point to much.
+  // A sweep that was due when the node stopped is forgotten.
   void SweepWhatWasLeft() {
     Engine& engine = *foundation_->engine;
-    for (uint32_t family = 0; family < engine.log_families(); ++family) {
-      for (const GroupId id : GroupsWithPointers(engine.db(), engine.log(family))) {
+    for (Family family = kStateFamily; family < kFirstLogFamily + engine.log_families(); ++family) {
+      for (const GroupId id : GroupsWithRows(engine, family)) {
         const std::shared_ptr<Group> group = table_.Find(id);
-        ReclaimJob job{.kind = ReclaimJob::Kind::kDestroy, .group = id, .family = family, .upto = {}};
-        if (group != nullptr && group->family() == family)
-          job.kind = ReclaimJob::Kind::kTrim, job.upto = group->GetView().bounds.start.last.index;
-        janitor_.Sweep(job, /*scarce=*/false);
+        const bool live = group != nullptr && (family < kFirstLogFamily || family == kFirstLogFamily + group->family());
+        if (!live) janitor_.ScheduleLeftover(family, id);
       }
     }
   }
@@ -204,7 +223,7 @@ class RocksStoreImpl final : public RocksStore {
   const std::unique_ptr<Foundation> foundation_;
   const size_t write_once_bytes_;
   const SystemClock clock_;
-  FileSystemSpace free_space_;
+  Ballast ballast_;
   GroupTable table_;
   Reader reader_;
   Writer writer_;
@@ -275,16 +294,33 @@ Status WriteFirstBatch(Foundation* foundation) {
   return {};
 }
 
+// Releases the ballast, and returns true, if recovery may need more than is free: it writes less than the WAL holds, and a few small files.
+bool ReleaseBallastIfNeeded(const RocksStoreOptions& options, Foundation* foundation) {
+  const DataDirectory& data = *foundation->directory;
+  const uint64_t wal_bytes = BytesOfFiles(*rocksdb::Env::Default(), data.database_path(), kWalSuffix);
+  const uint64_t free_bytes = foundation->free_space->FreeBytes();
+  if (free_bytes / 2 >= wal_bytes + options.ballast_base_bytes + BallastBytes(data.ballast_path())) return false;
+  foundation->released_ballast_bytes = ReleaseBallast(data.ballast_path());
+  LOG(INFO) << "ballast released bytes=" << foundation->released_ballast_bytes << " free_bytes=" << free_bytes;
+  return true;
+}
+
 Status OpenFoundation(const RocksStoreOptions& options, const StoreHooks& hooks, Foundation* foundation) {
   Result<std::unique_ptr<DataDirectory>> directory =
       DataDirectory::Open(options.directory, {.cluster_id = options.cluster_id, .node_uuid = options.node_uuid});
   if (!directory.ok()) return directory.status();
   foundation->directory = *std::move(directory);
   const DataDirectory& data = *foundation->directory;
+  foundation->real_free_space = std::make_unique<RealFreeSpace>(options.directory);
+  foundation->free_space = hooks.free_space != nullptr ? hooks.free_space : foundation->real_free_space.get();
+  const bool short_of_space = ReleaseBallastIfNeeded(options, foundation);
   const bool direct_io = options.direct_io && DirectIoWorks(options.directory);
-  foundation->env = MakeEnv(hooks, direct_io, foundation->places);
-  const EngineFiles files{
-      .path = data.database_path(), .env = foundation->env.get(), .direct_io = direct_io, .places = &foundation->places};
+  foundation->env = MakeEnv(hooks, direct_io, foundation->places, *foundation->free_space, options.disk_reserve_bytes);
+  const EngineFiles files{.path = data.database_path(),
+                          .env = foundation->env.get(),
+                          .direct_io = direct_io,
+                          .places = &foundation->places,
+                          .free_space = foundation->free_space};
 
   const Result<uint64_t> evidence = ReadEvidence(data, *files.env);
   if (!evidence.ok()) return evidence.status();
@@ -295,6 +331,8 @@ Status OpenFoundation(const RocksStoreOptions& options, const StoreHooks& hooks,
     const Result<Recoverable> look = LookBeforeOpening(options, files, {.evidence = *evidence, .identity = data.identity()});
     if (!look.ok()) return look.status();
     recoverable = look->batch_number;
+    const uint64_t freed = short_of_space ? DeleteOrphanTables(files, *look) : 0;
+    LOG_IF(INFO, freed != 0) << "orphan tables deleted bytes=" << freed;
   }
   Result<std::unique_ptr<Engine>> engine = Engine::Open(options, files, making, foundation->latch);
   if (!engine.ok()) return engine.status();
@@ -327,7 +365,10 @@ Result<std::unique_ptr<RocksStore>> OpenRocksStoreWith(const RocksStoreOptions& 
   FLOTILLA_RETURN_IF_ERROR(CheckOptions(options));
   FLOTILLA_RETURN_IF_ERROR(CheckCrcOnce());
   auto foundation = std::make_unique<Foundation>();
-  FLOTILLA_RETURN_IF_ERROR(OpenFoundation(options, hooks, foundation.get()));
+  if (Status opened = OpenFoundation(options, hooks, foundation.get()); !opened.ok()) {
+    if (foundation->released_ballast_bytes != 0) RestoreBallast(foundation->directory->ballast_path(), foundation->released_ballast_bytes);
+    return opened;
+  }
   return std::unique_ptr<RocksStore>(std::make_unique<RocksStoreImpl>(std::move(foundation), options, hooks));
 }
 

@@ -58,6 +58,8 @@ struct RocksStoreOptions {
   // Entries kept in memory after they were written, all groups together.
   size_t tail_bytes = 64 * limits::kMiB;
   uint64_t disk_reserve_bytes = limits::kDiskReserveBytes;
+  // The size of the ballast file while the memtables are empty.
+  uint64_t ballast_base_bytes = 2 * limits::kMiB;
 };
 
 class RocksStore : public LogStore {
@@ -66,8 +68,8 @@ class RocksStore : public LogStore {
   // For a node that just joined a cluster. DIRECTORY_MISMATCH when it is of another one already. Not
   // concurrently.
   virtual Status SetClusterId(const std::string& cluster_id) = 0;
-  // Makes the directory one of format 2, for good, unless `write_once_bytes` is 0 or the file system cannot make holes. Older programs
-  // refuse it from then on. Not concurrently with SetClusterId.
+  // Makes the directory one of format 2, for good, unless `write_once_bytes` is 0 or the file system cannot free parts of a file. Older
+  // programs refuse it from then on. Not concurrently with SetClusterId.
   virtual Status RaiseFormat() = 0;
 };
 

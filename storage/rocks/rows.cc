@@ -83,6 +83,11 @@ std::string GroupPrefix(GroupId group) {
 
 std::string GroupEnd(GroupId group) { return PrefixEnd(GroupPrefix(group)); }
 
+std::optional<GroupId> GroupOfKey(std::string_view key) {
+  if (key.size() < sizeof(uint64_t)) return std::nullopt;
+  return GroupId{GetBig64(key.data())};
+}
+
 std::string LogKey(GroupId group, LogIndex index) {
   std::string key;
   key.reserve(kLogKeyBytes);

@@ -20,6 +20,8 @@ inline constexpr size_t kLogKeyBytes = 16;
 
 std::string GroupPrefix(GroupId group);  // in the families of log, state and snapshots
 std::string GroupEnd(GroupId group);     // the first key behind all of the group's
+// Nothing when the key is shorter than a group's prefix.
+std::optional<GroupId> GroupOfKey(std::string_view key);
 std::string LogKey(GroupId group, LogIndex index);
 // Nothing when it is no log key.
 struct LogPlace {

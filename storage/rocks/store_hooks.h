@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "storage/base/clock.h"
 #include "storage/rocks/rocks_store.h"
@@ -15,7 +16,7 @@ class SystemClock;
 
 namespace flotilla::storage {
 
-// How much room a file system has for us. Writer thread only.
+// How much room a file system has for us. Any thread.
 class FreeSpace {
  public:
   virtual ~FreeSpace() = default;
@@ -24,7 +25,7 @@ class FreeSpace {
 
 // Null: the real one. What is given outlives the store.
 struct StoreHooks {
-  // Everything of the database goes through it. The identity, lock and evidence files do not.
+  // Everything of the database goes through it. The identity, lock, evidence and ballast files do not.
   std::shared_ptr<rocksdb::FileSystem> file_system;
   // What RocksDB takes its time from and sleeps with. Only together with a file system.
   std::shared_ptr<rocksdb::SystemClock> rocks_clock;
@@ -34,6 +35,8 @@ struct StoreHooks {
   std::function<void()> before_look = {};
   // Called by the janitor between its list of the kept files and its look at the tables.
   std::function<void()> amid_reclaim = {};
+  // In place of the magic number of statfs(2).
+  std::optional<uint32_t> file_system_type = {};
 };
 
 Result<std::unique_ptr<RocksStore>> OpenRocksStoreWith(const RocksStoreOptions& options, const StoreHooks& hooks);

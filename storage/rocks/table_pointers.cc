@@ -101,22 +101,16 @@ Result<TablePointers> ReadPointers(rocksdb::DB& db, std::span<rocksdb::ColumnFam
     rocksdb::TablePropertiesCollection tables;
     const rocksdb::Status status = db.GetPropertiesOfAllTables(family, &tables);
     if (!status.ok()) return FromOpen(status, db.GetName());
+    pointers.lists.emplace_back();
     for (const auto& [path, table] : tables) {
       if (std::optional<PointerList> list = PointerList::Of(table)) {
-        pointers.lists.push_back(*std::move(list));
+        pointers.lists.back().push_back(*std::move(list));
       } else {
         pointers.unknown_below = std::max(pointers.unknown_below, NumberOfFile(path, kTableSuffix).value_or(UINT64_MAX));
       }
     }
   }
   return pointers;
-}
-
-std::set<GroupId> GroupsWithPointers(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family) {
-  std::set<GroupId> groups;
-  const Result<TablePointers> pointers = ReadPointers(db, {&family, 1});
-  if (pointers.ok()) pointers->ForEach([&groups](const PointerList::Item& item) { groups.insert(GroupId{GetBig64(item.key.data())}); });
-  return groups;
 }
 
 uint64_t PointedBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {

@@ -9,13 +9,11 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "storage/base/ids.h"
 #include "storage/base/status.h"
 #include "storage/rocks/batch_places.h"
 #include "storage/rocks/kept_files.h"
@@ -51,13 +49,17 @@ class PointerList {
 };
 
 struct TablePointers {
-  std::vector<PointerList> lists;
+  std::vector<std::vector<PointerList>> lists;  // by family, in the order in which they were asked for
   // The number of the newest table without a list. Tables and WAL files are numbered in one row, so it can point only into files below.
   uint64_t unknown_below = 0;
 
   template <typename Visit>
   void ForEach(const Visit& visit) const {
-    for (const PointerList& list : lists) {
+    for (size_t family = 0; family < lists.size(); ++family) ForEachIn(family, visit);
+  }
+  template <typename Visit>
+  void ForEachIn(size_t family, const Visit& visit) const {
+    for (const PointerList& list : lists[family]) {
       for (size_t at = 0; at < list.size(); ++at) visit(list[at]);
     }
   }
@@ -65,8 +67,6 @@ struct TablePointers {
 // Of the tables that these families have now.
 Result<TablePointers> ReadPointers(rocksdb::DB& db, std::span<rocksdb::ColumnFamilyHandle* const> families);
 
-// Living or not. Empty when the tables do not tell.
-std::set<GroupId> GroupsWithPointers(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family);
 // Of the payloads that the keys in [begin, end) point to.
 uint64_t PointedBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end);
 

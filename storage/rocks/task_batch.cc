@@ -111,6 +111,7 @@ void TaskBatch::PutTask(const WriteTask& task, const TaskEffect& effect, GroupDr
   if (task.create) {
     draft->place = {.family = pool_.Emptiest(), .reclaimed = LogIndex{}};
     pool_.Add(draft->place.family);
+    for (const Family family : FamiliesOfGroup(draft->place.family)) engine_.deleted().ForgetGroup(family, task.group);
     if (destroyed_.erase(task.group) != 0) {
       batch_.Delete(engine_.family(kMetaFamily), MetaKey(task.group, RowKind::kReclaim));
     }

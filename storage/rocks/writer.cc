@@ -18,7 +18,7 @@ Status DiskReserve::Check() const {
 
 Writer::Writer(const Parts& parts, const RocksStoreOptions& options, Start start)
     : parts_(parts),
-      wal_check_bytes_(options.wal_bytes_max / 16),
+      wal_check_bytes_(std::min(options.wal_bytes_max / 16, std::max<uint64_t>(options.disk_reserve_bytes / 4, limits::kMiB))),
       tail_bytes_max_(options.tail_bytes),
       turns_(parts.clock, options.second_thread_bytes),
       pool_(parts.engine.log_families()),
@@ -74,7 +74,6 @@ void Writer::Build(Lane& lane) {
   lane.tasks.clear();
   lane.outcomes.clear();
   lane.bytes = 0;
-  lane.reclaimed.clear();
   lane.forgotten.clear();
   lane.batch_number = 0;
   lane.passed_sync = false;
@@ -85,7 +84,6 @@ void Writer::Build(Lane& lane) {
   while (true) {
     Turns::Work work = turns_.Next(lane.turn, lane.bytes);
     for (const ReclaimJob& job : work.reclaimed) lane.batch.AddDestroyReclaimed(job.group);
-    lane.reclaimed = std::move(work.reclaimed);
     AddTasks(lane, std::move(work.tasks));
     lane.last = work.stop;
     if (!work.more) break;
@@ -126,6 +124,7 @@ Status Writer::AddTask(Lane& lane, const WriteTask& task) {
 
 void Writer::Write(Lane& lane) {
   if (lane.batch_number != 0 && !parts_.latch.failed()) {
+    parts_.ballast.Cover(lane.batch.rows().GetDataSize());
     FreezeWhatLosesEntries(lane);
     const uint64_t nanos_before = Engine::SyncNanosOfThisThread();
     numbers_.writing_since.store(parts_.clock.Now(), std::memory_order_relaxed);
@@ -168,7 +167,7 @@ void Writer::PassSync(Lane& lane) {
   wal_position_ += lane.batch.rows().GetDataSize();
   if (wal_position_ - wal_checked_at_ >= wal_check_bytes_) {
     wal_checked_at_ = wal_position_;
-    janitor_->CheckPins(wal_position_, reserve_.scarce());
+    janitor_->CheckPins(wal_position_);
   }
   lane.passed_sync = true;
   numbers_.writing_since.store(MonotonicTime{}, std::memory_order_relaxed);
@@ -187,7 +186,6 @@ void Writer::Publish(Lane& lane) {
   } else {
     CountWritten(lane);
     PublishGroups(lane);
-    for (const ReclaimJob& job : lane.reclaimed) janitor_->Sweep(job, reserve_.scarce());
   }
   Complete(lane);
   SyncEvidence(/*now_or_never=*/lane.last);

@@ -38,8 +38,6 @@ class DiskReserve {
   void Look() { free_bytes_.store(free_space_.FreeBytes(), std::memory_order_relaxed); }
   // DISK_FULL below half of the reserve. Whoever proposes entries decides what the other half is used for.
   Status Check() const;
-  // Whether space that could be given back should be, at once.
-  bool scarce() const { return IsScarce(free_bytes(), reserve_bytes_); }
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }  // any thread
 
  private:
@@ -56,6 +54,7 @@ class Writer {
     Evidence& evidence;
     FailureLatch& latch;
     FreeSpace& free_space;
+    Ballast& ballast;
     const Clock& clock;
   };
   struct Start {
@@ -92,9 +91,8 @@ class Writer {
     std::vector<QueuedTask> tasks;
     std::vector<Status> outcomes;  // of the tasks, in their order
     size_t bytes = 0;              // of the tasks
-    std::vector<ReclaimJob> reclaimed;
-    std::set<GroupId> forgotten;  // by the janitor
-    uint64_t batch_number = 0;    // on the disk; 0: nothing was written
+    std::set<GroupId> forgotten;   // by the janitor
+    uint64_t batch_number = 0;     // on the disk; 0: nothing was written
     uint64_t sync_nanos = 0;
     bool passed_sync = false;
     bool last = false;

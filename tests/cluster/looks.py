@@ -48,5 +48,6 @@ def problems(cluster):
 
 
 def disk_bytes(node):
-    done = subprocess.run(["du", "-sB1", node.data_dir], capture_output=True, text=True, check=False)  # files go meanwhile
+    """Without the ballast."""
+    done = subprocess.run(["du", "-sB1", node.data_dir / "db"], capture_output=True, text=True, check=False)  # files go meanwhile
     return int(done.stdout.split()[0])

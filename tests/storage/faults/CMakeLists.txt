@@ -1,5 +1,6 @@
 flotilla_test(fault_file_system_test SOURCES fault_file_system_test.cc LIBRARIES flotilla_faults)
 flotilla_test(damage_test SOURCES damage_test.cc LIBRARIES flotilla_rocks flotilla_faults)
+flotilla_test(disk_space_test SOURCES disk_space_test.cc LIBRARIES flotilla_rocks flotilla_faults flotilla_workload)
 flotilla_test(failing_disk_test SOURCES failing_disk_test.cc LIBRARIES flotilla_rocks flotilla_faults)
 flotilla_test(overtaken_reader_test SOURCES overtaken_reader_test.cc LIBRARIES flotilla_rocks flotilla_faults)
 flotilla_test(stopped_store_test SOURCES stopped_store_test.cc LIBRARIES flotilla_rocks flotilla_faults)

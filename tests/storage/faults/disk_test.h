@@ -129,12 +129,12 @@ class DiskTest : public testing::TestWithParam<DiskWay> {
 
   std::string directory() const { return options_.directory; }
   std::string database() const { return options_.directory + "/db"; }
-  // Name and content of every file but locks and RocksDB's diary.
+  // Name and content of every file but locks, the ballast and RocksDB's diary.
   std::map<std::string, std::string> Contents() const {
     std::map<std::string, std::string> contents;
     for (const auto& file : std::filesystem::recursive_directory_iterator(directory())) {
       const std::string name = file.path().filename();
-      if (!file.is_regular_file() || name == "LOCK" || name.starts_with("LOG")) continue;
+      if (!file.is_regular_file() || name == "LOCK" || name == "BALLAST" || name.starts_with("LOG")) continue;
       contents[file.path()] = FileContent(file.path()).value_or("");
     }
     return contents;
@@ -163,7 +163,8 @@ class DiskTest : public testing::TestWithParam<DiskWay> {
                              .wal_bytes_max = limits::kMiB,
                              .direct_io = GetParam().direct,
                              .second_thread_bytes = 1,
-                             .write_once_bytes = 500};
+                             .write_once_bytes = 500,
+                             .ballast_base_bytes = 64 * limits::kKiB};
   std::unique_ptr<LogStore> store_;
   EntryMaker make_{kGroup};
   std::vector<std::string> acknowledged_;

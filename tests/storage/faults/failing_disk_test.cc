@@ -27,37 +27,6 @@ class FailingDiskTest : public DiskTest {
     EXPECT_THAT(Append("more"), FailsWith(Reason::kStorageFailed));
   }
 };
-TEST_P(FailingDiskTest, CompactionsWaitWhileTheDiskMayHaveNoRoomForThem) {
-  class NearlyFull final : public rocksdb::FileSystemWrapper {
-   public:
-    NearlyFull() : FileSystemWrapper(rocksdb::FileSystem::Default()) {}
-    const char* Name() const override { return "NearlyFull"; }
-    rocksdb::IOStatus GetFreeSpace(const std::string&, const rocksdb::IOOptions&, uint64_t* bytes, rocksdb::IODebugContext*) override {
-      *bytes = free_bytes;
-      return {};
-    }
-    std::atomic<uint64_t> free_bytes{100};
-  };
-  const auto disk = std::make_shared<NearlyFull>();
-  const auto overwrite_rows = [this] {
-    const StateWrite row{.key = "row", .value = Bytes(std::string(30'000, 'x'))};
-    const StateWrite other{.key = "other"};  // RocksDB only moves tables that have one key
-    for (int i = 0; i < 40; ++i) ASSERT_THAT(Write({.group = kGroup, .state = {row, other}}), IsOk());
-  };
-  Close();
-  options_.directory = scratch_ / "nearly full";
-  files_ = std::make_shared<FaultFileSystem>(disk);
-  Make();
-  overwrite_rows();
-  Close();
-  ASSERT_THAT(Open(), IsOk());
-  const uint64_t by_recovery = store_->Counters().compacted_bytes;
-  overwrite_rows();
-  EXPECT_EQ(store_->Counters().compacted_bytes, by_recovery);
-  disk->free_bytes = limits::kGiB;
-  overwrite_rows();
-  EXPECT_TRUE(WaitUntil([&] { return store_->Counters().compacted_bytes > by_recovery; }));
-}
 
 FLOTILLA_DISK_SUITE(FailingDiskTest);
 

@@ -123,6 +123,7 @@ class WriteOnceTest : public DiskTest {
 
   Random random_{1};
   EntryMaker neighbour_{kNeighbour};
+  std::atomic<int> rounds_{0};
   std::atomic<bool> go_{false};
   std::atomic<bool> written_{false};
 };
@@ -203,12 +204,21 @@ TEST_P(WriteOnceTest, FlushesAmidARoundLoseNothing) {
 
 TEST_P(WriteOnceTest, AFileThatRocksDbStillHasIsLeftAlone) {
   options_.wal_bytes_max = limits::kGiB;
-  Make();
+  ASSERT_THAT(Open({.amid_reclaim = [this] { ++rounds_; }}), IsOk());
+  ASSERT_THAT(Write({.group = kGroup, .create = GroupIdentity{}}), IsOk());
   FillBesideANeighbour(4);  // the neighbour's rows are flushed, ours are not
-  ASSERT_TRUE(WaitUntil([&] { return !Kept().empty(); }));
+  ASSERT_TRUE(WaitUntil([&] { return store_->Counters().flushed_bytes > 0; }));
   const std::string first = Kept().front();
+  const std::string table = FilesOfKind(database(), FileKind::kTable).front();
   Trim(kNeighbour, neighbour_.at());
-  std::this_thread::sleep_for(std::chrono::milliseconds(1500));  // the janitor looks once a second
+  ASSERT_TRUE(WaitUntil([&] { return !fs::exists(table); })) << "no table points into the file any more";
+  // Each trim asks for a round. When the third is counted, the second has begun and ended since now.
+  for (const int goal = rounds_ + 3; rounds_ < goal;) {
+    const int before = rounds_;
+    ASSERT_THAT(Write({.group = kNeighbour, .entries = {neighbour_.Data("x")}}), IsOk());
+    Trim(kNeighbour, neighbour_.at());
+    ASSERT_TRUE(WaitUntil([&] { return rounds_ > before; }));
+  }
   EXPECT_TRUE(fs::exists(first));
   Fill(50);
   PowerCut();
@@ -284,6 +294,7 @@ TEST_P(WriteOnceTest, ABackupByHardLinkStaysWholeAndHoldsUpNoOtherFile) {
   const std::string backup = *FileContent(scratch_ / "backup");
   Trim(kNeighbour, neighbour_.at());
   ExpectKeptToFallTo(52 * kLarge + backup.size());
+  EXPECT_TRUE(WaitUntil([&] { return store_->space_problems().reclaim_error.find("hard link") != std::string::npos; }));
   EXPECT_TRUE(FileContent(scratch_ / "backup") == backup);
 }
 
