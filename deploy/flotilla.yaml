@@ -130,8 +130,8 @@ storage:
   # Batches of this size and more stay in the write-ahead log's files and are not written again.
   # Above 8MiB none do. (8KiB to 1GiB)
   write_once_from: 32KiB
-  # Produce is refused (DISK_FULL) when less is free; reading, deleting and voting go on. (1MiB to
-  # 1TiB)
+  # Produce is refused (DISK_FULL) when less is free; reading, deleting and voting go on. Should be
+  # at least storage.write_buffer. (1MiB to 1TiB)
   disk_reserve: 256MiB
   # A disk whose syncs take so long is sick: after storage.slow_for the node hands over what others
   # can lead, and takes it back when syncs have taken less than half of it for storage.well_for.

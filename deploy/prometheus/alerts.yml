@@ -79,6 +79,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses records: its disk is full"
           runbook: RUNBOOK.md#flotilladiskfull
+      - alert: FlotillaReclaimStalled
+        expr: flotilla_disk_unreclaimed_bytes > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot free the space of deleted records"
+          runbook: RUNBOOK.md#flotillareclaimstalled
       - alert: FlotillaDiskUnfit
         expr: max by (instance, reason) (flotilla_disk_unfit) == 1
         for: 0m

@@ -127,6 +127,18 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "leaders changed 60 times in 15 minutes, more than three times each", runbook: "RUNBOOK.md#flotillaleadersflapping"}
 
+  - name: deleted records that stay on the disk, for a moment and for long
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_disk_unreclaimed_bytes{instance="a"}', values: "0 5000000x10"}
+      - {series: 'flotilla_disk_unreclaimed_bytes{instance="b"}', values: "0 5000000 0x9"}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: FlotillaReclaimStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: a cannot free the space of deleted records, runbook: "RUNBOOK.md#flotillareclaimstalled"}
+
   - name: a disk that is too slow to lead with
     interval: 1m
     input_series:

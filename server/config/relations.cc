@@ -162,6 +162,12 @@ class RelationCheck {
 
   void CheckStorage() {
     const StorageConfig& storage = config_.storage;
+    if (storage.disk_reserve_bytes < storage.write_buffer_bytes) {
+      Warn("storage", "disk_reserve",
+           "storage.disk_reserve is " + FormatSize(storage.disk_reserve_bytes) + "; use at least storage.write_buffer, " +
+               FormatSize(storage.write_buffer_bytes) +
+               ", or lower that: on a full disk a flush may run out of space and restart the node");
+    }
     if (storage.wal_bytes_max >= storage.write_buffer_bytes) return;
     Refuse("storage", "wal_max",
            "storage.wal_max is " + FormatSize(storage.wal_bytes_max) + "; use at least storage.write_buffer, " +

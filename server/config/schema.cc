@@ -239,7 +239,8 @@ constexpr std::array kKeys = {
         .name = "disk_reserve",
         .kind = SizeKey{[](Config& c) -> uint64_t& { return c.storage.disk_reserve_bytes; }, kMiB, kTiB},
         .default_text = "256MiB",
-        .help = "Produce is refused (DISK_FULL) when less is free; reading, deleting and voting go on."},
+        .help = "Produce is refused (DISK_FULL) when less is free; reading, deleting and voting go on. Should be at least "
+                "storage.write_buffer."},
     Key{.section = "storage",
         .name = "slow_sync",
         .kind = DurationKey{[](Config& c) -> Duration& { return c.storage.slow_sync; }, 1ms, 600s},

@@ -212,6 +212,8 @@ void NodeMetrics::CollectStore(http::MetricWriter& writer) const {
   writer.Counter("flotilla_rocksdb_stall_seconds_total", "Time that RocksDB held writes back.", {}, Number(store.stall_micros) / 1e6);
   writer.Counter("flotilla_rocksdb_background_errors_total", "Errors of RocksDB's background work.", {}, Number(store.background_errors));
   writer.Gauge("flotilla_disk_free_bytes", "Free space of the data directory's file system.", {}, Number(store.free_bytes));
+  writer.Gauge("flotilla_disk_unreclaimed_bytes", "Bytes of deleted records that cannot be freed at present; cluster health says why.", {},
+               Number(store_.space_problems().unreclaimed_bytes));
   writer.Gauge("flotilla_storage_failed", "1 once a write or a sync has failed: the node stops.", {}, store.failed ? 1 : 0);
 }
 

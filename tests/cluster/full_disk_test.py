@@ -84,6 +84,53 @@ class FullDiskTest(ClusterTest):
         self.wait_until_it_takes_records()
         wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
 
+    def fill_partitions(self, topic, partitions):
+        """Records of 17 kB, which stay in their tables, until the disk is full."""
+        items = [{"partition": number, "batch": {"records": {"records": [{"value": b"x" * 17_000}]}}} for number in partitions] * 4
+        request = produce_pb2.ProduceRequest(topic={"name": topic}, items=items)
+        while True:
+            results = self.client.produce.Produce(request, timeout=TIMEOUT_S).results
+            errors = [result.error for result in results if result.HasField("error")]
+            if errors:
+                self.assert_error(errors[0], "DISK_FULL")
+                return
+
+    def test_deleting_a_topic_frees_a_disk_whose_partitions_share_column_families(self):
+        flotilla(self.cluster, "topic", "create", self.topic, "-p", "64")
+        self.cluster.wait_until_healthy()
+        self.fill_partitions(self.topic, range(0, 64, 8))
+        self.assertGreater(max(map(disk_bytes, self.nodes)), 80 * MIB)
+        flotilla(self.cluster, "topic", "delete", self.topic, "--now", "--yes")
+        wait_until("the space is free", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
+
+    def test_nodes_start_again_on_disks_that_another_program_has_filled(self):
+        self.create_topic()
+        values = [b"%d" % number + b"x" * 17_000 for number in range(500)]
+        for value in values:
+            self.assert_written(self.client.write(self.topic, value))
+        for node in self.nodes:
+            node.kill()
+        self.fill(leave=0)
+        self.cluster.heal()
+        self.assertTrue(self.client.values(self.topic) == values)
+        for disk in self.disks:
+            disk.empty()
+        self.wait_until_it_takes_records()
+
+    def test_health_names_deleted_records_that_cannot_be_freed(self):
+        self.create_topic()
+        for _ in range(80):
+            self.assert_written(self.put(0, VALUE))
+        kept = self.nodes[0].data_dir / "db/kept"
+        backup = self.disks[0].root / "backup"
+        os.link(wait_until("a file is kept", lambda: min(kept.iterdir(), default=None)), backup)
+        self.disks[0].fill(leave=RESERVE * 3 // 2)
+        flotilla(self.cluster, "topic", "trim", self.topic, "-p", "0", "--before", "20", "--yes")
+        self.assertIn("hard link", wait_until("health says so", lambda: problems(self.cluster).get("RECLAIM_STALLED"), timeout_s=60))
+        wait_until("metrics say so", lambda: metric(self.cluster, "flotilla_disk_unreclaimed_bytes") > 10 * len(VALUE))
+        backup.unlink()
+        wait_until("it is retried", lambda: "RECLAIM_STALLED" not in problems(self.cluster), timeout_s=60)
+
     def test_room_comes_back_within_a_minute_where_there_is_plenty(self):
         self.create_topic()
         for _ in range(120):

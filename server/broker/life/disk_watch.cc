@@ -22,4 +22,19 @@ void DiskWatch::Tick() {
                << " free_mib=" << (fitness_.free_bytes() >> 20);
 }
 
+std::vector<std::string> DiskWatch::Warnings() const {
+  std::vector<std::string> warnings = fitness_.Warnings();
+  const storage::SpaceProblems problems = store_.space_problems();
+  if (!problems.reclaim_error.empty()) {
+    const uint64_t mib = problems.unreclaimed_bytes >> 20;
+    warnings.push_back("RECLAIM_STALLED: deleted records" + (mib == 0 ? "" : " (" + std::to_string(mib) + " MiB)") +
+                       " cannot be freed: " + problems.reclaim_error + "; the node keeps retrying");
+  }
+  if (problems.ballast_missing) {
+    warnings.emplace_back(
+        "BALLAST_MISSING: its disk is too full to reserve the space for a restart, which may fail; free space or enlarge the disk");
+  }
+  return warnings;
+}
+
 }  // namespace flotilla::broker

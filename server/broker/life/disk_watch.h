@@ -7,6 +7,8 @@
 #pragma once
 
 #include <functional>
+#include <string>
+#include <vector>
 
 #include "server/broker/life/disk_fitness.h"
 
@@ -20,6 +22,8 @@ class DiskWatch {
 
   void Tick();
   const DiskFitness& fitness() const { return fitness_; }
+  // For health, "KIND: text": those of the fitness, and what the store cannot do for lack of free space.
+  std::vector<std::string> Warnings() const;
   // When it was looked at last.
   const DiskSpace& space() const { return seen_; }
 

@@ -512,7 +512,7 @@ std::vector<std::string> Member::Warnings() const {
     std::erase_if(warnings, [](const std::string& warning) { return warning.starts_with("INSECURE: it demands no certificate"); });
   }
   if (std::optional<std::string> warning = audit_writer_->Warning()) warnings.push_back(*std::move(warning));
-  for (std::string& warning : disk_.fitness().Warnings()) warnings.push_back(std::move(warning));
+  for (std::string& warning : disk_.Warnings()) warnings.push_back(std::move(warning));
   if (std::optional<std::string> stalled = log_watch_.Warning()) warnings.push_back(*std::move(stalled));
   return warnings;
 }

@@ -44,7 +44,7 @@ tls: {mode: optional, insecure: true, client_auth: none, ca: /ca, cert: /c, key:
 limits: {inflight_bytes: 32MiB, max_connections: 17, max_streams: 3, consumer_stall: 4m}
 grpc: {stream_heartbeat: 6s}
 raft: {tick: 10ms, heartbeat: 80ms, election_timeout: 900ms}
-storage: {block_cache: 10MiB, write_buffer: 110MiB, wal_max: 120MiB, background_jobs: 13, direct_io: false, disk_reserve: 14MiB,
+storage: {block_cache: 10MiB, write_buffer: 110MiB, wal_max: 120MiB, background_jobs: 13, direct_io: false, disk_reserve: 140MiB,
           slow_sync: 120ms, slow_for: 7s, well_for: 3m, log_families: 15, write_once_from: 3MiB}
 log: {level: error, to: file, dir: /logs, verbosity: 2}
 )",
@@ -77,7 +77,7 @@ log: {level: error, to: file, dir: /logs, verbosity: 2}
                                     .background_jobs = 13,
                                     .direct_io = false,
                                     .write_once_bytes = 3 * kMiB,
-                                    .disk_reserve_bytes = 14 * kMiB,
+                                    .disk_reserve_bytes = 140 * kMiB,
                                     .slow_sync = 120ms,
                                     .slow_for = 7s,
                                     .well_for = 3min,

@@ -185,6 +185,10 @@ const Case kRelationCases[] = {
     {"WalBelowWriteBuffer",
      "storage: {wal_max: 128MiB}\n",
      {"f.yaml:1:20: storage.wal_max is 128MiB; use at least storage.write_buffer, 192MiB, which would never be filled"}},
+    {"ReserveBelowWriteBuffer",
+     "storage: {disk_reserve: 32MiB}\n",
+     {"f.yaml:1:25: warning: storage.disk_reserve is 32MiB; use at least storage.write_buffer, 192MiB, or lower that: on a full disk a "
+      "flush may run out of space and restart the node"}},
     {"LogFileWithoutDirectory",
      "log: {to: file}\n",
      {"f.yaml: log.to is file and log.dir is empty; write the directory, such as /var/log/flotilla"}},
