@@ -61,6 +61,8 @@ interface Waiting {
   hash: number | undefined; // of its key
   partition: number | undefined; // an explicit one
   deadline: number;
+  settled: boolean;
+  next: Waiting | undefined; // the record that was sent after it
   resolve(place: RecordPlace): void;
   reject(error: Error): void;
 }
@@ -138,7 +140,10 @@ export class Producer {
   private readonly unanswered: Batch[] = []; // the oldest first
   private largestWrittenBytes = 0;
   private beginning: Promise<Identity> | undefined;
-  private readonly pending = new Set<Waiting>(); // in the order of `send`, and so of their deadlines
+  // The ends of the list of unsettled records, which is in the order of `send` and so of their deadlines.
+  private oldest: Waiting | undefined;
+  private newest: Waiting | undefined;
+  private pending = 0;
   private expiry: NodeJS.Timeout | undefined;
   private lastError: FlotillaError | undefined; // transient, since the last acknowledgement
   private streaming: AbortController | undefined;
@@ -153,7 +158,7 @@ export class Producer {
 
   /** How many records wait for their acknowledgement. */
   get unacknowledged(): number {
-    return this.pending.size;
+    return this.pending;
   }
 
   /** Finds the topic and raises the fence, which the first `send` does by itself. Await it before reading what earlier holders wrote. */
@@ -175,14 +180,17 @@ export class Producer {
         throw new FlotillaError("RECORD_TOO_LARGE", `the record takes ${bytes.length} bytes; a request holds ${REQUEST_BYTES_MAX}`);
       }
       if (this.bytes > 0 && this.bytes + bytes.length + RECORD_OVERHEAD > this.bufferBytes) {
-        const text = `${this.pending.size} records for ${this.topic} wait for their acknowledgement, with ${this.bytes} bytes`;
+        const text = `${this.pending} records for ${this.topic} wait for their acknowledgement, with ${this.bytes} bytes`;
         throw new FlotillaError("BUFFER_FULL", text, { retry: "SAFE" });
       }
       const deadline = performance.now() + this.deliveryTimeoutMs;
-      const waiting = { number: ++this.lastNumber, bytes, hash: key && murmur2(key), partition, deadline, resolve, reject };
+      const hash = key && murmur2(key);
+      const waiting = { number: ++this.lastNumber, bytes, hash, partition, deadline, settled: false, next: undefined, resolve, reject };
       this.bytes += bytes.length + RECORD_OVERHEAD;
-      if (this.pending.size === 0) this.watch();
-      this.pending.add(waiting);
+      if (this.pending++ === 0) this.watch();
+      if (this.newest) this.newest.next = waiting;
+      else this.oldest = waiting;
+      this.newest = waiting;
       this.queue.push(waiting);
       if (!this.running) void this.run();
     });
@@ -205,7 +213,7 @@ export class Producer {
 
   /** Waits until all that was sent before is answered. Whether it worked, each `send` tells. */
   flush(): Promise<void> {
-    if (this.pending.size === 0) return Promise.resolve();
+    if (this.pending === 0) return Promise.resolve();
     return new Promise((resolve) => this.flushes.push({ upTo: this.lastNumber, resolve }));
   }
 
@@ -233,13 +241,9 @@ export class Producer {
     const live = this.queue.findIndex(({ deadline }) => deadline > now);
     this.refuse(this.queue.splice(0, live < 0 ? this.queue.length : live), this.timeoutError("SAFE"));
     const inFlight = [];
-    for (const waiting of this.pending) {
-      if (waiting.deadline > now) break;
-      inFlight.push(waiting);
-    }
+    for (let waiting = this.oldest; waiting && waiting.deadline <= now; waiting = waiting.next) inFlight.push(waiting);
     this.refuse(inFlight, this.timeoutError("IF_IDEMPOTENT"));
-    const [oldest] = this.pending;
-    if (oldest) this.expireIn(oldest.deadline - now);
+    if (this.oldest) this.expireIn(this.oldest.deadline - now);
     else this.streaming?.abort(timedOut(this.topic));
   }
 
@@ -294,7 +298,7 @@ export class Producer {
     for (const waiting of covered()) {
       if ((waiting.partition ?? 0) >= this.partitionCount) this.refuse([waiting], this.noSuchPartition(waiting.partition!));
     }
-    this.queue = this.queue.filter((waiting) => this.pending.has(waiting));
+    this.queue = this.queue.filter(({ settled }) => !settled);
   }
 
   private noSuchPartition(partition: number): FlotillaError {
@@ -454,7 +458,7 @@ export class Producer {
   }
 
   private requeue(records: Waiting[]): void {
-    this.queue = [...records.filter((waiting) => this.pending.has(waiting)), ...this.queue].sort((a, b) => a.number - b.number);
+    this.queue = [...records.filter(({ settled }) => !settled), ...this.queue].sort((a, b) => a.number - b.number);
   }
 
   private refuse(records: Waiting[], error: Error): void {
@@ -465,14 +469,25 @@ export class Producer {
 
   // A record that has timed out in flight comes here again with its batch.
   private forget(records: Waiting[]): void {
-    for (const waiting of records) if (this.pending.delete(waiting)) this.bytes -= waiting.bytes.length + RECORD_OVERHEAD;
-    if (this.pending.size === 0) {
+    for (const waiting of records) {
+      if (waiting.settled) continue;
+      waiting.settled = true;
+      --this.pending;
+      this.bytes -= waiting.bytes.length + RECORD_OVERHEAD;
+    }
+    while (this.oldest?.settled) {
+      const { next } = this.oldest;
+      this.oldest.next = undefined; // or a batch that is still retried would keep all later records in memory
+      this.oldest = next;
+    }
+    if (this.pending === 0) {
+      this.newest = undefined;
       clearTimeout(this.expiry);
       busy.delete(this);
       this.brokers.work.producers.delete(this);
     }
     if (this.flushes.length === 0) return;
-    const oldest = this.pending.values().next().value?.number ?? Infinity;
+    const oldest = this.oldest?.number ?? Infinity;
     for (const { resolve } of this.flushes.filter(({ upTo }) => upTo < oldest)) resolve();
     this.flushes = this.flushes.filter(({ upTo }) => upTo >= oldest);
   }
