@@ -79,7 +79,7 @@ class DiskSpaceTest : public DiskTest {
   // Reads every entry, which checks its checksum.
   void ExpectLogsWholeAfterAPowerCut() {
     PowerCut();
-    Start();
+    ASSERT_NO_FATAL_FAILURE(Start());
     for (const auto& [group, maker] : makers_) {
       const LogBounds bounds = *store_->Bounds(GroupId{group});
       ASSERT_EQ(bounds.last_index(), maker.at().last.index);
@@ -167,7 +167,7 @@ TEST_P(DiskSpaceTest, AGroupThatIsCreatedAgainKeepsItsNewRowsAndHasNoOldOnes) {
   for (int row = 0; row < 90; ++row) put("new" + std::to_string(row % 30));
   AppendRounds(30, kInline);
   ASSERT_TRUE(WaitUntil([&] { return store_->Counters().compacted_bytes > compacted; }));
-  ExpectLogsWholeAfterAPowerCut();
+  ASSERT_NO_FATAL_FAILURE(ExpectLogsWholeAfterAPowerCut());
   EXPECT_EQ(store_->ScanState(group, "new", "", limits::kGiB)->size(), 30U);
   EXPECT_EQ(store_->ScanState(group, "old", "", limits::kGiB)->size(), 0U);
 }
