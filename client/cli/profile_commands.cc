@@ -8,6 +8,7 @@
 #include "client/cli/files.h"
 #include "client/cli/profiles.h"
 #include "client/cli/table.h"
+#include "client/cli/text.h"
 #include "storage/tls/issue.h"
 
 namespace flotilla::cli {
@@ -99,6 +100,9 @@ int ListProfiles(Session& session) {
     return kExitOk;
   }
   table.Print(session.out());
+  if (!used.missing.empty()) {
+    session.Say("warning: FLOTILLA_PROFILE names the profile '" + Excerpt(used.missing) + "', which does not exist");
+  }
   for (const auto& [name, overrides] : used.overrides) {
     session.Say("the environment overrides " + std::string(name == used.name ? "parts of " : "") + "profile " + name + ": " +
                 CLI::detail::join(overrides, ", "));

@@ -132,7 +132,7 @@ ProfileInUse FindProfileInUse(const Profiles& profiles) {
   ProfileInUse in_use{.name = named.empty() ? profiles.current : named, .overrides = {}};
   if (!profiles.current.empty() && in_use.name != profiles.current) in_use.overrides[profiles.current] = {"FLOTILLA_PROFILE"};
   const auto profile = profiles.by_name.find(in_use.name);
-  if (profile == profiles.by_name.end()) return {.name = "", .overrides = in_use.overrides};
+  if (profile == profiles.by_name.end()) return {.name = "", .overrides = in_use.overrides, .missing = named == kNoProfile ? "" : named};
   const std::string brokers = value_of("FLOTILLA_BROKERS");
   if (named.empty() && !brokers.empty() && !IsProfileFor(profile->second, {brokers})) {
     in_use.overrides[in_use.name] = {"FLOTILLA_BROKERS"};

@@ -38,6 +38,7 @@ struct ProfileInUse {
   std::string name;  // "": none
   // By profile: the environment variables that replace the profile of `profile use`, or values of the profile in use.
   std::map<std::string, std::vector<std::string>> overrides;
+  std::string missing = {};  // the value of FLOTILLA_PROFILE, if there is no such profile
 };
 ProfileInUse FindProfileInUse(const Profiles& profiles);
 

@@ -51,8 +51,11 @@ std::string HintFor(const client::Error& error) {
     return "if it closes at once: is this the client port (9650), and does the cluster want TLS?";
   }
   if (reason == client::reasons::kNotInitialized) return "flotilla cluster init";
-  if (reason == client::reasons::kTopicNotFound) return "flotilla topic list";
-  if (reason == "TOPIC_EXISTS") return "flotilla topic create --if-not-exists does nothing then";
+  // These three reasons have several causes. A message that names a command knows which one it is.
+  const bool names_command = error.message().find("`flotilla ") != std::string_view::npos;
+  if (reason == client::reasons::kTopicNotFound && !names_command) return "flotilla topic list";
+  if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists does nothing then";
+  if (reason == client::reasons::kDeadlineExceeded && !names_command) return "give it longer with --timeout";
   if (reason == client::reasons::kNoLeader) return "flotilla partition list --leaderless; flotilla cluster health";
   if (reason == "NOT_ENOUGH_NODES" || reason == "NODE_NOT_FOUND") return "flotilla node list";
   if (reason == "QUORUM_AT_RISK") return "flotilla cluster health; start the nodes that are dead";
@@ -62,7 +65,6 @@ std::string HintFor(const client::Error& error) {
   if (reason == "MOVE_NOT_FOUND") return "flotilla partition moves";
   if (reason == "REPLICA_EXISTS" || reason == "REPLICA_NOT_FOUND") return "flotilla partition list TOPIC";
   if (reason == "BALANCE_UNDER_WAY") return "flotilla cluster balance --status, or --cancel";
-  if (reason == client::reasons::kDeadlineExceeded) return "give it longer with --timeout";
   return "";
 }
 
@@ -119,6 +121,10 @@ void Session::EndProgress() {
 }
 
 int Session::Fail(const client::Error& error) {
+  if (interrupted_when_asked_) {  // the error only says that the answer is missing
+    Say("nothing was done");
+    return kExitInterrupted;
+  }
   const std::string hint = HintFor(error);
   if (json()) {
     nlohmann::ordered_json object = {{"code", client::CodeName(error.code())},
@@ -147,7 +153,9 @@ void Session::PrintJson(const google::protobuf::Message& message) {
 bool Session::Confirm(const std::string& consequence, const std::string& word) {
   if (options.yes) return true;
   if (!around_.in_is_terminal) {
-    FailUsage(consequence + "; add --yes to do it without being asked");
+    // The last of several lines may be a command to copy.
+    const bool one_line = consequence.find('\n') == std::string::npos;
+    FailUsage(consequence + (one_line ? "; " : "\n") + "add --yes to do it without being asked");
     return false;
   }
   around_.err << consequence << "\ntype '" << word << "' to go on: " << std::flush;
@@ -160,6 +168,7 @@ bool Session::Confirm(const std::string& consequence, const std::string& word) {
     return false;
   }
   if (answer == word) return true;
+  if (around_.in.eof()) around_.err << std::endl;  // Ctrl-D is not echoed
   FailUsage("'" + answer + "' is not '" + word + "'; nothing was done");
   return false;
 }

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import pty
+import signal
 import subprocess
 import tempfile
 import time
@@ -143,6 +144,21 @@ class IdentityTest(Scene):
         os.write(ours, f"{PASSWORD}\n".encode())
         self.assertEqual((process.wait(60), os.read(ours, 100)), (0, b"\r\n"))
 
+    def test_ctrl_c_at_the_password_prompt_is_no_error(self):
+        ours, theirs = pty.openpty()
+        for end in (ours, theirs):
+            self.addCleanup(os.close, end)
+        takes_terminal = ["sh", "-c", 'exec "$@" 2<>"$0"', os.ttyname(theirs)]
+        process = self.start(f"topic list {self.there} --user ann", {}, takes_terminal)
+        self.assertEqual(os.read(ours, 100), b"password of ann: ")
+        os.write(ours, b"\x03")
+        self.assertEqual(process.wait(60), -signal.SIGINT)
+        os.write(theirs, b"\0")
+        shown = b""
+        while not shown.endswith(b"\0"):
+            shown += os.read(ours, 1000)
+        self.assertEqual(shown.strip(b"\r\n\0"), b"nothing was done")
+
     def test_the_python_examples_send_the_key(self):
         client = Client(self.broker.address, {**self.certificates.environment(), "FLOTILLA_API_KEY": "k1\n"})
         self.addCleanup(client.close)
@@ -191,6 +207,8 @@ class ProfileTest(Scene):
         self.assertEqual(listed(BROKERS=self.broker.plain_address), [(False, ["FLOTILLA_BROKERS"]), (False, [])])
         self.assertEqual(listed(API_KEY="other"), [(True, ["FLOTILLA_API_KEY"]), (False, [])])
         self.assertRegex(self.flotilla("profile list", PROFILE="test"), r"(?s)prod +overridden.*overrides profile prod: FLOTILLA_PROFILE")
+        self.assertIn("'tset', which does not exist", self.flotilla("profile list", PROFILE="tset"))
+        self.assertNotIn("does not exist", self.flotilla("profile list", PROFILE="none"))
 
     def test_saving_keeps_a_symbolic_link(self):
         target = self.file.rename(self.home / "dotfile.json")
