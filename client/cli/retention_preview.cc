@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "client/cli/pages.h"
+#include "client/cli/security_calls.h"
 #include "client/cli/text.h"
 #include "flotilla/v1/consume.pb.h"
 
@@ -174,6 +175,20 @@ void PreviewTopic(Session& session, const v1::TopicRef& topic, const LoweredLimi
   }
 }
 
+// ListTopics leaves out the topics that the caller may not describe. The cluster's defaults apply to them all the same.
+bool TopicsMayBeHidden(Session& session) {
+  v1::GetIdentityResponse identity;
+  const client::Error error = session.Call("/flotilla.v1.LoginService/GetIdentity", v1::GetIdentityRequest(), &identity);
+  if (!error.ok() || identity.mode() != v1::AUTH_MODE_ON) return false;
+  v1::CheckAccessRequest request;
+  request.set_user(identity.user());
+  request.mutable_wanted()->set_action(v1::ACTION_DESCRIBE);
+  request.mutable_wanted()->set_kind(v1::RESOURCE_KIND_TOPIC);
+  request.mutable_wanted()->set_prefix(true);
+  v1::CheckAccessResponse access;
+  return !session.Call(SecurityMethod("CheckAccess"), request, &access).ok() || !access.allowed();
+}
+
 }  // namespace
 
 bool MayDeleteRecords(const v1::UpdateConfigRequest& request) {
@@ -213,6 +228,7 @@ std::vector<std::string> PreviewDeletions(Session& session, const v1::UpdateConf
     if (session.interrupted()) break;
     PreviewTopic(session, topic.topic(), InheritedLimits(limits, topic), deadline, &sentences);
   }
+  if (TopicsMayBeHidden(session)) sentences.emplace_back("This change may delete records of topics that you may not describe.");
   return sentences;
 }
 

@@ -233,6 +233,13 @@ class AccessRevokeTest(AccessScene):
             finally:
                 done.set()
 
+    def test_a_lower_default_retention_warns_of_topics_that_the_caller_may_not_describe(self):
+        operator = self.make_user("operator", "alter cluster")
+        command, warning = "cluster config --retention 1h --dry-run", "topics that you may not describe"
+        self.assertIn(warning, self.attempt(command, operator).stderr)
+        self.do("acl grant operator describe topic:*")
+        wait_until("the warning ends", lambda: warning not in self.attempt(command, operator).stderr)
+
 
 if __name__ == "__main__":
     main()
