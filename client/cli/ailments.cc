@@ -1,5 +1,7 @@
 #include "client/cli/ailments.h"
 
+#include "client/cli/admin_text.h"
+#include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::cli {
@@ -29,6 +31,23 @@ void SayAilmentsBehind(Session& session, const client::Error& error) {
                       error.reason() == client::reasons::kNoLeader || error.reason() == client::reasons::kClosed ||
                       error.reason() == client::reasons::kBufferFull || error.reason() == client::reasons::kDeadlineExceeded;
   if (may_be) SayAilments(session);
+}
+
+client::Error WithLeaderlessPartitions(Session& session, const client::Error& error, const std::string& topic) {
+  if (error.code() != client::ErrorCode::kDeadlineExceeded || session.interrupted()) return error;
+  v1::ListPartitionsRequest request;
+  if (!topic.empty()) request.mutable_topic()->set_name(topic);
+  request.set_filter(v1::PARTITION_FILTER_LEADERLESS);
+  request.set_page_size(kAilmentsMax);
+  v1::ListPartitionsResponse leaderless;
+  const client::Error failure = session.Call("/flotilla.v1.AdminService/ListPartitions", request, &leaderless, {.timeout = kHealthTimeout});
+  if (!failure.ok() || leaderless.partitions().empty()) return error;
+  std::string names;
+  for (const v1::PartitionDetails& details : leaderless.partitions()) {
+    names += (names.empty() ? "" : ", ") + TopicText(details.topic()) + "/" + std::to_string(details.partition().partition());
+  }
+  if (!leaderless.next_page_token().empty()) names += " and more";
+  return error.Prefixed("no leader for " + names + " (see `flotilla cluster health`)");
 }
 
 }  // namespace flotilla::cli

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <sstream>
 
+#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_consume.h"
@@ -137,9 +138,9 @@ int Consume(Session& session, const ConsumeOptions& options) {
     if (event->kind != client::ConsumerEvent::Kind::kNothing) last_news = std::chrono::steady_clock::now();
     if (options.until_end && std::chrono::steady_clock::now() - last_news > session.timeout()) {
       end(0);
-      const int code = session.Fail(
-          client::Error(client::ErrorCode::kDeadlineExceeded, std::string(client::reasons::kNoLeader), client::Retry::kSafe,
-                        "nothing came for so long as --timeout allows, and the end is not reached; a partition may have no leader"));
+      const client::Error timeout(client::ErrorCode::kDeadlineExceeded, client::reasons::kNoLeader, client::Retry::kSafe,
+                                  "no record came within --timeout, and the end is not reached; a partition may have no leader");
+      const int code = session.Fail(WithLeaderlessPartitions(session, timeout, options.topic));
       return records > 0 ? kExitPartial : code;
     }
     switch (event->kind) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "client/cli/ailments.h"
 #include "client/cli/exit_codes.h"
 #include "client/cpp/group_consumer.h"
 #include "flotilla/v1/group.pb.h"
@@ -199,7 +200,7 @@ int ConsumeInGroup(Session& session, const GroupConsumeOptions& options) {
                 (unread > 0 ? "; " + std::to_string(unread) + " more were not read from the pipe, and are not committed" : ""));
   }
   if (error.ok()) return session.interrupted() ? kExitInterrupted : kExitOk;
-  const int code = session.Fail(error);
+  const int code = session.Fail(WithLeaderlessPartitions(session, error, options.topic));
   return output.records_read() > 0 ? kExitPartial : code;
 }
 

@@ -2,6 +2,7 @@
 #include <charconv>
 
 #include "client/cli/admin_text.h"
+#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_text.h"
@@ -147,7 +148,10 @@ client::Result<v1::ResetOffsetsResponse> ResetToGroup(Session& session, const Re
 int ResetGroup(Session& session, const ResetOptions& options) {
   const client::Result<v1::ResetOffsetsResponse> changes =
       options.to_group.empty() ? ResetTo(session, options) : ResetToGroup(session, options);
-  if (!changes.ok()) return session.Fail(changes.error());
+  if (!changes.ok()) {
+    const auto partition = ParsePartition(options.topic);
+    return session.Fail(WithLeaderlessPartitions(session, changes.error(), partition ? partition->topic().name() : options.topic));
+  }
   if (session.json()) return session.PrintJson(*changes), kExitOk;
   PrintChanges(session, *changes);
   session.Say(options.dry_run ? "nothing was changed" : "the group goes on at the new offsets");

@@ -4,6 +4,7 @@
 #include <fstream>
 
 #include "client/cli/admin_text.h"
+#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_text.h"
@@ -121,7 +122,7 @@ int SkipRecord(Session& session, const SkipOptions& options) {
   if (!place.ok()) return session.Fail(place.error());
   const client::Result<StuckRecord> stuck = ReadStuck(session, *partition, *place);
   const bool must_read = !options.save.empty() || !options.copy_to.empty() || stuck.error().code() == client::ErrorCode::kOutOfRange;
-  if (!stuck.ok() && must_read) return session.Fail(stuck.error());
+  if (!stuck.ok() && must_read) return session.Fail(WithLeaderlessPartitions(session, stuck.error(), partition->topic().name()));
   const int64_t offset = stuck.ok() ? stuck->offset : *place;
   session.Say(stuck.ok() ? Excerpt(stuck->json, kShownBytesMax) : "the record cannot be shown: " + stuck.error().ToString());
 
@@ -147,9 +148,12 @@ int SkipRecord(Session& session, const SkipOptions& options) {
   request.set_force(true);
   request.set_validate_only(options.dry_run);
   v1::ResetOffsetsResponse response;
-  if (client::Error error = session.Call(GroupMethod("ResetOffsets"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(GroupMethod("ResetOffsets"), request, &response); !error.ok()) {
+    return session.Fail(WithLeaderlessPartitions(session, error, partition->topic().name()));
+  }
   if (session.json()) return session.PrintJson(response), kExitOk;
   PrintChanges(session, response);
+  if (options.dry_run) session.Say("nothing was changed");
   session.Say("the record stays in the topic: flotilla consume " + partition->topic().name() + " -p " +
               std::to_string(partition->partition()) + " --from " + std::to_string(offset) + " -n 1");
   return kExitOk;

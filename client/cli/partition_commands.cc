@@ -61,6 +61,7 @@ int Transfer(Session& session, const TransferOptions& options) {
   v1::TransferLeadershipResponse response;
   if (client::Error error = session.Call(kTransfer, request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
+  if (options.dry_run) session.Say("nothing was changed");
   Table table({"TOPIC", "PARTITION", "LEADER", "EPOCH"});
   table.Add({options.topic, std::to_string(options.partition), std::to_string(response.leader_node_id()),
              std::to_string(response.leader_epoch())});

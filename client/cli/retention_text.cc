@@ -23,9 +23,11 @@ std::optional<int64_t> WeeksToo(std::string_view text) {
 }
 
 // A number alone could be days, seconds or milliseconds, and what goes does not come back.
+std::optional<int64_t> MillisOfDuration(std::string_view text) { return IsBareNumber(text) ? std::nullopt : WeeksToo(text); }
+
 std::optional<std::string> KeptMillis(std::string_view text) {
   if (IsWithoutEnd(text)) return "-1";
-  const auto millis = IsBareNumber(text) ? std::nullopt : WeeksToo(text);
+  const auto millis = MillisOfDuration(text);
   return millis && *millis > 0 ? std::optional(std::to_string(*millis)) : std::nullopt;
 }
 
@@ -64,9 +66,12 @@ client::Error PutRetention(const RetentionOptions& options, std::string_view pre
 }
 
 std::string PlainValue(std::string_view setting, const std::string& text) {
-  if (const std::optional<int64_t> number = ParseWholeNumber(text)) return std::to_string(*number);
-  if (IsTime(setting)) return KeptMillis(text).value_or(text);
-  return IsSize(setting) ? KeptBytes(text).value_or(text) : text;
+  if (const std::optional<int64_t> whole = ParseWholeNumber(text)) return std::to_string(*whole);
+  if (IsWithoutEnd(text)) return IsTime(setting) || IsSize(setting) ? "-1" : text;
+  std::optional<int64_t> number;
+  if (setting.ends_with("_ms") || setting.ends_with("_ms_max")) number = MillisOfDuration(text);
+  if (setting.ends_with("_bytes") || setting.ends_with("_bytes_max")) number = ParseBytes(text);
+  return number && *number >= 0 ? std::to_string(*number) : text;
 }
 
 std::string ReadableValue(std::string_view setting, const std::string& value) {

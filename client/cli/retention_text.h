@@ -22,7 +22,7 @@ void AddRetentionOptions(CLI::App& command, RetentionOptions* options);
 // Adds them as settings, "retention_ms=604800000"; of the cluster with "topic." before.
 client::Error PutRetention(const RetentionOptions& options, std::string_view prefix, std::vector<std::string>* settings);
 
-// The value of a setting as the broker takes it: "7d" of one in milliseconds that says how long something is kept becomes a number. A
+// The value of a setting as the broker takes it: "7d" of one in milliseconds and "2MiB" of one in bytes become numbers. A
 // number without a unit has the setting's own unit. Everything else stays as it is, for the broker to check.
 std::string PlainValue(std::string_view setting, const std::string& text);
 // And as people read it: "604800000 (7d00h)".

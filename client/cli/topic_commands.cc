@@ -219,7 +219,8 @@ int AddPartitions(Session& session, const TopicOptions& options) {
   v1::AddPartitionsResponse response;
   if (client::Error error = session.Call(TopicMethod("AddPartitions"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
-  session.Say("keys go to other partitions from now on; records stay where they are");
+  session.Say(options.dry_run ? "nothing was changed; keys would go to other partitions, and records would stay where they are"
+                              : "keys go to other partitions from now on; records stay where they are");
   PrintTopics(session, {&response.topic()});
   return kExitOk;
 }
@@ -249,8 +250,11 @@ int Trim(Session& session, const TopicOptions& options) {
   request.set_validate_only(options.dry_run);
   request.set_request_id(client::NewRequestId());
   v1::TrimPartitionResponse response;
-  if (client::Error error = session.Call(TopicMethod("TrimPartition"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(TopicMethod("TrimPartition"), request, &response); !error.ok()) {
+    return session.Fail(WithLeaderlessPartitions(session, error, options.topic));
+  }
   if (session.json()) return session.PrintJson(response), kExitOk;
+  if (options.dry_run) session.Say("nothing was changed; these would be the offsets");
   Table table({"PARTITION", "START", "END"});
   table.Add({place, std::to_string(response.log_start_offset()), std::to_string(response.high_watermark())});
   table.Print(session.out());

@@ -19,7 +19,8 @@ DAY_S = 24 * 60 * 60
 
 class CommandLineScene(ClusterTest):
     def command(self, arguments):
-        return [cli(), "-b", self.cluster.addresses(), "--timeout", "90s", *arguments]
+        timeout = [] if "--timeout" in arguments else ["--timeout", "90s"]
+        return [cli(), "-b", self.cluster.addresses(), *timeout, *arguments]
 
     def flotilla(self, *arguments, code=0, stderr=subprocess.PIPE):
         done = subprocess.run(self.command(arguments), input="", stdout=subprocess.PIPE, stderr=stderr, text=True, timeout=120, check=False)
@@ -126,6 +127,35 @@ class OneNodeTest(CommandLineScene):
         self.assertEqual((values["retention_ms"], values["compression"], answer["version"]), ("604800000", "none", "1"))
         self.assertEqual((self.setting("retention_ms"), self.setting("compression")), ("-1", "lz4"))
 
+    def test_a_dry_run_says_that_nothing_was_changed(self):
+        self.create()
+        self.client.write(self.topic, b"a", b"b")
+        self.flotilla("consume", self.topic, "-g", "dry", "-n", "1")
+        for command in (
+            f"topic trim {self.topic} -p 0 --before 1",
+            f"topic add-partitions {self.topic} --total 2",
+            f"partition transfer-leader {self.topic} 0 --to 1",
+            f"group skip dry {self.topic}/0",
+        ):
+            self.assertIn("nothing was changed", self.flotilla(*command.split(), "--dry-run").stderr, command)
+
+    def test_settings_in_milliseconds_take_durations_and_those_in_bytes_sizes(self):
+        self.create("--set", "record_bytes_max=2MiB", "--set", "timestamp_ahead_ms_max=2h", "--set", "tombstone_retention_ms=0s")
+        settings = [self.setting(name) for name in ("record_bytes_max", "timestamp_ahead_ms_max", "tombstone_retention_ms")]
+        self.assertEqual(settings, ["2097152", "7200000", "0"])
+        self.assertIn("20971520", self.flotilla("cluster", "config", "--set", "move_rate_bytes=20MiB", "--dry-run").stdout)
+        for wrong in ("record_bytes_max=1h", "record_bytes_max=1.5", "timestamp_ahead_ms_max=1.5", "retention_ms=-1ms"):
+            self.flotilla("topic", "alter", self.topic, "--set", wrong, code=2)
+
+    def test_errors_about_deleted_topics_have_no_hint_for_live_ones(self):
+        self.assertIn("hint: flotilla topic list", self.flotilla("topic", "delete", self.topic, code=4).stderr)
+        self.assertNotIn("hint:", self.flotilla("topic", "delete", self.topic, "--deleted", code=4).stderr)
+        self.assertNotIn("hint:", self.flotilla("topic", "undelete", self.topic, code=4).stderr)
+        self.create()
+        self.flotilla("topic", "delete", self.topic, "--yes")
+        self.create()
+        self.assertNotIn("hint:", self.flotilla("topic", "undelete", self.topic, code=5).stderr)
+
     def test_nodes_take_settings_only_as_decimal_whole_numbers(self):
         self.create()
         for resource, name in (({"topic": {"name": self.topic}}, "retention_ms"), ({"cluster": True}, "delete_grace_ms")):
@@ -147,7 +177,7 @@ class OneNodeTest(CommandLineScene):
         for said in (self.flotilla(*delete, "--now", "--dry-run").stderr, self.flotilla(*delete, "--now", code=2).stderr):
             self.assertIn(f"the live topic {self.topic} (id {live}", said.splitlines()[0])
             for deleted in ids:
-                self.assertIn(f"to purge it: flotilla topic delete --deleted {deleted}", said)
+                self.assertIn(f"to purge it: flotilla topic delete --deleted {deleted}\n", said)
         self.assertIn("brings it back", self.flotilla(*delete, "--dry-run").stderr)
         said = self.flotilla(*delete, "--deleted", "--dry-run").stderr
         self.assertIn(f"would purge the deleted topic {self.topic} (id {newer}", said)
@@ -193,6 +223,15 @@ class LeaderlessTest(CommandLineScene):
             # In one stream, as at a terminal: the table comes before what is said about it.
             shown = self.flotilla("group", verb, "readers", stderr=subprocess.STDOUT).stdout
             self.assertRegex(shown, rf"(?s)/0 +1 +no-leader .*the lag of {self.topic}/0 is unknown: .*has no leader")
+
+        def output_of(command):
+            streams = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+            return subprocess.run(self.command(command.split()), text=True, timeout=120, check=False, **streams).stdout
+
+        # The lookup after a timeout has a short timeout itself, so a loaded machine may need another attempt.
+        for command in ("group reset readers --to start", f"consume {self.topic} --until-end", f"consume {self.topic} -g late --until-end"):
+            wait_until(f"{command} names the partition", lambda: f"no leader for {self.topic}/0" in output_of(f"{command} --timeout 1s"))
+        wait_until("health names the system topic", lambda: "topic system/coordinators," in output_of("cluster health"))
 
 
 if __name__ == "__main__":

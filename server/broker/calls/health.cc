@@ -112,8 +112,10 @@ void JudgePartitions(const HealthView& view, v1::GetHealthResponse* health, std:
       std::string list;
       for (size_t i = 0; i < std::min<size_t>(numbers.size(), 10); ++i) list += (i == 0 ? "" : ", ") + std::to_string(numbers[i]);
       if (numbers.size() > 10) list += ", ...";
-      problems->push_back(Problem(
-          severity, kind, "topic " + topic->name + ", partitions " + list + " (" + std::to_string(numbers.size()) + " in all): " + text));
+      const std::string name =
+          topic->topic_namespace == metadata::kSystemNamespace ? topic->topic_namespace + "/" + topic->name : topic->name;
+      problems->push_back(
+          Problem(severity, kind, "topic " + name + ", partitions " + list + " (" + std::to_string(numbers.size()) + " in all): " + text));
       *problems->back().mutable_topic() = RefOf(*topic);
     };
     tell(leaderless, v1::HEALTH_STATUS_FAILED, "LEADERLESS",
