@@ -5,12 +5,16 @@
 #include <string>
 #include <utility>
 
+#include "storage/base/limits.h"
+
 namespace flotilla::storage {
 namespace {
 
 constexpr const char* kCancelled = "compaction cancelled before it fills the disk";
 // A compaction leaves this part of the reserve free, or of what was free at its start if that is less.
 constexpr uint64_t kFloorShare = 4;
+// Without so much free space a table is not even created: RocksDB 7.8 fails an assertion if writing a table without rows fails.
+constexpr uint64_t kNewTableBytesMin = 64 * limits::kKiB;
 
 // The compaction that this thread runs.
 struct RunningCompaction {
@@ -52,12 +56,14 @@ class GuardingFileSystem final : public rocksdb::FileSystemWrapper {
 
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* file, rocksdb::IODebugContext* debug) override {
-    rocksdb::IOStatus status = target()->NewWritableFile(path, options, file, debug);
     RunningCompaction& compaction = running_compaction;
-    if (!status.ok() || path != compaction.output) return status;
+    if (path != compaction.output) return target()->NewWritableFile(path, options, file, debug);
     compaction.output.clear();
-    if (!compaction.floor_bytes) compaction.floor_bytes = std::min(reserve_bytes_, free_space_.FreeBytes()) / kFloorShare;
-    *file = std::make_unique<GuardedFile>(std::move(*file), free_space_, *compaction.floor_bytes);
+    const uint64_t free_bytes = free_space_.FreeBytes();
+    if (!compaction.floor_bytes) compaction.floor_bytes = std::min(reserve_bytes_, free_bytes) / kFloorShare;
+    if (free_bytes < *compaction.floor_bytes + kNewTableBytesMin) return rocksdb::IOStatus::IOError(kCancelled);
+    rocksdb::IOStatus status = target()->NewWritableFile(path, options, file, debug);
+    if (status.ok()) *file = std::make_unique<GuardedFile>(std::move(*file), free_space_, *compaction.floor_bytes);
     return status;
   }
 

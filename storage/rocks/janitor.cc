@@ -20,6 +20,13 @@ constexpr uint64_t kWalBytesMin = 4 * limits::kMiB;
 // What a flush writes beside the rows: the index, the manifest, a new file of the WAL.
 constexpr uint64_t kFlushOverheadBytes = 256 * limits::kKiB;
 
+// Whether level 0 has so many tables that flushing the family's memtables may reach the limit at which writes are slowed down.
+bool LevelZeroIsNearItsLimit(Engine& engine, Family family) {
+  const rocksdb::Options options = engine.db().GetOptions(engine.family(family));
+  const auto tables = static_cast<int>(engine.Tables(family).levels.front().files.size());
+  return tables + options.max_write_buffer_number >= options.level0_slowdown_writes_trigger;
+}
+
 }  // namespace
 
 Janitor::Janitor(Engine& engine, Ballast& ballast, const RocksStoreOptions& options, const StoreHooks& hooks,
@@ -218,7 +225,8 @@ bool Janitor::Flush(Family family) {
   if (fits) {
     rocksdb::FlushOptions options;
     options.wait = true;
-    options.allow_write_stall = false;
+    // Never wait for a compaction: one that does not fit is cancelled again and again, until this thread brakes it or frees space.
+    options.allow_write_stall = LevelZeroIsNearItsLimit(engine_, family);
     const rocksdb::Status status = engine_.db().Flush(options, engine_.family(family));
     LOG_IF(WARNING, !status.ok()) << "flushing failed family=" << engine_.family(family)->GetName() << " error=" << status.ToString();
   }

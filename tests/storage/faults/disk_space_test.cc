@@ -1,5 +1,6 @@
 // A disk that is full: deleted data is freed in steps that fit, what cannot be freed is reported, and the store opens again.
 #include <linux/magic.h>
+#include <rocksdb/env.h>
 
 #include <fstream>
 #include <sstream>
@@ -17,6 +18,24 @@ using testing::HasSubstr;
 
 constexpr size_t kInline = 17'000;  // stays in its table
 constexpr size_t kLarge = 50'000;   // stays in a kept file
+
+// Keeps RocksDB's threads for compactions busy while it exists, so that none of its own compactions runs.
+class BlockedCompactions {
+ public:
+  BlockedCompactions() {
+    blocked = true;
+    rocksdb::Env* const env = rocksdb::Env::Default();
+    const int threads = env->GetBackgroundThreads(rocksdb::Env::LOW);
+    for (int i = 0; i < threads; ++i) env->Schedule([](void*) { blocked.wait(true); }, nullptr, rocksdb::Env::LOW);
+  }
+  ~BlockedCompactions() {
+    blocked = false;
+    blocked.notify_all();
+  }
+
+ private:
+  static inline std::atomic<bool> blocked{false};
+};
 
 // All groups share one column family.
 class DiskSpaceTest : public DiskTest {
@@ -98,6 +117,11 @@ class DiskSpaceTest : public DiskTest {
   bool CompactionsAreHeld() const { return NewestOptionsFile().find("disable_auto_compactions=true") != std::string::npos; }
 
   std::shared_ptr<SmallDisk> disk_ = std::make_shared<SmallDisk>(options_.directory);
+  // Only what is reported: no write fails.
+  struct ReportedSpace final : FreeSpace {
+    uint64_t FreeBytes() override { return bytes; }
+    std::atomic<uint64_t> bytes{limits::kGiB};
+  } reported_;
   std::map<uint64_t, EntryMaker> makers_;
   std::atomic<bool> janitor_may_run_{false};
 };
@@ -305,6 +329,33 @@ TEST_P(DiskSpaceTest, ACompactionThatRunsOutOfSpaceIsCancelledAndTheStoreGoesOn)
   janitor_may_run_ = true;
   janitor_may_run_.notify_all();
   ExpectLogsWholeAfterAPowerCut();
+}
+
+// RocksDB compacts it by itself into an empty table, and 7.8 fails an assertion if that write fails.
+TEST_P(DiskSpaceTest, ADeletedTableWithARangeTombstoneWaitsForSomeFreeSpace) {
+  Start(1);
+  ASSERT_THAT(Write({.group = GroupId{1}, .state = {{.kind = StateWrite::Kind::kDeletePrefix, .key = "old"}}}), IsOk());
+  for (int row = 0; row < 50; ++row) {
+    ASSERT_THAT(Write({.group = GroupId{1}, .state = {{.key = std::to_string(row), .value = Bytes(std::string(kInline, 's'))}}}), IsOk());
+  }
+  Close();
+  ASSERT_THAT(Open({.free_space = &reported_}), IsOk());
+  reported_.bytes = 0;
+  Destroy(1);
+  ASSERT_TRUE(WaitUntil([&] { return store_->space_problems().unreclaimed_bytes > 45 * kInline; }));
+  reported_.bytes = 256 * kKiB;
+  ExpectDatabaseToShrinkTo(256 * kKiB);
+}
+
+// As when they are cancelled again and again, which only the janitor can end.
+TEST_P(DiskSpaceTest, SpaceIsFreedWhileLevelZeroWaitsForACompaction) {
+  options_.memtable_bytes = 256 * kKiB;
+  Start(1);
+  const BlockedCompactions blocked;
+  AppendRounds(380, kInline);  // more than the 20 tables at which RocksDB slows writes down, and fewer than the 36 at which it stops them
+  ASSERT_TRUE(WaitUntil([&] { return FilesOfKind(database(), FileKind::kTable).size() > 20; }));
+  TrimAll(1);
+  ExpectDatabaseToShrinkTo(kMiB);
 }
 
 // Trims, overwrites, replaced logs, and groups that are destroyed and created again, while sweeps run all the time.
