@@ -47,7 +47,7 @@ type Options struct {
 	CA, Cert, Key string
 	// TLSName is the name that the nodes' certificates carry. Default: that of `flotilla cert`.
 	TLSName string
-	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY.
+	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY, unless Cert is set.
 	APIKey string
 	// Patience is how long something is tried without success when its context has no deadline. Default: 2 minutes,
 	// and 15 seconds before any node was reached. It is also the default of ProducerOptions.DeliveryTimeout.
@@ -142,7 +142,11 @@ func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]strin
 func (apiKey) RequireTransportSecurity() bool { return true }
 
 func (o *Options) identity() (grpc.DialOption, error) {
-	key := strings.TrimSpace(cmp.Or(o.APIKey, os.Getenv("FLOTILLA_API_KEY")))
+	key := o.APIKey
+	if key == "" && o.Cert == "" { // at the broker a key outranks a certificate
+		key = os.Getenv("FLOTILLA_API_KEY")
+	}
+	key = strings.TrimSpace(key)
 	switch {
 	case key == "":
 		return grpc.EmptyDialOption{}, nil

@@ -16,7 +16,7 @@ export interface ConnectOptions {
   key?: string | Buffer;
   /** The name that brokers' certificates carry. Default: "flotilla.internal", as `flotilla cert` makes them. */
   tlsName?: string;
-  /** Sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none. */
+  /** Sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY, unless `cert` is given. Empty: none. */
   apiKey?: string;
   /** How long a call may take with all its attempts, milliseconds. Default: 30,000. */
   timeoutMs?: number;
@@ -103,7 +103,8 @@ function credentialsOf(options: ConnectOptions): grpc.ChannelCredentials {
 // What every call carries.
 function metadataOf(options: ConnectOptions): grpc.Metadata {
   const metadata = new grpc.Metadata();
-  const secret = (options.apiKey ?? process.env["FLOTILLA_API_KEY"] ?? "").trim();
+  const exported = options.cert === undefined ? process.env["FLOTILLA_API_KEY"] : undefined; // at the broker a key outranks a certificate
+  const secret = (options.apiKey ?? exported ?? "").trim();
   if (secret === "") return metadata;
   if (options.ca === undefined) throw invalid("an API key (apiKey or FLOTILLA_API_KEY) is not sent without TLS; give ca");
   if (!/^[!-~]+$/.test(secret)) throw invalid("the API key has a space or a character that is not ASCII; copy it again");

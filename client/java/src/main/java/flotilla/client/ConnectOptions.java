@@ -22,7 +22,8 @@ public final class ConnectOptions {
   Duration timeout = Duration.ofSeconds(30);
   private String cert;
   private String key;
-  private String apiKey = System.getenv("FLOTILLA_API_KEY");
+  /** Null: not set. */
+  private String apiKey;
 
   /** Turns TLS on: the certificate of the authority that signed the brokers', as a file's name or as PEM text. */
   public ConnectOptions ca(String fileOrPem) {
@@ -43,9 +44,9 @@ public final class ConnectOptions {
     return this;
   }
 
-  /** Sent with every call; needs TLS. Default: the variable FLOTILLA_API_KEY. Empty: none. */
+  /** Sent with every call; needs TLS. Default without a certificate: the variable FLOTILLA_API_KEY. Empty: none. */
   public ConnectOptions apiKey(String secret) {
-    apiKey = secret;
+    apiKey = secret == null ? "" : secret;
     return this;
   }
 
@@ -73,7 +74,9 @@ public final class ConnectOptions {
   /** What every call carries. */
   Metadata headers() {
     Metadata headers = new Metadata();
-    String secret = apiKey == null ? "" : apiKey.strip();
+    // At the broker a key outranks a certificate.
+    String given = apiKey == null && cert == null ? System.getenv("FLOTILLA_API_KEY") : apiKey;
+    String secret = given == null ? "" : given.strip();
     if (secret.isEmpty()) {
       return headers;
     }
