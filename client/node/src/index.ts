@@ -10,6 +10,7 @@ import { type ConsumeOptions, Consumer } from "./consumer";
 import { FlotillaError } from "./errors";
 import type * as messages from "./generated";
 import { type ElectOptions, type HeldLock, hold, type LockOptions } from "./lock";
+import { warnOfUnknownOptions } from "./options";
 import { Producer, type ProducerOptions } from "./producer";
 import { Reader, type ReadOptions } from "./reader";
 
@@ -32,12 +33,13 @@ export interface TopicOptions {
   replicationFactor?: number;
   /** Keeps the newest record of each key: sets `cleanup` to `compact`, unless `config` has that entry. */
   compacted?: boolean;
-  /** Config entries, such as `{ retention_ms: "86400000" }`. */
-  config?: { readonly [name: string]: string };
+  /** Config entries, such as `{ retention_ms: 86_400_000 }`. */
+  config?: { readonly [name: string]: string | number | bigint };
 }
 
 /** Connects when it is first used, and keeps no program from ending. Addresses: "a:9650,b:9650", or a list; one that is up is enough. */
 export function connect(addresses: string | readonly string[], options: ConnectOptions = {}): Client {
+  warnOfUnknownOptions("connect", options);
   return new Client(new Brokers(addresses, options));
 }
 
@@ -52,16 +54,19 @@ class Client {
 
   /** Make one for each topic, and use it from everywhere. */
   producer(topic: string, options?: ProducerOptions): Producer {
+    warnOfUnknownOptions("producer", options);
     return new Producer(this.brokers, topic, options);
   }
 
   /** Topics: names, or beginnings of names followed by "*". */
   consume(topics: string | readonly string[], options: ConsumeOptions): Consumer {
+    warnOfUnknownOptions("consume", options);
     return new Consumer(this.brokers, typeof topics === "string" ? [topics] : topics, options);
   }
 
   /** Reads without a group: from an end, an offset or a time, and for ever or to the end. */
   read(topic: string, options: ReadOptions = {}): Reader {
+    warnOfUnknownOptions("read", options);
     return new Reader(this.brokers, topic, options);
   }
 
@@ -71,8 +76,11 @@ class Client {
   }
 
   /** True: it was created. False: it exists already; its settings are not compared. */
-  async createTopic(topic: string, { partitions, replicationFactor, compacted, config }: TopicOptions = {}): Promise<boolean> {
-    const entries = { ...(compacted && { cleanup: "compact" }), ...config };
+  async createTopic(topic: string, options: TopicOptions = {}): Promise<boolean> {
+    warnOfUnknownOptions("createTopic", options);
+    const { partitions, replicationFactor, compacted, config } = options;
+    const given = Object.entries(config ?? {}).map(([name, value]) => [name, /^(number|bigint)$/.test(typeof value) ? `${value}` : value]);
+    const entries = { ...(compacted && { cleanup: "compact" }), ...Object.fromEntries(given) };
     try {
       await this.admin.createTopic({ topic, partitionCount: partitions, replicationFactor, config: entries });
       return true;
@@ -84,12 +92,14 @@ class Client {
 
   /** Waits for the lock with this path, such as "/billing/nightly", and holds it until `work` has ended. */
   lock<T>(name: string, work: (lock: HeldLock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+    warnOfUnknownOptions("lock", options);
     const fields = { mode: options.shared ? "LOCK_MODE_SHARED" : undefined, permits: options.permits };
     return hold(this.brokers, { name, call: "lock", fields }, options, work);
   }
 
   /** As `lock`, and those who observe the election see `value`: the leader's address, for example. */
   elect<T>(name: string, value: string | Uint8Array, work: (lock: HeldLock) => T | Promise<T>, options: ElectOptions = {}): Promise<T> {
+    warnOfUnknownOptions("elect", options);
     return hold(this.brokers, { name, call: "campaign", fields: { value } }, options, work);
   }
 

@@ -508,6 +508,8 @@ function byPartition(records: Waiting[], withoutKey: number, partitionCount: num
 function explicitPartitionOf(record: RecordInput): number | undefined {
   const { partition } = record;
   if (partition === undefined || partition === null || "offset" in record) return undefined;
-  if (!Number.isInteger(partition) || partition < 0) throw invalid(`the record's partition is ${show(partition)}; it has to be 0 or more`);
+  if (!Number.isInteger(partition) || partition < 0) {
+    throw invalid(`the record's partition is ${show(partition)}; it has to be an integer, 0 or more`);
+  }
   return partition;
 }

@@ -179,6 +179,15 @@ test("a callback's error ends the poll, even one that looks transient", async ()
   await consumer.close();
 });
 
+test("an unknown option causes one warning, and a config value may be a number", async (t) => {
+  const emitWarning = t.mock.method(process, "emitWarning", () => undefined);
+  assert.equal(await client.createTopic("typos", { partitions: 1, config: { retention_ms: 86_400_000 } }), true);
+  for (const autocommit of [false, true]) await client.consume("typos", { group: "typos", maxRecords: 1, autocommit }).close();
+  const warnings = emitWarning.mock.calls.map(({ arguments: [text] }) => String(text)).filter((text) => text.includes("unknown option"));
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /^consume ignores the unknown option autocommit; .*autoCommit/);
+});
+
 test("a stopped consumer commits until it is closed", async () => {
   const topic = await fill("stopped", 10);
   const consumer = client.consume(topic, { group: topic, autoCommit: false });

@@ -1,0 +1,59 @@
+// Unknown options. JavaScript does not catch a misspelled one, and `autocommit: false` would leave auto-commit on.
+import type { ConnectOptions } from "./brokers";
+import type { ConsumeOptions } from "./consumer";
+import type { TopicOptions } from "./index";
+import type { ElectOptions, LockOptions } from "./lock";
+import type { ProducerOptions } from "./producer";
+import type { ReadOptions } from "./reader";
+import type { SourceOptions } from "./source";
+import { warn } from "./waiting";
+
+// The compiler checks that each list is complete.
+type Names<T> = Record<keyof T, true>;
+
+const SOURCE: Names<SourceOptions> = { maxRecords: true, patienceMs: true, closeTimeoutMs: true, signal: true };
+const ELECT: Names<ElectOptions> = { ttlMs: true, waitMs: true, owner: true, signal: true };
+
+const KNOWN = {
+  connect: { ca: true, cert: true, key: true, tlsName: true, apiKey: true, timeoutMs: true } satisfies Names<ConnectOptions>,
+  producer: {
+    lingerMs: true,
+    batchBytes: true,
+    bufferBytes: true,
+    deliveryTimeoutMs: true,
+    compression: true,
+    fence: true,
+  } satisfies Names<ProducerOptions>,
+  consume: {
+    group: true,
+    start: true,
+    autoCommit: true,
+    instance: true,
+    sessionMs: true,
+    handlerTimeoutMs: true,
+    onAssigned: true,
+    onRevoked: true,
+    onLost: true,
+    onNotice: true,
+    ...SOURCE,
+  } satisfies Names<ConsumeOptions>,
+  read: { start: true, partitions: true, untilEnd: true, ...SOURCE } satisfies Names<ReadOptions>,
+  createTopic: { partitions: true, replicationFactor: true, compacted: true, config: true } satisfies Names<TopicOptions>,
+  lock: { shared: true, permits: true, ...ELECT } satisfies Names<LockOptions>,
+  elect: ELECT,
+};
+
+const reported = new Set<string>();
+
+/**
+ * Warns once for each name. It is no error, because a program may pass an object with other fields of its own.
+ * @internal
+ */
+export function warnOfUnknownOptions(call: keyof typeof KNOWN, options: unknown): void {
+  if (typeof options !== "object" || options === null) return;
+  for (const name of Object.keys(options)) {
+    if (Object.hasOwn(KNOWN[call], name) || reported.has(`${call} ${name}`)) continue;
+    reported.add(`${call} ${name}`);
+    warn(`${call} ignores the unknown option ${name}; its options are ${Object.keys(KNOWN[call]).join(", ")}`);
+  }
+}
