@@ -17,7 +17,7 @@ import (
 )
 
 // ErrClosed is what everything returns after Close.
-var ErrClosed = errors.New("flotilla: it is closed")
+var ErrClosed = errors.New("flotilla: the client, producer, consumer or reader is closed")
 
 func errClientClosed() *Error {
 	return &Error{Retry: flotillav1.Retry_RETRY_NEVER, Code: codes.Canceled, Message: "the client is closed", cause: ErrClosed}
@@ -103,7 +103,7 @@ func (e *Error) Hint() string {
 	case flotillav1.ErrorReason_ERROR_REASON_NOT_INITIALIZED:
 		return "flotilla cluster init"
 	case flotillav1.ErrorReason_ERROR_REASON_TOPIC_NOT_FOUND:
-		return "flotilla topic list"
+		return "create it: flotilla topic create NAME, or Client.CreateTopic"
 	case flotillav1.ErrorReason_ERROR_REASON_NO_LEADER:
 		return "flotilla cluster health"
 	}

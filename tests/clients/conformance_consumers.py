@@ -109,6 +109,40 @@ class CommitsTest(OnNodes):
         self.assertEqual(member.attempt("seek 7 0"), ([], "PARTITION_NOT_FOUND"))
 
     @in_each_language()
+    def test_commit_after_a_seek_back_stops_at_that_offset(self):
+        self.fill(*range(10))
+        member = self.talk_to("member", "manual")
+        member.poll(10)
+        member.ask("seek 0 6")
+        member.ask("commit")
+        self.assertEqual(self.committed(), [6])
+        self.assertEqual(member.poll(4), lines(range(6, 10)))
+        member.ask("pause 0")
+        member.ask("poll")  # the batch is processed now
+        member.ask("seek 0 8")
+        member.ask("commit")
+        self.assertEqual(self.committed(), [8])
+
+    @in_each_language()
+    def test_auto_commit_after_a_seek_back_stops_at_that_offset(self):
+        self.fill(*range(10))
+        member = self.talk_to("member", "auto")
+        member.poll(10)
+        member.ask("seek 0 3")
+        member.ask("pause 0")
+        member.poll_until("it has committed", lambda _: self.committed() != [0])
+        self.assertEqual(self.committed(), [3])
+
+    @in_each_language(but=["cpp"])
+    def test_a_seek_before_the_first_poll_joins_the_group(self):
+        self.fill(*range(10))
+        for mode, events in (("manual", ["assigned 0"]), ("auto", [])):
+            member = self.talk_to("member", mode)
+            member.ask("seek 0 7")
+            self.assertEqual((member.poll(3), member.events), (lines(range(7, 10)), events))
+            member.driver.finish()
+
+    @in_each_language()
     def test_a_paused_partition_waits_while_others_go_on(self):
         self.fill(*range(25), partitions=2)
         member = self.talk_to("member", "auto")

@@ -63,6 +63,8 @@ export class Fetcher {
   private readonly unprocessed = new Set<Held>(); // with records that were returned and are not processed
   private batchLeft = 0;
   private joinAt = 0;
+  private joined = false;
+  private joining: Promise<void> | undefined;
   private fetches = 0;
   private lost: Held[] = []; // `onLost` is still to be called
   private fenced: TopicPartition | undefined; // was lost with uncommitted records
@@ -76,6 +78,7 @@ export class Fetcher {
     const request = { held: await this.refsOf(progress()), maxWaitMs: 0 };
     const answer = await this.membership.join<JoinGroupResponse>("joinGroup", request, "retry");
     for (const row of answer.partitions) this.partitions.add(new Held(row));
+    this.joined = true;
     for (const { returned, processed, ...which } of progress()) {
       const held = this.partitions.find(which);
       if (!held) this.fenced = which;
@@ -83,6 +86,16 @@ export class Fetcher {
       held.fetchOffset = held.returned = returned;
       if (processed > held.processed) held.processed = processed;
       this.unprocessed.add(held);
+    }
+  }
+
+  /** Joins the group for a seek, a pause or a question about the assignment that comes before the first poll. */
+  async ensureJoined(): Promise<void> {
+    if (!this.joined) await this.joining?.catch(() => undefined); // whoever began it gets its error
+    try {
+      if (!this.joined) await this.joinOnce(0, "retry");
+    } catch (error) {
+      throw error instanceof CallbackError ? error.cause : error;
     }
   }
 
@@ -108,7 +121,9 @@ export class Fetcher {
     this.batchLeft = 0;
     if (this.autoCommit) await this.commitUpTo("processed", "poll");
     const idle = this.partitions.all.length === 0 && this.lost.length === 0;
-    if (idle || this.membership.expired || performance.now() >= this.joinAt) await this.join(idle ? Math.min(waitMs, JOIN_EVERY_MS) : 0);
+    if (idle || this.membership.expired || performance.now() >= this.joinAt) {
+      await this.joinOnce(idle ? Math.min(waitMs, JOIN_EVERY_MS) : 0, "poll");
+    }
     if (this.partitions.all.length > 0 && !this.partitions.ready()) await this.fetch(Math.min(waitMs, FETCH_WAIT_MS));
     this.batchLeft = maxRecordsOf(this.membership.options);
   }
@@ -148,9 +163,14 @@ export class Fetcher {
     return known.map(({ topic, partition }) => ({ topic: { topicId: ids.get(topic) }, partition, epoch: 1 }));
   }
 
-  private async join(waitMs: number): Promise<void> {
+  // At most one JoinGroup is in flight.
+  private joinOnce(waitMs: number, mode: Mode): Promise<void> {
+    return (this.joining ??= this.join(waitMs, mode).finally(() => (this.joining = undefined)));
+  }
+
+  private async join(waitMs: number, mode: Mode): Promise<void> {
     const request = { held: this.partitions.all.map(({ ref }) => ref), maxWaitMs: this.joinAt === 0 ? 0 : Math.ceil(waitMs) };
-    const { partitions: rows } = await this.membership.join<JoinGroupResponse>("joinGroup", request, "poll");
+    const { partitions: rows } = await this.membership.join<JoinGroupResponse>("joinGroup", request, mode);
     const byName = new Map(rows.map((row) => [nameOf({ topic: row.topic!.name, partition: row.partition }), row]));
     for (const held of this.partitions.all) {
       const row = byName.get(nameOf(held));
@@ -167,9 +187,10 @@ export class Fetcher {
     const fresh = rows.filter((row) => !row.revoked).map((row) => new Held(row));
     const assigned = fresh.filter((held) => !this.partitions.find(held)).map((held) => this.partitions.add(held));
     this.joinAt = performance.now() + JOIN_EVERY_MS;
+    this.joined = true;
     await this.notify("onAssigned", assigned);
     // The next JoinGroup releases them.
-    if (rows.some((row) => row.revoked)) await this.join(0);
+    if (rows.some((row) => row.revoked)) await this.join(0, mode);
   }
 
   private lose(held: Held): void {

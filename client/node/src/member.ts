@@ -80,16 +80,16 @@ export class Member implements Feed {
   }
 
   async seek(partition: TopicPartition, offset: bigint): Promise<void> {
-    (this.fetcher ?? (await this.selfFetching())).partitions.get(partition).seek(offset);
+    (await this.assigned()).get(partition).seek(offset);
   }
 
   async setPaused(which: readonly TopicPartition[], paused: boolean): Promise<void> {
-    const { partitions } = this.fetcher ?? (await this.selfFetching());
+    const partitions = await this.assigned();
     for (const partition of which.map((one) => partitions.get(one))) partition.paused = paused;
   }
 
   async assignment(): Promise<TopicPartition[]> {
-    return namesOf((this.fetcher ?? (await this.selfFetching())).partitions.all);
+    return namesOf((await this.assigned()).all);
   }
 
   async leave(forced: boolean): Promise<void> {
@@ -125,6 +125,12 @@ export class Member implements Feed {
     const delivered = this.responseLost || this.processedCount < this.records.length;
     if (!this.options.instance && (!delivered || this.membership.expired)) return;
     this.done = (await this.membership.join<PollResponse>("poll", { done: this.done, paused: true, maxWaitMs: 0 }, "retry")).token;
+  }
+
+  private async assigned(): Promise<Fetcher["partitions"]> {
+    const fetcher = this.fetcher ?? (await this.selfFetching());
+    await fetcher.ensureJoined();
+    return fetcher.partitions;
   }
 
   private selfFetching(): Promise<Fetcher> {

@@ -196,7 +196,7 @@ class _AsyncSource:
 
     async def poll(self, timeout: float = WAIT_S) -> list[Record]:
         await self._calls.settle()
-        self._source.mark_processed()
+        self._source.begin_poll()
         for wait in self._source.waits(timeout):
             await self._calls.run(self._source.fetch, wait)
         return self._source.take_batch()

@@ -152,8 +152,10 @@ class Assignment:
             return None
         error = error_of(fetched.error)
         if error.reason == "OFFSET_OUT_OF_RANGE":
-            partition.position = fetched.log_start_offset if partition.position < fetched.log_start_offset else fetched.high_watermark
-            log.warning("group %s: %s; going on at offset %d", self._member.group, error.message, partition.position)
+            offset = partition.position
+            partition.position = fetched.log_start_offset if offset < fetched.log_start_offset else fetched.high_watermark
+            text = "group %s: %s/%d: offset %d is out of range; continuing at offset %d"
+            log.warning(text, self._member.group, partition.topic.name, partition.number, offset, partition.position)
             return None
         if error.reason in _GONE:  # the node may be behind; if the topic was deleted, JoinGroup says so
             error.retry = Retry.SAFE

@@ -16,6 +16,13 @@ from flotilla.v1 import consume_pb2, produce_pb2, records_pb2
 PAGE_RECORDS = 1000
 
 
+def _key_bytes(key: bytes | str) -> bytes:
+    data: bytes | None = as_bytes(key, "key")
+    if data is None:
+        raise TypeError("the key is None; it has to be bytes or str")
+    return data
+
+
 class CompactedTopic:
     """Made by Client.compacted(). Any thread may use it; its writes go one at a time. There is nothing to close."""
 
@@ -27,7 +34,7 @@ class CompactedTopic:
 
     def get(self, key: bytes | str) -> Record | None:
         """The newest record of the key. None: it has none, or a tombstone."""
-        request = consume_pb2.LookupRequest(topic={"name": self.topic}, keys=[as_bytes(key, "key")])
+        request = consume_pb2.LookupRequest(topic={"name": self.topic}, keys=[_key_bytes(key)])
         return self._transport.repeat(functools.partial(self._look_up, request), self._transport.timeout)
 
     def scan(self, prefix: bytes | str = b"") -> Iterator[Record]:
@@ -41,6 +48,8 @@ class CompactedTopic:
         if_offset  only if the key's newest record still has this offset
         if_absent  only if the key has no record, or a tombstone
         """
+        if value is None:
+            raise TypeError("the value is None; it has to be bytes or str. delete() writes a tombstone")
         return self._write(key, value, produce_pb2.ProduceItem(expected_key_offset=if_offset, expected_key_absent=if_absent))
 
     def delete(self, key: bytes | str, *, if_offset: int | None = None) -> RecordMetadata:
@@ -74,7 +83,7 @@ class CompactedTopic:
 
     def _write(self, key: bytes | str, value: bytes | str | None, item: produce_pb2.ProduceItem) -> RecordMetadata:
         """With a producer id, a retry after a lost response is deduplicated instead of failing its own condition."""
-        tracing.stamp(item.batch.records.records.add(key=as_bytes(key, "key"), value=as_bytes(value, "value")))
+        tracing.stamp(item.batch.records.records.add(key=_key_bytes(key), value=as_bytes(value, "value")))
         topic = {"name": self.topic}
         with self._lock:
             producer, self._producer = self._producer, None  # it is used again only after a definite outcome

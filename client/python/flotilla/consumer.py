@@ -73,6 +73,8 @@ class Consumer(RecordSource):
 
         Raises FENCED if the member has lost a partition with such records. The other partitions are committed then.
         """
+        if self._closed and self._assignment is None:  # on_revoked may still commit while the consumer closes
+            raise Error("CLOSED", "the consumer is closed")
         records = self._processed + self._returned
         fenced, self._abandoned = self._abandoned, set()
         if records or self._assignment is not None:
@@ -95,11 +97,14 @@ class Consumer(RecordSource):
         return sorted(self._assigned().partitions)
 
     def seek(self, partition: tuple[str, int], offset: int) -> None:
-        """The committed offset does not move back."""
+        """Records from `offset` on are not committed until they are returned again. The committed offset does not move back."""
         if offset < 0:
             raise ValueError(f"the offset {offset} is negative")
-        self._assigned().find(partition).position = offset
-        drop_buffered(self._buffer, TopicPartition(*partition))
+        key, found = TopicPartition(*partition), self._assigned().find(partition)
+        found.position, found.consumed = offset, min(found.consumed, offset)
+        drop_buffered(self._buffer, key)
+        for records in (self._processed, self._returned):
+            records[:] = [record for record in records if record[:2] != key or record.offset < offset]
 
     def after_fork(self) -> None:
         """The child is a member of its own."""

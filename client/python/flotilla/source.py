@@ -79,16 +79,17 @@ class RecordSource(abc.ABC):
         """A loop over batches of 1 to `max_records` records. A batch is processed when the loop asks for the next."""
         with self._looping():
             while not self.finished:
-                if batch := self.poll(WAIT_S):
+                if batch := self._next_batch(WAIT_S):
                     yield batch
                     self.mark_processed()
 
     def poll(self, timeout: float = WAIT_S) -> list[Record]:
-        """Up to `max_records` records; none if none came in `timeout` seconds. The batch before counts as processed."""
-        self.mark_processed()
-        for wait in self.waits(timeout):
-            self.fetch(wait)
-        return self.take_batch()
+        """Up to `max_records` records; none if none came in `timeout` seconds. The batch before counts as processed.
+
+        Raises CLOSED if it is called after stop() or close().
+        """
+        self.begin_poll()
+        return self._next_batch(timeout)
 
     def stop(self) -> None:
         """Ends the loop when it asks for the next record, about a second later at most."""
@@ -176,6 +177,11 @@ class RecordSource(abc.ABC):
         self._processed += self._returned
         self._returned.clear()
 
+    def begin_poll(self) -> None:
+        self.mark_processed()
+        if self._stopped:
+            raise Error("CLOSED", "poll() was called after stop() or close()")
+
     def waits(self, timeout: float) -> Iterator[float]:
         """How long each fetch of a poll may wait. Ends when there is a batch, or after the timeout."""
         deadline = time.monotonic() + timeout
@@ -249,6 +255,11 @@ class RecordSource(abc.ABC):
     def _gives_up(self) -> bool:
         """Whether a transient error is raised."""
         return False
+
+    def _next_batch(self, timeout: float) -> list[Record]:
+        for wait in self.waits(timeout):
+            self.fetch(wait)
+        return self.take_batch()
 
     @contextlib.contextmanager
     def _looping(self) -> Iterator[None]:

@@ -63,6 +63,23 @@ class BlockingTest(OnOneNode):
         self.assertEqual(next(kept).offset, 0)
         self.assertEqual([record.offset for record in next(consumer.batches())], [0, 1])
 
+    def test_poll_and_commit_fail_after_close(self):
+        self.fill(1)
+        consumer, reader = self.connected.consume(self.topic, self.topic), self.connected.read(self.topic)
+        for source in (consumer, reader):
+            source.poll(PATIENCE_S)
+            source.close()
+        for call in (consumer.poll, consumer.commit, reader.poll):
+            self.assertRaisesRegex(flotilla.Error, "^CLOSED", call)
+
+    def test_none_is_neither_a_key_nor_a_value_to_put(self):
+        self.fill(0, compacted=True)
+        table = self.connected.compacted(self.topic)
+        table.put("apple", "3")
+        for call, *arguments in ((table.put, "apple", None), (table.put, None, "3"), (table.get, None), (table.delete, None)):
+            self.assertRaisesRegex(TypeError, "is None", call, *arguments)
+        self.assertEqual(table.get("apple").value, b"3")
+
     def test_a_commit_works_after_stop_and_fails_after_break(self):
         self.fill(5)
         consumer = self.connected.consume(self.topic, self.topic, auto_commit=False)

@@ -175,6 +175,16 @@ public record Scenes(Flotilla client, String topic) {
     }
   }
 
+  void pollFailsAfterStopAndCloseCommitsTheBatchBefore() {
+    fill(3);
+    try (var consumer = client.consume(topic, topic)) {
+      expect(3, consumer.poll(Duration.ofMinutes(1)).size());
+      consumer.stop();
+      expect("CLOSED", reasonOf(() -> consumer.poll(Duration.ZERO)));
+    }
+    expect(3L, group().getPartitions(0).getOffset());
+  }
+
   private Producer create(int partitions) {
     client.createTopic(topic, new TopicOptions().partitions(partitions).config("record_bytes_max", "2000"));
     return client.producer(topic);

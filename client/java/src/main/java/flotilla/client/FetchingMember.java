@@ -77,6 +77,14 @@ final class FetchingMember extends Member {
         .forEach(record -> record.state.processed = record.offset() + 1);
   }
 
+  /** Joins the group for a seek, a pause or a question about the assignment that comes before the first poll. */
+  void ensureJoined() {
+    if (!session.hasJoined()) {
+      takeOver(List.of());
+      notify(options.onAssigned, records.partitions.keySet());
+    }
+  }
+
   @Override
   boolean refill(int waitMs) {
     boolean joinIsDue = joinAt.isExpired() || records.partitions.isEmpty() || session.hasExpired();

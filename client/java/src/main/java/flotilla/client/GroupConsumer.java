@@ -70,7 +70,7 @@ public final class GroupConsumer extends RecordSource {
   @Override
   void requirePartitions() {
     checkOpen();
-    fetchingMember();
+    fetchingMember().ensureJoined();
   }
 
   @Override

@@ -86,10 +86,16 @@ public abstract sealed class RecordSource implements Iterable<ConsumedRecord>, A
 
   /**
    * Up to {@code maxRecords} records, as soon as there are any. Empty after the timeout, which a call in flight may
-   * overrun, and after {@link #stop}. The batch is processed at the next poll; {@link #close} does not commit it.
+   * overrun, and if {@link #stop} ends the wait. The batch is processed at the next poll; {@link #close} does not
+   * commit it. Fails with CLOSED if it is called after {@link #stop} or {@link #close}.
    */
   public final List<ConsumedRecord> poll(Duration timeout) {
-    return nextBatch(this, Brokers.after(timeout));
+    boolean stopped = calls.isStopped();
+    List<ConsumedRecord> batch = nextBatch(this, Brokers.after(timeout)); // marks the previous batch as processed
+    if (stopped) {
+      throw FlotillaException.closed("consumer");
+    }
+    return batch;
   }
 
   /**
