@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -47,7 +48,7 @@ type Options struct {
 	CA, Cert, Key string
 	// TLSName is the name that the nodes' certificates carry. Default: that of `flotilla cert`.
 	TLSName string
-	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY, unless Cert is set.
+	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY.
 	APIKey string
 	// Patience is how long something is tried without success when its context has no deadline. Default: 2 minutes,
 	// and 15 seconds before any node was reached. It is also the default of ProducerOptions.DeliveryTimeout.
@@ -142,11 +143,7 @@ func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]strin
 func (apiKey) RequireTransportSecurity() bool { return true }
 
 func (o *Options) identity() (grpc.DialOption, error) {
-	key := o.APIKey
-	if key == "" && o.Cert == "" { // at the broker a key outranks a certificate
-		key = os.Getenv("FLOTILLA_API_KEY")
-	}
-	key = strings.TrimSpace(key)
+	key := strings.TrimSpace(cmp.Or(o.APIKey, os.Getenv("FLOTILLA_API_KEY")))
 	switch {
 	case key == "":
 		return grpc.EmptyDialOption{}, nil
@@ -154,6 +151,8 @@ func (o *Options) identity() (grpc.DialOption, error) {
 		return nil, errors.New("flotilla: an API key (Options.APIKey or FLOTILLA_API_KEY) is not sent without TLS; set Options.CA")
 	case strings.ContainsFunc(key, func(r rune) bool { return r < '!' || r > '~' }):
 		return nil, errors.New("flotilla: the API key has a space or a character that is not ASCII; copy it again")
+	case o.APIKey == "" && o.Cert != "":
+		slog.Warn("flotilla: FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as APIKey if that is intended")
 	}
 	return grpc.WithPerRPCCredentials(apiKey(key)), nil
 }

@@ -52,35 +52,25 @@ class WireTest(unittest.TestCase):
         cls.tls = certificates.environment("app")
         key, certificate, ca = (certificates.path(name).read_bytes() for name in ("n1.key", "n1.crt", "ca.crt"))
         cls.credentials = grpc.ssl_server_credentials([(key, certificate)], ca, require_client_auth=True)
-        cls.lenient_credentials = grpc.ssl_server_credentials([(key, certificate)])  # asks for no client certificate
 
     def start(self, address, command, *arguments, **environment):
         return self.enterContext(Driver(COMMANDS[self.language], command, address, "t", *arguments, **environment))
 
     @in_each_language(but=["cpp"])
     def test_the_api_key_goes_with_every_call(self):
-        anonymous = {"FLOTILLA_CA": self.tls["FLOTILLA_CA"]}
-        for credentials, options, key in (
-            (self.lenient_credentials, anonymous, "of-environment"),
-            (self.credentials, {"DRIVER_API_KEY": "of-option", **self.tls}, "of-option"),
-        ):
-            with MockBroker(credentials, delay_s=0.1) as broker:
-                environment = {"FLOTILLA_API_KEY": "of-environment\r\n", **options}
-                self.start(broker.address, "send", *[BATCH] * 6, **environment).finish()
+        for option, key in (({}, "of-environment"), ({"DRIVER_API_KEY": "of-option"}, "of-option")):
+            with MockBroker(self.credentials, delay_s=0.1) as broker:
+                environment = {"FLOTILLA_API_KEY": "of-environment\r\n", **option, **self.tls}
+                driver = self.start(broker.address, "send", *[BATCH] * 6, **environment)
+                driver.finish()
+            self.assertEqual("FLOTILLA_API_KEY outranks the certificate" in driver.errors(), not option, driver.errors())
             self.assertLessEqual({"InitProducer", "ProduceStream"}, {name for name, _ in broker.calls})
             self.assertEqual({value for _, value in broker.calls}, {f"Bearer {key}"})
 
     @in_each_language(but=["cpp"])
-    def test_an_exported_api_key_does_not_outrank_a_certificate(self):
-        with MockBroker(self.credentials) as broker:
-            self.assertEqual(self.start(broker.address, "send", 1, FLOTILLA_API_KEY="exported", **self.tls).finish(), ["written"])
-        self.assertEqual({value for _, value in broker.calls}, {None})
-
-    @in_each_language(but=["cpp"])
     def test_an_api_key_without_tls_or_with_a_line_break_is_refused_and_not_shown(self):
         broker = self.enterContext(MockBroker())
-        anonymous = {"FLOTILLA_CA": self.tls["FLOTILLA_CA"]}
-        for key, tls, cause in (("s3cr3t", {}, "without TLS"), ("s3cr3t\nmore", anonymous, "copy it again")):
+        for key, tls, cause in (("s3cr3t", {}, "without TLS"), ("s3cr3t\nmore", self.tls, "copy it again")):
             driver = self.start(broker.address, "send", 1, FLOTILLA_API_KEY=key, **tls)
             self.assertEqual(driver.end(), 1)
             self.assertIn(cause, driver.errors())

@@ -5,7 +5,7 @@ import { isIPv6 } from "node:net";
 import { decode, encode, type Method, methodNamed, typeNamed } from "./codec";
 import { type BrokerError, FlotillaError, fromBroker, invalid, isTransient, type Retry } from "./errors";
 import { type Endpoint, Nodes, stateOf } from "./nodes";
-import { backoffMs, pause } from "./waiting";
+import { backoffMs, pause, warn } from "./waiting";
 
 export interface ConnectOptions {
   /** The authority's certificate, and TLS with it: the path of a file, or PEM text. */
@@ -16,7 +16,7 @@ export interface ConnectOptions {
   key?: string | Buffer;
   /** The name that brokers' certificates carry. Default: "flotilla.internal", as `flotilla cert` makes them. */
   tlsName?: string;
-  /** Sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY, unless `cert` is given. Empty: none. */
+  /** Sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none. */
   apiKey?: string;
   /** How long a call may take with all its attempts, milliseconds. Default: 30,000. */
   timeoutMs?: number;
@@ -103,11 +103,13 @@ function credentialsOf(options: ConnectOptions): grpc.ChannelCredentials {
 // What every call carries.
 function metadataOf(options: ConnectOptions): grpc.Metadata {
   const metadata = new grpc.Metadata();
-  const exported = options.cert === undefined ? process.env["FLOTILLA_API_KEY"] : undefined; // at the broker a key outranks a certificate
-  const secret = (options.apiKey ?? exported ?? "").trim();
+  const secret = (options.apiKey ?? process.env["FLOTILLA_API_KEY"] ?? "").trim();
   if (secret === "") return metadata;
   if (options.ca === undefined) throw invalid("an API key (apiKey or FLOTILLA_API_KEY) is not sent without TLS; give ca");
   if (!/^[!-~]+$/.test(secret)) throw invalid("the API key has a space or a character that is not ASCII; copy it again");
+  if (options.apiKey === undefined && options.cert !== undefined) {
+    warn("FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as apiKey if that is intended");
+  }
   metadata.set("authorization", `Bearer ${secret}`);
   return metadata;
 }

@@ -19,7 +19,7 @@ from flotilla.compacted import CompactedTopic
 from flotilla.consumer import Consumer
 from flotilla.errors import Error
 from flotilla.lock import Lock
-from flotilla.process import cooperate_with_gevent, in_process
+from flotilla.process import cooperate_with_gevent, in_process, log
 from flotilla.producer import Producer
 from flotilla.reader import Reader
 from flotilla.source import RecordSource
@@ -48,13 +48,13 @@ def connect(
     ca            encrypts: the certificate of the authority that made the brokers', as a file or as PEM text
     cert, key     our own certificate and its key, likewise
     tls_name      the name in the brokers' certificates
-    api_key       sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY, unless `cert` is given. Empty: none
+    api_key       sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none
     timeout       for so many seconds a call is tried before it fails
     """
     cooperate_with_gevent()
-    if api_key is None:  # at the broker a key outranks a certificate
-        api_key = os.environ.get("FLOTILLA_API_KEY", "") if cert is None else ""
     metadata = _metadata(api_key, encrypted=ca is not None)
+    if metadata and api_key is None and cert is not None:
+        log.warning("FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as api_key if that is intended")
     return Client(Transport(_addresses(addresses), _credentials(ca, cert, key), tls_name, metadata, timeout))
 
 
@@ -97,9 +97,9 @@ def _credentials(*given: str | bytes | os.PathLike[str] | None) -> grpc.ChannelC
     return None if ca is None else grpc.ssl_channel_credentials(ca, key, cert)
 
 
-def _metadata(api_key: str, encrypted: bool) -> list[tuple[str, str]]:
+def _metadata(api_key: str | None, encrypted: bool) -> list[tuple[str, str]]:
     """What every call carries."""
-    secret = api_key.strip()
+    secret = (os.environ.get("FLOTILLA_API_KEY", "") if api_key is None else api_key).strip()
     if not secret:
         return []
     if not encrypted:

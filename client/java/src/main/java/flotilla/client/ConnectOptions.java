@@ -22,8 +22,8 @@ public final class ConnectOptions {
   Duration timeout = Duration.ofSeconds(30);
   private String cert;
   private String key;
-  /** Null: not set. */
-  private String apiKey;
+  private String apiKey = System.getenv("FLOTILLA_API_KEY");
+  private boolean apiKeyGiven;
 
   /** Turns TLS on: the certificate of the authority that signed the brokers', as a file's name or as PEM text. */
   public ConnectOptions ca(String fileOrPem) {
@@ -44,9 +44,10 @@ public final class ConnectOptions {
     return this;
   }
 
-  /** Sent with every call; needs TLS. Default without a certificate: the variable FLOTILLA_API_KEY. Empty: none. */
+  /** Sent with every call; needs TLS. Default: the variable FLOTILLA_API_KEY. Empty: none. */
   public ConnectOptions apiKey(String secret) {
-    apiKey = secret == null ? "" : secret;
+    apiKey = secret;
+    apiKeyGiven = true;
     return this;
   }
 
@@ -74,9 +75,7 @@ public final class ConnectOptions {
   /** What every call carries. */
   Metadata headers() {
     Metadata headers = new Metadata();
-    // At the broker a key outranks a certificate.
-    String given = apiKey == null && cert == null ? System.getenv("FLOTILLA_API_KEY") : apiKey;
-    String secret = given == null ? "" : given.strip();
+    String secret = apiKey == null ? "" : apiKey.strip();
     if (secret.isEmpty()) {
       return headers;
     }
@@ -86,6 +85,10 @@ public final class ConnectOptions {
     }
     if (!secret.matches("[!-~]+")) {
       throw new IllegalArgumentException("the API key has a space or a character that is not ASCII; copy it again");
+    }
+    if (!apiKeyGiven && cert != null) {
+      Brokers.LOG.log(System.Logger.Level.WARNING,
+          "FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as apiKey if that is intended");
     }
     headers.put(Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER), "Bearer " + secret);
     return headers;
