@@ -7,7 +7,7 @@ import threading
 import grpc
 
 from brokers import error_of
-from calls import TIMEOUT_S, failing, text_of
+from calls import TIMEOUT_S, failing, reason_name, text_of
 from flotilla.v1 import admin_pb2, consume_pb2, produce_pb2, records_pb2
 from looks import flotilla, metric, node_metrics
 from nodes import cli, wait_until
@@ -170,9 +170,17 @@ class KeysTest(ClusterTest):
         values = [record.value for records in self.client.read(self.topic).values() for _, record in records]
         self.assertCountEqual(values, [b"2", b"without a key", b"astray", b"3", b"new"])
 
-    def compaction(self, node):
-        """How many records the node's compactions have read, and how many compactions it has finished."""
-        return node_metrics(node, "flotilla_cleaning_records_total", "flotilla_cleanings_total", topic=self.topic)
+    def records_compacted(self, node):
+        """How many records the node's compactions have read since it started."""
+        return node_metrics(node, "flotilla_cleaning_records_total", topic=self.topic)[0]
+
+    def conversion_has_begun(self, leader):
+        """A lookup is UNSUPPORTED until the conversion begins, and then waits while the keys are indexed."""
+        try:
+            request = consume_pb2.LookupRequest(topic={"name": self.topic}, keys=[b"7"])
+            return reason_name(leader.client.consume.Lookup(request, timeout=0.05).results[0].error) != "UNSUPPORTED"
+        except grpc.RpcError as failure:
+            return failure.code() == grpc.StatusCode.DEADLINE_EXCEEDED
 
     def kill_the_leader_of_a_new_topic_during_its_conversion(self):
         """False: the first compaction was over before the kill."""
@@ -180,23 +188,24 @@ class KeysTest(ClusterTest):
         self.create_topic(1, config={"compression": "zstd"})
         lines = "".join(f"{number % 30_000}={number:0100}\n" for number in range(150_000))
         flotilla(self.cluster, "produce", self.topic, "--key-delimiter", "=", stdin=lines)
+        leader = self.cluster.leader_of(self.topic)
         self.alter("cleanup=compact", "--yes")
-        leader = wait_until("compaction has begun", lambda: [node for node in self.nodes if self.compaction(node)[0]], timeout_s=120)[0]
+        wait_until("the conversion has begun", lambda: self.conversion_has_begun(leader))
         leader.kill()
         survivors = self.cluster.others(leader)
         wait_until(
             "it is compacted",
             lambda: [batch.base_offset for batch in survivors[0].client.fetch(self.topic).batches[:1]] == [120_000],
-            timeout_s=60,
+            timeout_s=120,
         )
-        # Only a compaction that the old leader left unfinished has records for the new one to read.
-        interrupted = any(self.compaction(node)[0] for node in survivors)
+        # Only a conversion that the old leader left unfinished has records for the new one to read.
+        interrupted = any(map(self.records_compacted, survivors))
         self.cluster.heal()
         return interrupted
 
     def test_the_leader_is_killed_while_a_compressed_log_becomes_a_table(self):
         attempts = (self.kill_the_leader_of_a_new_topic_during_its_conversion() for _ in range(5))
-        self.assertTrue(any(attempts), "no kill came while the compaction was running")
+        self.assertTrue(any(attempts), "no kill came while the conversion was running")
         expected = {b"%d" % (number % 30_000): b"%0100d" % number for number in range(120_000, 150_000)}
         self.assertTrue(self.scan(page_size=10_000) == self.table() == expected)
         self.assert_written(self.put(b"7", b"x" * 1000, expected_key_offset=120_007))
@@ -224,17 +233,15 @@ class KeysTest(ClusterTest):
         wait_until("it is small", lambda: 0 < self.client.admin.ListPartitions(request, timeout=TIMEOUT_S).partitions[0].size_bytes < 5e6)
 
     def wait_for_a_compacting_leader(self):
-        """The node whose compaction has read records since the scrape before, and is not finished."""
+        """The leader, as soon as it has compacted more records. A compaction may be too short for a scrape to see it running."""
         before = {}
 
         def compacting():
             leader = self.cluster.leader_of(self.topic)
-            records, finished = now = self.compaction(leader)
-            records_before, finished_before = before.get(leader, now)
-            before[leader] = now
-            return records > records_before and finished == finished_before and leader
+            records = self.records_compacted(leader)
+            return records > before.setdefault(leader, records) and leader
 
-        return wait_until("a compaction is running", compacting, timeout_s=120)
+        return wait_until("the leader compacts", compacting, timeout_s=120)
 
     def test_nodes_are_killed_while_they_clean(self):
         """Many changes to four hundred keys: what stays is a part of them, and has everything."""
@@ -275,7 +282,7 @@ class KeysTest(ClusterTest):
             for _ in range(4):
                 node = self.wait_for_a_compacting_leader()
                 node.kill()
-                self.cluster.leader_of(self.topic)  # another one takes the compaction over
+                self.cluster.leader_of(self.topic)  # another node leads
                 node.start()
                 self.cluster.wait_until_healthy()
             wait_until("enough is written", lambda: self.client.place(self.topic) > 2000)
