@@ -178,6 +178,20 @@ class RebalanceTest(OnNodes):
         self.assertEqual(second.driver.finish()[-1], f"revoked {moved}")
         first.poll_until("it has both again", lambda _: self.owned(first) == {"0", "1"})
 
+    @in_each_language(but=["cpp"])  # its GroupConsumer never uses Poll
+    def test_the_first_commit_keeps_a_partition_during_a_rebalance(self):
+        self.fill(*range(5), partitions=2)
+        self.write(*range(5), partition=1)
+        first, second = self.talk_to("member", "auto"), self.talk_to("member", "manual")
+        self.assertEqual(sorted(first.poll(10)), lines(range(5)) + lines(range(5), partition=1))
+        self.assertEqual(second.poll_until("it has joined", lambda _: self.members() == 2), [])
+        first.ask("commit")  # switches from Poll to self-fetching
+        self.assertEqual(self.committed(), [5, 5])
+        self.assertEqual(second.poll_until("it has one", lambda _: not first.ask("poll") and self.owned(second)), [])
+        (moved,) = map(int, self.owned(second))
+        self.write(5, partition=moved)
+        self.assertEqual(second.poll(1), lines([5], partition=moved))
+
     @in_each_language()
     def test_a_member_whose_session_has_expired_cannot_commit(self):
         self.fill(*range(10))

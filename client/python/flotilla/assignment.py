@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import time
 from collections import deque
-from typing import Callable, Iterable, NamedTuple, Optional
+from typing import Any, Callable, Iterable, NamedTuple, Optional
 
 from flotilla.errors import Error, Retry, error_of
 from flotilla.member import Member
@@ -13,7 +13,7 @@ from flotilla.process import log
 from flotilla.records import Record, TopicPartition, records_of
 from flotilla.source import CallbackFailed, drop_buffered
 from flotilla.transport import RECEIVE_BYTES_MAX
-from flotilla.v1 import common_pb2, consume_pb2, group_pb2
+from flotilla.v1 import cluster_pb2, common_pb2, consume_pb2, group_pb2
 
 JOIN_EVERY_S = 1.0
 FETCH_WAIT_S = 0.5
@@ -63,6 +63,19 @@ class Assignment:
             raise Error("PARTITION_NOT_FOUND", f"partition {partition[1]} of {partition[0]!r} is not assigned to this member")
         return found
 
+    def take_over(self, returned: list[Record], timeout: float) -> None:
+        """One attempt to continue a member that has used Poll, after its `returned` records.
+
+        JoinGroup releases a partition that a rebalance reassigns unless `held` names it, and its records could not be
+        committed then. Poll returns neither topic ids nor epochs, but any epoch keeps a partition.
+        """
+        ends = {TopicPartition(*record[:2]): record.offset + 1 for record in returned}
+        topics = {name: self._topic_ref(name, timeout) for name in {key.topic for key in ends}}
+        held = [{"topic": topics[key.topic], "partition": key.partition, "epoch": 1} for key in ends if topics[key.topic]]
+        for key, one in self._join(held, 0.0, timeout).items():  # the next rebalance() gives up the revoked ones
+            position = max(one.offset, ends.get(key, 0))
+            self.partitions[key] = _Partition(one.topic, one.partition, one.epoch, one.offset, one.offset, position)
+
     def advance(self, records: Iterable[Record]) -> None:
         """The next commit includes these records."""
         for key, offset in {record[:2]: record.offset for record in records}.items():
@@ -96,10 +109,7 @@ class Assignment:
         if self.partitions and time.monotonic() < self._join_at:
             return
         held = [{"topic": one.topic, "partition": one.number, "epoch": one.epoch} for one in self.partitions.values()]
-        request = group_pb2.JoinGroupRequest(held=held, max_wait_ms=0 if held else int(wait * 1000), **self._member.fields)
-        answer = self._transport.groups.JoinGroup(request, timeout=timeout, repeat=False)
-        self._member.answered(answer.notices)
-        given = {TopicPartition(one.topic.name, one.partition): one for one in answer.partitions}
+        given = self._join(held, 0.0 if held else wait, timeout)
         self._lose([key for key, one in self.partitions.items() if key not in given or given[key].epoch != one.epoch])
         self._report_lost()
         revoked = [key for key in self.partitions if given[key].revoked]
@@ -141,6 +151,24 @@ class Assignment:
         errors = [error for pair in zip(active, answer.partitions) if (error := self._accept(*pair))]
         if errors and not self._buffer:
             raise min(errors, key=lambda error: error.retry is not Retry.NEVER)
+
+    def _join(self, held: list[dict[str, Any]], wait: float, timeout: float) -> dict[TopicPartition, group_pb2.AssignedPartition]:
+        request = group_pb2.JoinGroupRequest(held=held, max_wait_ms=int(wait * 1000), **self._member.fields)
+        answer = self._transport.groups.JoinGroup(request, timeout=timeout, repeat=False)
+        self._member.answered(answer.notices)
+        return {TopicPartition(one.topic.name, one.partition): one for one in answer.partitions}
+
+    def _topic_ref(self, name: str, timeout: float) -> common_pb2.TopicRef | None:
+        """With the topic id. None after a permanent error, such as for a deleted topic."""
+        request = cluster_pb2.GetMetadataRequest(topics=[{"name": name}])
+        try:
+            answer = self._transport.cluster.GetMetadata(request, timeout=timeout, repeat=False)
+        except Error as error:
+            if error.retry is not Retry.NEVER:
+                raise
+            return None
+        topic: common_pb2.TopicRef = answer.topics[0].topic.topic
+        return topic
 
     def _accept(self, partition: _Partition, fetched: consume_pb2.FetchedPartition) -> Error | None:
         if not fetched.HasField("error"):

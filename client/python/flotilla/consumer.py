@@ -128,21 +128,25 @@ class Consumer(RecordSource):
             return self._assignment
         if self._closed:
             raise Error("CLOSED", "the consumer is closed")
-        self._buffer.clear()
-        assignment = self._begin_fetching()
+        assignment = self._new_assignment()
+        if returned := self._processed + self._returned:  # by Poll, with which the member goes on if this fails
+            self._transport.repeat(functools.partial(assignment.take_over, returned), self._transport.timeout)
+            return self._begin_fetching(assignment)
+        self._begin_fetching(assignment)
         try:
             self._transport.repeat(functools.partial(assignment.rebalance, 0.0), self._transport.timeout)
         except CallbackFailed as wrapped:
             raise wrapped.args[0] from None
-        for record in self._processed + self._returned:
-            if partition := assignment.partitions.get(TopicPartition(*record[:2])):
-                partition.position = max(partition.position, record.offset + 1)
         return assignment
 
-    def _begin_fetching(self) -> Assignment:
+    def _new_assignment(self) -> Assignment:
+        return Assignment(self._member, self._buffer, self._callbacks, self._auto_commit)
+
+    def _begin_fetching(self, assignment: Assignment) -> Assignment:
+        self._buffer.clear()
         self._self_fetching = self._active = True
-        self._assignment = Assignment(self._member, self._buffer, self._callbacks, self._auto_commit)
-        return self._assignment
+        self._assignment = assignment
+        return assignment
 
     def _fill(self, wait: float) -> None:
         self._active = True  # also if the first call is interrupted: the member may have joined
@@ -158,7 +162,7 @@ class Consumer(RecordSource):
             self._buffer.extend(self._member.poll(max(1, int(self.max_records * self._share)), wait, timeout))
             self._processed.clear()
             return
-        assignment = self._assignment or self._begin_fetching()
+        assignment = self._assignment or self._begin_fetching(self._new_assignment())
         assignment.advance(self._processed)
         self._processed.clear()
         if self._auto_commit:

@@ -3,17 +3,21 @@ package flotilla.client;
 import com.google.protobuf.ByteString;
 import flotilla.client.Brokers.Attempts;
 import flotilla.v1.AssignedPartition;
+import flotilla.v1.ClusterServiceGrpc;
 import flotilla.v1.CommitOffsetsRequest;
 import flotilla.v1.CommitOffsetsResponse;
 import flotilla.v1.ConsumeServiceGrpc;
 import flotilla.v1.FetchRequest;
 import flotilla.v1.FetchResponse;
 import flotilla.v1.FetchedPartition;
+import flotilla.v1.GetMetadataRequest;
 import flotilla.v1.GroupServiceGrpc;
+import flotilla.v1.HeldPartition;
 import flotilla.v1.JoinGroupRequest;
 import flotilla.v1.JoinGroupResponse;
 import flotilla.v1.PollRequest;
 import flotilla.v1.Retry;
+import flotilla.v1.TopicRef;
 import io.grpc.Deadline;
 import io.grpc.Status;
 import java.time.Duration;
@@ -24,6 +28,7 @@ import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Function;
@@ -55,15 +60,17 @@ final class FetchingMember extends Member {
 
   /** Continues the membership of a {@link PollingMember}, after the records that it has returned. */
   void takeOver(List<ConsumedRecord> processed) {
+    List<ConsumedRecord> returned = Stream.concat(processed.stream(), records.current.stream()).toList();
+    JoinGroupRequest request = joinRequest(0).toBuilder().addAllHeld(heldFor(returned)).build();
     boolean expired = session.hasExpired();
     long start = System.nanoTime();
     session.joining();
     JoinGroupResponse response = calls.brokers.call(
-        GroupServiceGrpc.getJoinGroupMethod(), joinRequest(0), Attempts.downloadWithin(calls.brokers.timeout));
+        GroupServiceGrpc.getJoinGroupMethod(), request, Attempts.downloadWithin(calls.brokers.timeout));
     session.responded(start, response.getNoticesList(), response.getPartitionsCount() == 0);
     response.getPartitionsList().forEach(this::assign);
     records.buffered.clear();
-    for (ConsumedRecord record : Stream.concat(processed.stream(), records.current.stream()).toList()) {
+    for (ConsumedRecord record : returned) {
       record.state = expired ? null : records.partitions.get(record.topicPartition());
       if (record.state == null) {
         fenced.add(record.topicPartition());
@@ -75,6 +82,35 @@ final class FetchingMember extends Member {
     records.current.removeIf(record -> record.state == null);
     processed.stream().filter(record -> record.state != null)
         .forEach(record -> record.state.processed = record.offset() + 1);
+  }
+
+  /**
+   * JoinGroup releases a partition that a rebalance reassigns unless {@code held} names it, and its records could not
+   * be committed then. Poll returns neither topic ids nor epochs, but any epoch keeps a partition.
+   */
+  private List<HeldPartition> heldFor(List<ConsumedRecord> returned) {
+    Map<String, Optional<TopicRef>> topics = new HashMap<>();
+    List<HeldPartition> held = new ArrayList<>();
+    for (TopicPartition id : returned.stream().map(ConsumedRecord::topicPartition).distinct().toList()) {
+      topics.computeIfAbsent(id.topic(), this::topicRef).ifPresent(topic ->
+          held.add(HeldPartition.newBuilder().setTopic(topic).setPartition(id.partition()).setEpoch(1).build()));
+    }
+    return held;
+  }
+
+  /** With the topic id. Empty after a permanent error, such as for a deleted topic. */
+  private Optional<TopicRef> topicRef(String name) {
+    var request = GetMetadataRequest.newBuilder().addTopics(TopicRef.newBuilder().setName(name)).build();
+    try {
+      var response = calls.brokers.call(
+          ClusterServiceGrpc.getGetMetadataMethod(), request, Attempts.within(calls.brokers.timeout));
+      return Optional.of(response.getTopics(0).getTopic().getTopic());
+    } catch (FlotillaException failure) {
+      if (failure.isTransient()) {
+        throw failure;
+      }
+      return Optional.empty();
+    }
   }
 
   /** Joins the group for a seek, a pause or a question about the assignment that comes before the first poll. */
