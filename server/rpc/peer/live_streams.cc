@@ -12,6 +12,13 @@ LiveStreams::Ticket LiveStreams::Enter(std::weak_ptr<Stream> stream) {
   return Ticket(shared_from_this(), number);
 }
 
+LiveStreams::Ticket LiveStreams::EnterRefused() {
+  MutexLock lock(mutex_);
+  const uint64_t number = next_number_++;
+  streams_.emplace(number, std::weak_ptr<Stream>());
+  return Ticket(shared_from_this(), number);
+}
+
 void LiveStreams::Leave(uint64_t number) {
   MutexLock lock(mutex_);
   streams_.erase(number);

@@ -53,6 +53,8 @@ class LiveStreams : public std::enable_shared_from_this<LiveStreams> {
 
   // `stream` may be empty: then there is nothing to abort.
   Ticket Enter(std::weak_ptr<Stream> stream);
+  // For a stream that Enter refused and that exists all the same, as a server's does: WaitUntilEmpty waits for it too.
+  Ticket EnterRefused();
   // Lets nobody in any more.
   void Abort(const Status& why);
   void WaitUntilEmpty();

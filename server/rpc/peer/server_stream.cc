@@ -16,6 +16,7 @@ grpc::ServerGenericBidiReactor* ServerStream::Begin(const std::shared_ptr<Server
   const Status admitted = stream->visit_.emplace(guard, stream->context_).Admit();
   stream->ticket_ = live.Enter(stream);
   if (!stream->ticket_.valid()) {
+    stream->ticket_ = live.EnterRefused();  // it uses the guard until it is done
     stream->End(Status(Reason::kShuttingDown, "this node stops; ask another one"));
   } else if (!admitted.ok() || !why.ok()) {
     stream->End(admitted.ok() ? why : admitted);
