@@ -74,6 +74,9 @@ if(FLOTILLA_SANITIZE)
   # GCC loses track of what is initialized behind the checks that it inserts itself; the release build has the warning.
   target_compile_options(flotilla_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 endif()
+if(FLOTILLA_SANITIZE MATCHES "thread")
+  include_directories(BEFORE SYSTEM tests/support/sanitizers/tsan_include) # the header in it says why
+endif()
 if(FLOTILLA_FUZZ)
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     message(FATAL_ERROR "FLOTILLA_FUZZ needs clang for libFuzzer, not ${CMAKE_CXX_COMPILER_ID}; use the preset 'fuzz'")

@@ -24,12 +24,16 @@ const char* __tsan_default_options() { return "halt_on_error=1:second_deadlock_s
 //
 // RocksDB hands its files and directories from thread to thread, and waits for the last call to a listener before it is closed, under
 // locks that are not seen. The objects it does that with are ours, and so are left out: those of the two file systems (WalFile,
-// WalFileSystem, Fault...), with what they inherit, and the engine's listener.
+// WalFileSystem, Fault...), with what they inherit, and the engine's listener. Of the files, file systems and filter factories in
+// anonymous namespaces the tool knows only the methods' names: DeleteFile, NewWritableFile, CreateCompactionFilter, ~ReportingFile.
 //
 // gRPC and what it stands on call our code from their threads, so what they do there is not left out as a whole: only where memory of
 // their own is touched (a library's name stands for the innermost frame: others of it are not seen; a reactor's functions are called by
 // ours, to begin something, and the memory is gRPC's part of the reactor). called_from_lib is for what they pass to sendmsg, memcpy and
 // free: with it the tool does not even look, where it would otherwise make a report for each word of a message of some MiB and drop it.
+//
+// OpenSSL's buffers pass between gRPC's threads in the same way. Protobuf's FindAllExtensions ends in a tail call that unlocks, which
+// therefore looks like ours, while its lock is not seen.
 //
 // cpp-httplib guards its tables of content types and such, which are made by the first request, with what the tool does not see.
 const char* __tsan_default_suppressions() {
@@ -45,6 +49,13 @@ const char* __tsan_default_suppressions() {
          "race:rocksdb::FSWritableFile\n"
          "race:rocksdb::FileSystemWrapper\n"
          "race:flotilla::storage::EngineListener\n"
+         "race:^DeleteFile$\n"
+         "race:^NewWritableFile$\n"
+         "race:^CreateCompactionFilter$\n"
+         "race:^~ReportingFile$\n"
+         "race:libcrypto.so\n"
+         "race:libssl.so\n"
+         "mutex:^PutExtensions$\n"
          "race:libabsl_\n"
          "race:libgpr.so\n"
          "race:libgrpc\n"
