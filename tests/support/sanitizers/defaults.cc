@@ -24,8 +24,8 @@ const char* __tsan_default_options() { return "halt_on_error=1:second_deadlock_s
 //
 // RocksDB hands its files and directories from thread to thread, and waits for the last call to a listener before it is closed, under
 // locks that are not seen. The objects it does that with are ours, and so are left out: those of the two file systems (WalFile,
-// WalFileSystem, Fault...), with what they inherit, and the engine's listener. Of the files, file systems and filter factories in
-// anonymous namespaces the tool knows only the methods' names: DeleteFile, NewWritableFile, CreateCompactionFilter, ~ReportingFile.
+// WalFileSystem, Fault...), with what they inherit, and the engine's listener. The other wrappers and the compaction filters are in
+// anonymous namespaces, whose class names the tool does not know, so their source files are named.
 //
 // gRPC and what it stands on call our code from their threads, so what they do there is not left out as a whole: only where memory of
 // their own is touched (a library's name stands for the innermost frame: others of it are not seen; a reactor's functions are called by
@@ -49,10 +49,9 @@ const char* __tsan_default_suppressions() {
          "race:rocksdb::FSWritableFile\n"
          "race:rocksdb::FileSystemWrapper\n"
          "race:flotilla::storage::EngineListener\n"
-         "race:^DeleteFile$\n"
-         "race:^NewWritableFile$\n"
-         "race:^CreateCompactionFilter$\n"
-         "race:^~ReportingFile$\n"
+         "race:storage/rocks/batch_places.cc\n"
+         "race:storage/rocks/compaction_guard.cc\n"
+         "race:storage/rocks/log_filter.cc\n"
          "race:libcrypto.so\n"
          "race:libssl.so\n"
          "mutex:^PutExtensions$\n"
