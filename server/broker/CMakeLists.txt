@@ -43,10 +43,10 @@ flotilla_library(
     data/read_end.cc
     data/subscription.cc
     groups/backlogs.cc
-    groups/coordinators.cc
+    groups/coordinator_registry.cc
     groups/group_access.cc
     groups/group_calls.cc
-    groups/group_keeper.cc
+    groups/coordinator.cc
     groups/group_lag.cc
     groups/group_offsets.cc
     groups/group_places.cc
@@ -68,15 +68,15 @@ flotilla_library(
     life/membership_calls.cc
     life/replica_mover.cc
     life/replicas.cc
-    paths/fence_calls.cc
-    paths/key_watches.cc
-    paths/lead_proofs.cc
-    paths/local_copies.cc
-    paths/lock_waits.cc
-    paths/path_calls.cc
-    paths/path_desk.cc
-    paths/path_stream.cc
-    paths/relay.cc
+    locks/fence_calls.cc
+    locks/key_watches.cc
+    locks/lead_proofs.cc
+    locks/local_copies.cc
+    locks/lock_waits.cc
+    locks/path_calls.cc
+    locks/path_desk.cc
+    locks/path_stream.cc
+    locks/relay.cc
   HEADERS messages
-  PUBLIC flotilla_coordinator flotilla_metadata flotilla_partition flotilla_paths flotilla_errors flotilla_messages
+  PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_errors flotilla_messages
   PRIVATE flotilla_partitioner flotilla_security)

@@ -10,10 +10,10 @@
 #include "server/broker/life/disk_fitness.h"
 #include "server/broker/life/membership_calls.h"
 #include "server/broker/node_file.h"
+#include "server/coordinator/locks/limits.h"
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_machine.h"
 #include "server/partition/config.h"
-#include "server/paths/limits.h"
 #include "storage/base/clock.h"
 #include "storage/log/log_store.h"
 #include "storage/tls/digests.h"
@@ -48,7 +48,7 @@ struct BrokerOptions {
   size_t metadata_snapshot_bytes = metadata::kSnapshotAfterBytes;
   partition::PartitionOptions partition;
   StreamOptions streams;
-  paths::Slack path_log;
+  locks::Slack path_log;
   AccessOptions access;
   // Connections of clients that the node has room for, to tell them.
   size_t connections_max = 0;

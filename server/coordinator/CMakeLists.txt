@@ -1,6 +1,3 @@
-# Consumer groups as values and rules: no gRPC, no log, no clock of its own.
-flotilla_library(
-  flotilla_coordinator
-  SOURCES assignment.cc group.cc group_plan.cc group_rows.cc group_table.cc poll_token.cc
-  HEADERS messages
-  PUBLIC flotilla_metadata flotilla_refusal flotilla_messages)
+# The state that a coordinator owns, as values and rules: no gRPC, no log, no clock.
+add_subdirectory(groups)
+add_subdirectory(locks)

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "server/coordinator/locks/limits.h"
 #include "server/errors/refusal.h"
-#include "server/paths/limits.h"
 
 namespace flotilla::broker {
 
@@ -49,7 +49,7 @@ void FenceGate::OnAnswer(GroupId group, std::optional<Term> term, const Fence& f
 void FenceGate::Learn(Gate& gate, const Fence& fence) {
   Highest& highest = gate.highest[fence.name];
   highest = {.token = std::max(highest.token, fence.token), .used_at = ++uses_};
-  if (gate.highest.size() <= paths::limits::kFencesMax) return;
+  if (gate.highest.size() <= locks::limits::kFencesMax) return;
   auto oldest = gate.highest.end();
   for (auto at = gate.highest.begin(); at != gate.highest.end(); ++at) {
     if (oldest != gate.highest.end() && oldest->second.used_at < at->second.used_at) continue;

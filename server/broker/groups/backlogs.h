@@ -14,12 +14,12 @@
 #include <vector>
 
 #include "server/broker/client_api.h"
-#include "server/coordinator/poll_token.h"
+#include "server/coordinator/groups/poll_token.h"
 
 namespace flotilla::broker {
 
 struct PollRead {
-  coordinator::PartitionId partition;
+  groups::PartitionId partition;
   Offset next;
   size_t bytes_max = 0;  // 0: as much as a fetch brings; one batch comes in any case
   int64_t since_ms = 0;  // FetchPartition.read_since_ms
@@ -46,7 +46,7 @@ class Backlogs {
     size_t BytesFor(Offset next, size_t records) const;
   };
 
-  std::map<coordinator::PartitionId, Known> known_;
+  std::map<groups::PartitionId, Known> known_;
 };
 
 // Whether the answer to narrowed `reads` has all that a poll of so many records would take from a fetch of everything.

@@ -7,7 +7,7 @@
 
 namespace flotilla::broker {
 
-Status AuthorizePartition(const MemberContext& member, const std::string& principal, const coordinator::PartitionId& partition) {
+Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition) {
   if (!member.warden.Enforces(principal) || member.image().FindTopic(partition.topic) == nullptr) return {};
   const std::string id = partition.topic.ToString();
   for (const security::Need& need : security::NeedsOf(member.image(), security::Action::kRead, {.name = "", .id = id})) {
@@ -25,13 +25,13 @@ Status AuthorizeSubscription(const MemberContext& member, const std::string& pri
   return member.warden.CheckCall(principal, "/flotilla.v1.GroupService/JoinGroup", join.SerializeAsString());
 }
 
-Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const coordinator::Group& group,
+Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const groups::Group& group,
                           const std::string& member_id) {
   const auto found = group.members().find(member_id);
   if (!member.warden.Enforces(principal) || found == group.members().end()) return {};
   const auto& topics = found->second.row.topics();
   Status status = AuthorizeSubscription(member, principal, group.name(), {topics.begin(), topics.end()});
-  for (const coordinator::HeldPartition& held : group.HeldBy(member_id)) {
+  for (const groups::HeldPartition& held : group.HeldBy(member_id)) {
     if (status.ok()) status = AuthorizePartition(member, principal, held.id);
   }
   if (RefusalOf(status) != Refusal::kPermissionDenied || found->second.principal == principal) return status;
@@ -43,7 +43,7 @@ Status AuthorizeHeartbeat(const MemberContext& member, const std::string& princi
       .With("resource", resource);
 }
 
-Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, coordinator::PollToken* done) {
+Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, groups::PollToken* done) {
   Status denied;
   std::erase_if(done->places, [&](const auto& offset) {
     Status status = AuthorizePartition(member, principal, offset.first);

@@ -6,19 +6,19 @@
 #include <vector>
 
 #include "server/broker/life/member_context.h"
-#include "server/coordinator/group.h"
+#include "server/coordinator/groups/group.h"
 
 namespace flotilla::broker {
 
 // The principal may read the partition's topic. A topic that no longer exists passes.
-Status AuthorizePartition(const MemberContext& member, const std::string& principal, const coordinator::PartitionId& partition);
+Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition);
 // The principal may join the group with these topics and patterns.
 Status AuthorizeSubscription(const MemberContext& member, const std::string& principal, const std::string& group,
                              const std::vector<std::string>& topics);
 // The principal may read the topics that the member subscribes to or still holds partitions of. An unknown member passes.
-Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const coordinator::Group& group,
+Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const groups::Group& group,
                           const std::string& member_id);
 // Removes the offsets that the principal may not commit, and returns why. OK: there are none.
-Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, coordinator::PollToken* done);
+Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, groups::PollToken* done);
 
 }  // namespace flotilla::broker

@@ -23,8 +23,8 @@ struct GroupCalls::Method {
 
 namespace {
 
-using coordinator::Group;
-using coordinator::PartitionId;
+using groups::Group;
+using groups::PartitionId;
 
 constexpr std::string_view kMakeCoordinators = "/flotilla.internal.v1.GroupService/MakeCoordinators";
 constexpr std::string_view kListOwn = "/flotilla.internal.v1.GroupService/ListOwnGroups";
@@ -183,7 +183,7 @@ void GroupCalls::MakeCoordinators(uint64_t id) {
   decisions_.Submit(metadata::CreateTopic{.topic = {.topic_namespace = "", .name = std::string(metadata::kCoordinatorsTopic), .id = {}},
                                           .partition_count = metadata::kCoordinatorPartitions,
                                           .replication_factor = {},
-                                          .configs = {{"record_bytes_max", std::to_string(coordinator::limits::kRecordBytesMax)}},
+                                          .configs = {{"record_bytes_max", std::to_string(groups::limits::kRecordBytesMax)}},
                                           .tag = {},
                                           .system = true},
                     [this, id](const metadata::Answer& answer) {
@@ -194,18 +194,18 @@ void GroupCalls::MakeCoordinators(uint64_t id) {
                     });
 }
 
-void GroupCalls::WithGroups(uint64_t id, const std::string& group, std::function<void(GroupKeeper&)> then) {
+void GroupCalls::WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then) {
   if (Status status = CheckGroupName(group); !status.ok()) return member_.board.Fail(id, status);
   const Result<GroupId> keeper_group = coordinators_.GroupFor(group);
   if (!keeper_group.ok()) return member_.board.Fail(id, keeper_group.status());
-  GroupKeeper& keeper = coordinators_.KeeperOf(*keeper_group);
+  Coordinator& keeper = coordinators_.KeeperOf(*keeper_group);
   keeper.WhenReady([this, id, &keeper, then = std::move(then)](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
     then(keeper);
   });
 }
 
-Group* GroupCalls::Current(GroupKeeper& keeper, const std::string& name) {
+Group* GroupCalls::Current(Coordinator& keeper, const std::string& name) {
   Group* group = keeper.groups().Find(name);
   if (group == nullptr) return nullptr;
   group->Expire(keeper.now());
@@ -229,7 +229,7 @@ void GroupCalls::WhenSure(uint64_t id, GroupId group, std::function<void()> then
 
 void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  WithGroups(id, request.group(), [this, id, request](GroupKeeper& keeper) {
+  WithGroups(id, request.group(), [this, id, request](Coordinator& keeper) {
     Group* group = Current(keeper, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
     Status status = AuthorizeHeartbeat(member_, member_.board.PrincipalOf(id), *group, request.member());
@@ -241,11 +241,11 @@ void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
 
 void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  Result<coordinator::PollToken> done = coordinator::DecodePollToken(request.done());
+  Result<groups::PollToken> done = groups::DecodePollToken(request.done());
   if (!done.ok()) return member_.board.Fail(id, done.status());
   // The member leaves in any case, so that its partitions do not wait for its session timeout.
   const Status denied = RemoveDeniedOffsets(member_, member_.board.PrincipalOf(id), &*done);
-  WithGroups(id, request.group(), [this, id, request, done = *done, denied](GroupKeeper& keeper) {
+  WithGroups(id, request.group(), [this, id, request, done = *done, denied](Coordinator& keeper) {
     if (Group* group = keeper.groups().Find(request.group())) {
       group->Leave(request.member(), done, keeper.now());
       OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
@@ -273,7 +273,7 @@ void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bo
                                              std::to_string(limits::kRequestItemsMax) + " in one call")
                                       .With("field", "offsets"));
   }
-  std::map<PartitionId, coordinator::ClaimedPlace> places;
+  std::map<PartitionId, groups::ClaimedPlace> places;
   for (const v1::GroupOffset& place : request.offsets()) {
     const Result<metadata::PartitionKey> key = FindPartition(place.topic(), place.partition(), member_.image());
     if (!key.ok() && !synced) {
@@ -293,10 +293,10 @@ void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bo
                                         .With("field", "offsets.epoch"));
     }
     places[{.topic = key->topic, .partition = key->partition}] = {.next = Offset{static_cast<uint64_t>(place.offset())},
-                                                                  .epoch = static_cast<coordinator::Epoch>(place.epoch())};
+                                                                  .epoch = static_cast<groups::Epoch>(place.epoch())};
   }
   if (!request.member().empty()) return CommitAsMember(id, request, places);
-  WithGroups(id, request.group(), [this, id, request, places](GroupKeeper& keeper) {
+  WithGroups(id, request.group(), [this, id, request, places](Coordinator& keeper) {
     const Group* there = Current(keeper, request.group());
     if (there != nullptr && !there->members().empty()) return member_.board.Fail(id, HasMembers(*there));
     Group& group = keeper.groups().Make(request.group());
@@ -306,8 +306,8 @@ void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bo
 }
 
 void GroupCalls::CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& request,
-                                const std::map<PartitionId, coordinator::ClaimedPlace>& places) {
-  WithGroups(id, request.group(), [this, id, request, places](GroupKeeper& keeper) {
+                                const std::map<PartitionId, groups::ClaimedPlace>& places) {
+  WithGroups(id, request.group(), [this, id, request, places](Coordinator& keeper) {
     Group* group = Current(keeper, request.group());
     if (group != nullptr) {
       if (Status status = group->CheckNotGone(request.member()); !status.ok()) return member_.board.Fail(id, status);
@@ -344,7 +344,7 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
     if (!key.ok()) return member_.board.Fail(id, key.status());
     numbers.insert(key->partition);
   }
-  WithGroups(id, request.group(), [this, id, request, topic, numbers, start = *start](GroupKeeper& keeper) {
+  WithGroups(id, request.group(), [this, id, request, topic, numbers, start = *start](Coordinator& keeper) {
     Group* group = Current(keeper, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
     if (!request.force() && !request.validate_only() && !group->members().empty()) return member_.board.Fail(id, HasMembers(*group));
@@ -382,7 +382,7 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
 }
 
 void GroupCalls::Delete(uint64_t id, const v1::DeleteGroupRequest& request) {
-  WithGroups(id, request.group(), [this, id, request](GroupKeeper& keeper) {
+  WithGroups(id, request.group(), [this, id, request](Coordinator& keeper) {
     Group* group = Current(keeper, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
     if (!request.force() && !group->members().empty()) return member_.board.Fail(id, HasMembers(*group));
@@ -447,18 +447,18 @@ void GroupCalls::LookUpWaiting(uint64_t id, const std::vector<Spot>& places, std
 }
 
 void GroupCalls::Get(uint64_t id, const v1::GetGroupRequest& request) {
-  WithGroups(id, request.group(), [this, id, request](GroupKeeper& keeper) {
+  WithGroups(id, request.group(), [this, id, request](Coordinator& keeper) {
     WhenSure(id, *coordinators_.GroupFor(request.group()), [this, id, request, &keeper] { Describe(id, request, keeper); });
   });
 }
 
-void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, GroupKeeper& keeper) {
+void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& keeper) {
   const Group* group = Current(keeper, request.group());
   if (group == nullptr || (group->members().empty() && group->partitions().empty())) {
     return keeper.WhenWritten(
         [this, id, name = request.group()](const Status& written) { member_.board.Fail(id, written.ok() ? NoSuchGroup(name) : written); });
   }
-  const coordinator::Now now = keeper.now();
+  const groups::Now now = keeper.now();
   v1::GetGroupResponse response;
   response.set_group(request.group());
   response.set_last_change(group->row().change());
@@ -536,14 +536,14 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Group
 void GroupCalls::ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request) {
   const Result<GroupId> group = coordinators_.GroupFor(request.partition());
   if (!group.ok()) return member_.board.Fail(id, group.status());
-  GroupKeeper& keeper = coordinators_.KeeperOf(*group);
+  Coordinator& keeper = coordinators_.KeeperOf(*group);
   keeper.WhenReady([this, id, request, &keeper, group = *group](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
     WhenSure(id, group, [this, id, request, &keeper] { ListReady(id, request, keeper); });
   });
 }
 
-void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, GroupKeeper& keeper) {
+void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& keeper) {
   v1::ListGroupsResponse response;
   const auto& groups = keeper.groups().groups();
   const std::string& prefix = request.name_prefix();

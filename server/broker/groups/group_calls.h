@@ -16,7 +16,7 @@
 
 namespace flotilla::broker {
 
-class GroupCalls final : public CallService, private Coordinators::Listener, private ReadSink {
+class GroupCalls final : public CallService, private CoordinatorRegistry::Listener, private ReadSink {
  public:
   GroupCalls(const MemberContext& member, Decisions& decisions, raft::Executor& workers, Random random);
   ~GroupCalls() override;
@@ -24,7 +24,7 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
   void Tick() override;
   size_t polls() const { return polls_.size() + joins_.size(); }
   const std::shared_ptr<const GroupLags>& lags() const { return lag_watch_.lags(); }
-  Coordinators& coordinators() { return coordinators_; }
+  CoordinatorRegistry& coordinators() { return coordinators_; }
 
  private:
   struct Method;
@@ -38,11 +38,11 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
   void WhenSure(uint64_t id, GroupId group, std::function<void()> then);
   void MakeCoordinators(uint64_t id);
   // Calls `then` with the keeper of the group when that is ready, else answers why not.
-  void WithGroups(uint64_t id, const std::string& group, std::function<void(GroupKeeper&)> then);
+  void WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then);
   // The group without those whose session has ended, of which others are told. Null: there is none.
-  coordinator::Group* Current(GroupKeeper& keeper, const std::string& name);
+  groups::Group* Current(Coordinator& keeper, const std::string& name);
   template <typename Response>
-  void AnswerWhenWritten(GroupKeeper& keeper, uint64_t id, const Response& response);
+  void AnswerWhenWritten(Coordinator& keeper, uint64_t id, const Response& response);
 
   void Poll(uint64_t id, const v1::PollRequest& request) { polls_.Begin(id, request); }
   void Heartbeat(uint64_t id, const v1::HeartbeatRequest& request);
@@ -51,40 +51,39 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
   void Commit(uint64_t id, const v1::CommitOffsetsRequest& request);
   void Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced);
   void CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& request,
-                      const std::map<coordinator::PartitionId, coordinator::ClaimedPlace>& places);
+                      const std::map<groups::PartitionId, groups::ClaimedPlace>& places);
   void Get(uint64_t id, const v1::GetGroupRequest& request);
-  void Describe(uint64_t id, const v1::GetGroupRequest& request, GroupKeeper& keeper);
+  void Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& keeper);
   void Reset(uint64_t id, const v1::ResetOffsetsRequest& request);
   void Delete(uint64_t id, const v1::DeleteGroupRequest& request);
 
   // In group_offsets.cc.
   void GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request);
-  void TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, GroupKeeper& keeper);
+  void TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& keeper);
   void DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request);
-  void ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, GroupKeeper& keeper);
+  void ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& keeper);
   // As WithGroups, once this node knows all topics and places that there were when the call came.
-  void WithAllKnown(uint64_t id, const std::string& group, const std::function<void(GroupKeeper&)>& then);
+  void WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then);
 
   void List(uint64_t id, const v1::ListGroupsRequest& request);
   void ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request);
-  void ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, GroupKeeper& keeper);
+  void ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& keeper);
 
   // Lookups in many partitions for one call: of a reset where to go on, of a description what waits.
   struct Lookups {
     size_t open = 0;
-    std::map<coordinator::PartitionId, ReadAnswer> answers;
-    std::function<void(std::map<coordinator::PartitionId, ReadAnswer>)> then;
+    std::map<groups::PartitionId, ReadAnswer> answers;
+    std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then;
   };
   struct Spot {
-    coordinator::PartitionId partition;
+    groups::PartitionId partition;
     partition::StartPosition start;
   };
   // `fetch`: also the first record there.
   void LookUp(uint64_t id, const std::vector<Spot>& places, bool fetch,
-              std::function<void(std::map<coordinator::PartitionId, ReadAnswer>)> then);
+              std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then);
   // What is at these places, or, where they were trimmed away, at the oldest record that is left.
-  void LookUpWaiting(uint64_t id, const std::vector<Spot>& places,
-                     std::function<void(std::map<coordinator::PartitionId, ReadAnswer>)> then);
+  void LookUpWaiting(uint64_t id, const std::vector<Spot>& places, std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then);
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   void OnDropped(GroupId group, const Status& why) override {
@@ -98,14 +97,14 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
 
   const MemberContext member_;
   Decisions& decisions_;
-  Coordinators coordinators_;
+  CoordinatorRegistry coordinators_;
   GroupPlaces places_;
   Polls polls_;
   Joins joins_;
   GroupLagWatch lag_watch_;
   uint64_t next_token_ = 1;
-  std::map<uint64_t, Lookups> lookups_;                                              // by call
-  std::map<uint64_t, std::pair<uint64_t, coordinator::PartitionId>> lookup_places_;  // by token
+  std::map<uint64_t, Lookups> lookups_;                                         // by call
+  std::map<uint64_t, std::pair<uint64_t, groups::PartitionId>> lookup_places_;  // by token
   // Calls that are passed on once more in a moment.
   struct Retry {
     raft::Tick at = 0;
@@ -125,7 +124,7 @@ class GroupCalls final : public CallService, private Coordinators::Listener, pri
 };
 
 template <typename Response>
-void GroupCalls::AnswerWhenWritten(GroupKeeper& keeper, uint64_t id, const Response& response) {
+void GroupCalls::AnswerWhenWritten(Coordinator& keeper, uint64_t id, const Response& response) {
   keeper.WhenWritten([this, id, response](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
     member_.board.Answer(id, response);

@@ -19,7 +19,7 @@ constexpr int kRoundsMax = 3;
 
 }  // namespace
 
-Status CheckHasLeader(const MemberContext& member, const coordinator::PartitionId& partition) {
+Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& partition) {
   const metadata::PartitionKey key{.topic = partition.topic, .partition = partition.partition};
   const Result<GroupId> group = GroupOf(member.image(), key);
   if (!group.ok()) return group.status();
@@ -45,7 +45,7 @@ void GroupLagWatch::Look() {
   rounds_ = 1;
   places_.clear();
   left_out_ = 0;
-  std::vector<GroupKeeper*> keepers;
+  std::vector<Coordinator*> keepers;
   look_at_ = member_.time.In(kLookInterval);
   bool loading = false;
   const metadata::Topic* topic = coordinators_.topic();
@@ -53,7 +53,7 @@ void GroupLagWatch::Look() {
     const GroupId group = topic->partitions[i]->group;
     const partition::Partition* here = member_.replicas.Find(group);
     if (here == nullptr || !here->MayServe().ok()) continue;
-    GroupKeeper& keeper = coordinators_.KeeperOf(group);
+    Coordinator& keeper = coordinators_.KeeperOf(group);
     if (keeper.current()) {
       keepers.push_back(&keeper);
     } else {
@@ -64,14 +64,14 @@ void GroupLagWatch::Look() {
     }
   }
   for (const bool with_members : {true, false}) {
-    for (GroupKeeper* keeper : keepers) AddPlaces(*keeper, with_members);
+    for (Coordinator* keeper : keepers) AddPlaces(*keeper, with_members);
   }
   if (places_.empty() && !loading) look_at_ = member_.time.In(kIdleInterval);
   ForgetWhatNobodyReads();
   for (const auto& [partition, seen] : seen_) questions_.push_back({.partition = partition, .record = {}});
 }
 
-void GroupLagWatch::AddPlaces(GroupKeeper& keeper, bool with_members) {
+void GroupLagWatch::AddPlaces(Coordinator& keeper, bool with_members) {
   for (const auto& [name, group] : keeper.groups().groups()) {
     if (group->members().empty() == with_members) continue;
     if (places_.size() >= kGroupLagsMax) {
@@ -91,7 +91,7 @@ void GroupLagWatch::AddPlaces(GroupKeeper& keeper, bool with_members) {
 }
 
 void GroupLagWatch::ForgetWhatNobodyReads() {
-  std::map<coordinator::PartitionId, Seen> kept;
+  std::map<groups::PartitionId, Seen> kept;
   for (const Place& place : places_) {
     Seen& seen = kept[place.partition];
     const auto before = seen_.find(place.partition);
@@ -107,7 +107,7 @@ void GroupLagWatch::ForgetWhatNobodyReads() {
 }
 
 std::vector<GroupLagWatch::Question> GroupLagWatch::AgesWanted() const {
-  std::map<std::pair<coordinator::PartitionId, Offset>, Question> wanted;  // groups may stand at the same record
+  std::map<std::pair<groups::PartitionId, Offset>, Question> wanted;  // groups may stand at the same record
   for (const Place& place : places_) {
     const Seen& seen = seen_.at(place.partition);
     const std::optional<Offset> next = seen.NextOf(place.next);

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "server/broker/groups/coordinators.h"
+#include "server/broker/groups/coordinator_registry.h"
 
 namespace flotilla::broker {
 
@@ -30,7 +30,7 @@ inline uint64_t RecordsWaiting(Offset place, Offset log_start, Offset end) {
 }
 
 // NO_LEADER if this node knows of no leader of the partition. A read of its offsets would then only wait for its timeout.
-Status CheckHasLeader(const MemberContext& member, const coordinator::PartitionId& partition);
+Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& partition);
 
 // A group in a partition.
 struct GroupLag {
@@ -50,7 +50,7 @@ struct GroupLags {
 
 class GroupLagWatch final : private ReadSink {
  public:
-  GroupLagWatch(const MemberContext& member, Coordinators& coordinators)
+  GroupLagWatch(const MemberContext& member, CoordinatorRegistry& coordinators)
       : member_(member), coordinators_(coordinators), lags_(std::make_shared<const GroupLags>()) {}
 
   void Tick();
@@ -59,7 +59,7 @@ class GroupLagWatch final : private ReadSink {
  private:
   struct Place {
     std::string group;
-    coordinator::PartitionId partition;
+    groups::PartitionId partition;
     Offset next;
     int64_t committed_at_ms = 0;
   };
@@ -77,12 +77,12 @@ class GroupLagWatch final : private ReadSink {
     }
   };
   struct Question {
-    coordinator::PartitionId partition;
+    groups::PartitionId partition;
     std::optional<Offset> record;  // of which the age is wanted; nothing: both ends
   };
 
   void Look();
-  void AddPlaces(GroupKeeper& keeper, bool with_members);
+  void AddPlaces(Coordinator& keeper, bool with_members);
   void ForgetWhatNobodyReads();
   // For what is still to be known of the places.
   std::vector<Question> AgesWanted() const;
@@ -91,7 +91,7 @@ class GroupLagWatch final : private ReadSink {
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   const MemberContext member_;
-  Coordinators& coordinators_;
+  CoordinatorRegistry& coordinators_;
   std::shared_ptr<const GroupLags> lags_;
   raft::Tick look_at_ = 0;
   // Of the look that is under way.
@@ -101,7 +101,7 @@ class GroupLagWatch final : private ReadSink {
   std::vector<Question> questions_;       // not asked yet
   std::map<uint64_t, Question> waiting_;  // by token
   uint64_t next_token_ = 1;
-  std::map<coordinator::PartitionId, Seen> seen_;
+  std::map<groups::PartitionId, Seen> seen_;
 };
 
 }  // namespace flotilla::broker

@@ -11,7 +11,7 @@
 namespace flotilla::broker {
 namespace {
 
-using coordinator::Group;
+using groups::Group;
 
 v1::GroupOffset OffsetOf(const metadata::Topic& topic, uint32_t partition, Offset next) {
   v1::GroupOffset offset;
@@ -32,8 +32,8 @@ Status StillAsked(const Group& group, const Group::Member& member, const std::st
 }  // namespace
 
 // A place in a topic that this node has not heard of would be left out, and its reader would begin anew.
-void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::function<void(GroupKeeper&)>& then) {
-  const auto when_sure = [this, id, group, then](GroupKeeper& keeper) {
+void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then) {
+  const auto when_sure = [this, id, group, then](Coordinator& keeper) {
     WhenSure(id, *coordinators_.GroupFor(group), [then, &keeper] { then(keeper); });
   };
   member_.board.SyncMetadata([this, id, group, when_sure](const Status& synced) {
@@ -43,10 +43,10 @@ void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::
 }
 
 void GroupCalls::GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request) {
-  WithAllKnown(id, request.group(), [this, id, request](GroupKeeper& keeper) { TellOffsets(id, request, keeper); });
+  WithAllKnown(id, request.group(), [this, id, request](Coordinator& keeper) { TellOffsets(id, request, keeper); });
 }
 
-void GroupCalls::TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, GroupKeeper& keeper) {
+void GroupCalls::TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& keeper) {
   std::optional<Uuid> only;
   if (request.has_topic()) {
     const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
@@ -68,10 +68,10 @@ void GroupCalls::TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, 
 }
 
 void GroupCalls::DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request) {
-  WithAllKnown(id, request.group(), [this, id, request](GroupKeeper& keeper) { ForgetOffsets(id, request, keeper); });
+  WithAllKnown(id, request.group(), [this, id, request](Coordinator& keeper) { ForgetOffsets(id, request, keeper); });
 }
 
-void GroupCalls::ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, GroupKeeper& keeper) {
+void GroupCalls::ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& keeper) {
   const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
   if (!found.ok()) return member_.board.Fail(id, found.status());
   const metadata::Topic& topic = **found;
@@ -85,7 +85,7 @@ void GroupCalls::ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& requ
   if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
   if (const Group::Member* asker = group->AskerOf(topic.name)) return member_.board.Fail(id, StillAsked(*group, *asker, topic.name));
   v1::DeleteOffsetsResponse response;
-  std::vector<coordinator::PartitionId> places;
+  std::vector<groups::PartitionId> places;
   for (const auto& [partition, place] : group->partitions()) {
     if (partition.topic != topic.id || (!only.empty() && !only.contains(partition.partition))) continue;
     places.push_back(partition);

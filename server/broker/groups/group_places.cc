@@ -13,8 +13,8 @@ constexpr Duration kProofTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
-using coordinator::HeldPartition;
-using coordinator::PartitionId;
+using groups::HeldPartition;
+using groups::PartitionId;
 
 v1::PollNotice& AddNotice(const metadata::Image& image, v1::PollNoticeKind kind, const PartitionId& partition, PollNotices* notices) {
   v1::PollNotice& notice = *notices->Add();
@@ -81,8 +81,8 @@ void GroupPlaces::OnRead(uint64_t token, ReadAnswer answer) {
   const Lookup lookup = std::move(at->second);
   lookups_.erase(at);
   Finding& finding = *lookup.finding;
-  GroupKeeper& keeper = coordinators_.KeeperOf(finding.keeper);
-  coordinator::Group* group = keeper.ready() ? keeper.groups().Find(finding.group) : nullptr;
+  Coordinator& keeper = coordinators_.KeeperOf(finding.keeper);
+  groups::Group* group = keeper.ready() ? keeper.groups().Find(finding.group) : nullptr;
   // One without a leader has to wait for the next call.
   if (group != nullptr && answer.status.ok()) {
     group->Begin(lookup.partition, answer.result.start_offset, keeper.now());
@@ -91,7 +91,7 @@ void GroupPlaces::OnRead(uint64_t token, ReadAnswer answer) {
   if (--finding.open == 0) finding.then();
 }
 
-void GroupPlaces::FollowRecoveries(const std::vector<HeldPartition>& partitions, coordinator::Group* group, coordinator::Now now,
+void GroupPlaces::FollowRecoveries(const std::vector<HeldPartition>& partitions, groups::Group* group, groups::Now now,
                                    PollNotices* notices) {
   const metadata::Image& image = member_.image();
   for (const HeldPartition& held : partitions) {

@@ -10,14 +10,14 @@
 #include <vector>
 
 #include "flotilla/v1/group.pb.h"
-#include "server/broker/groups/coordinators.h"
+#include "server/broker/groups/coordinator_registry.h"
 
 namespace flotilla::broker {
 
 using PollNotices = google::protobuf::RepeatedPtrField<v1::PollNotice>;
 
 // With the partition's names; the rest is for the caller.
-v1::PollNotice& AddNotice(const metadata::Image& image, v1::PollNoticeKind kind, const coordinator::PartitionId& partition,
+v1::PollNotice& AddNotice(const metadata::Image& image, v1::PollNoticeKind kind, const groups::PartitionId& partition,
                           PollNotices* notices);
 // No topic that the member asks for is called so, yet.
 void AddMissing(const std::string& topic, PollNotices* notices);
@@ -25,7 +25,7 @@ void AddNothingAssigned(const std::string& holders, PollNotices* notices);
 
 class GroupPlaces final : private ReadSink {
  public:
-  GroupPlaces(const MemberContext& member, Coordinators& coordinators) : member_(member), coordinators_(coordinators) {}
+  GroupPlaces(const MemberContext& member, CoordinatorRegistry& coordinators) : member_(member), coordinators_(coordinators) {}
 
   struct Search {
     GroupId keeper;
@@ -37,11 +37,10 @@ class GroupPlaces final : private ReadSink {
   };
   // Looks up where the group begins in those partitions that have no place, and notes it. Calls `then` once they all have answered, at once
   // where there are none.
-  void Find(const Search& search, const std::vector<coordinator::HeldPartition>& partitions, std::function<void()> then);
+  void Find(const Search& search, const std::vector<groups::HeldPartition>& partitions, std::function<void()> then);
 
   // What the group had of partitions beyond the end that they had when they lost their majority is not there.
-  void FollowRecoveries(const std::vector<coordinator::HeldPartition>& partitions, coordinator::Group* group, coordinator::Now now,
-                        PollNotices* notices);
+  void FollowRecoveries(const std::vector<groups::HeldPartition>& partitions, groups::Group* group, groups::Now now, PollNotices* notices);
 
   // Calls `then` in a later turn: with OK if what the keeper has is what the log says, as of this call. A leader that was deposed and has
   // not heard of it knows less than the next one may have told.
@@ -60,12 +59,12 @@ class GroupPlaces final : private ReadSink {
   };
   struct Lookup {
     std::shared_ptr<Finding> finding;
-    coordinator::PartitionId partition;
+    groups::PartitionId partition;
   };
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   const MemberContext member_;
-  Coordinators& coordinators_;
+  CoordinatorRegistry& coordinators_;
   uint64_t next_token_ = 1;
   std::map<uint64_t, Lookup> lookups_;
   std::map<uint64_t, Proof> proofs_;

@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/coordinator/limits.h"
+#include "server/coordinator/groups/limits.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {
 namespace {
 
-namespace limits = coordinator::limits;
+namespace limits = groups::limits;
 
 Status Wrong(const char* field, std::string message) { return Status(Reason::kInvalidArgument, std::move(message)).With("field", field); }
 
@@ -122,7 +122,7 @@ std::string AddressText(const Caller* caller) {
   return scheme ? address.substr(5) : address;
 }
 
-std::string HoldersOf(const coordinator::Group& group) {
+std::string HoldersOf(const groups::Group& group) {
   std::vector<std::string> holders;
   for (const auto& [id, member] : group.members()) {
     const bool holds = std::any_of(group.partitions().begin(), group.partitions().end(),
@@ -132,11 +132,11 @@ std::string HoldersOf(const coordinator::Group& group) {
   return metadata::NamesOf(holders);
 }
 
-int64_t SessionLeftMillis(const coordinator::Group::Member& member, coordinator::Now now) {
+int64_t SessionLeftMillis(const groups::Group::Member& member, groups::Now now) {
   return std::max<int64_t>(0, member.row.session_ms() - (now.monotonic - member.heard) / std::chrono::milliseconds(1));
 }
 
-int64_t HeldUntilMillis(const coordinator::Group& group, coordinator::Now now) {
+int64_t HeldUntilMillis(const groups::Group& group, groups::Now now) {
   int64_t first = 0;
   for (const auto& [id, partition] : group.partitions()) {
     const auto holder = group.members().find(partition.holder);
@@ -147,9 +147,9 @@ int64_t HeldUntilMillis(const coordinator::Group& group, coordinator::Now now) {
   return first;
 }
 
-coordinator::ClusterView ViewOf(const metadata::MetadataMachine& metadata) {
+groups::ClusterView ViewOf(const metadata::MetadataMachine& metadata) {
   // By the preferred leader, which stays the same while nodes restart.
-  const auto rack_of = [&metadata](const coordinator::PartitionId& id) {
+  const auto rack_of = [&metadata](const groups::PartitionId& id) {
     const auto& image = *metadata.image();
     const auto* topic = image.FindTopic(id.topic);
     if (topic == nullptr || id.partition >= topic->partitions.size()) return std::string();

@@ -8,8 +8,8 @@
 
 #include "flotilla/v1/group.pb.h"
 #include "server/broker/caller.h"
-#include "server/coordinator/group.h"
-#include "server/coordinator/limits.h"
+#include "server/coordinator/groups/group.h"
+#include "server/coordinator/groups/limits.h"
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_machine.h"
 #include "storage/base/clock.h"
@@ -30,7 +30,7 @@ Status CheckGroupStart(const v1::StartPosition& start, const char* field);
 // Of requests that were checked: Poll and JoinGroup.
 template <typename Request>
 Duration SessionOf(const Request& request) {
-  return request.session_ms() == 0 ? coordinator::limits::kSessionDefault : std::chrono::milliseconds(request.session_ms());
+  return request.session_ms() == 0 ? groups::limits::kSessionDefault : std::chrono::milliseconds(request.session_ms());
 }
 // How long it waits for something, half a session at most.
 template <typename Request>
@@ -42,7 +42,7 @@ Duration WaitOf(const Request& request) {
 }
 // `caller` may be null.
 template <typename Request>
-coordinator::MemberCall MemberCallOf(const Request& request, const Caller* caller) {
+groups::MemberCall MemberCallOf(const Request& request, const Caller* caller) {
   return {.member = request.member(),
           .instance = request.instance(),
           .address = AddressText(caller),
@@ -52,13 +52,13 @@ coordinator::MemberCall MemberCallOf(const Request& request, const Caller* calle
           .principal = caller == nullptr ? std::string() : caller->principal};
 }
 // `metadata` outlives the view.
-coordinator::ClusterView ViewOf(const metadata::MetadataMachine& metadata);
+groups::ClusterView ViewOf(const metadata::MetadataMachine& metadata);
 
 // "a" at 10.0.0.1, "b" at 10.0.0.2 and 8 more: who has partitions.
-std::string HoldersOf(const coordinator::Group& group);
+std::string HoldersOf(const groups::Group& group);
 // When the first session of a member with partitions ends, by the wall clock; 0: nobody has any.
-int64_t HeldUntilMillis(const coordinator::Group& group, coordinator::Now now);
-int64_t SessionLeftMillis(const coordinator::Group::Member& member, coordinator::Now now);
+int64_t HeldUntilMillis(const groups::Group& group, groups::Now now);
+int64_t SessionLeftMillis(const groups::Group::Member& member, groups::Now now);
 Status NoSuchGroup(const std::string& name);
 Status NoSuchTopic(const std::string& name);
 

@@ -44,7 +44,7 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
   void Tick();
 
  private:
-  using PartitionId = coordinator::PartitionId;
+  using PartitionId = groups::PartitionId;
   struct Held {
     v1::AssignedPartition row;
     bool revoked = false;

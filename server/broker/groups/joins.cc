@@ -11,9 +11,9 @@
 namespace flotilla::broker {
 namespace {
 
-using coordinator::Group;
-using coordinator::HeldPartition;
-using coordinator::PartitionId;
+using groups::Group;
+using groups::HeldPartition;
+using groups::PartitionId;
 
 // Partitions without a leader hold up nobody for longer; where the group begins in them is looked up again.
 constexpr Duration kSearchTimeout = std::chrono::milliseconds(500);
@@ -21,11 +21,11 @@ constexpr Duration kSearchAgainAfter = std::chrono::seconds(1);
 // A member that still reads what others are to have may not have heard of it: it is told again after so long.
 constexpr Duration kTellAgainAfter = std::chrono::seconds(1);
 
-coordinator::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& caller) {
-  coordinator::JoinCall call{.from = MemberCallOf(request, &caller), .reads = {}};
+groups::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& caller) {
+  groups::JoinCall call{.from = MemberCallOf(request, &caller), .reads = {}};
   for (const v1::HeldPartition& held : request.held()) {
     const PartitionId id{.topic = *Uuid::FromText(held.topic().topic_id()), .partition = static_cast<uint32_t>(held.partition())};
-    call.reads[id] = static_cast<coordinator::Epoch>(held.epoch());
+    call.reads[id] = static_cast<groups::Epoch>(held.epoch());
   }
   return call;
 }
@@ -49,7 +49,7 @@ void Joins::Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced) 
   const Caller* client = member_.board.CallerOf(id);
   if (client == nullptr) return;  // its time ran out
   const GroupId keeper_group = *coordinators_.GroupFor(request.group());
-  GroupKeeper& keeper = coordinators_.KeeperOf(keeper_group);
+  Coordinator& keeper = coordinators_.KeeperOf(keeper_group);
   if (!keeper.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
   const TopicsAsked asked = coordinators_.LookFor(request.topics());
   if (asked.missing && !synced) {
@@ -73,7 +73,7 @@ void Joins::Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced) 
   join.caller.require_leader = false;  // that was about the coordinator
   if (asked.missing) AddMissing(*asked.missing, join.response.mutable_notices());
   Group& group = keeper.groups().Make(request.group());
-  const coordinator::Now now = keeper.now();
+  const groups::Now now = keeper.now();
   group.See(ViewOf(member_.metadata));
   Status status = coordinators_.TakeUp(request.topics(), &group, now);
   if (status.ok()) status = group.Join(join.call, now);
@@ -99,7 +99,7 @@ void Joins::Look(uint64_t id) {
   if (found == joins_.end() || found->second.ending || found->second.searching) return;
   Join& join = found->second;
   const std::string& member = join.call.from.member;
-  GroupKeeper& keeper = coordinators_.KeeperOf(join.keeper);
+  Coordinator& keeper = coordinators_.KeeperOf(join.keeper);
   Group* group = keeper.ready() ? keeper.groups().Find(join.group) : nullptr;
   if (group == nullptr) return End(id, {}, nullptr);  // it was deleted: the next call makes a new one
   if (Status status = group->CheckNotGone(member); !status.ok()) return Fail(id, status);

@@ -20,7 +20,7 @@ namespace flotilla::broker {
 
 class Joins {
  public:
-  Joins(const MemberContext& member, Coordinators& coordinators, GroupPlaces& places)
+  Joins(const MemberContext& member, CoordinatorRegistry& coordinators, GroupPlaces& places)
       : member_(member), coordinators_(coordinators), places_(places) {}
 
   void Begin(uint64_t id, const v1::JoinGroupRequest& request);
@@ -33,12 +33,12 @@ class Joins {
  private:
   struct Join {
     std::string group;
-    coordinator::JoinCall call;
+    groups::JoinCall call;
     v1::StartPosition start;
     Caller caller;
     GroupId keeper;
     // What the client was told before that others are to have.
-    std::set<coordinator::PartitionId> told_revoked;
+    std::set<groups::PartitionId> told_revoked;
     v1::JoinGroupResponse response;  // without partitions
     raft::Tick until = 0;
     // Where the group begins is looked up, and when that may be done once more.
@@ -50,20 +50,20 @@ class Joins {
   void Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced);
   // Answers if there is something to say.
   void Look(uint64_t id);
-  void Search(uint64_t id, const std::vector<coordinator::HeldPartition>& held);
-  bool HasNews(const Join& join, const std::vector<coordinator::HeldPartition>& held) const;
+  void Search(uint64_t id, const std::vector<groups::HeldPartition>& held);
+  bool HasNews(const Join& join, const std::vector<groups::HeldPartition>& held) const;
   // Says what there is, once it is committed and sure.
-  void End(uint64_t id, const std::vector<coordinator::HeldPartition>& held, coordinator::Group* group);
+  void End(uint64_t id, const std::vector<groups::HeldPartition>& held, groups::Group* group);
   void Fail(uint64_t id, const Status& status);
   // Fails the pending calls whose caller has lost a permission.
   void Reauthorize();
   // Those for which `which` holds: what is done to one may end others.
   std::vector<uint64_t> Find(const std::function<bool(const Join&)>& which) const;
   // The client can read it: the group has a place there, and this node knows the topic.
-  bool IsReadable(const coordinator::HeldPartition& held) const;
+  bool IsReadable(const groups::HeldPartition& held) const;
 
   const MemberContext member_;
-  Coordinators& coordinators_;
+  CoordinatorRegistry& coordinators_;
   GroupPlaces& places_;
   std::map<uint64_t, Join> joins_;
   LogIndex authorized_at_;  // version of the metadata

@@ -9,14 +9,14 @@
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
-#include "server/coordinator/limits.h"
+#include "server/coordinator/groups/limits.h"
 #include "server/partition/codec.h"
 
 namespace flotilla::broker {
 namespace {
 
-using coordinator::HeldPartition;
-using coordinator::PartitionId;
+using groups::HeldPartition;
+using groups::PartitionId;
 
 constexpr int32_t kRecordsDefault = 100;
 constexpr int32_t kRecordsMax = 10'000;
@@ -53,7 +53,7 @@ struct Polls::Composed {
   std::optional<std::pair<PartitionId, PolledRecords::TooLarge>> too_large;
 };
 
-Polls::Polls(const MemberContext& member, raft::Executor& workers, Coordinators& coordinators, GroupPlaces& places)
+Polls::Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRegistry& coordinators, GroupPlaces& places)
     : member_(member),
       workers_(workers),
       coordinators_(coordinators),
@@ -72,8 +72,8 @@ void Polls::Begin(uint64_t id, const v1::PollRequest& request) {
   });
 }
 
-coordinator::PollCall Polls::CallOf(uint64_t id, const v1::PollRequest& request, const coordinator::PollToken& done) const {
-  coordinator::PollCall call{.from = MemberCallOf(request, member_.board.CallerOf(id)), .done = done, .skip = {}};
+groups::PollCall Polls::CallOf(uint64_t id, const v1::PollRequest& request, const groups::PollToken& done) const {
+  groups::PollCall call{.from = MemberCallOf(request, member_.board.CallerOf(id)), .done = done, .skip = {}};
   if (request.has_skip()) {
     const metadata::Topic* topic = member_.image().FindTopic(metadata::kDefaultNamespace, request.skip().topic());
     if (topic != nullptr) {
@@ -88,9 +88,9 @@ void Polls::Turn(uint64_t id, const v1::PollRequest& request, bool synced) {
   const Caller* caller = member_.board.CallerOf(id);
   if (caller == nullptr) return;  // its time ran out
   const GroupId keeper_group = *coordinators_.GroupFor(request.group());
-  GroupKeeper& keeper = coordinators_.KeeperOf(keeper_group);
+  Coordinator& keeper = coordinators_.KeeperOf(keeper_group);
   if (!keeper.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
-  const Result<coordinator::PollToken> done = coordinator::DecodePollToken(request.done());
+  const Result<groups::PollToken> done = groups::DecodePollToken(request.done());
   if (!done.ok()) return member_.board.Fail(id, done.status());
   for (const auto& [partition, offset] : done->places) {
     if (Status status = AuthorizePartition(member_, caller->principal, partition); !status.ok()) return member_.board.Fail(id, status);
@@ -102,11 +102,11 @@ void Polls::Turn(uint64_t id, const v1::PollRequest& request, bool synced) {
   }
   if (asked.nothing_there && request.done().empty()) return member_.board.Fail(id, NoSuchTopic(*asked.missing));
   const Caller client = *caller;
-  coordinator::Group& group = keeper.groups().Make(request.group());
-  const coordinator::Now now = keeper.now();
+  groups::Group& group = keeper.groups().Make(request.group());
+  const groups::Now now = keeper.now();
   group.See(ViewOf(member_.metadata));
   if (Status status = coordinators_.TakeUp(request.topics(), &group, now); !status.ok()) return member_.board.Fail(id, status);
-  Result<coordinator::PollTurn> turn = group.Poll(CallOf(id, request, *done), now);
+  Result<groups::PollTurn> turn = group.Poll(CallOf(id, request, *done), now);
   keeper.WhenWritten([](const Status&) {});  // it may take its time while the partitions are read
   if (!turn.ok()) return member_.board.Fail(id, turn.status());
 
@@ -162,8 +162,8 @@ void Polls::TellNotReceivable(Poll* poll, const PartitionId& partition, const Po
                      "with skip");
 }
 
-coordinator::Group* Polls::GroupOf(const Poll& poll) {
-  GroupKeeper& keeper = coordinators_.KeeperOf(poll.keeper);
+groups::Group* Polls::GroupOf(const Poll& poll) {
+  Coordinator& keeper = coordinators_.KeeperOf(poll.keeper);
   return keeper.ready() ? keeper.groups().Find(poll.request.group()) : nullptr;
 }
 
@@ -171,7 +171,7 @@ coordinator::Group* Polls::GroupOf(const Poll& poll) {
 
 void Polls::Read(uint64_t id) {
   Poll& poll = polls_.at(id);
-  coordinator::Group* group = GroupOf(poll);
+  groups::Group* group = GroupOf(poll);
   if (group == nullptr) return End(id);
   // That a topic is missing can wait.
   const bool news = std::any_of(poll.response.notices().begin(), poll.response.notices().end(),
@@ -201,13 +201,13 @@ void Polls::Read(uint64_t id) {
 }
 
 // What the turn said may have changed meanwhile: a place was looked up, or somebody reset the group.
-std::vector<PollRead> Polls::ReadsOf(Poll* poll, const coordinator::Group& group) {
+std::vector<PollRead> Polls::ReadsOf(Poll* poll, const groups::Group& group) {
   std::vector<PollRead> reads;
   const MonotonicTime now = member_.time.clock().Now();
   for (const HeldPartition& held : poll->turn.partitions) {
     const auto at = group.partitions().find(held.id);
     if (at == group.partitions().end() || TopicInUse(member_.image(), held.id.topic) == nullptr) continue;
-    const coordinator::Group::Partition& place = at->second;
+    const groups::Group::Partition& place = at->second;
     if (!place.next || place.mark != held.mark) continue;
     if (place.not_receivable_bytes > AnswerBytes(poll->request) && now - place.not_receivable_at < kNotReceivableFor) {
       TellNotReceivable(poll, held.id, {.offset = *place.next, .bytes = place.not_receivable_bytes});
@@ -245,7 +245,7 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
   if (found == polls_.end()) return;
   Poll& poll = found->second;
   if (!answer.ok()) return Fail(id, answer.status());
-  coordinator::Group* group = GroupOf(poll);
+  groups::Group* group = GroupOf(poll);
   if (group == nullptr) return End(id);
   backlogs_.Learn(*answer, RecordsWanted(poll.request));
   if (!poll.narrow.empty() && !Suffices(poll.narrow, *answer, RecordsWanted(poll.request))) return FetchAll(id);
@@ -265,7 +265,7 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
 }
 
 // A topic with keys lets go of records: what is not there any more does not wait for the group.
-void Polls::PassEmptied(const Poll& poll, coordinator::Group* group, const FetchedPartition& fetched) {
+void Polls::PassEmptied(const Poll& poll, groups::Group* group, const FetchedPartition& fetched) {
   const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
   if (!topic || fetched.next_offset == fetched.start_offset) return;
   const PartitionId id{.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)};
@@ -274,7 +274,7 @@ void Polls::PassEmptied(const Poll& poll, coordinator::Group* group, const Fetch
   group->GoOnAt(id, fetched.next_offset, coordinators_.KeeperOf(poll.keeper).now());
 }
 
-void Polls::FollowReadTime(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched) {
+void Polls::FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched) {
   const bool too_long = RefusalOf(fetched.status) == Refusal::kReadTooLong;
   if (!too_long && (fetched.read_since_ms == 0 || fetched.batches.empty())) return;
   const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
@@ -296,14 +296,14 @@ void Polls::FollowReadTime(Poll* poll, coordinator::Group* group, const FetchedP
       "empty it and reset the group to the earliest record");
 }
 
-void Polls::GoOnInLog(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched) {
+void Polls::GoOnInLog(Poll* poll, groups::Group* group, const FetchedPartition& fetched) {
   const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
   if (!topic) return;
   const PartitionId id{.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)};
   const auto at = group->partitions().find(id);
   if (at == group->partitions().end() || !at->second.next) return;
   const Offset next = *at->second.next;
-  GroupKeeper& keeper = coordinators_.KeeperOf(poll->keeper);
+  Coordinator& keeper = coordinators_.KeeperOf(poll->keeper);
   const bool trimmed = next < fetched.log_start_offset;
   if (!trimmed && next <= fetched.high_watermark) return;  // it moved meanwhile
   v1::PollNotice& notice = Notice(poll, trimmed ? v1::POLL_NOTICE_KIND_TRIMMED : v1::POLL_NOTICE_KIND_LOG_CUT, id);
@@ -332,7 +332,7 @@ void Polls::Compose(uint64_t id, FetchAnswer answer) {
     std::vector<partition::FetchedBatch> batches;
   };
   std::vector<Source> sources;
-  coordinator::Group* group = GroupOf(poll);
+  groups::Group* group = GroupOf(poll);
   for (FetchedPartition& fetched : answer.partitions) {
     const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
     if (!topic || fetched.batches.empty()) continue;
@@ -381,7 +381,7 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
   const auto found = polls_.find(id);
   if (found == polls_.end()) return;
   Poll& poll = found->second;
-  coordinator::Group* group = GroupOf(poll);
+  groups::Group* group = GroupOf(poll);
   if (group == nullptr) return End(id);
   if (composed.too_large) {
     const auto& [partition, record] = *composed.too_large;
@@ -406,7 +406,7 @@ void Polls::End(uint64_t id) {
   Poll& poll = polls_.at(id);
   if (poll.stage == Stage::kReading) fetches_.Cancel(poll.fetch);
   poll.stage = Stage::kEnding;
-  GroupKeeper& keeper = coordinators_.KeeperOf(poll.keeper);
+  Coordinator& keeper = coordinators_.KeeperOf(poll.keeper);
   keeper.WhenWritten([this, id](const Status& status) {
     if (!polls_.contains(id)) return;
     if (!status.ok()) return Fail(id, status);
@@ -416,9 +416,9 @@ void Polls::End(uint64_t id) {
 
 void Polls::Answer(uint64_t id) {
   Poll& poll = polls_.at(id);
-  coordinator::Group* group = GroupOf(poll);
+  groups::Group* group = GroupOf(poll);
   if (group != nullptr) {
-    const coordinator::Now now = coordinators_.KeeperOf(poll.keeper).now();
+    const groups::Now now = coordinators_.KeeperOf(poll.keeper).now();
     group->HandOut(poll.request.member(), poll.turn.token, now);
     if (poll.turn.partitions.empty() && poll.response.notices().empty() && !group->IsUnsettled(poll.request.member())) {
       const std::string& taken_by = poll.turn.taken_by;
@@ -427,7 +427,7 @@ void Polls::Answer(uint64_t id) {
       poll.response.mutable_notices(0)->set_held_until_ms(HeldUntilMillis(*group, now));
     }
   }
-  poll.response.set_token(coordinator::Encode(poll.turn.token));
+  poll.response.set_token(groups::Encode(poll.turn.token));
   std::string bytes = poll.response.SerializeAsString() + poll.records;
   polls_.erase(id);
   member_.board.AnswerBytes(id, std::move(bytes));
@@ -462,7 +462,7 @@ void Polls::OnGroupChanged(GroupId keeper, const std::string& name) {
   for (auto& [id, poll] : polls_) {
     if (poll.keeper != keeper || poll.request.group() != name) continue;
     if (poll.stage != Stage::kReading && poll.stage != Stage::kWaiting) continue;
-    const coordinator::Group* group = GroupOf(poll);
+    const groups::Group* group = GroupOf(poll);
     if (group == nullptr || group->IsUnsettled(poll.request.member())) unsettled.push_back(id);
   }
   for (const uint64_t id : unsettled) End(id);

@@ -23,7 +23,7 @@ namespace flotilla::broker {
 class Polls final {
  public:
   // `workers`: where batches are decompressed.
-  Polls(const MemberContext& member, raft::Executor& workers, Coordinators& coordinators, GroupPlaces& places);
+  Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRegistry& coordinators, GroupPlaces& places);
 
   void Begin(uint64_t id, const v1::PollRequest& request);
 
@@ -46,7 +46,7 @@ class Polls final {
     Caller caller;
     GroupId keeper;
     Stage stage = Stage::kPlacing;
-    coordinator::PollTurn turn;
+    groups::PollTurn turn;
     v1::PollResponse response;  // without token and records
     std::string records;        // as fields of the response
     raft::Tick until = 0;
@@ -59,18 +59,18 @@ class Polls final {
   struct Composed;
 
   void Turn(uint64_t id, const v1::PollRequest& request, bool synced);
-  coordinator::PollCall CallOf(uint64_t id, const v1::PollRequest& request, const coordinator::PollToken& done) const;
+  groups::PollCall CallOf(uint64_t id, const v1::PollRequest& request, const groups::PollToken& done) const;
   void Place(uint64_t id, const Poll& poll);
   void Read(uint64_t id);
-  std::vector<PollRead> ReadsOf(Poll* poll, const coordinator::Group& group);
+  std::vector<PollRead> ReadsOf(Poll* poll, const groups::Group& group);
   void Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait);
   void FetchAll(uint64_t id);
   void OnFetched(uint64_t id, Result<FetchAnswer> answer);
   // The group's place is not in the log (any more).
-  void GoOnInLog(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched);
-  void PassEmptied(const Poll& poll, coordinator::Group* group, const FetchedPartition& fetched);
+  void GoOnInLog(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
+  void PassEmptied(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
   // In a topic that keeps keys: keeps since when the group reads, and tells when that was too long.
-  void FollowReadTime(Poll* poll, coordinator::Group* group, const FetchedPartition& fetched);
+  void FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void Compose(uint64_t id, FetchAnswer answer);
   void OnComposed(uint64_t id, const Composed& composed);
   // Says what there is, once everything it rests on is committed.
@@ -80,13 +80,13 @@ class Polls final {
   // Fails the pending polls whose caller has lost a permission.
   void Reauthorize();
   void EndOthersOf(uint64_t id, const Poll& poll);
-  coordinator::Group* GroupOf(const Poll& poll);
-  v1::PollNotice& Notice(Poll* poll, v1::PollNoticeKind kind, const coordinator::PartitionId& partition);
-  void TellNotReceivable(Poll* poll, const coordinator::PartitionId& partition, const PolledRecords::TooLarge& record);
+  groups::Group* GroupOf(const Poll& poll);
+  v1::PollNotice& Notice(Poll* poll, v1::PollNoticeKind kind, const groups::PartitionId& partition);
+  void TellNotReceivable(Poll* poll, const groups::PartitionId& partition, const PolledRecords::TooLarge& record);
 
   const MemberContext member_;
   raft::Executor& workers_;
-  Coordinators& coordinators_;
+  CoordinatorRegistry& coordinators_;
   GroupPlaces& places_;
   FetchTotals totals_;
   Fetches fetches_;

@@ -39,8 +39,8 @@
 #include "server/broker/life/member_context.h"
 #include "server/broker/life/membership_calls.h"
 #include "server/broker/life/replica_mover.h"
+#include "server/broker/locks/path_calls.h"
 #include "server/broker/options.h"
-#include "server/broker/paths/path_calls.h"
 #include "server/metadata/leader_balance.h"
 
 namespace flotilla::broker {

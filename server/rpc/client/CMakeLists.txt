@@ -4,7 +4,7 @@ flotilla_library(
   SOURCES fetch_codec.cc fetch_room.cc produce_codec.cc produce_split.cc
   HEADERS messages
   PUBLIC flotilla_partition flotilla_metadata flotilla_messages flotilla_errors
-  PRIVATE flotilla_partitioner flotilla_paths)
+  PRIVATE flotilla_partitioner flotilla_locks)
 
 # The port for clients.
 flotilla_library(

@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "proto/partitioner.h"
+#include "server/coordinator/locks/checks.h"
 #include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/keyed_topics.h"
 #include "server/metadata/topic_rules.h"
 #include "server/partition/record_walk.h"
-#include "server/paths/checks.h"
 #include "server/rpc/client/limits.h"
 
 namespace flotilla::rpc::client {
@@ -179,7 +179,7 @@ struct ProduceSplitter::Target {
 Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata::Image& image) {
   if (!request.refusal.ok()) return request.refusal;
   if (request.items.empty()) return Invalid("items", "no items; send at least one");
-  if (request.fence) FLOTILLA_RETURN_IF_ERROR(paths::CheckFence(request.fence->name, request.fence->token));
+  if (request.fence) FLOTILLA_RETURN_IF_ERROR(locks::CheckFence(request.fence->name, request.fence->token));
   const Result<partition::Acks> acks = AcksOf(request.acks);
   if (!acks.ok()) return acks.status();
   const Result<const metadata::Topic*> topic = FindTopic(request.topic, image);

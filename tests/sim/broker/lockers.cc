@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "flotilla/v1/admin.pb.h"
-#include "server/paths/limits.h"
+#include "server/coordinator/locks/limits.h"
 
 namespace flotilla::sim::broker {
 namespace {
@@ -14,8 +14,8 @@ constexpr char kNoSmallerToken[] = "no smaller token passes behind a larger one"
 
 // The clocks of machines run up to 1.3 times too fast.
 constexpr Time Surely(int64_t millis) { return millis * kMillisecond * 10 / 13; }
-constexpr Time kSureLife = Surely(paths::limits::kTtlMsMin);
-constexpr Time kSurePlace = Surely(paths::limits::kPlaceKeptMs);
+constexpr Time kSureLife = Surely(locks::limits::kTtlMsMin);
+constexpr Time kSurePlace = Surely(locks::limits::kPlaceKeptMs);
 
 std::string KeyOfSession(const std::string& session) { return "/workers/alive/" + session; }
 
@@ -34,7 +34,7 @@ void Locker::OpenSession() {
   if (stopped_) return;
   v1::OpenSessionRequest request;
   request.set_path(kRoot);
-  request.set_ttl_ms(paths::limits::kTtlMsMin);
+  request.set_ttl_ms(locks::limits::kTtlMsMin);
   Call<v1::OpenSessionResponse>("OpenSession", request, [this, sent = world_.now()](const auto& outcome, const auto& opened) {
     if (!outcome.ok()) return Soon(std::bind_front(&Locker::OpenSession, this));
     own_ = {.session = opened.session(), .shared = random_.OneIn(3), .opened_at = world_.now(), .lives_until = sent + kSureLife};

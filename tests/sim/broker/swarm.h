@@ -8,8 +8,8 @@
 #include "raft/core/raft_core.h"
 #include "server/broker/client_api.h"
 #include "server/broker/life/disk_fitness.h"
+#include "server/coordinator/locks/limits.h"
 #include "server/partition/config.h"
-#include "server/paths/limits.h"
 #include "storage/memory/memory_store.h"
 #include "tests/sim/broker/wires.h"
 #include "tests/sim/event_queue.h"
@@ -115,7 +115,7 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithPaths = 40'000'000;
   static constexpr uint64_t kSeedsWithPathsEnd = 50'000'000;
   uint32_t path_clients = 0;  // of each kind
-  paths::Slack path_log;
+  locks::Slack path_log;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
   bool single_replicas = true;  // topics without redundancy, too

@@ -2,4 +2,4 @@ flotilla_test(
   coordinator_test
   SOURCES assignment_test.cc group_table_test.cc group_test.cc
   HEADERS message_tests
-  LIBRARIES flotilla_coordinator)
+  LIBRARIES flotilla_groups)

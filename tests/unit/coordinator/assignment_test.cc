@@ -1,4 +1,4 @@
-#include "server/coordinator/assignment.h"
+#include "server/coordinator/groups/assignment.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,7 +8,7 @@
 
 #include "storage/base/random.h"
 
-namespace flotilla::coordinator {
+namespace flotilla::groups {
 namespace {
 
 using testing::Each;
@@ -132,4 +132,4 @@ TEST(AssignmentTest, LargeGroupsWithUnequalTopicsAreEvenAndStable) {
 }
 
 }  // namespace
-}  // namespace flotilla::coordinator
+}  // namespace flotilla::groups

@@ -1,10 +1,10 @@
 // What was decided is in the log, whoever reads it, and wherever it was cut.
-#include "server/coordinator/group_table.h"
+#include "server/coordinator/groups/group_table.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace flotilla::coordinator {
+namespace flotilla::groups {
 namespace {
 
 class GroupTableTest : public testing::Test {
@@ -94,4 +94,4 @@ TEST_F(GroupTableTest, WhatDoesNotFitIntoOneWriteGoesWithTheNext) {
 }
 
 }  // namespace
-}  // namespace flotilla::coordinator
+}  // namespace flotilla::groups

@@ -1,12 +1,12 @@
 // The rules of Poll, as scenes between a coordinator and its members.
-#include "server/coordinator/group.h"
+#include "server/coordinator/groups/group.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/coordinator/limits.h"
+#include "server/coordinator/groups/limits.h"
 
-namespace flotilla::coordinator {
+namespace flotilla::groups {
 namespace {
 
 using testing::ElementsAre;
@@ -431,4 +431,4 @@ TEST(WantsTest, NamesAndBeginnings) {
 }
 
 }  // namespace
-}  // namespace flotilla::coordinator
+}  // namespace flotilla::groups

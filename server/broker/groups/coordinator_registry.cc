@@ -1,0 +1,166 @@
+#include "server/broker/groups/coordinator_registry.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "proto/partitioner.h"
+#include "server/broker/limits.h"
+#include "server/coordinator/locks/checks.h"
+#include "server/errors/refusal.h"
+
+namespace flotilla::broker {
+namespace {
+
+// Sessions are looked at twice a second, and so are topics that came.
+constexpr Duration kLookInterval = std::chrono::milliseconds(500);
+constexpr Duration kSweepInterval = std::chrono::hours(1);
+
+}  // namespace
+
+Status CoordinatorRegistry::Supported() const {
+  const uint32_t level = member_.image().feature_level();
+  if (level >= kCoordinatorsLevel) return {};
+  return Refuse(Refusal::kCoordinatorsMissing, "consumer groups need feature level " + std::to_string(kCoordinatorsLevel) +
+                                                   ", and the cluster is at " + std::to_string(level) +
+                                                   "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
+      .With("feature_level", level)
+      .With("needed", kCoordinatorsLevel);
+}
+
+void CoordinatorRegistry::WhenLevel(uint32_t level, const std::string& what, std::function<void(const Status&)> then) const {
+  const auto check = [this, level, what] {
+    const uint32_t now = member_.image().feature_level();
+    if (now >= level) return Status();
+    return Refuse(Refusal::kUnsupported, what + " needs feature level " + std::to_string(level) + ", and the cluster is at " +
+                                             std::to_string(now) +
+                                             "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
+        .With("feature_level", now)
+        .With("needed", level);
+  };
+  if (check().ok()) return then({});
+  // It may have been raised through another node a moment ago.
+  member_.board.SyncMetadata([check, then = std::move(then)](const Status& synced) { then(synced.ok() ? check() : synced); });
+}
+
+const metadata::Topic* CoordinatorRegistry::topic() const {
+  return member_.image().FindTopic(metadata::kSystemNamespace, metadata::kCoordinatorsTopic);
+}
+
+Result<GroupId> CoordinatorRegistry::GroupFor(uint32_t partition) const {
+  const metadata::Topic* coordinators = topic();
+  if (coordinators == nullptr || partition >= coordinators->partitions.size()) {
+    return Refuse(Refusal::kTopicNotFound, "this node does not know the coordinators of consumer groups (yet)");
+  }
+  return coordinators->partitions[partition]->group;
+}
+
+Result<GroupId> CoordinatorRegistry::GroupFor(std::string_view name) const {
+  const metadata::Topic* coordinators = topic();
+  const auto count = static_cast<int32_t>(coordinators == nullptr ? 1 : coordinators->partitions.size());
+  return GroupFor(static_cast<uint32_t>(PartitionForKey(name, count)));
+}
+
+Result<GroupId> CoordinatorRegistry::GroupForPath(std::string_view path) const { return GroupFor(locks::RootOf(path).substr(1)); }
+
+std::vector<Coordinator*> CoordinatorRegistry::Ready() const {
+  std::vector<Coordinator*> ready;
+  for (const auto& [group, keeper] : keepers_) {
+    if (keeper->current()) ready.push_back(keeper.get());
+  }
+  return ready;
+}
+
+void CoordinatorRegistry::LoadWhatIsLed() {
+  if (topic() == nullptr || member_.image().feature_level() < kPathsLevel) return;
+  for (const auto& partition : topic()->partitions) {
+    if (TermLed(member_.replicas, partition->group)) KeeperOf(partition->group).WhenReady([](const Status&) {});
+  }
+}
+
+Coordinator& CoordinatorRegistry::KeeperOf(GroupId group) {
+  std::unique_ptr<Coordinator>& keeper = keepers_[group];
+  if (keeper == nullptr) {
+    keeper = std::make_unique<Coordinator>(member_, *member_.image().groups.Find(group), group, slack_, random_.Fork(),
+                                           [this, group](const Status& why) { listener_.OnDropped(group, why); });
+  }
+  return *keeper;
+}
+
+TopicsAsked CoordinatorRegistry::LookFor(const TopicTexts& topics) const {
+  const groups::TopicShapes there = ShapesOf(member_.image(), topics);
+  const auto missing = std::find_if(topics.begin(), topics.end(), [&there](const std::string& wanted) {
+    return std::none_of(there.begin(), there.end(), [&wanted](const auto& shape) { return groups::Wants(wanted, shape.first); });
+  });
+  if (missing == topics.end()) return {};
+  return {.missing = *missing, .nothing_there = there.empty() && missing->back() != '*'};
+}
+
+Status CoordinatorRegistry::TakeUp(const TopicTexts& topics, groups::Group* group, groups::Now now) const {
+  std::set<std::string> wanted = group->Wanted();
+  wanted.insert(topics.begin(), topics.end());
+  return group->Follow(ShapesOf(member_.image(), wanted), now);
+}
+
+raft::Tick CoordinatorRegistry::WaitUntil(uint64_t call, Duration wait) const {
+  const raft::Tick deadline = member_.board.DeadlineOf(call);
+  const raft::Tick margin = member_.time.Ticks(limits::kLongPollMargin);
+  return std::min(member_.time.In(wait), deadline < margin ? 0 : deadline - margin);
+}
+
+void CoordinatorRegistry::Tick() {
+  for (auto& [group, keeper] : keepers_) keeper->Tick();
+  if (look_at_ > member_.time.now()) return;
+  look_at_ = member_.time.In(kLookInterval);
+  LoadWhatIsLed();
+  const bool sweep = sweep_at_ <= member_.time.now();
+  if (sweep) sweep_at_ = member_.time.In(kSweepInterval);
+  const bool follow = seen_ != member_.metadata.image()->version;
+  seen_ = member_.metadata.image()->version;
+  for (auto& [group, keeper] : keepers_) {
+    if (!keeper->ready()) continue;
+    std::vector<std::string> changed = keeper->groups().Expire(keeper->now());
+    if (follow) FollowTopics(group, *keeper);
+    if (follow || sweep) ForgetTopics(*keeper);
+    if (sweep) keeper->groups().Sweep(keeper->now().wall_ms);
+    if (!keeper->groups().changed()) continue;
+    keeper->WhenWritten([](const Status&) {});
+    for (const std::string& name : changed) listener_.OnGroupChanged(group, name);
+  }
+}
+
+// Groups that somebody is in take up topics that came.
+void CoordinatorRegistry::FollowTopics(GroupId group, Coordinator& keeper) {
+  const metadata::Image& image = member_.image();
+  std::vector<std::string> active;
+  for (const auto& [name, entry] : keeper.groups().groups()) {
+    if (!entry->members().empty()) active.push_back(name);
+  }
+  for (const std::string& name : active) {
+    groups::Group& found = *keeper.groups().Find(name);
+    // One that would have too many partitions stays as it is; its members are told why with their next calls.
+    (void)found.Follow(ShapesOf(image, found.Wanted()), keeper.now());
+    listener_.OnGroupChanged(group, name);
+  }
+}
+
+void CoordinatorRegistry::ForgetTopics(Coordinator& keeper) {
+  const auto gone = [this, &keeper] {
+    std::set<std::pair<std::string, Uuid>> topics;
+    for (const auto& [name, group] : keeper.groups().groups()) {
+      for (const auto& [id, partition] : group->partitions()) {
+        if (member_.image().FindTopic(id.topic) == nullptr) topics.emplace(name, id.topic);
+      }
+    }
+    return topics;
+  };
+  if (gone().empty()) return;
+  member_.board.SyncMetadata([&keeper, gone](const Status& synced) {
+    if (!synced.ok() || !keeper.ready()) return;
+    for (const auto& [name, topic] : gone()) keeper.groups().Find(name)->ForgetTopic(topic);
+    keeper.WhenWritten([](const Status&) {});
+  });
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,54 @@
+// What fences need of other nodes: a partition's question to the coordinator, and RaiseFence, on the node that the client reached and at
+// the leader of each partition. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "server/broker/locks/lead_proofs.h"
+#include "server/broker/locks/relay.h"
+
+namespace flotilla::broker {
+
+class FenceCalls {
+ public:
+  FenceCalls(const MemberContext& member, Relay& relay, LeadProofs& proofs);
+
+  void Tick();
+
+ private:
+  // A RaiseFence of a client.
+  struct Raising {
+    internal::v1::RaiseOwnFenceRequest request;
+    std::vector<GroupId> untold;
+    size_t unanswered = 0;  // with the untold
+  };
+  // A partition that knows the token, and may still commit what earlier holders sent.
+  struct Draining {
+    uint64_t call;
+    GroupId group;
+    Term term;
+    Offset end;
+  };
+
+  void AskCoordinator(const Fence& fence, const std::function<void(const Status&)>& then);
+
+  void Raise(uint64_t call, const v1::RaiseFenceRequest& request);
+  void OnChecked(uint64_t call, const v1::RaiseFenceRequest& request, const Result<std::string>& holds);
+  void TellPartitions(uint64_t call, const v1::RaiseFenceRequest& request, const Status& synced);
+  void TellNext(uint64_t call);
+  void OnTold(uint64_t call, const Result<std::string>& answer);
+
+  void RaiseOwn(uint64_t call, const internal::v1::RaiseOwnFenceRequest& request);
+  void OnAdmitted(uint64_t call, GroupId group, const FenceGate::Check& check);
+  void Drain(const Draining& draining);
+
+  const MemberContext member_;
+  Relay& relay_;
+  LeadProofs& proofs_;
+  std::map<uint64_t, Raising> raisings_;  // by call
+  std::vector<Draining> draining_;
+};
+
+}  // namespace flotilla::broker

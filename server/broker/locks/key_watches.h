@@ -1,0 +1,47 @@
+// The watches of this node's clients. However many there are, the node follows each watched root with one question at a time, its feed,
+// and a change wakes only the watches that it concerns. A watch has a revision and no queue: one that is behind the feed, because it is new
+// or its client is slow, asks the coordinator by itself until it has caught up. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "server/broker/locks/path_stream.h"
+#include "server/coordinator/locks/history.h"
+
+namespace flotilla::broker {
+
+class KeyWatches {
+ public:
+  explicit KeyWatches(PathStream::Roll& roll) : roll_(roll) {}
+
+  // This outlives the watch.
+  std::unique_ptr<PathStream> NewWatch(ByteSink& sink);
+  size_t size() const { return size_; }
+
+ private:
+  class Watch;
+  using Watches = std::map<uint64_t, Watch*>;                 // by number
+  using Index = std::map<std::string, Watches, std::less<>>;  // by what they watch
+  struct Feed {
+    locks::History history{0};
+    bool asking = false;
+    bool begun = false;
+    Index by_key;
+    Index by_prefix;
+  };
+
+  void Follow(const std::string& root);
+  void OnChanges(const std::string& root, const Result<std::string>& answer);
+  static Watches All(const Feed& feed);
+  static Watches Concerned(const Feed& feed, const v1::WatchResponse& news);
+
+  PathStream::Roll& roll_;
+  std::map<std::string, Feed> feeds_;  // by root; each is asking or has watches
+  size_t size_ = 0;
+};
+
+}  // namespace flotilla::broker

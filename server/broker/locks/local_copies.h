@@ -1,0 +1,45 @@
+// Keys as this node's own replica of a coordinator has them, for reads with `stale_ok`. A copy is made from the committed part of the
+// local log when somebody asks, is brought up to date with each question, and needs no other node. Executor only.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "server/broker/life/member_context.h"
+#include "server/coordinator/locks/store.h"
+
+namespace flotilla::broker {
+
+class LocalCopies {
+ public:
+  // Null: this node has no replica, or none with all rows.
+  using Then = std::function<void(const locks::Store*)>;
+
+  LocalCopies(const MemberContext& member, const storage::LogReader& log, raft::Executor& readers)
+      : member_(member), log_(log), readers_(readers) {}
+
+  // Calls `then` once, perhaps at once.
+  void WithCopy(GroupId group, Then then);
+  void Tick();
+
+ private:
+  struct Copy {
+    locks::Store table{locks::Slack{.bytes = 0}};
+    LogIndex next;  // 0: the start of the log
+    LogIndex goal;
+    raft::Tick drop_at = 0;
+    std::vector<Then> waiting;  // not empty while a read is on its way
+  };
+
+  void ReadOn(GroupId group);
+  void ReadOnReader(GroupId group, LogIndex next, LogIndex goal);
+  void OnRead(GroupId group, const Result<std::vector<storage::Entry>>& entries);
+
+  const MemberContext member_;
+  const storage::LogReader& log_;
+  raft::Executor& readers_;
+  std::map<GroupId, Copy> copies_;
+};
+
+}  // namespace flotilla::broker

@@ -1,0 +1,69 @@
+// CoordinationService: takes calls on any node, checks them, and passes them on to the coordinator of their path. Puts the parts of this
+// folder together; start reading here.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "server/broker/locks/fence_calls.h"
+#include "server/broker/locks/key_watches.h"
+#include "server/broker/locks/local_copies.h"
+#include "server/broker/locks/lock_waits.h"
+#include "server/broker/locks/path_desk.h"
+#include "server/broker/options.h"
+
+namespace flotilla::broker {
+
+class PathCalls final : public CallService {
+ public:
+  // References outlive this.
+  PathCalls(const MemberContext& member, CoordinatorRegistry& coordinators, const BrokerOptions& options, const BrokerSurroundings& around,
+            Random random);
+
+  // See ClientApi::OpenStream.
+  std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller, ByteSink& sink);
+  void Tick() override;
+  // The node stops: streams and calls that wait go to other nodes.
+  void EndAll(const Status& why);
+  PathCounters counters() const;
+
+ private:
+  struct Listing {
+    v1::ListLocksResponse page;
+    int32_t page_size = 0;
+    uint32_t unanswered = 0;
+  };
+
+  template <typename Request>
+  void Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve);
+  // A call that the coordinator answers as it is.
+  template <typename Request>
+  void RegisterPassing(std::string_view method, std::string_view inner);
+  // Get or Range.
+  template <typename Request, typename Response>
+  void Read(uint64_t call, const Request& request, std::string_view path, std::string_view inner,
+            Result<Response> (*rule)(const locks::Store&, const Request&));
+  // Put, Delete or Transact.
+  template <typename Response>
+  void Write(uint64_t call, const v1::TransactRequest& request);
+  void ListLocks(uint64_t call, const v1::ListLocksRequest& request);
+  void OnListed(uint64_t call, const Result<std::string>& answer);
+
+  const MemberContext member_;
+  const CoordinatorRegistry& coordinators_;
+  Random random_;
+  Relay relay_;
+  LeadProofs proofs_;
+  PathDesk desk_;
+  LockWaits waits_;
+  FenceCalls fences_;
+  LocalCopies copies_;
+  PathStream::Roll streams_;
+  KeyWatches watches_;
+  std::map<uint64_t, Listing> listings_;  // by call
+};
+
+}  // namespace flotilla::broker

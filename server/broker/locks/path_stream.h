@@ -1,0 +1,81 @@
+// What the streams of CoordinationService have in common, and the two simple ones. A stream lives on the node that its client reached and
+// asks the coordinator by unary calls, so it outlives the coordinator's leaders. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "server/broker/locks/relay.h"
+
+namespace flotilla::broker {
+
+// A node that gets no answer from a coordinator for so long sends its streams elsewhere. An election takes less.
+inline constexpr Duration kCoordinatorSilenceMax = std::chrono::seconds(6);
+
+class PathStream : public ByteStream {
+ public:
+  // The open streams of a node. It outlives them.
+  struct Roll {
+    const TickClock& time;
+    Relay& relay;
+    const StreamOptions& options;
+    uint64_t next_number = 1;
+    std::map<uint64_t, PathStream*> open = {};
+  };
+
+  // The coordinator authorizes the stream's requests as `principal`. Empty: they are the node's own.
+  PathStream(Roll& roll, ByteSink& sink, std::string principal = {});
+  ~PathStream() override { roll_.open.erase(number_); }
+
+  // Takes the client's first message.
+  virtual Status Start(const std::string& request) = 0;
+  void Ready() final;
+  void Tick();
+  // The first one counts.
+  void End(const Status& status);
+
+ protected:
+  // The last message was written.
+  virtual void GoOn() = 0;
+  // Nothing was sent for `heartbeat_`.
+  virtual void OnSilence() {}
+
+  void Send(const google::protobuf::MessageLite& message);
+  // Calls `then` if the stream is still open. A failure ends the stream.
+  template <typename Response>
+  void Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then);
+  uint64_t number() const { return number_; }
+  bool ended() const { return ended_; }
+
+  Roll& roll_;
+  Duration heartbeat_;
+
+ private:
+  const uint64_t number_;
+  ByteSink& sink_;
+  const std::string principal_;
+  bool writing_ = false;
+  bool ended_ = false;
+  raft::Tick sent_at_;
+};
+
+std::unique_ptr<PathStream> NewKeepAliveStream(PathStream::Roll& roll, ByteSink& sink, const std::string& principal);
+std::unique_ptr<PathStream> NewLeaderStream(PathStream::Roll& roll, ByteSink& sink);
+
+// CORRUPT_MESSAGE.
+Status ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
+
+template <typename Response>
+void PathStream::Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
+  roll_.relay.AskWithin(kCoordinatorSilenceMax, {.method = method, .request = request.SerializeAsString(), .principal = principal_},
+                        [&open = roll_.open, own = number_, then](const Result<std::string>& answer) {
+                          const auto stream = open.find(own);
+                          if (stream == open.end() || stream->second->ended_) return;
+                          Result<Response> response = Decoded<Response>(answer);
+                          response.ok() ? then(*std::move(response)) : stream->second->End(response.status());
+                        });
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,89 @@
+// The way from the node that a client reached to the coordinator of a path. Makes sure of the feature level, has the coordinators made
+// where there are none, and asks again when a leader dies or freezes under a question that does no harm twice. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/broker/groups/coordinator_registry.h"
+
+namespace flotilla::broker {
+
+// The calls between nodes.
+namespace path_methods {
+inline constexpr std::string_view kOpenSession = "/flotilla.internal.v1.PathService/OpenSession";
+inline constexpr std::string_view kKeepAlive = "/flotilla.internal.v1.PathService/KeepAlive";
+inline constexpr std::string_view kCloseSession = "/flotilla.internal.v1.PathService/CloseSession";
+inline constexpr std::string_view kAcquire = "/flotilla.internal.v1.PathService/Acquire";
+inline constexpr std::string_view kUnlock = "/flotilla.internal.v1.PathService/Unlock";
+inline constexpr std::string_view kForceUnlock = "/flotilla.internal.v1.PathService/ForceUnlock";
+inline constexpr std::string_view kDescribeLock = "/flotilla.internal.v1.PathService/DescribeLock";
+inline constexpr std::string_view kListOwnLocks = "/flotilla.internal.v1.PathService/ListOwnLocks";
+inline constexpr std::string_view kReadLeader = "/flotilla.internal.v1.PathService/ReadLeader";
+inline constexpr std::string_view kCheckFence = "/flotilla.internal.v1.PathService/CheckFence";
+inline constexpr std::string_view kRaiseOwnFence = "/flotilla.internal.v1.PathService/RaiseOwnFence";
+inline constexpr std::string_view kTransact = "/flotilla.internal.v1.PathService/Transact";
+inline constexpr std::string_view kGet = "/flotilla.internal.v1.PathService/Get";
+inline constexpr std::string_view kRange = "/flotilla.internal.v1.PathService/Range";
+inline constexpr std::string_view kReadChanges = "/flotilla.internal.v1.PathService/ReadChanges";
+}  // namespace path_methods
+
+// A question that waits for something is answered after so long in any case: silence means that the coordinator is frozen.
+inline constexpr Duration kPathTurn = std::chrono::seconds(1);
+
+class Relay {
+ public:
+  Relay(const MemberContext& member, const CoordinatorRegistry& coordinators) : member_(member), coordinators_(coordinators) {}
+
+  struct Question {
+    std::string_view method;
+    std::string request;
+    bool repeatable = true;
+    std::string principal = {};  // for AskWithin: the user on whose behalf the node asks
+  };
+  // For a call of the board, within its deadline. `done` once, perhaps before this returns, also when that call is over by then.
+  void AskFor(uint64_t call, Question question, CallDone done);
+  // The same without a call of the board.
+  void AskWithin(Duration timeout, Question question, CallDone done);
+  // AskFor, and the answer is that of the call.
+  void PassOn(uint64_t call, Question question);
+  void Tick();
+
+ private:
+  struct Errand {
+    Question question;
+    Caller caller;
+    uint64_t call = 0;
+    CallDone done;
+    Duration patience = 2 * kPathTurn;  // of the next attempt
+    Status failure = {};                // of the last one
+  };
+
+  void Begin(Errand errand);
+  void OnLevel(uint64_t number, const Status& level);
+  void Try(uint64_t number);
+  void OnAnswer(uint64_t number, Result<std::string> answer);
+  void Finish(uint64_t number, Result<std::string> answer);
+
+  const MemberContext member_;
+  const CoordinatorRegistry& coordinators_;
+  uint64_t next_number_ = 1;
+  std::map<uint64_t, Errand> errands_;
+  std::vector<uint64_t> again_;  // at the next tick
+};
+
+// No coordinator answered; what it was asked may have been done.
+bool IsUnanswered(const Status& status);
+
+template <typename Response>
+Result<Response> Decoded(const Result<std::string>& answer) {
+  if (!answer.ok()) return answer.status();
+  Response response;
+  if (!response.ParseFromString(*answer)) return Status(Reason::kOutcomeUnknown, "the coordinator's answer does not decode");
+  return response;
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,163 @@
+#include "server/coordinator/groups/assignment.h"
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <set>
+
+namespace flotilla::groups {
+namespace {
+
+// Each pass brings shares closer; one is enough unless members ask for different topics.
+constexpr int kPassesMax = 8;
+// So many partitions are tried as the other half of one swap.
+constexpr int kSwapsTriedMax = 256;
+
+// An answer in the making.
+class Shares {
+ public:
+  // Everybody keeps what it has and still asks for.
+  explicit Shares(const AssignmentQuestion& question)
+      : question_(question), owners_(question.partitions.size(), kNobody), loads_(question.members) {
+    for (size_t i = 0; i < owners_.size(); ++i) {
+      if (IsEligible(i, HolderOf(i))) Give(i, HolderOf(i));
+    }
+  }
+
+  void GiveAwayTheFree() {
+    for (size_t i = 0; i < owners_.size(); ++i) {
+      if (owners_[i] == kNobody && !EligibleFor(i).empty()) Give(i, LeastLoaded(i));
+    }
+  }
+
+  void MakeEven() {
+    for (int pass = 0; pass < kPassesMax; ++pass) {
+      if (!TakeFromTheRichest()) return;
+    }
+  }
+
+  // Brings partitions to members of their racks, and leaves the shares as even as they are. Unless `moves_more`, no more partitions change
+  // hands afterwards than before.
+  void BringHome(bool moves_more) {
+    Strangers strangers;
+    for (size_t i = 0; i < owners_.size(); ++i) {
+      if (IsStranger(i)) strangers[RackOf(owners_[i])].insert(i);
+    }
+    for (size_t i = 0; i < owners_.size(); ++i) {
+      if (!IsStranger(i) || question_.partitions[i].rack == kNoRack || SwapHome(i, moves_more, &strangers)) continue;
+      const uint32_t taker = LeastLoaded(i);
+      if (!IsNear(i, taker) || loads_[taker] >= loads_[owners_[i]] || (!moves_more && MovesAdded(i, taker) > 0)) continue;
+      Rehome(i, taker, &strangers);
+    }
+  }
+
+  const std::vector<uint32_t>& owners() const { return owners_; }
+
+ private:
+  // By rack: the partitions that its members own and that are led elsewhere.
+  using Strangers = std::map<Rack, std::set<size_t>>;
+
+  uint32_t HolderOf(size_t partition) const { return question_.partitions[partition].holder; }
+  const std::vector<uint32_t>& EligibleFor(size_t partition) const { return *question_.partitions[partition].eligible; }
+  bool IsEligible(size_t partition, uint32_t member) const {
+    return std::binary_search(EligibleFor(partition).begin(), EligibleFor(partition).end(), member);
+  }
+  Rack RackOf(uint32_t member) const { return question_.member_racks.empty() ? kNoRack : question_.member_racks[member]; }
+  bool IsNear(size_t partition, uint32_t member) const {
+    const Rack rack = question_.partitions[partition].rack;
+    return rack != kNoRack && rack == RackOf(member);
+  }
+  bool IsStranger(size_t partition) const { return owners_[partition] != kNobody && !IsNear(partition, owners_[partition]); }
+  // How many more partitions change hands if the member gets this one: 1, 0 or -1.
+  int MovesAdded(size_t partition, uint32_t member) const {
+    return (owners_[partition] == HolderOf(partition) ? 1 : 0) - (member == HolderOf(partition) ? 1 : 0);
+  }
+
+  // Of several, one in the partition's rack.
+  uint32_t LeastLoaded(size_t partition) const {
+    uint32_t best = EligibleFor(partition).front();
+    for (const uint32_t member : EligibleFor(partition)) {
+      if (loads_[member] > loads_[best]) continue;
+      if (loads_[member] < loads_[best] || (IsNear(partition, member) && !IsNear(partition, best))) best = member;
+    }
+    return best;
+  }
+
+  void Give(size_t partition, uint32_t member) {
+    if (owners_[partition] != kNobody) --loads_[owners_[partition]];
+    owners_[partition] = member;
+    ++loads_[member];
+  }
+
+  // The members with the most give first, one partition each: so nobody gives away what it has to get back from another. Every partition
+  // is offered once at most. False: none was taken.
+  bool TakeFromTheRichest() {
+    if (loads_.empty()) return false;
+    std::vector<std::deque<size_t>> offers(loads_.size());
+    for (size_t i = 0; i < owners_.size(); ++i) {
+      if (owners_[i] != kNobody) offers[owners_[i]].push_back(i);
+    }
+    bool taken = false;
+    const uint32_t least = *std::min_element(loads_.begin(), loads_.end());
+    for (uint32_t load = *std::max_element(loads_.begin(), loads_.end()); load > least + 1; --load) {
+      for (uint32_t member = 0; member < loads_.size(); ++member) {
+        if (loads_[member] == load) taken |= GiveOneAway(&offers[member]);
+      }
+    }
+    return taken;
+  }
+
+  // A partition moves only to a member that has two less, so that the sum of the squares of the loads falls each time.
+  bool GiveOneAway(std::deque<size_t>* offers) {
+    while (!offers->empty()) {
+      const size_t partition = offers->front();
+      offers->pop_front();
+      const uint32_t taker = LeastLoaded(partition);
+      if (loads_[owners_[partition]] <= loads_[taker] + 1) continue;
+      Give(partition, taker);
+      return true;
+    }
+    return false;
+  }
+
+  // Trades the partition for a stranger in its rack. False: none fits.
+  bool SwapHome(size_t partition, bool moves_more, Strangers* strangers) {
+    const uint32_t giver = owners_[partition];
+    int tried = 0;
+    for (const size_t other : (*strangers)[question_.partitions[partition].rack]) {
+      if (++tried > kSwapsTriedMax) break;
+      const uint32_t taker = owners_[other];
+      if (!moves_more && MovesAdded(partition, taker) + MovesAdded(other, giver) > 0) continue;
+      if (!IsEligible(partition, taker) || !IsEligible(other, giver)) continue;
+      Rehome(partition, taker, strangers);
+      Rehome(other, giver, strangers);
+      return true;
+    }
+    return false;
+  }
+
+  void Rehome(size_t partition, uint32_t member, Strangers* strangers) {
+    (*strangers)[RackOf(owners_[partition])].erase(partition);
+    Give(partition, member);
+    if (IsStranger(partition)) (*strangers)[RackOf(member)].insert(partition);
+  }
+
+  const AssignmentQuestion& question_;
+  std::vector<uint32_t> owners_;
+  std::vector<uint32_t> loads_;
+};
+
+}  // namespace
+
+std::vector<uint32_t> Assign(const AssignmentQuestion& question) {
+  Shares shares(question);
+  shares.GiveAwayTheFree();
+  shares.MakeEven();
+  if (question.member_racks.empty()) return shares.owners();
+  shares.BringHome(/*moves_more=*/false);
+  if (question.moves_for_racks) shares.BringHome(/*moves_more=*/true);
+  shares.MakeEven();  // among members with different topics, a swap may have opened a way
+  return shares.owners();
+}
+
+}  // namespace flotilla::groups

@@ -1,0 +1,487 @@
+#include "server/coordinator/groups/group.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/coordinator/groups/limits.h"
+
+namespace flotilla::groups {
+namespace {
+
+Status TooMany(const std::string& what, size_t value, size_t limit) {
+  return Status(Reason::kLimitExceeded, std::to_string(value) + " " + what + "; the limit is " + std::to_string(limit))
+      .With("limit", limit)
+      .With("value", value);
+}
+
+template <typename Names>
+size_t BytesOf(const Names& names) {
+  size_t bytes = 0;
+  for (const std::string& name : names) bytes += name.size();
+  return bytes;
+}
+
+}  // namespace
+
+bool Wants(std::string_view wanted, std::string_view topic) {
+  if (wanted.empty() || wanted.back() != '*') return wanted == topic;
+  wanted.remove_suffix(1);
+  return topic.substr(0, wanted.size()) == wanted;
+}
+
+bool AsksFor(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic) {
+  return std::any_of(wanted.begin(), wanted.end(), [topic](const std::string& one) { return Wants(one, topic); });
+}
+
+const Group::Member* Group::AskerOf(std::string_view topic) const {
+  for (const auto& [id, member] : members_) {
+    if (AsksFor(member.row.topics(), topic)) return &member;
+  }
+  return nullptr;
+}
+
+std::set<std::string> Group::Wanted() const {
+  std::set<std::string> wanted;
+  for (const auto& [id, member] : members_) wanted.insert(member.row.topics().begin(), member.row.topics().end());
+  return wanted;
+}
+
+// --- Topics
+
+Status Group::Follow(const TopicShapes& shapes, Now now) {
+  if (shapes == shapes_) return {};
+  size_t fresh = 0;
+  for (const auto& [name, shape] : shapes) {
+    for (uint32_t i = 0; i < shape.partitions; ++i) fresh += partitions_.contains({shape.id, i}) ? 0 : 1;
+  }
+  if (partitions_.size() + fresh > limits::kPartitionsMax) {
+    return TooMany("partitions in group " + Quoted(name_), partitions_.size() + fresh, limits::kPartitionsMax);
+  }
+  for (const auto& [name, shape] : shapes) {
+    const bool is_new = partitions_at_first_.emplace(shape.id, shape.partitions).second;
+    if (is_new) changed_topics_.insert(shape.id);
+    // Producers may have found it before the group did: a group that begins at the end would skip what they wrote.
+    const bool awaited = is_new && (AskerOf(name) != nullptr || AsksFor(row_.last_asked(), name));
+    for (uint32_t i = 0; i < shape.partitions; ++i) {
+      const PartitionId id{shape.id, i};
+      const auto [at, added] = partitions_.try_emplace(id);
+      if (!added) continue;
+      at->second.mark = random_.Next();
+      changed_partitions_.insert(id);
+      if (awaited) Begin(id, Offset{0}, now);
+    }
+  }
+  // A coordinator that has just read the group knows no topics yet, and that is no change.
+  std::string why = shapes_.empty() ? "" : "the topics that members ask for changed";
+  if (fresh != 0) why = std::to_string(fresh) + " partitions came";
+  shapes_ = shapes;
+  Plan(why, now);
+  return {};
+}
+
+void Group::ForgetTopic(const Uuid& topic) {
+  for (auto at = partitions_.lower_bound({topic, 0}); at != partitions_.end() && at->first.topic == topic;) {
+    changed_partitions_.insert(at->first);
+    at = partitions_.erase(at);
+  }
+  if (partitions_at_first_.erase(topic) != 0) changed_topics_.insert(topic);
+  std::erase_if(shapes_, [&topic](const auto& entry) { return entry.second.id == topic; });
+}
+
+void Group::ForgetPlaces(std::string_view topic, const std::vector<PartitionId>& places, Now now) {
+  for (const PartitionId& id : places) {
+    if (partitions_.erase(id) != 0) changed_partitions_.insert(id);
+    const auto left = partitions_.lower_bound({id.topic, 0});
+    if (left == partitions_.end() || left->first.topic != id.topic) ForgetTopic(id.topic);
+  }
+  // Whoever asks for the topic again says where to begin.
+  shapes_.erase(std::string(topic));
+  if (AsksFor(row_.last_asked(), topic)) row_.clear_last_asked();
+  // The 30 days of the other places may have counted from a commit to one of these.
+  if (members_.empty()) row_.set_empty_since_ms(now.wall_ms);
+  row_changed_ = true;
+}
+
+// --- Members
+
+Status Group::Replaced(const std::string& member, const std::string& by) const {
+  const auto other = members_.find(by);
+  const std::string address = other == members_.end() ? "" : other->second.row.address();
+  std::string text = "member " + Quoted(member) + " of group " + Quoted(name_);
+  if (by.empty()) {
+    text += " has left; start again with a new member id";
+  } else if (by == member) {
+    text += " is another process, which goes on; each process chooses an id of its own at random";
+  } else {
+    text +=
+        " was replaced by " + Quoted(by) + (address.empty() ? "" : " at " + address) + ", which has the same instance; stop this process";
+  }
+  return Refuse(Refusal::kMemberReplaced, std::move(text)).With("consumer_group", name_).With("member", member).With("address", address);
+}
+
+const Group::Member* Group::HolderOf(const std::string& instance, const std::string& but) const {
+  if (instance.empty()) return nullptr;
+  for (const auto& [id, member] : members_) {
+    if (id != but && member.row.instance() == instance) return &member;
+  }
+  return nullptr;
+}
+
+Status Group::CheckNotGone(const std::string& member) const {
+  const auto gone = gone_.find(member);
+  return gone == gone_.end() ? Status() : Replaced(member, gone->second.replaced_by);
+}
+
+Result<PollTurn> Group::Poll(const PollCall& call, Now now) {
+  const std::string& id = call.from.member;
+  Expire(now);
+  FLOTILLA_RETURN_IF_ERROR(CheckNotGone(id));
+  FLOTILLA_RETURN_IF_ERROR(CheckRoom(call.from));
+  bool holds_nothing = false;
+  if (const auto known = answered_.find(id); known != answered_.end()) {
+    const Answered& last = known->second;
+    const bool same_call = call.done.number == last.called_number;
+    if (call.done.number == last.number) {
+      holds_nothing = true;
+    } else if (same_call ? call.done.stamp != last.called_stamp : call.done.number < last.number) {
+      return Replaced(id, id);
+    }
+  }
+  PollToken token{.number = call.done.number + 1, .stamp = random_.Next()};
+  if (!members_.contains(id)) {
+    if (const Member* holder = HolderOf(call.from.instance, id); holder != nullptr && holder->row.member() != call.done.claims) {
+      const std::string other = holder->row.member();
+      // Whoever begins asks first, so that a late call of a dead process takes nothing from its successor; and takes the place of
+      // the one that it was told of, and of nobody else.
+      if (call.done.number != 0) return Replaced(id, other);
+      answered_[id] = {.number = token.number, .called_number = call.done.number, .called_stamp = call.done.stamp, .at = now.monotonic};
+      token.claims = other;
+      return PollTurn{.token = std::move(token), .partitions = {}, .taken_by = other};
+    }
+    Admit(call.from, now);
+  }
+  Member& member = members_.at(id);
+  Update(&member, call.from, /*reads_itself=*/false, now);
+  Commit(call.done, now);
+  if (holds_nothing) {
+    member.in_hand.clear();
+    member.busy_since_ms = 0;
+  }
+  if (call.skip) {
+    const auto at = partitions_.find(call.skip->partition);
+    if (at != partitions_.end() && at->second.next == call.skip->offset) Move(at->first, &at->second, call.skip->offset + 1, now);
+  }
+  for (auto& [place, partition] : partitions_) {
+    if (!holds_nothing || partition.holder != id || partition.target == id) continue;
+    partition.holder.clear();
+    changed_partitions_.insert(place);
+  }
+  Grant(id, now);
+  answered_[id] = {.number = token.number, .called_number = call.done.number, .called_stamp = call.done.stamp, .at = now.monotonic};
+  return PollTurn{.token = std::move(token), .partitions = HeldBy(id), .taken_by = {}};
+}
+
+Status Group::Join(const JoinCall& call, Now now) {
+  const std::string& id = call.from.member;
+  Expire(now);
+  FLOTILLA_RETURN_IF_ERROR(CheckNotGone(id));
+  FLOTILLA_RETURN_IF_ERROR(CheckRoom(call.from));
+  if (!members_.contains(id)) Admit(call.from, now);
+  Update(&members_.at(id), call.from, /*reads_itself=*/true, now);
+  for (auto& [place, partition] : partitions_) {
+    if (partition.holder != id || partition.target == id || call.reads.contains(place)) continue;
+    partition.holder.clear();
+    changed_partitions_.insert(place);
+  }
+  Grant(id, now);
+  return {};
+}
+
+void Group::Grant(const std::string& member, Now now) {
+  if (!members_.contains(member)) return;
+  for (auto& [id, partition] : partitions_) {
+    if (partition.holder.empty() && partition.target == member) Give(id, &partition, member, now);
+  }
+  NoteSettled(now);
+}
+
+void Group::Give(const PartitionId& id, Partition* partition, const std::string& holder, Now now) {
+  partition->holder = holder;
+  RaiseEpoch(partition, now);
+  changed_partitions_.insert(id);
+}
+
+// By the clock, so that none comes again when the group was deleted and is made anew. Where there is one already all nodes know epochs,
+// though this one may not have heard of it.
+void Group::RaiseEpoch(Partition* partition, Now now) {
+  if (now.epochs || partition->epoch != 0) partition->epoch = std::max(partition->epoch + 1, static_cast<Epoch>(now.wall_ms));
+}
+
+std::vector<HeldPartition> Group::HeldBy(const std::string& member) const {
+  std::vector<HeldPartition> held;
+  for (const auto& [id, partition] : partitions_) {
+    if (partition.holder != member) continue;
+    const auto first = partitions_at_first_.find(id.topic);
+    held.push_back({.id = id,
+                    .next = partition.next,
+                    .later = first != partitions_at_first_.end() && id.partition >= first->second,
+                    .mark = partition.mark,
+                    .recovery = partition.recovery,
+                    .careful = partition.next && *partition.next < partition.careful_until,
+                    .lost_deliveries = partition.lost_deliveries,
+                    .epoch = partition.epoch,
+                    .revoked = partition.target != member});
+  }
+  return held;
+}
+
+void Group::ToldRevoked(const std::string& member, std::set<PartitionId> partitions) {
+  const auto found = members_.find(member);
+  if (found != members_.end()) found->second.told_revoked = std::move(partitions);
+}
+
+Status Group::CheckRoom(const MemberCall& call) const {
+  const auto known = members_.find(call.member);
+  const Member* before = known != members_.end() ? &known->second : HolderOf(call.instance, call.member);
+  if (before == nullptr && members_.size() >= limits::kMembersMax) {
+    return TooMany("members in group " + Quoted(name_), members_.size() + 1, limits::kMembersMax);
+  }
+  size_t bytes = BytesOf(call.topics);
+  if (before != nullptr && bytes <= BytesOf(before->row.topics())) return {};
+  for (const auto& [id, member] : members_) bytes += &member == before ? 0 : BytesOf(member.row.topics());
+  if (bytes <= limits::kAskedBytesMax) return {};
+  return TooMany("bytes of topic names that the members of group " + Quoted(name_) + " ask for", bytes, limits::kAskedBytesMax);
+}
+
+void Group::Admit(const MemberCall& call, Now now) {
+  Member& member = members_[call.member];
+  member.row.set_member(call.member);
+  member.row.set_instance(call.instance);
+  row_.set_empty_since_ms(0);
+  row_changed_ = true;
+  changed_members_.insert(call.member);
+  if (const Member* before = HolderOf(call.instance, call.member)) {
+    // As long as the successor asks for the same, nothing is planned anew.
+    *member.row.mutable_topics() = before->row.topics();
+    member.row.set_rack(before->row.rack());
+    const std::string replaced = before->row.member();
+    Remove(replaced, call.member, "", now);
+  }
+}
+
+void Group::Update(Member* member, const MemberCall& call, bool reads_itself, Now now) {
+  member->heard = now.monotonic;
+  member->principal = call.principal;
+  internal::v1::MemberRow& row = member->row;
+  if (row.reads_itself() != reads_itself) {
+    row.set_reads_itself(reads_itself);
+    changed_members_.insert(call.member);
+    member->in_hand.clear();
+    member->busy_since_ms = 0;
+    // What it has from before is another assignment for it, and may have no epoch yet.
+    for (auto& [id, partition] : partitions_) {
+      if (partition.holder == call.member) Give(id, &partition, call.member, now);
+    }
+  }
+  const bool joined = row.topics().empty();
+  const bool other_topics = !std::equal(row.topics().begin(), row.topics().end(), call.topics.begin(), call.topics.end());
+  const int64_t session_ms = call.session / std::chrono::milliseconds(1);
+  const bool other_rack = cluster_.feature_level >= kRacksLevel && row.rack() != call.rack;
+  if (!other_topics && !other_rack && row.address() == call.address && row.session_ms() == session_ms) return;
+  row.set_address(call.address);
+  row.set_session_ms(session_ms);
+  row.mutable_topics()->Assign(call.topics.begin(), call.topics.end());
+  changed_members_.insert(call.member);
+  if (!other_topics && !other_rack) return;
+  if (cluster_.feature_level >= kRacksLevel) {
+    row.set_rack(call.rack);
+    *row_.mutable_last_asked() = row.topics();
+    row_changed_ = true;
+  }
+  const char* change = other_topics ? " asks for other topics" : " is in another rack";
+  regrouping_ = true;
+  Plan("member " + Quoted(call.member) + (joined ? " joined" : change), now);
+}
+
+void Group::Remove(const std::string& id, const std::string& by, const std::string& why, Now now) {
+  const auto found = members_.find(id);
+  if (found == members_.end()) return;
+  for (const auto& [place, end] : found->second.in_hand) {
+    const auto at = partitions_.find(place);
+    if (at == partitions_.end() || !at->second.next || end <= *at->second.next) continue;
+    at->second.careful_until = std::max(at->second.careful_until, end);
+    ++at->second.lost_deliveries;
+    changed_partitions_.insert(place);
+  }
+  members_.erase(found);
+  answered_.erase(id);
+  changed_members_.insert(id);
+  for (auto& [place, partition] : partitions_) {
+    if (partition.target == id) partition.target = by;
+    if (partition.holder != id) continue;
+    if (!by.empty()) {
+      Give(place, &partition, by, now);
+      continue;
+    }
+    partition.holder.clear();
+    changed_partitions_.insert(place);
+  }
+  if (members_.empty()) {
+    row_.set_empty_since_ms(now.wall_ms);
+    row_changed_ = true;
+  }
+  if (by.empty()) {
+    regrouping_ = true;
+    Plan(why, now);
+  } else {
+    gone_[id] = {.replaced_by = by, .until_ms = now.wall_ms + limits::kGoneMin.count()};
+    changed_gone_.insert(id);
+  }
+}
+
+void Group::HandOut(const std::string& id, const PollToken& token, Now now) {
+  const auto found = members_.find(id);
+  if (found == members_.end()) return;
+  Member& member = found->second;
+  member.in_hand.clear();
+  for (const auto& [place, read] : token.places) member.in_hand[place] = read.next;
+  member.busy_since_ms = member.in_hand.empty() ? 0 : now.wall_ms;
+  // Its session is for handling what it got; one that got nothing shows that it lives with its next call.
+  if (!member.in_hand.empty()) member.heard = now.monotonic;
+}
+
+bool Group::IsUnsettled(const std::string& member) const {
+  if (!members_.contains(member)) return true;
+  return std::any_of(partitions_.begin(), partitions_.end(), [&member](const auto& entry) {
+    const Partition& partition = entry.second;
+    return (partition.holder == member) != (partition.target == member) && (partition.holder == member || partition.holder.empty());
+  });
+}
+
+Status Group::Heartbeat(const std::string& member, Now now) {
+  Expire(now);
+  FLOTILLA_RETURN_IF_ERROR(CheckNotGone(member));
+  const auto found = members_.find(member);
+  if (found == members_.end()) {
+    return Refuse(Refusal::kConsumerGroupNotFound, "group " + Quoted(name_) + " has no member " + Quoted(member) +
+                                                       "; its session may have ended, and its next Poll begins a new one")
+        .With("consumer_group", name_);
+  }
+  found->second.heard = now.monotonic;
+  return {};
+}
+
+void Group::Leave(const std::string& id, const PollToken& done, Now now) {
+  Commit(done, now);
+  const auto found = members_.find(id);
+  if (found != members_.end()) {
+    const auto last = answered_.find(id);
+    if (last != answered_.end() && last->second.number == done.number) found->second.in_hand.clear();
+    Remove(id, "", "member " + Quoted(id) + " left", now);
+  }
+  gone_[id] = {.replaced_by = "", .until_ms = now.wall_ms + limits::kGoneMin.count()};
+  changed_gone_.insert(id);
+}
+
+// --- Places
+
+void Group::Move(const PartitionId& id, Partition* partition, Offset next, Now now) {
+  partition->next = next;
+  partition->committed_at_ms = now.wall_ms;
+  partition->lost_deliveries = 0;
+  partition->not_receivable_bytes = 0;
+  if (next >= partition->careful_until) partition->careful_until = {};
+  changed_partitions_.insert(id);
+}
+
+void Group::Commit(const PollToken& done, Now now) {
+  for (const auto& [id, place] : done.places) {
+    const auto at = partitions_.find(id);
+    if (at == partitions_.end() || at->second.mark != place.mark || !at->second.next || place.next <= *at->second.next) continue;
+    Move(id, &at->second, place.next, now);
+  }
+}
+
+const PartitionId* Group::FirstFenced(const std::string& member, const std::map<PartitionId, ClaimedPlace>& places) const {
+  for (const auto& [id, place] : places) {
+    const auto at = partitions_.find(id);
+    if (at == partitions_.end() || at->second.holder != member || at->second.epoch != place.epoch) return &id;
+  }
+  return nullptr;
+}
+
+void Group::Commit(const std::map<PartitionId, ClaimedPlace>& places, Now now) {
+  for (const auto& [id, place] : places) GoOnAt(id, place.next, now);
+}
+
+void Group::Begin(const PartitionId& id, Offset offset, Now now) {
+  const auto at = partitions_.find(id);
+  if (at != partitions_.end() && !at->second.next) Move(id, &at->second, offset, now);
+}
+
+void Group::GoOnAt(const PartitionId& id, Offset offset, Now now) {
+  const auto at = partitions_.find(id);
+  if (at != partitions_.end() && (!at->second.next || *at->second.next < offset)) Move(id, &at->second, offset, now);
+}
+
+void Group::ResetTo(const PartitionId& id, Offset offset, Now now) {
+  Partition& partition = partitions_[id];
+  partition.mark = random_.Next();
+  RaiseEpoch(&partition, now);
+  partition.read_since_ms = 0;
+  partition.careful_until = {};
+  Move(id, &partition, offset, now);
+}
+
+void Group::NoteReadSince(const PartitionId& id, int64_t since_ms) {
+  const auto at = partitions_.find(id);
+  if (at != partitions_.end() && std::exchange(at->second.read_since_ms, since_ms) != since_ms) changed_partitions_.insert(id);
+}
+
+void Group::NoteNotReceivable(const PartitionId& id, size_t bytes, Now now) {
+  const auto at = partitions_.find(id);
+  if (at == partitions_.end()) return;
+  at->second.not_receivable_bytes = bytes;
+  at->second.not_receivable_at = now.monotonic;
+}
+
+void Group::AcceptRecovery(const PartitionId& id, uint64_t recovery) {
+  const auto at = partitions_.find(id);
+  if (at == partitions_.end() || at->second.recovery == recovery) return;
+  at->second.recovery = recovery;
+  changed_partitions_.insert(id);
+}
+
+// --- Time
+
+void Group::Expire(Now now) {
+  std::vector<std::string> late;
+  for (const auto& [id, member] : members_) {
+    if (now.monotonic - member.heard > std::chrono::milliseconds(member.row.session_ms())) late.push_back(id);
+  }
+  for (const std::string& id : late) Remove(id, "", "the session of member " + Quoted(id) + " ended", now);
+  for (auto at = gone_.begin(); at != gone_.end();) {
+    if (at->second.until_ms > now.wall_ms) {
+      ++at;
+      continue;
+    }
+    changed_gone_.insert(at->first);
+    at = gone_.erase(at);
+  }
+  // Of those that asked and never joined.
+  std::erase_if(answered_,
+                [&](const auto& entry) { return !members_.contains(entry.first) && now.monotonic - entry.second.at > limits::kGoneMin; });
+}
+
+bool Group::IsForgotten(int64_t wall_ms) const {
+  if (!members_.empty()) return false;
+  int64_t last = row_.empty_since_ms();
+  for (const auto& [id, partition] : partitions_) last = std::max(last, partition.committed_at_ms);
+  return wall_ms - last > limits::kForgottenAfterMillis;
+}
+
+void Group::BeginSessions(Now now) {
+  for (auto& [id, member] : members_) member.heard = now.monotonic;
+}
+
+}  // namespace flotilla::groups

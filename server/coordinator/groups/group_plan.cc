@@ -1,0 +1,74 @@
+// Who should have which partition of a group, and how long it takes until they do.
+#include <algorithm>
+
+#include "server/coordinator/groups/assignment.h"
+#include "server/coordinator/groups/group.h"
+
+namespace flotilla::groups {
+namespace {
+
+using Numbers = std::map<std::string, uint32_t>;
+
+uint32_t NumberOf(const Numbers& numbers, const std::string& name, uint32_t none) {
+  const auto found = numbers.find(name);
+  return found == numbers.end() ? none : found->second;
+}
+
+}  // namespace
+
+void Group::Plan(const std::string& why, Now now) {
+  std::vector<const internal::v1::MemberRow*> members;
+  Numbers numbers;
+  Numbers racks;
+  for (const auto& [id, member] : members_) {
+    numbers[id] = static_cast<uint32_t>(members.size());
+    members.push_back(&member.row);
+    if (cluster_.rack_of && !member.row.rack().empty()) racks.try_emplace(member.row.rack(), static_cast<Rack>(racks.size() + 1));
+  }
+  std::map<Uuid, std::vector<uint32_t>> eligible;
+  for (const auto& [name, shape] : shapes_) {
+    std::vector<uint32_t>& list = eligible[shape.id];
+    for (uint32_t i = 0; i < members.size(); ++i) {
+      if (AsksFor(members[i]->topics(), name)) list.push_back(i);
+    }
+  }
+  AssignmentQuestion question{.members = static_cast<uint32_t>(members.size()), .partitions = {}, .moves_for_racks = regrouping_};
+  if (!racks.empty()) {
+    for (const internal::v1::MemberRow* member : members) question.member_racks.push_back(NumberOf(racks, member->rack(), kNoRack));
+  }
+  for (const auto& [id, partition] : partitions_) {
+    question.partitions.push_back({.holder = NumberOf(numbers, partition.holder.empty() ? partition.target : partition.holder, kNobody),
+                                   .eligible = &eligible[id.topic],
+                                   .rack = racks.empty() ? kNoRack : NumberOf(racks, cluster_.rack_of(id), kNoRack)});
+  }
+  const std::vector<uint32_t> owners = Assign(question);
+  size_t i = 0;
+  bool changes = false;
+  for (auto& [id, partition] : partitions_) {
+    const uint32_t owner = owners[i++];
+    partition.target = owner == kNobody ? std::string() : members[owner]->member();
+    changes |= partition.target != partition.holder;
+  }
+  if (!changes) return NoteSettled(now);
+  if (why.empty()) return;
+  row_.set_changed_at_ms(now.wall_ms);
+  row_.set_change(why);
+  if (cluster_.feature_level >= kRacksLevel || row_.has_settled_at_ms()) row_.set_settled_at_ms(0);
+  row_changed_ = true;
+}
+
+size_t Group::ChangingHands() const {
+  const auto on_its_way = [](const auto& entry) { return !entry.second.target.empty() && entry.second.target != entry.second.holder; };
+  return static_cast<size_t>(std::count_if(partitions_.begin(), partitions_.end(), on_its_way));
+}
+
+void Group::NoteSettled(Now now) {
+  const bool timed = row_.has_settled_at_ms() && row_.settled_at_ms() == 0;
+  if ((!timed && !regrouping_) || ChangingHands() != 0) return;
+  regrouping_ = false;
+  if (!timed) return;
+  row_.set_settled_at_ms(std::max(now.wall_ms, row_.changed_at_ms()));
+  row_changed_ = true;
+}
+
+}  // namespace flotilla::groups

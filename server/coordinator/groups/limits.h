@@ -1,0 +1,48 @@
+// Limits of consumer groups, each with its reason.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+
+#include "server/metadata/limits.h"
+
+namespace flotilla::groups::limits {
+
+// A group's name stands beside names of topics in metrics and commands.
+inline constexpr size_t kGroupNameBytesMax = flotilla::limits::kTopicNameBytesMax;
+// A UUID in any notation fits.
+inline constexpr size_t kMemberIdBytesMax = 64;
+// Each partition has one member: more members than this would mostly wait.
+inline constexpr size_t kMembersMax = 1000;
+inline constexpr size_t kTopicsPerMemberMax = 100;
+
+// A group is written as one record of the coordinators' topic. The limits below keep all its rows within that.
+inline constexpr size_t kRecordBytesMax = size_t{8} << 20;
+inline constexpr size_t kPartitionsMax = 10'000;
+// The names that all members ask for, together.
+inline constexpr size_t kAskedBytesMax = size_t{2} << 20;
+// Of more members that are gone, the next coordinator does not hear: a late call of one of them costs a session.
+inline constexpr size_t kGoneWrittenMax = 5000;
+// With the row of its topic.
+inline constexpr size_t kPartitionRowBytesMax = 200;
+// Without the letters of the names that it asks for.
+inline constexpr size_t kMemberRowBytesMax = 2 * kMemberIdBytesMax + flotilla::limits::kRackBytesMax + 3 * kTopicsPerMemberMax + 192;
+inline constexpr size_t kGoneRowBytesMax = 2 * kMemberIdBytesMax + 32;
+
+inline constexpr std::chrono::milliseconds kSessionDefault{60'000};
+// Twice what an election takes: a coordinator that was deposed and does not know it yet ends nobody's session.
+inline constexpr std::chrono::milliseconds kSessionMin{5'000};
+inline constexpr std::chrono::milliseconds kSessionMax{3'600'000};
+// Who left or was replaced stays away for so long at least: longer than a call can be late.
+inline constexpr std::chrono::milliseconds kGoneMin{120'000};
+// Offsets are kept for 30 days after the last member or the last commit.
+inline constexpr int64_t kForgottenAfterMillis = int64_t{30} * 24 * 60 * 60 * 1000;
+
+static_assert(kSessionMin < kSessionDefault && kSessionDefault < kSessionMax);
+static_assert(kPartitionsMax * kPartitionRowBytesMax + kMembersMax * kMemberRowBytesMax + kAskedBytesMax +
+                      kGoneWrittenMax * kGoneRowBytesMax <
+                  kRecordBytesMax * 3 / 4,
+              "other groups are written in the same batch");
+
+}  // namespace flotilla::groups::limits

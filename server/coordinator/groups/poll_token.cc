@@ -1,0 +1,43 @@
+#include "server/coordinator/groups/poll_token.h"
+
+#include <optional>
+
+#include "flotilla/internal/v1/group_state.pb.h"
+
+namespace flotilla::groups {
+
+std::string Encode(const PollToken& token) {
+  internal::v1::PollToken message;
+  message.set_number(token.number);
+  message.set_stamp(token.stamp);
+  message.set_claims(token.claims);
+  for (const auto& [id, place] : token.places) {
+    internal::v1::PollTokenPlace& row = *message.add_places();
+    row.mutable_key()->set_topic_id(std::string(id.topic.bytes()));
+    row.mutable_key()->set_partition(id.partition);
+    row.set_next_offset(place.next.value());
+    row.set_mark(place.mark);
+  }
+  return message.SerializeAsString();
+}
+
+Result<PollToken> DecodePollToken(std::string_view bytes) {
+  PollToken token;
+  if (bytes.empty()) return token;
+  const Status wrong = Status(Reason::kInvalidArgument,
+                              "done is no token of an answer; give back the bytes of `token` as they came, or nothing in a first call")
+                           .With("field", "done");
+  internal::v1::PollToken message;
+  if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || message.number() == 0) return wrong;
+  token.number = message.number();
+  token.stamp = message.stamp();
+  token.claims = message.claims();
+  for (const internal::v1::PollTokenPlace& row : message.places()) {
+    const std::optional<Uuid> topic = Uuid::FromBytes(row.key().topic_id());
+    if (!topic) return wrong;
+    token.places[{.topic = *topic, .partition = row.key().partition()}] = {.next = Offset{row.next_offset()}, .mark = row.mark()};
+  }
+  return token;
+}
+
+}  // namespace flotilla::groups

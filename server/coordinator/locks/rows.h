@@ -1,0 +1,73 @@
+// The rows of a coordinator, with the indexes that the rules look them up by. No row needs another one to be applied, so a log that was
+// cut may bring them in any order.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "flotilla/internal/v1/path_state.pb.h"
+
+namespace flotilla::locks {
+
+using internal::v1::ClaimRow;
+using internal::v1::KeyRow;
+using internal::v1::PathChange;
+using internal::v1::PathRow;
+using internal::v1::ReceiptRow;
+using internal::v1::SessionRow;
+
+// A row never changes; the indexes, the log and the history share it.
+template <typename Row>
+using Shared = std::shared_ptr<const Row>;
+template <typename Value>
+using ByName = std::map<std::string, Value, std::less<>>;
+
+// The holders and waiters of one lock, by place.
+using Queue = std::map<int64_t, Shared<ClaimRow>>;
+
+// What ends with a session.
+struct Belongings {
+  std::set<std::string> keys;
+  std::map<std::pair<std::string, std::string>, Shared<ClaimRow>> claims;  // by lock and claim
+};
+
+struct Rows {
+  // Replaces the row of the same identity, or removes it.
+  void Apply(const Shared<PathRow>& row);
+  // Both are empty where there is none.
+  const Queue& QueueOf(std::string_view lock) const;
+  const Belongings& BelongingsOf(std::string_view session) const;
+
+  ByName<Shared<SessionRow>> sessions;
+  std::set<std::pair<int64_t, std::string>> sessions_by_end;
+  ByName<Belongings> belongings;
+  ByName<Queue> locks;
+  size_t claim_count = 0;
+  ByName<Shared<KeyRow>> keys;
+  size_t key_bytes = 0;
+  ByName<Shared<ReceiptRow>> receipts;
+  std::set<std::pair<int64_t, std::string>> receipts_by_age;
+};
+
+// Null: there is none.
+template <typename Map, typename Key>
+typename Map::mapped_type Find(const Map& rows, const Key& key) {
+  const auto found = rows.find(key);
+  return found == rows.end() ? nullptr : found->second;
+}
+
+// Where a page of the names with `prefix` begins, behind the name `after`.
+template <typename Value>
+auto PageStart(const ByName<Value>& rows, const std::string& prefix, const std::string& after) {
+  return after < prefix ? rows.lower_bound(prefix) : rows.upper_bound(after);
+}
+
+// What a key counts for in limits.
+inline size_t BytesOf(const v1::KeyValue& entry) { return entry.key().size() + entry.value().size(); }
+
+}  // namespace flotilla::locks

@@ -1,0 +1,45 @@
+// The rules of sessions. Requests have passed checks.h.
+//
+// A session ends by the coordinator's clock, which is in the log, and so is every renewal. A new leader therefore knows how much time each
+// session has left, and a replaced leader can neither renew nor end one.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "server/coordinator/locks/store.h"
+
+namespace flotilla::locks {
+
+struct Now {
+  MonotonicTime monotonic;
+  int64_t wall_ms = 0;
+  // The last unsafe recovery of the log; 0: none.
+  uint64_t recovery = 0;
+  // The log has not taken the place of one that was lost.
+  bool first_log = true;
+};
+
+// Moves the clock, takes account of a loss of the log, and ends the sessions whose time is over. Returns how many it ended.
+size_t Advance(Store& store, const Now& now);
+
+// `id` is new and cannot be guessed. LIMIT_EXCEEDED.
+Result<v1::OpenSessionResponse> OpenSession(Store& store, const v1::OpenSessionRequest& request, const std::string& id);
+// SESSION_NOT_FOUND.
+Result<v1::KeepAliveResponse> KeepAlive(Store& store, const v1::KeepAliveRequest& request);
+Result<v1::CloseSessionResponse> CloseSession(Store& store, const v1::CloseSessionRequest& request);
+
+// --- for the other rules
+struct SessionRef {
+  std::string_view path;
+  std::string_view id;
+};
+// SESSION_NOT_FOUND: it has ended, or is of another root.
+Result<Shared<SessionRow>> FindSession(const Store& store, const SessionRef& ref);
+// The same, and also when a lock was taken from it by force.
+Result<Shared<SessionRow>> FindLivingSession(const Store& store, const SessionRef& ref);
+// Removes the session with its claims and keys, as one decision.
+void EndSession(Store& store, std::string id);
+
+}  // namespace flotilla::locks
