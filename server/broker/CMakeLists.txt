@@ -8,7 +8,7 @@ flotilla_library(
     access/other_nodes.cc
     access/quota_reports.cc
     access/security_calls.cc
-    access/warden.cc
+    access/authorizer.cc
     broker.cc
     calls/call_board.cc
     calls/cluster_calls.cc
@@ -58,11 +58,11 @@ flotilla_library(
     life/cluster_clock.cc
     life/cluster_life.cc
     life/disk_fitness.cc
-    life/disk_room.cc
+    life/disk_space_gate.cc
     life/disk_watch.cc
     life/leader_table.cc
     life/leader_waits.cc
-    life/log_figures.cc
+    life/log_stats.cc
     life/log_sizes.cc
     life/member.cc
     life/membership_calls.cc

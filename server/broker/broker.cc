@@ -229,7 +229,7 @@ metadata::Shared<metadata::Image> Broker::metadata() const {
   return shown_member_ == nullptr ? nullptr : shown_member_->feed().Current();
 }
 
-std::unique_ptr<security::Visit> Broker::BeginVisit(security::Visitor visitor) { return gate_->Begin(std::move(visitor)); }
+std::unique_ptr<security::CallContext> Broker::NewCallContext(security::CallInfo call_info) { return gate_->Begin(std::move(call_info)); }
 
 Status Broker::Available() const {
   if (stopping_) return ShuttingDown();

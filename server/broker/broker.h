@@ -61,7 +61,7 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   // --- ClientApi
   raft::Executor& executor() override { return around_.executor; }
   metadata::Shared<metadata::Image> metadata() const override;
-  std::unique_ptr<security::Visit> BeginVisit(security::Visitor visitor) override;
+  std::unique_ptr<security::CallContext> NewCallContext(security::CallInfo call_info) override;
   Status Available() const override;
   void SyncMetadata(const Caller& caller, std::function<void(const Status&)> done) override;
   uint64_t Call(std::string_view method, const std::string& request, const Caller& caller, CallDone done) override;

@@ -6,7 +6,7 @@
 #include "storage/base/clock.h"
 
 namespace flotilla::security {
-class Visit;
+class CallContext;
 }
 
 namespace flotilla::broker {
@@ -23,7 +23,7 @@ struct Caller {
   // The consumer group for which it reads, for the audit log.
   std::string group = {};
   // Of a stream, which it outlives: says when records have to wait. Null: never.
-  security::Visit* visit = nullptr;
+  security::CallContext* call_context = nullptr;
 };
 
 }  // namespace flotilla::broker

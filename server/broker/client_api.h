@@ -25,7 +25,7 @@
 #include "server/partition/batch.h"
 #include "server/partition/fetch.h"
 #include "server/partition/produce.h"
-#include "server/security/visit.h"
+#include "server/security/call_context.h"
 #include "storage/base/bytes.h"
 #include "storage/base/status.h"
 
@@ -172,7 +172,7 @@ class ClientApi {
   // Null before the node is in a cluster.
   virtual metadata::Shared<metadata::Image> metadata() const = 0;
   // For each call of a client, before anything else.
-  virtual std::unique_ptr<security::Visit> BeginVisit(security::Visitor visitor) = 0;
+  virtual std::unique_ptr<security::CallContext> NewCallContext(security::CallInfo call_info) = 0;
 
   // --- executor
   // OK, or why this node takes no calls of clients (NOT_INITIALIZED, SHUTTING_DOWN): what the calls below would say too.

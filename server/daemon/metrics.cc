@@ -42,11 +42,11 @@ void CollectCleaning(const partition::CleanCounters& cleaning, const http::Label
 }
 
 // Each partition is told of by its leader.
-void CollectLogs(const broker::LogFigures& logs, http::MetricWriter& writer) {
+void CollectLogs(const broker::LogStats& logs, http::MetricWriter& writer) {
   for (const auto& [topic, bytes] : logs.topic_bytes) {
     writer.Gauge("flotilla_topic_bytes", "What the partitions of a topic take that this node leads.", {{"topic", topic}}, Number(bytes));
   }
-  for (const broker::LogFigures::Partition& row : logs.partitions) {
+  for (const broker::LogStats::Partition& row : logs.partitions) {
     const http::Labels labels = {{"topic", row.topic}, {"partition", std::to_string(row.number)}};
     writer.Gauge("flotilla_partition_bytes", "What one replica takes, of the 1,000 largest partitions that this node leads.", labels,
                  Number(row.bytes));

@@ -38,7 +38,7 @@ flotilla_library(
           metadata_machine.cc
           move_plan.cc
           moves.cc
-          new_beginning.cc
+          partition_reset.cc
           node_changes.cc
           node_rules.cc
           partition_plan.cc
@@ -49,7 +49,7 @@ flotilla_library(
           replay.cc
           replication.cc
           request_memory.cc
-          shelves.cc
+          deleted_topics.cc
           survivors.cc
           topic_rules.cc
           topics.cc

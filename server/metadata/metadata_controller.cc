@@ -39,7 +39,7 @@ struct DecideRequest {
   Result<Decision> operator()(const CancelBalance& request) const { return DecideBalanceCancellation(request, image, context); }
   Result<Decision> operator()(const SetReplicationFactor& request) const { return DecideReplicationFactor(request, image, context); }
   Result<Decision> operator()(const ChangeAccess& request) const { return DecideAccessChange(request, image, context); }
-  Result<Decision> operator()(const BeginAnew& request) const { return DecideNewBeginning(request, image, context); }
+  Result<Decision> operator()(const ResetPartition& request) const { return DecidePartitionReset(request, image, context); }
 };
 
 Batch BatchOn(const Image& image, std::vector<Record> records) {
@@ -214,7 +214,7 @@ void MetadataController::OnLeadership(const raft::StateMachine::Leadership& lead
                      .reports = {},
                      .sizes = {},
                      .growth = {},
-                     .shelves = {},
+                     .purge_scheduler = {},
                      .learners = {},
                      .since = now_,
                      .plan_at = now_};
@@ -407,11 +407,11 @@ void MetadataController::PurgeTopics() {
     if (report.disk_total_bytes != 0 && report.disk_free_bytes < 2 * options_.disk_reserve_bytes) nearly_full.insert(node);
   }
   const Shared<Image> image = leading_->image;
-  const std::vector<Uuid> due = leading_->shelves.Due({.image = *image,
-                                                       .now = clock_.Now(),
-                                                       .wall_ms = clock_.WallMillis(),
-                                                       .clock_is_sure = options_.clock_is_sure(),
-                                                       .nearly_full = std::move(nearly_full)});
+  const std::vector<Uuid> due = leading_->purge_scheduler.Due({.image = *image,
+                                                               .now = clock_.Now(),
+                                                               .wall_ms = clock_.WallMillis(),
+                                                               .clock_is_sure = options_.clock_is_sure(),
+                                                               .nearly_full = std::move(nearly_full)});
   for (const Uuid& topic : due) {
     LOG(INFO) << "deleted topic goes for good: topic=" << topic.ToString() << " name=" << image->FindTopic(topic)->shelved->name;
     if (!Propose({PurgeOf(topic)}, Waiting{}).ok()) return;

@@ -27,6 +27,7 @@
 #include "raft/node/raft_host.h"
 #include "server/metadata/access.h"
 #include "server/metadata/balance.h"
+#include "server/metadata/deleted_topics.h"
 #include "server/metadata/founding.h"
 #include "server/metadata/liveness.h"
 #include "server/metadata/membership.h"
@@ -35,11 +36,10 @@
 #include "server/metadata/metadata_machine.h"
 #include "server/metadata/move_plan.h"
 #include "server/metadata/moves.h"
-#include "server/metadata/new_beginning.h"
 #include "server/metadata/node_changes.h"
+#include "server/metadata/partition_reset.h"
 #include "server/metadata/producers.h"
 #include "server/metadata/replication.h"
-#include "server/metadata/shelves.h"
 #include "server/metadata/survivors.h"
 #include "server/metadata/topics.h"
 #include "server/metadata/voters.h"
@@ -51,7 +51,7 @@ namespace flotilla::metadata {
 using Request =
     std::variant<Founding, RegisterNode, RaiseFeatureLevel, CreateTopic, DeleteTopic, AddPartitions, ChangeConfig, PreferLeader,
                  InitProducer, ReserveProducerIds, ChangeNodeMode, RemoveNode, MoveReplica, RebuildReplica, CancelMove, SettleReplicas,
-                 ChooseSurvivor, StartBalance, CancelBalance, SetReplicationFactor, BeginAnew, UndeleteTopic, ChangeAccess>;
+                 ChooseSurvivor, StartBalance, CancelBalance, SetReplicationFactor, ResetPartition, UndeleteTopic, ChangeAccess>;
 
 // The one place where a request finds its decider. Pure.
 Result<Decision> Decide(const Request& request, const Image& image, const Context& context);
@@ -161,7 +161,7 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
     std::map<NodeId, NodeReport> reports;
     GroupSizes sizes;
     std::map<GroupId, GroupGrowth> growth;
-    ShelfWatch shelves;
+    PurgeScheduler purge_scheduler;
     LearnerWatch learners;
     raft::Tick since = 0;
     raft::Tick plan_at = 0;

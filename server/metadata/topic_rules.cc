@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "server/metadata/deleted_topics.h"
 #include "server/metadata/limits.h"
-#include "server/metadata/shelves.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -96,7 +96,7 @@ Result<const Topic*> Select(const TopicSelector& selector, const Image& image, W
                            : image.FindTopic(special ? std::string_view(selector.topic_namespace) : kDefaultNamespace, selector.name);
   if (topic != nullptr && topic->topic_namespace != kDefaultNamespace && whose == Whose::kUsers) topic = nullptr;
   if (topic == nullptr) {
-    const bool shelved = FindShelved(selector, image) != nullptr;
+    const bool shelved = FindSoftDeleted(selector, image) != nullptr;
     return Refuse(Refusal::kTopicNotFound, "there is no topic " + Describe(selector) +
                                                (shelved ? "; it was deleted, and `flotilla topic undelete` brings it back" : ""))
         .With("topic", selector.name)

@@ -5,11 +5,11 @@
 #include <utility>
 
 #include "server/metadata/config_schema.h"
+#include "server/metadata/deleted_topics.h"
 #include "server/metadata/keyed_topics.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/placement.h"
 #include "server/metadata/request_memory.h"
-#include "server/metadata/shelves.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -78,7 +78,8 @@ Status AppendPartitions(const NewPartitions& wanted, const Image& image, const C
                                                                .replication_factor = wanted.replication_factor,
                                                                .replicas_per_node_max = limits::kReplicasPerNodeMax,
                                                                .seed = context.seed});
-  if (placement.partitions.size() < wanted.count) return NoRoom(wanted, placement.partitions.size(), living, !ShelvedTopics(image).empty());
+  if (placement.partitions.size() < wanted.count)
+    return NoRoom(wanted, placement.partitions.size(), living, !SoftDeletedTopics(image).empty());
   for (uint32_t i = 0; i < wanted.count; ++i) {
     Record out;
     record::PartitionCreated& record = *out.mutable_partition_created();
@@ -171,7 +172,7 @@ int64_t GraceOf(const DeleteTopic& request, const Image& image) {
 }
 
 Result<Decision> Delete(const DeleteTopic& request, const Image& image, const Context& context) {
-  const Topic* shelved = request.now && !request.topic.id.nil() ? FindShelved(request.topic, image) : nullptr;
+  const Topic* shelved = request.now && !request.topic.id.nil() ? FindSoftDeleted(request.topic, image) : nullptr;
   Result<const Topic*> topic = shelved != nullptr ? Result<const Topic*>(shelved) : SelectTopic(request.topic, image);
   if (!topic.ok()) return topic.status();
   Decision decision{.records = {}, .outcome = {.topic = (*topic)->id}};

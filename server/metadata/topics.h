@@ -39,7 +39,7 @@ struct DeleteTopic {
   // For good: also a topic that was deleted before and is kept, by its id.
   bool now = false;
 };
-// From feature level 3 on its records are kept for the setting delete_grace_ms (shelves.h). TOPIC_NOT_FOUND.
+// From feature level 3 on its records are kept for the setting delete_grace_ms (deleted_topics.h). TOPIC_NOT_FOUND.
 Result<Decision> DecideTopicDeletion(const DeleteTopic& request, const Image& image, const Context& context);
 
 struct AddPartitions {

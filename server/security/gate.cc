@@ -27,9 +27,9 @@ Status NotKnownYet() {
       Reason::kNoLeader,
       "this node has not heard the leader of the metadata since it started, and does not know who may do what; ask again shortly");
 }
-Status NoUsersYet(const Visitor& visitor) {
+Status NoUsersYet(const CallInfo& call_info) {
   // Who has a key may be of a cluster that this node is about to join, and is well served elsewhere.
-  return Refuse(visitor.authorization.empty() ? Refusal::kUnauthenticated : Refusal::kNotInitialized,
+  return Refuse(call_info.authorization.empty() ? Refusal::kUnauthenticated : Refusal::kNotInitialized,
                 "this node is in no cluster yet, and knows no users; call with a certificate (flotilla cert client)");
 }
 Status TokenEnded() { return Refuse(Refusal::kUnauthenticated, "the token has ended; log in again"); }
@@ -45,11 +45,11 @@ std::string OutcomeOf(const Status& status) {
 
 }  // namespace
 
-class Gate::OpenVisit final : public Visit {
+class Gate::OpenCall final : public CallContext {
  public:
-  OpenVisit(Gate& gate, Visitor visitor) : gate_(gate), visitor_(std::move(visitor)), rule_(FindRule(visitor_.method)) {
+  OpenCall(Gate& gate, CallInfo call_info) : gate_(gate), call_info_(std::move(call_info)), rule_(FindRule(call_info_.method)) {
     const Shared<Image> image = gate_.options_.image();
-    Result<Identity> identity = image == nullptr ? Result<Identity>(NoUsersYet(visitor_)) : Identify(*image, visitor_);
+    Result<Identity> identity = image == nullptr ? Result<Identity>(NoUsersYet(call_info_)) : Identify(*image, call_info_);
     if (identity.ok() && identity->token && identity->token->until_ms <= gate_.clock_.WallMillis()) identity = TokenEnded();
     if (identity.ok() && identity->user == kNode && (rule_ == nullptr || !rule_->Has(kForNodes))) {
       identity = Refuse(Refusal::kUnauthenticated, "a node's certificate serves to look at nodes and to drain them; call as a user");
@@ -59,31 +59,31 @@ class Gate::OpenVisit final : public Visit {
     const MutexLock lock(mutex_);
     if (image != nullptr) identified_as_of_ = image->version;
   }
-  ~OpenVisit() override {
+  ~OpenCall() override {
     if (pause_) gate_.pauses_.erase(*pause_);
-    if (entered_) gate_.quotas_.Leave(identity_.user, visitor_.address);
+    if (entered_) gate_.quotas_.Leave(identity_.user, call_info_.address);
   }
-  OpenVisit(const OpenVisit&) = delete;
-  OpenVisit& operator=(const OpenVisit&) = delete;
+  OpenCall(const OpenCall&) = delete;
+  OpenCall& operator=(const OpenCall&) = delete;
 
   std::string user() const override { return identity_.user; }
 
   Status Admit() override {
-    if (rule_ == nullptr) return Refuse(Refusal::kUnsupported, "no rule says who may call " + Quoted(visitor_.method));
-    if (rule_->Has(kSecret) && !visitor_.encrypted) return SecretInPlainText();
-    if (visitor_.check_certificate) FLOTILLA_RETURN_IF_ERROR(visitor_.check_certificate());
+    if (rule_ == nullptr) return Refuse(Refusal::kUnsupported, "no rule says who may call " + Quoted(call_info_.method));
+    if (rule_->Has(kSecret) && !call_info_.encrypted) return SecretInPlainText();
+    if (call_info_.check_certificate) FLOTILLA_RETURN_IF_ERROR(call_info_.check_certificate());
     if (rule_->Has(kOpen)) return {};
     const Shared<Image> image = gate_.options_.image();
     if (image == nullptr) return needs_identity() ? stranger_ : Status();
     FLOTILLA_RETURN_IF_ERROR(Check(*image, {}));
     if (rule_->Has(kIdentity) && !stranger_.ok()) return stranger_;
-    if (rule_->Has(kUnpaced) || (!InUse(*image) && !rule_->Has(kStream))) return {};
-    FLOTILLA_RETURN_IF_ERROR(gate_.quotas_.Enter(AllowanceOf(*image, identity_.user), visitor_.address));
+    if (rule_->Has(kUnthrottled) || (!InUse(*image) && !rule_->Has(kStream))) return {};
+    FLOTILLA_RETURN_IF_ERROR(gate_.quotas_.Enter(UserQuotaOf(*image, identity_.user), call_info_.address));
     entered_ = true;
     return {};
   }
 
-  Status Authorise(std::string_view request) override {
+  Status Authorize(std::string_view request) override {
     const Shared<Image> image = gate_.options_.image();
     if (image == nullptr || rule_->Has(kOpen)) return {};
     // A call that waits for records may still be open when permissions come into force.
@@ -98,15 +98,15 @@ class Gate::OpenVisit final : public Visit {
     }
     if (!rule_->Has(kChange)) return {};
     RequestText told = TextOf(*rule_, request);
-    if (told.had_password && !visitor_.encrypted) return SecretInPlainText();
+    if (told.had_password && !call_info_.encrypted) return SecretInPlainText();
     if (!told.validate_only) change_ = {.text = std::move(told.text), .audited = InUse(*image)};
     // Only this node knows the caller's certificate.
     v1::UpdateAuthRequest update;
     if (rule_->call != "SecurityService/UpdateAuth" || !update.ParseFromArray(request.data(), static_cast<int>(request.size()))) return {};
-    return CheckCallerStaysMapped(*image, visitor_, identity_.user, update);
+    return CheckCallerStaysMapped(*image, call_info_, identity_.user, update);
   }
 
-  Status AuthoriseTopic(Action action, const NamedTopic& topic) override {
+  Status AuthorizeTopic(Action action, const NamedTopic& topic) override {
     const Shared<Image> image = gate_.options_.image();
     if (image == nullptr) return {};
     if (!InUse(*image)) return gate_.CheckKnown(*image);
@@ -121,7 +121,7 @@ class Gate::OpenVisit final : public Visit {
   Status Recheck() override {
     // What was written or changed is answered, whatever its caller has lost since.
     if (rule_ == nullptr || (!rule_->Has(kStream) && !rule_->Has(kOut))) return {};
-    if (visitor_.check_certificate) FLOTILLA_RETURN_IF_ERROR(visitor_.check_certificate());
+    if (call_info_.check_certificate) FLOTILLA_RETURN_IF_ERROR(call_info_.check_certificate());
     const Shared<Image> image = gate_.options_.image();
     if (image == nullptr) return {};
     std::vector<Need> needs;
@@ -134,21 +134,21 @@ class Gate::OpenVisit final : public Visit {
     return Check(*image, needs);
   }
 
-  Result<Duration> Pace(size_t bytes) override {
-    const std::optional<Allowance> who = allowance();
+  Result<Duration> Throttle(size_t bytes) override {
+    const std::optional<UserQuota> who = allowance();
     if (!who) return Duration::zero();
     const auto [wait, rate] = Wait(*who);
-    if (wait > limits::kPauseMax) return gate_.quotas_.TooFast(*who, rate, wait);
+    if (wait > limits::kPauseMax) return gate_.quotas_.RateExceeded(*who, rate, wait);
     gate_.quotas_.Take(*who, kCalls, 1);
     if (rule_->Has(kIn)) gate_.quotas_.Take(*who, kBytesIn, bytes);
     Slowed(wait);
     return wait;
   }
 
-  Result<Duration> PaceCall(std::string* request) override {
-    const std::optional<Allowance> who = rule_->call == "GroupService/Poll" ? allowance() : std::nullopt;
+  Result<Duration> ThrottleCall(std::string* request) override {
+    const std::optional<UserQuota> who = rule_->call == "GroupService/Poll" ? allowance() : std::nullopt;
     const Duration wait = who ? std::min(Wait(*who).first, limits::kBurst) : Duration::zero();
-    if (wait == Duration::zero()) return Pace(request->size());
+    if (wait == Duration::zero()) return Throttle(request->size());
     // A Poll is the member's heartbeat and commit, too. Fields at the end of a message replace earlier ones.
     v1::PollRequest paused;
     paused.set_paused(true);
@@ -160,11 +160,11 @@ class Gate::OpenVisit final : public Visit {
 
   void Sent(size_t bytes) override {
     if (!rule_->Has(kOut)) return;
-    if (const std::optional<Allowance> who = allowance()) gate_.quotas_.Take(*who, kBytesOut, bytes);
+    if (const std::optional<UserQuota> who = allowance()) gate_.quotas_.Take(*who, kBytesOut, bytes);
   }
 
-  bool HeldBack() override {
-    const std::optional<Allowance> who = allowance();
+  bool IsThrottled() override {
+    const std::optional<UserQuota> who = allowance();
     const bool held = who && gate_.quotas_.Wait(*who, kBytesOut) > Duration::zero();
     if (held_since_) Slowed(gate_.clock_.Now() - *held_since_);
     held_since_ = held ? std::optional(gate_.clock_.Now()) : std::nullopt;
@@ -199,7 +199,7 @@ class Gate::OpenVisit final : public Visit {
     Status refusal = StillIdentified(image);
     if (!refusal.ok() && needs_identity()) return Refused(image, std::string(refusal.message()), refusal);
     // Whoever has shown who it is may ask what is wrong with a cluster that has no leader.
-    if (!rule_->Has(kForNodes) || (!refusal.ok() && visitor_.certificate.empty())) FLOTILLA_RETURN_IF_ERROR(gate_.CheckKnown(image));
+    if (!rule_->Has(kForNodes) || (!refusal.ok() && call_info_.certificate.empty())) FLOTILLA_RETURN_IF_ERROR(gate_.CheckKnown(image));
     if (ModeOf(image) == Mode::kOff) return {};
     const bool stranger = !refusal.ok();
     std::string lacking(refusal.message());
@@ -214,11 +214,11 @@ class Gate::OpenVisit final : public Visit {
     return {};
   }
 
-  bool needs_identity() const { return gate_.options_.demands_identity && visitor_.certificate.empty(); }
+  bool needs_identity() const { return gate_.options_.demands_identity && call_info_.certificate.empty(); }
 
   Status Refused(const Image& image, const std::string& lacking, const Status& refusal) {
     if (InUse(image)) Tell(v1::AUDIT_KIND_REFUSED, lacking, refusal);
-    return visitor_.authorization.empty() && visitor_.certificate.empty() ? refusal : gate_.Final(refusal);
+    return call_info_.authorization.empty() && call_info_.certificate.empty() ? refusal : gate_.Final(refusal);
   }
 
   Status StillIdentified(const Image& image) {
@@ -229,7 +229,7 @@ class Gate::OpenVisit final : public Visit {
     }
     const MutexLock lock(mutex_);
     if (identified_as_of_ == image.version) return {};
-    const Result<Identity> again = Identify(image, visitor_);
+    const Result<Identity> again = Identify(image, call_info_);
     if (!again.ok()) return again.status();
     if (again->user != identity_.user) return Refuse(Refusal::kUnauthenticated, "the certificate is another user's by now; call again");
     identified_as_of_ = image.version;
@@ -240,7 +240,7 @@ class Gate::OpenVisit final : public Visit {
     v1::AuditEvent event;
     event.set_kind(kind);
     event.set_user(identity_.user);
-    event.set_address(std::string(HostOf(visitor_.address)));
+    event.set_address(std::string(HostOf(call_info_.address)));
     event.set_call(std::string(rule_->call));
     event.set_detail(detail);
     event.set_outcome(OutcomeOf(outcome));
@@ -248,13 +248,13 @@ class Gate::OpenVisit final : public Visit {
   }
 
   // Nothing: the call is not counted.
-  std::optional<Allowance> allowance() const {
-    const Shared<Image> image = rule_->Has(kUnpaced) ? nullptr : gate_.options_.image();
+  std::optional<UserQuota> allowance() const {
+    const Shared<Image> image = rule_->Has(kUnthrottled) ? nullptr : gate_.options_.image();
     if (image == nullptr || !InUse(*image)) return std::nullopt;
-    return AllowanceOf(*image, identity_.user);
+    return UserQuotaOf(*image, identity_.user);
   }
   // The longest wait among the rates that this call counts for.
-  std::pair<Duration, Limit> Wait(const Allowance& who) {
+  std::pair<Duration, Limit> Wait(const UserQuota& who) {
     const Limit bytes = rule_->Has(kIn) ? kBytesIn : kBytesOut;
     const bool has_bytes = rule_->Has(kIn) || rule_->Has(kOut);
     return std::max(std::pair(gate_.quotas_.Wait(who, kCalls), kCalls),
@@ -263,11 +263,11 @@ class Gate::OpenVisit final : public Visit {
   void Slowed(Duration pause) {
     if (pause == Duration::zero()) return;
     slowed_ += pause.count();
-    gate_.quotas_.NoteSlowed(identity_.user, pause);
+    gate_.quotas_.RecordThrottleTime(identity_.user, pause);
   }
 
   Gate& gate_;
-  const Visitor visitor_;
+  const CallInfo call_info_;
   const Rule* const rule_;
   // As of the call's beginning.
   Identity identity_{.user = std::string(kNobody)};
@@ -289,7 +289,7 @@ class Gate::OpenVisit final : public Visit {
 
 Gate::Gate(Options options, const Clock& clock) : options_(std::move(options)), clock_(clock), quotas_(clock), audit_(clock) {}
 
-std::unique_ptr<Visit> Gate::Begin(Visitor visitor) { return std::make_unique<OpenVisit>(*this, std::move(visitor)); }
+std::unique_ptr<CallContext> Gate::Begin(CallInfo call_info) { return std::make_unique<OpenCall>(*this, std::move(call_info)); }
 
 Status Gate::CheckKnown(const Image& image) const {
   return confirmed_ || !options_.encrypts || ModeOf(image) == Mode::kOn ? Status() : NotKnownYet();

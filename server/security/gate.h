@@ -1,7 +1,7 @@
 // What every call of a client passes at the node that it reached: who it is, whether it may, whether it has to wait, and who hears of it.
 //
 //   Gate gate({.image = ..., .encrypts = true}, clock);
-//   std::unique_ptr<Visit> visit = gate.Begin(visitor);      // visit.h
+//   std::unique_ptr<CallContext> call_context = gate.Begin(call_info);      // call_context.h
 //   every tick: gate.Tick();
 #pragma once
 
@@ -14,9 +14,9 @@
 
 #include "server/metadata/image.h"
 #include "server/security/audit_queue.h"
+#include "server/security/call_context.h"
 #include "server/security/quotas.h"
 #include "server/security/secrets.h"
-#include "server/security/visit.h"
 #include "storage/base/clock.h"
 #include "storage/base/mutex.h"
 
@@ -36,7 +36,7 @@ class Gate {
   // `clock` outlives this.
   Gate(Options options, const Clock& clock);
 
-  std::unique_ptr<Visit> Begin(Visitor visitor);
+  std::unique_ptr<CallContext> Begin(CallInfo call_info);
 
   // Once: the image has all that was decided before the node started.
   void Confirm() { confirmed_ = true; }
@@ -55,8 +55,8 @@ class Gate {
   const AuditQueue& audit() const { return audit_; }
 
  private:
-  class OpenVisit;
-  using Pauses = std::multimap<MonotonicTime, OpenVisit*>;
+  class OpenCall;
+  using Pauses = std::multimap<MonotonicTime, OpenCall*>;
 
   int64_t RenewedUntilMs(const std::string& session) const;
 

@@ -68,10 +68,10 @@ Result<Identity> ByCertificate(const metadata::Image& image, const std::vector<s
 
 }  // namespace
 
-Result<Identity> Identify(const metadata::Image& image, const Visitor& visitor) {
-  if (!visitor.encrypted) return Stranger("users are known over TLS only, and this connection is in plain text; connect with --ca");
-  if (!visitor.authorization.empty()) return ByBearer(image, BearerIn(visitor.authorization));
-  if (!visitor.certificate.empty()) return ByCertificate(image, visitor.certificate);
+Result<Identity> Identify(const metadata::Image& image, const CallInfo& call_info) {
+  if (!call_info.encrypted) return Stranger("users are known over TLS only, and this connection is in plain text; connect with --ca");
+  if (!call_info.authorization.empty()) return ByBearer(image, BearerIn(call_info.authorization));
+  if (!call_info.certificate.empty()) return ByCertificate(image, call_info.certificate);
   return Stranger("the call does not say who makes it; use an API key, a password or a certificate");
 }
 
@@ -85,15 +85,15 @@ Status CheckCertificateRule(std::string_view rule) {
       .With("field", "certificate_rules");
 }
 
-Status CheckCallerStaysMapped(const metadata::Image& image, const Visitor& visitor, std::string_view user,
+Status CheckCallerStaysMapped(const metadata::Image& image, const CallInfo& call_info, std::string_view user,
                               const v1::UpdateAuthRequest& request) {
   const auto& rules = request.settings().certificate_rules();
   const v1::AuthMode mode = request.settings().mode();
   const bool enforced = mode == v1::AUTH_MODE_UNSPECIFIED ? ModeOf(image) == Mode::kOn : mode == v1::AUTH_MODE_ON;
-  const bool by_certificate = visitor.authorization.empty() && FindUser(image, user) != nullptr;
+  const bool by_certificate = call_info.authorization.empty() && FindUser(image, user) != nullptr;
   if (rules.empty() || request.force() || !enforced || !by_certificate) return {};
   for (const std::string& rule : rules) FLOTILLA_RETURN_IF_ERROR(CheckCertificateRule(rule));
-  const Subject* after = MappedUser(image, rules, visitor.certificate);
+  const Subject* after = MappedUser(image, rules, call_info.certificate);
   if (after != nullptr && after->name() == user) return {};
   return Refuse(Refusal::kNoAdministrator, "these rules would lock out the caller: they map the certificate of user " + Quoted(user) +
                                                " to " + (after == nullptr ? "no user" : "user " + Quoted(after->name())) +

@@ -7,8 +7,8 @@
 
 #include "flotilla/v1/security.pb.h"
 #include "server/metadata/image.h"
+#include "server/security/call_context.h"
 #include "server/security/secrets.h"
-#include "server/security/visit.h"
 
 namespace flotilla::security {
 
@@ -18,12 +18,12 @@ struct Identity {
 };
 
 // UNAUTHENTICATED, which does not tell whether a user exists.
-Result<Identity> Identify(const metadata::Image& image, const Visitor& visitor);
+Result<Identity> Identify(const metadata::Image& image, const CallInfo& call_info);
 
 // INVALID_ARGUMENT: not "PART:PATTERN" with one "*".
 Status CheckCertificateRule(std::string_view rule);
 // NO_ADMINISTRATOR: the caller is `user` by its certificate, and would not be by the request's rules, with permissions in force.
-Status CheckCallerStaysMapped(const metadata::Image& image, const Visitor& visitor, std::string_view user,
+Status CheckCallerStaysMapped(const metadata::Image& image, const CallInfo& call_info, std::string_view user,
                               const v1::UpdateAuthRequest& request);
 
 // "10.0.0.7" of "ipv4:10.0.0.7:41234", "::1" of "ipv6:%5B::1%5D:41234"; anything else as it is.

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "server/errors/refusal.h"
-#include "server/metadata/shelves.h"
+#include "server/metadata/deleted_topics.h"
 #include "server/security/limits.h"
 
 namespace flotilla::security {
@@ -64,7 +64,7 @@ const std::string& NameInGrants(const metadata::Topic& topic) { return topic.she
 
 // Whether any topic has this name, or had it when it was deleted.
 bool IsTopicName(const Image& image, std::string_view name) {
-  const std::vector<const metadata::Topic*> deleted = metadata::ShelvedTopics(image);
+  const std::vector<const metadata::Topic*> deleted = metadata::SoftDeletedTopics(image);
   return image.FindTopic(metadata::kDefaultNamespace, name) != nullptr ||
          std::any_of(deleted.begin(), deleted.end(), [name](const metadata::Topic* topic) { return topic->shelved->name == name; });
 }

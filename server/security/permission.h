@@ -11,7 +11,7 @@
 
 #include "server/metadata/image.h"
 #include "server/metadata/records.h"
-#include "server/security/visit.h"
+#include "server/security/call_context.h"
 
 namespace flotilla::security {
 

@@ -18,7 +18,7 @@ constexpr std::array<std::string_view, kLimits> kLimitNames = {"in_bytes_per_sec
 // A debt at a tiny rate must not overflow a Duration.
 constexpr Seconds kWaitMax = std::chrono::hours(24);
 
-Status Exceeded(const Allowance& who, Limit limit, Duration retry_after) {
+Status Exceeded(const UserQuota& who, Limit limit, Duration retry_after) {
   const std::string name(kLimitNames.at(limit));
   return Refuse(Refusal::kQuotaExceeded, "user " + Quoted(who.user) + " is over its quota " + name + " of " +
                                              std::to_string(who.limits.at(limit)) +
@@ -30,8 +30,8 @@ Status Exceeded(const Allowance& who, Limit limit, Duration retry_after) {
 
 }  // namespace
 
-Allowance AllowanceOf(const metadata::Image& image, std::string_view user) {
-  Allowance allowance{.user = user};
+UserQuota UserQuotaOf(const metadata::Image& image, std::string_view user) {
+  UserQuota allowance{.user = user};
   for (const Subject* subject : {FindSubject(image, kEverybody), FindUser(image, user)}) {
     for (int i = 0; subject != nullptr && i < std::min(subject->limits_size(), kLimits); ++i) {
       if (subject->limits(i) != kNotSet) allowance.limits.at(static_cast<size_t>(i)) = subject->limits(i);
@@ -40,7 +40,7 @@ Allowance AllowanceOf(const metadata::Image& image, std::string_view user) {
   return allowance;
 }
 
-Status Quotas::Enter(const Allowance& who, const std::string& connection) {
+Status Quotas::Enter(const UserQuota& who, const std::string& connection) {
   const MutexLock lock(mutex_);
   Account& account = AccountOf(who.user);
   if (who.limits[kConnections] > 0 && !account.calls.contains(connection)) {
@@ -63,25 +63,25 @@ void Quotas::Leave(std::string_view user, const std::string& connection) {
   if (--account.calls.at(connection) == 0) account.calls.erase(connection);
 }
 
-Duration Quotas::Wait(const Allowance& who, Limit rate) {
+Duration Quotas::Wait(const UserQuota& who, Limit rate) {
   if (who.limits.at(rate) <= 0) return Duration::zero();
   const MutexLock lock(mutex_);
   const Seconds paid_in = std::min(Seconds(DebtOf(who, rate).amount / Share(who, rate)), kWaitMax);
   return std::max(std::chrono::duration_cast<Duration>(paid_in) - limits::kBurst, Duration::zero());
 }
 
-void Quotas::Take(const Allowance& who, Limit rate, uint64_t amount) {
+void Quotas::Take(const UserQuota& who, Limit rate, uint64_t amount) {
   const MutexLock lock(mutex_);
   TotalsOf(who.user).taken.at(rate) += amount;
   if (who.limits.at(rate) > 0) DebtOf(who, rate).amount += static_cast<double>(amount);
 }
 
-void Quotas::NoteSlowed(std::string_view user, Duration pause) {
+void Quotas::RecordThrottleTime(std::string_view user, Duration pause) {
   const MutexLock lock(mutex_);
   TotalsOf(user).slowed += pause;
 }
 
-Status Quotas::TooFast(const Allowance& who, Limit rate, Duration wait) {
+Status Quotas::RateExceeded(const UserQuota& who, Limit rate, Duration wait) {
   const MutexLock lock(mutex_);
   ++TotalsOf(who.user).refused;
   return Exceeded(who, rate, wait - limits::kPauseMax);
@@ -95,7 +95,7 @@ Uses Quotas::Report(const metadata::Image& image) {
   Uses uses;
   for (auto at = accounts_.begin(); at != accounts_.end();) {
     auto& [user, account] = *at;
-    const Allowance who = AllowanceOf(image, user);
+    const UserQuota who = UserQuotaOf(image, user);
     Use use{.connections = who.limits[kConnections] > 0 ? account.calls.size() : 0};
     bool busy = use.connections > 0;
     for (const Limit rate : {kBytesIn, kBytesOut, kCalls}) {
@@ -110,7 +110,7 @@ Uses Quotas::Report(const metadata::Image& image) {
   return uses;
 }
 
-void Quotas::Hear(NodeId node, Uses uses) {
+void Quotas::OnReport(NodeId node, Uses uses) {
   const MutexLock lock(mutex_);
   others_[node] = {.at = clock_.Now(), .uses = std::move(uses)};
 }
@@ -130,7 +130,7 @@ UserTotals& Quotas::TotalsOf(std::string_view user) {
   return totals_[std::string(totals_.size() < limits::kUsersInMetricsMax ? user : kOthers)];
 }
 
-double Quotas::Share(const Allowance& who, Limit rate) const {
+double Quotas::Share(const UserQuota& who, Limit rate) const {
   const auto limit = static_cast<double>(who.limits.at(rate));
   double elsewhere = 0;
   double busy_nodes = 1;
@@ -143,7 +143,7 @@ double Quotas::Share(const Allowance& who, Limit rate) const {
   return std::max(limit - elsewhere, limit / busy_nodes);
 }
 
-Quotas::Debt& Quotas::DebtOf(const Allowance& who, Limit rate) {
+Quotas::Debt& Quotas::DebtOf(const UserQuota& who, Limit rate) {
   Debt& debt = AccountOf(who.user).debts.at(rate);
   const MonotonicTime now = clock_.Now();
   const double paid = std::min(debt.amount, Share(who, rate) * Seconds(now - std::exchange(debt.as_of, now)).count());

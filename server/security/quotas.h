@@ -25,11 +25,11 @@ inline constexpr size_t kRates = 3;
 inline constexpr int64_t kNotSet = -1;
 
 // A user, and its limits: its own, else the default ones. 0: none.
-struct Allowance {
+struct UserQuota {
   std::string_view user;
   std::array<int64_t, kLimits> limits = {};
 };
-Allowance AllowanceOf(const metadata::Image& image, std::string_view user);
+UserQuota UserQuotaOf(const metadata::Image& image, std::string_view user);
 
 // What a user gets at one node.
 struct Use {
@@ -51,19 +51,19 @@ class Quotas {
   explicit Quotas(const Clock& clock) : clock_(clock), reported_at_(clock.Now()) {}
 
   // A call on this connection begins; Leave follows. QUOTA_EXCEEDED: it would be one connection too many.
-  Status Enter(const Allowance& who, const std::string& connection);
+  Status Enter(const UserQuota& who, const std::string& connection);
   void Leave(std::string_view user, const std::string& connection);
 
   // How long until the user may take more of it.
-  Duration Wait(const Allowance& who, Limit rate);
-  void Take(const Allowance& who, Limit rate, uint64_t amount);
-  void NoteSlowed(std::string_view user, Duration pause);
+  Duration Wait(const UserQuota& who, Limit rate);
+  void Take(const UserQuota& who, Limit rate, uint64_t amount);
+  void RecordThrottleTime(std::string_view user, Duration pause);
   // QUOTA_EXCEEDED, for a request that would have to wait so long.
-  Status TooFast(const Allowance& who, Limit rate, Duration wait);
+  Status RateExceeded(const UserQuota& who, Limit rate, Duration wait);
 
   // What users with limits got here since the last report: for the other nodes.
   Uses Report(const metadata::Image& image);
-  void Hear(NodeId node, Uses uses);
+  void OnReport(NodeId node, Uses uses);
   // Of the first limits::kUsersInMetricsMax users, and of kOthers.
   std::map<std::string, UserTotals, std::less<>> totals() const;
 
@@ -77,22 +77,22 @@ class Quotas {
     std::array<Debt, kRates> debts;
     std::map<std::string, size_t> calls;  // that are open, by connection
   };
-  struct Heard {
+  struct PeerReport {
     MonotonicTime at;
     Uses uses;
   };
 
   Account& AccountOf(std::string_view user) FLOTILLA_REQUIRES(mutex_);
   UserTotals& TotalsOf(std::string_view user) FLOTILLA_REQUIRES(mutex_);
-  double Share(const Allowance& who, Limit rate) const FLOTILLA_REQUIRES(mutex_);
+  double Share(const UserQuota& who, Limit rate) const FLOTILLA_REQUIRES(mutex_);
   // As of now.
-  Debt& DebtOf(const Allowance& who, Limit rate) FLOTILLA_REQUIRES(mutex_);
+  Debt& DebtOf(const UserQuota& who, Limit rate) FLOTILLA_REQUIRES(mutex_);
 
   const Clock& clock_;
   mutable Mutex mutex_;
   std::map<std::string, Account, std::less<>> accounts_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, UserTotals, std::less<>> totals_ FLOTILLA_GUARDED_BY(mutex_);
-  std::map<NodeId, Heard> others_ FLOTILLA_GUARDED_BY(mutex_);
+  std::map<NodeId, PeerReport> others_ FLOTILLA_GUARDED_BY(mutex_);
   MonotonicTime reported_at_ FLOTILLA_GUARDED_BY(mutex_);
 };
 

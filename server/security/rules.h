@@ -16,15 +16,15 @@ namespace flotilla::security {
 
 // What a call is like.
 enum Trait : uint16_t {
-  kOpen = 1U << 0U,      // for callers that are no user, too
-  kSecret = 1U << 1U,    // its answer is a secret: over TLS only
-  kIdentity = 1U << 2U,  // it takes a user in every mode
-  kChange = 1U << 3U,    // it stands in the audit log
-  kUnpaced = 1U << 4U,   // no quota slows it
-  kIn = 1U << 5U,        // its requests count as bytes in
-  kOut = 1U << 6U,       // its answers count as bytes out
-  kStream = 1U << 7U,    // it may be open when permissions come into force
-  kForNodes = 1U << 8U,  // a node's certificate is enough: what an upgrade of the package asks
+  kOpen = 1U << 0U,         // for callers that are no user, too
+  kSecret = 1U << 1U,       // its answer is a secret: over TLS only
+  kIdentity = 1U << 2U,     // it takes a user in every mode
+  kChange = 1U << 3U,       // it stands in the audit log
+  kUnthrottled = 1U << 4U,  // no quota slows it
+  kIn = 1U << 5U,           // its requests count as bytes in
+  kOut = 1U << 6U,          // its answers count as bytes out
+  kStream = 1U << 7U,       // it may be open when permissions come into force
+  kForNodes = 1U << 8U,     // a node's certificate is enough: what an upgrade of the package asks
 };
 
 // How the text of a field names resources.

@@ -116,7 +116,7 @@ class AuditCalls final : public CallService, private ReadSink {
   void GetUsage(uint64_t id, const v1::GetTopicUsageRequest& request) {
     const Result<const metadata::Topic*> topic = FindTopic(request.topic(), member_.image());
     if (!topic.ok()) return member_.board.Fail(id, topic.status());
-    const bool entitled = member_.warden.CheckTopic(member_.board.PrincipalOf(id), security::Action::kDelete, (*topic)->id).ok();
+    const bool entitled = member_.authorizer.CheckTopic(member_.board.PrincipalOf(id), security::Action::kDelete, (*topic)->id).ok();
     if (audit() == nullptr || !entitled) return member_.board.Answer(id, v1::GetTopicUsageResponse());
     sums_[id] = {.topic = (*topic)->id};
     Read(id, kAuditUsage, partition::AtTime{std::max<int64_t>(member_.time.clock().WallMillis() - kUsageMs, 0)});
@@ -131,12 +131,12 @@ class AuditCalls final : public CallService, private ReadSink {
     if (read.next_offset < read.high_watermark) return Read(id, kAuditUsage, read.next_offset);
     v1::TopicRef topic;
     topic.set_topic_id(sum.topic.ToString());
-    AskOtherNodes(member_, kGetRecentUsage, topic, [this, id](const std::vector<std::string>& recent) { AnswerUsage(id, recent); });
+    CallOtherNodes(member_, kGetRecentUsage, topic, [this, id](const std::vector<std::string>& recent) { AnswerUsage(id, recent); });
   }
 
   void AnswerUsage(uint64_t id, const std::vector<std::string>& recent) {
     Sum sum = std::move(sums_.extract(id).mapped());
-    for (const v1::TopicUsage& usage : member_.warden.UsageOf(sum.topic)) sum.Add(usage);
+    for (const v1::TopicUsage& usage : member_.authorizer.UsageOf(sum.topic)) sum.Add(usage);
     v1::GetTopicUsageResponse of_others;
     for (const std::string& bytes : recent) of_others.MergeFromString(bytes);
     for (const v1::TopicUsage& usage : of_others.usages()) sum.Add(usage);
@@ -152,7 +152,7 @@ class AuditCalls final : public CallService, private ReadSink {
 
   void GetRecentUsage(uint64_t id, const v1::TopicRef& topic) {
     v1::GetTopicUsageResponse response;
-    for (v1::TopicUsage& usage : member_.warden.UsageOf(Uuid::FromText(topic.topic_id()).value_or(Uuid()))) {
+    for (v1::TopicUsage& usage : member_.authorizer.UsageOf(Uuid::FromText(topic.topic_id()).value_or(Uuid()))) {
       *response.add_usages() = std::move(usage);
     }
     member_.board.Answer(id, response);

@@ -83,7 +83,7 @@ class Writer final : public AuditWriter, private AttemptSink {
     if (usage_at_ > member_.time.now()) return;
     usage_at_ = member_.time.In(kUsageEvery);
     size_t rows = 0;
-    for (const auto& [topic, usages] : member_.warden.TakeUsage()) {
+    for (const auto& [topic, usages] : member_.authorizer.TakeUsage()) {
       for (const v1::TopicUsage& usage : usages) {
         if (rows++ % kUsagesPerBatch == 0) batches_.push_back({.partition = kAuditUsage});
         v1::Record& record = *batches_.back().records.add_records();

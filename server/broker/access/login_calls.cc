@@ -128,7 +128,7 @@ class LoginCalls final : public CallService {
     internal::v1::SessionRenewal renewal;
     renewal.set_session(token.session);
     renewal.set_until_ms(token.until_ms);
-    AskOtherNodes(member_, kRenewSession, renewal, [](const auto&) {});
+    CallOtherNodes(member_, kRenewSession, renewal, [](const auto&) {});
   }
 
   void RefuseLater(const Waiting& login, const security::Subject* user) {

@@ -27,8 +27,8 @@ struct Round {
 
 }  // namespace
 
-void AskOtherNodes(const MemberContext& member, std::string_view method, const google::protobuf::MessageLite& request,
-                   std::function<void(const std::vector<std::string>&)> then) {
+void CallOtherNodes(const MemberContext& member, std::string_view method, const google::protobuf::MessageLite& request,
+                    std::function<void(const std::vector<std::string>&)> then) {
   const auto round = std::make_shared<Round>(Round{.then = std::move(then)});
   internal::v1::ForwardCallRequest call;
   call.mutable_context()->set_origin_node_id(member.self.value());

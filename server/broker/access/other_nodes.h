@@ -11,7 +11,7 @@
 namespace flotilla::broker {
 
 // `then` gets the serialized responses of the living nodes that answered within a second, perhaps before this returns.
-void AskOtherNodes(const MemberContext& member, std::string_view method, const google::protobuf::MessageLite& request,
-                   std::function<void(const std::vector<std::string>&)> then);
+void CallOtherNodes(const MemberContext& member, std::string_view method, const google::protobuf::MessageLite& request,
+                    std::function<void(const std::vector<std::string>&)> then);
 
 }  // namespace flotilla::broker

@@ -15,7 +15,7 @@ constexpr std::string_view kReportQuotas = "/flotilla.internal.v1.AccessService/
 class QuotaReports final : public CallService {
  public:
   explicit QuotaReports(const AccessContext& context) : member_(context.member), quotas_(context.gate.quotas()) {
-    member_.board.Register<internal::v1::QuotaReport>(kReportQuotas, {.serve = [this](uint64_t id, const auto& r) { Hear(id, r); }});
+    member_.board.Register<internal::v1::QuotaReport>(kReportQuotas, {.serve = [this](uint64_t id, const auto& r) { OnReport(id, r); }});
   }
 
   void Tick() override {
@@ -31,18 +31,18 @@ class QuotaReports final : public CallService {
       told.mutable_rates()->Add(use.rates.begin(), use.rates.end());
       told.set_connections(use.connections);
     }
-    AskOtherNodes(member_, kReportQuotas, report, [](const auto&) {});
+    CallOtherNodes(member_, kReportQuotas, report, [](const auto&) {});
   }
 
  private:
-  void Hear(uint64_t id, const internal::v1::QuotaReport& report) {
+  void OnReport(uint64_t id, const internal::v1::QuotaReport& report) {
     security::Uses uses;
     for (const internal::v1::QuotaUse& told : report.uses()) {
       security::Use& use = uses[told.user()];
       std::copy_n(told.rates().begin(), std::min(static_cast<size_t>(told.rates_size()), use.rates.size()), use.rates.begin());
       use.connections = told.connections();
     }
-    quotas_.Hear(NodeId{report.node_id()}, std::move(uses));
+    quotas_.OnReport(NodeId{report.node_id()}, std::move(uses));
     member_.board.Answer(id, internal::v1::Noted());
   }
 

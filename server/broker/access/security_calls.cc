@@ -89,8 +89,8 @@ class SecurityCalls final : public CallService {
     v1::GetMetadataRequest has_it;
     has_it.set_nodes_only(true);
     has_it.set_min_version(static_cast<int64_t>(answer.version.value()));
-    AskOtherNodes(member_, "/flotilla.v1.ClusterService/GetMetadata", has_it,
-                  [this, id, response](const auto&) { member_.board.AnswerBytes(id, response); });
+    CallOtherNodes(member_, "/flotilla.v1.ClusterService/GetMetadata", has_it,
+                   [this, id, response](const auto&) { member_.board.AnswerBytes(id, response); });
   }
 
   template <typename Request>

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "server/broker/access/warden.h"
+#include "server/broker/access/authorizer.h"
 #include "server/broker/calls/decisions.h"
 #include "server/broker/life/member_context.h"
 #include "server/broker/options.h"

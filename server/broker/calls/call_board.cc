@@ -207,7 +207,7 @@ void CallBoard::Serve(uint64_t id) {
   // Handlers may end the call before they return.
   const Method& method = *call.method;
   const std::string request = call.request;
-  if (Status status = around_.warden.CheckCall(call.caller.principal, method.name, request); !status.ok()) return Refused(id, status);
+  if (Status status = around_.authorizer.CheckCall(call.caller.principal, method.name, request); !status.ok()) return Refused(id, status);
   if (!method.serve(id, request)) {
     Finish(id, Status(Reason::kCorruptMessage, "the request of " + std::string(method.name) + " does not decode"));
   }

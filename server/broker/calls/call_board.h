@@ -18,7 +18,7 @@
 #include <utility>
 
 #include "flotilla/internal/v1/forward.pb.h"
-#include "server/broker/access/warden.h"
+#include "server/broker/access/authorizer.h"
 #include "server/broker/client_api.h"
 #include "server/broker/life/leader_waits.h"
 #include "server/broker/peer_network.h"
@@ -55,7 +55,7 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
     LeaderWaits& waits;
     PeerNetwork& network;
     raft::RaftHost& host;
-    const Warden& warden;
+    const Authorizer& authorizer;
   };
   explicit CallBoard(const Surroundings& around);
   ~CallBoard() override;

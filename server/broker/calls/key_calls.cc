@@ -444,7 +444,7 @@ void KeyCalls::EndScan(uint64_t id, Call call) {
 }
 
 void KeyCalls::AnswerCounted(uint64_t id, const Call& call, const google::protobuf::MessageLite& response) {
-  const std::shared_ptr<Usage> usage = call.one_partition ? nullptr : member_.warden.Use(call.caller, call.topic);
+  const std::shared_ptr<Usage> usage = call.one_partition ? nullptr : member_.authorizer.Use(call.caller, call.topic);
   if (usage != nullptr) usage->read_bytes += response.ByteSizeLong();
   member_.board.Answer(id, response);
 }

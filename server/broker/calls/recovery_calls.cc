@@ -158,7 +158,7 @@ void RecoveryCalls::Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest&
         id, Status(Reason::kNoLeader,
                    "node " + NodesText(found.silent) + " lives and did not say what it has of the partition; ask again, or stop it"));
   }
-  if (request.begin_anew()) return BeginAnew(id, request, topic, found);
+  if (request.begin_anew()) return ResetPartition(id, request, topic, found);
   std::vector<Left> left = found.left;
   std::sort(left.begin(), left.end(), [](const Left& a, const Left& b) {
     const auto rank = [](const Left& l) { return std::tuple(l.stored.fault().empty(), l.stored.last_term(), l.stored.last_index()); };
@@ -207,11 +207,11 @@ void RecoveryCalls::Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest&
   });
 }
 
-void RecoveryCalls::BeginAnew(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic,
-                              const Inspection& found) {
-  metadata::BeginAnew change{.topic = topic,
-                             .partition = request.partition().partition(),
-                             .tag = {.request_id = request.request_id(), .validate_only = request.validate_only()}};
+void RecoveryCalls::ResetPartition(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic,
+                                   const Inspection& found) {
+  metadata::ResetPartition change{.topic = topic,
+                                  .partition = request.partition().partition(),
+                                  .tag = {.request_id = request.request_id(), .validate_only = request.validate_only()}};
   v1::UnsafeRecoverPartitionResponse response;
   for (const Left& one : found.left) {
     *response.add_replicas() = Describe(one.id.node, one.stored);

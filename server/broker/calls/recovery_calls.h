@@ -48,8 +48,8 @@ class RecoveryCalls final : public CallService {
   void Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic, const Inspection& found);
 
   // Where no copy is left.
-  void BeginAnew(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic,
-                 const Inspection& found);
+  void ResetPartition(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic,
+                      const Inspection& found);
 
   const MemberContext member_;
   Decisions& decisions_;

@@ -206,7 +206,9 @@ void TopicCalls::Delete(uint64_t id, const v1::DeleteTopicRequest& request) {
   if (!selector.ok()) return member_.board.Fail(id, selector.status());
   v1::DeleteTopicResponse response;
   const Result<const metadata::Topic*> selected = metadata::SelectTopic(*selector, member_.image());
-  const metadata::Topic* topic = selected.ok() ? *selected : request.now() ? metadata::FindShelved(*selector, member_.image()) : nullptr;
+  const metadata::Topic* topic = selected.ok()   ? *selected
+                                 : request.now() ? metadata::FindSoftDeleted(*selector, member_.image())
+                                                 : nullptr;
   if (topic != nullptr) {
     *response.mutable_topic() = DescribeTopic(*topic, member_.leaders);
     response.mutable_topic()->set_state(v1::TOPIC_STATE_DELETING);
@@ -229,7 +231,7 @@ void TopicCalls::Undelete(uint64_t id, const v1::UndeleteTopicRequest& request) 
   if (!selector.ok()) return member_.board.Fail(id, selector.status());
   const metadata::UndeleteTopic undelete{.topic = *selector, .new_name = request.new_name(), .tag = TagOf(request)};
   if (request.validate_only()) {
-    const metadata::Topic* topic = metadata::FindShelved(*selector, member_.image());
+    const metadata::Topic* topic = metadata::FindSoftDeleted(*selector, member_.image());
     Result<v1::Topic> preview = Preview(undelete, topic == nullptr ? selector->id : topic->id);
     if (!preview.ok()) return member_.board.Fail(id, preview.status());
     v1::UndeleteTopicResponse response;
@@ -337,7 +339,7 @@ void TopicCalls::ListDeleted(uint64_t id, const v1::ListTopicsRequest& request) 
   const Result<Page> page = PageOf(request.page_size(), request.page_token());
   if (!page.ok()) return member_.board.Fail(id, page.status());
   std::map<std::string, const metadata::Topic*> topics;  // by what pages go by
-  for (const metadata::Topic* topic : metadata::ShelvedTopics(member_.image())) {
+  for (const metadata::Topic* topic : metadata::SoftDeletedTopics(member_.image())) {
     if (!topic->shelved->name.starts_with(request.name_prefix())) continue;
     if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic)) continue;
     char age[24];

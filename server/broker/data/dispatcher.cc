@@ -51,11 +51,11 @@ std::optional<Term> TermLed(Replicas& replicas, GroupId group) {
 Dispatcher::Dispatcher(const Surroundings& around, Random chains)
     : around_(around), next_chain_(chains.Next()), fences_([this](GroupId group) { return TermLed(around_.replicas, group); }) {}
 
-Status CheckAttempt(const Warden& warden, std::string_view principal, const Attempt& attempt) {
+Status CheckAttempt(const Authorizer& authorizer, std::string_view principal, const Attempt& attempt) {
   // Where a log begins and ends is asked for by calls that were checked as a whole.
   if (std::holds_alternative<ForwardLocate>(attempt.operation)) return {};
   const bool appends = std::holds_alternative<ForwardAppend>(attempt.operation);
-  return warden.CheckTopic(principal, appends ? security::Action::kWrite : security::Action::kRead, attempt.partition.topic);
+  return authorizer.CheckTopic(principal, appends ? security::Action::kWrite : security::Action::kRead, attempt.partition.topic);
 }
 
 Dispatcher::~Dispatcher() {
@@ -76,11 +76,11 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   row.repeatable = append == nullptr || append->producer.producer_id != 0;
   if (row.append) row.begin = around_.time.clock().Now();
   if (attempt.caller != nullptr && !std::holds_alternative<ForwardLocate>(attempt.operation)) {
-    if (Status status = CheckAttempt(around_.warden, attempt.caller->principal, attempt); !status.ok()) {
+    if (Status status = CheckAttempt(around_.authorizer, attempt.caller->principal, attempt); !status.ok()) {
       Answer(ticket, {.status = status});
       return ticket;
     }
-    row.usage = around_.warden.Use(*attempt.caller, attempt.partition.topic);
+    row.usage = around_.authorizer.Use(*attempt.caller, attempt.partition.topic);
     if (row.append) row.append_bytes = append->batch.records.size();
   }
   partition::Partition* here = around_.replicas.Find(attempt.group);

@@ -15,7 +15,7 @@
 #include <utility>
 #include <variant>
 
-#include "server/broker/access/warden.h"
+#include "server/broker/access/authorizer.h"
 #include "server/broker/caller.h"
 #include "server/broker/data/fence_gate.h"
 #include "server/broker/data/stage_times.h"
@@ -43,8 +43,8 @@ struct Attempt {
   std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation;
 };
 
-// As Warden::CheckTopic, for what the attempt does.
-Status CheckAttempt(const Warden& warden, std::string_view principal, const Attempt& attempt);
+// As Authorizer::CheckTopic, for what the attempt does.
+Status CheckAttempt(const Authorizer& authorizer, std::string_view principal, const Attempt& attempt);
 
 struct AttemptAnswer {
   // OK, what the leader says, NO_LEADER when nobody is known to lead: nothing was done. OUTCOME_UNKNOWN of an append whose
@@ -77,7 +77,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
     Replicas& replicas;
     LeaderTable& leaders;
     PeerNetwork& network;
-    Warden& warden;
+    Authorizer& authorizer;
   };
   // References outlive this. `chains`: of names for chains, which no other dispatcher of the cluster may choose.
   Dispatcher(const Surroundings& around, Random chains);

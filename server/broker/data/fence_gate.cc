@@ -24,10 +24,10 @@ void FenceGate::Admit(GroupId group, const std::optional<Fence>& fence, const Se
   gate.waiting.push_back(std::move(append));
   ++waiting_;
   if (!is_new || !gate.asked.insert(*fence).second) return;
-  ask_(*fence, [this, group, term = gate.term, asked = *fence](const Status& verdict) { OnAnswer(group, term, asked, verdict); });
+  ask_(*fence, [this, group, term = gate.term, asked = *fence](const Status& verdict) { OnResponse(group, term, asked, verdict); });
 }
 
-void FenceGate::OnAnswer(GroupId group, std::optional<Term> term, const Fence& fence, const Status& verdict) {
+void FenceGate::OnResponse(GroupId group, std::optional<Term> term, const Fence& fence, const Status& verdict) {
   Gate& gate = GateOf(group);
   if (verdict.ok() && term && term == gate.term) Learn(gate, fence);
   gate.asked.erase(fence);
@@ -62,10 +62,10 @@ void FenceGate::Learn(Gate& gate, const Fence& fence) {
 
 void FenceGate::Pass(GroupId group, const Waiting& append) {
   if (!append.fence) return append.go({});
-  append.go([this, group, fence = *append.fence, verdict = *append.verdict] { return verdict.ok() ? Judge(group, fence) : verdict; });
+  append.go([this, group, fence = *append.fence, verdict = *append.verdict] { return verdict.ok() ? CheckToken(group, fence) : verdict; });
 }
 
-Status FenceGate::Judge(GroupId group, const Fence& fence) {
+Status FenceGate::CheckToken(GroupId group, const Fence& fence) {
   Gate& gate = GateOf(group);
   const auto known = gate.highest.find(fence.name);
   if (known == gate.highest.end() || known->second.token < fence.token) {

@@ -68,10 +68,10 @@ class FenceGate {
 
   // Without the tokens of earlier terms.
   Gate& GateOf(GroupId group);
-  void OnAnswer(GroupId group, std::optional<Term> term, const Fence& fence, const Status& verdict);
+  void OnResponse(GroupId group, std::optional<Term> term, const Fence& fence, const Status& verdict);
   void Learn(Gate& gate, const Fence& fence);
   void Pass(GroupId group, const Waiting& append);
-  Status Judge(GroupId group, const Fence& fence);
+  Status CheckToken(GroupId group, const Fence& fence);
 
   const TermOf term_of_;
   Ask ask_;

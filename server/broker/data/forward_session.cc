@@ -42,7 +42,7 @@ void ForwardSessionImpl::Submit(ForwardRequest request) {
         if constexpr (!std::is_same_v<std::decay_t<decltype(operation)>, ForwardCancel>) attempt.operation = std::move(operation);
       },
       request.operation);
-  if (Status status = CheckAttempt(around_.warden, request.principal, attempt); !status.ok()) return Refuse(id, status, kNoGroup);
+  if (Status status = CheckAttempt(around_.authorizer, request.principal, attempt); !status.ok()) return Refuse(id, status, kNoGroup);
   rows_[id] = {.ticket = around_.dispatcher.Start(std::move(attempt), id, *this), .group = *group};
 }
 

@@ -20,7 +20,7 @@ class ForwardSessionImpl final : public ForwardSession, private AttemptSink {
     const LeaderTable& leaders;
     const Replicas& replicas;
     Dispatcher& dispatcher;
-    const Warden& warden;
+    const Authorizer& authorizer;
   };
   ForwardSessionImpl(const Surroundings& around, ForwardSink& sink) : around_(around), sink_(sink) {}
   ~ForwardSessionImpl() override;

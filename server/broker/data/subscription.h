@@ -118,7 +118,9 @@ class Subscription final : public EventStream, private ReadSink {
   bool NextEvent(SubscribeEvent* event);
   v1::CaughtUp CaughtUpOf(const Cursor& cursor) const;
   // Of the client, and of its user's quota.
-  bool has_credit() const { return (!credit_ || sent_bytes_ < *credit_) && (caller_.visit == nullptr || !caller_.visit->HeldBack()); }
+  bool has_credit() const {
+    return (!credit_ || sent_bytes_ < *credit_) && (caller_.call_context == nullptr || !caller_.call_context->IsThrottled());
+  }
 
   void OnRead(uint64_t token, ReadAnswer answer) override;
 

@@ -8,27 +8,27 @@
 namespace flotilla::broker {
 
 Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition) {
-  if (!member.warden.Enforces(principal) || member.image().FindTopic(partition.topic) == nullptr) return {};
+  if (!member.authorizer.Enforces(principal) || member.image().FindTopic(partition.topic) == nullptr) return {};
   const std::string id = partition.topic.ToString();
   for (const security::Need& need : security::NeedsOf(member.image(), security::Action::kRead, {.name = "", .id = id})) {
-    FLOTILLA_RETURN_IF_ERROR(member.warden.Check(principal, need));
+    FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
   }
   return {};
 }
 
 Status AuthorizeSubscription(const MemberContext& member, const std::string& principal, const std::string& group,
                              const std::vector<std::string>& topics) {
-  if (!member.warden.Enforces(principal)) return {};
+  if (!member.authorizer.Enforces(principal)) return {};
   v1::JoinGroupRequest join;
   join.set_group(group);
   join.mutable_topics()->Assign(topics.begin(), topics.end());
-  return member.warden.CheckCall(principal, "/flotilla.v1.GroupService/JoinGroup", join.SerializeAsString());
+  return member.authorizer.CheckCall(principal, "/flotilla.v1.GroupService/JoinGroup", join.SerializeAsString());
 }
 
 Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const groups::Group& group,
                           const std::string& member_id) {
   const auto found = group.members().find(member_id);
-  if (!member.warden.Enforces(principal) || found == group.members().end()) return {};
+  if (!member.authorizer.Enforces(principal) || found == group.members().end()) return {};
   const auto& topics = found->second.row.topics();
   Status status = AuthorizeSubscription(member, principal, group.name(), {topics.begin(), topics.end()});
   for (const groups::HeldPartition& held : group.HeldBy(member_id)) {

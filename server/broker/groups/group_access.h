@@ -1,5 +1,5 @@
 // Authorizes what the call of a group's member stands for without naming it: the member's subscription, and partitions by topic id.
-// Errors are those of Warden::Check. Executor only.
+// Errors are those of Authorizer::Check. Executor only.
 #pragma once
 
 #include <string>

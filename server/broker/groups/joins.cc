@@ -147,7 +147,7 @@ void Joins::End(uint64_t id, const std::vector<HeldPartition>& held, Group* grou
   std::set<PartitionId> revoked;
   for (const HeldPartition& partition : held) {
     if (!IsReadable(partition)) continue;
-    member_.warden.Use(join.caller, partition.id.topic);  // its reads do not say for which group they are
+    member_.authorizer.Use(join.caller, partition.id.topic);  // its reads do not say for which group they are
     v1::AssignedPartition& row = *response.add_partitions();
     *row.mutable_topic() = RefOf(*member_.image().FindTopic(partition.id.topic));
     row.set_partition(static_cast<int32_t>(partition.id.partition));

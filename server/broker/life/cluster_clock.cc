@@ -28,7 +28,7 @@ int64_t Millis(Duration duration) { return duration / std::chrono::milliseconds(
 
 }  // namespace
 
-ClockVerdict JudgeClocks(std::vector<int64_t> others_ahead_ms, size_t nodes) {
+ClockVerdict CompareClocks(std::vector<int64_t> others_ahead_ms, size_t nodes) {
   std::vector<int64_t> clocks = std::move(others_ahead_ms);
   clocks.push_back(0);
   std::sort(clocks.begin(), clocks.end());
@@ -59,7 +59,7 @@ int64_t ClusterClock::ReadMachine() const {
   if (std::abs(jump_ms) > kJumpMillis) {
     LOG(WARNING) << "clock_was_set by_ms=" << jump_ms;
     correction_ms_ -= jump_ms;
-    heard_.clear();  // they were compared with another clock
+    samples_.clear();  // they were compared with another clock
   }
   return wall_ms;
 }
@@ -69,16 +69,16 @@ int64_t ClusterClock::WallMillis() const {
   return wall_ms + correction_ms_;
 }
 
-void ClusterClock::Hear(NodeId node, int64_t told_ms, Duration took) {
-  heard_[node] = {.ahead_ms = told_ms + Millis(took) / 2 - ReadMachine(), .at = Now()};
+void ClusterClock::AddSample(NodeId node, int64_t reported_ms, Duration took) {
+  samples_[node] = {.ahead_ms = reported_ms + Millis(took) / 2 - ReadMachine(), .at = Now()};
 }
 
 void ClusterClock::Judge(size_t nodes) {
   const int64_t before_ms = WallMillis();
-  std::erase_if(heard_, [this](const auto& row) { return Now() - row.second.at > kHeardFor; });
+  std::erase_if(samples_, [this](const auto& row) { return Now() - row.second.at > kHeardFor; });
   std::vector<int64_t> ahead;
-  for (const auto& [node, heard] : heard_) ahead.push_back(heard.ahead_ms);
-  const ClockVerdict verdict = JudgeClocks(std::move(ahead), nodes);
+  for (const auto& [node, heard] : samples_) ahead.push_back(heard.ahead_ms);
+  const ClockVerdict verdict = CompareClocks(std::move(ahead), nodes);
   if (verdict.kind == ClockVerdict::Kind::kNotKnown) return;
   const bool agreed = verdict.kind == ClockVerdict::Kind::kAgreed;
   const int64_t correction_ms = agreed ? verdict.ahead_ms : 0;
@@ -132,7 +132,7 @@ void ClockWatch::Ask(const metadata::Node& node) {
                          const bool told = answer.ok() && forwarded.ParseFromString(*answer) && !forwarded.has_error() &&
                                            info.ParseFromString(forwarded.response()) && took < kAnswerMax;
                          if (!told) return;
-                         clock_.Hear(id, info.time_ms(), took);
+                         clock_.AddSample(id, info.time_ms(), took);
                          if (!clock_.judged()) clock_.Judge(member_.image().LivingNodes().size());
                        });
 }

@@ -1,7 +1,7 @@
 // The time by which records are appended and let go: this machine's clock, or that of the majority when this one is wrong.
 //
 //   ClusterClock clock(machine_clock);
-//   clock.Hear(NodeId{2}, told_ms, took);      // a node has said what its clock shows
+//   clock.AddSample(NodeId{2}, reported_ms, took);      // a node has said what its clock shows
 //   clock.Judge(nodes);                        // ... of so many
 //   clock.WallMillis()                         // right, if most clocks are
 //
@@ -33,7 +33,7 @@ struct ClockVerdict {
   bool operator==(const ClockVerdict&) const = default;
 };
 // `others_ahead_ms`: how far the clocks of other nodes are ahead, of `nodes` in all. Pure.
-ClockVerdict JudgeClocks(std::vector<int64_t> others_ahead_ms, size_t nodes);
+ClockVerdict CompareClocks(std::vector<int64_t> others_ahead_ms, size_t nodes);
 
 class ClusterClock final : public Clock, public partition::ClockWitness {
  public:
@@ -45,21 +45,21 @@ class ClusterClock final : public Clock, public partition::ClockWitness {
   int64_t DoubtfulUntilMs() const override { return sure_ ? doubtful_until_ms_ : std::numeric_limits<int64_t>::max(); }
 
   // `took`: from the question to the answer.
-  void Hear(NodeId node, int64_t told_ms, Duration took);
+  void AddSample(NodeId node, int64_t reported_ms, Duration took);
   // Those that are not heard any more do not count.
   void Judge(size_t nodes);
   // Whether most clocks agree is known.
   bool judged() const { return sure_ || disputed_; }
 
  private:
-  struct Heard {
+  struct Sample {
     int64_t ahead_ms = 0;
     MonotonicTime at;
   };
   int64_t ReadMachine() const;
 
   const Clock& machine_;
-  mutable std::map<NodeId, Heard> heard_;
+  mutable std::map<NodeId, Sample> samples_;
   mutable int64_t correction_ms_ = 0;
   mutable int64_t seen_wall_ms_ = 0;  // at the last look
   mutable MonotonicTime seen_at_;

@@ -16,20 +16,20 @@ constexpr double kPaceSeconds = 3 * 60 * 60;
 constexpr int64_t kDayMillis = int64_t{24} * 60 * 60 * 1000;
 constexpr int64_t kWeekMillis = 7 * kDayMillis;
 
-bool WorthTelling(uint64_t told, uint64_t bytes) {
-  const uint64_t difference = std::max(told, bytes) - std::min(told, bytes);
-  return difference >= kWorthTellingBytes || 8 * difference > told;
+bool WorthTelling(uint64_t reported, uint64_t bytes) {
+  const uint64_t difference = std::max(reported, bytes) - std::min(reported, bytes);
+  return difference >= kWorthTellingBytes || 8 * difference > reported;
 }
 
 }  // namespace
 
-void GrowthPace::Look(uint64_t applied, Duration passed) { Grow(Count::kApplied, applied, passed); }
+void GrowthRate::Sample(uint64_t applied, Duration passed) { Grow(Count::kApplied, applied, passed); }
 
-void GrowthPace::LookAtTable(uint64_t bytes, Duration passed) {
+void GrowthRate::SampleCompacted(uint64_t bytes, Duration passed) {
   Grow(Count::kPeak, count_ == Count::kPeak ? std::max(bytes_, bytes) : bytes, passed);
 }
 
-void GrowthPace::Grow(Count count, uint64_t bytes, Duration passed) {
+void GrowthRate::Grow(Count count, uint64_t bytes, Duration passed) {
   const uint64_t grown = bytes - std::min(bytes, std::exchange(bytes_, bytes));
   // What was here before did not come within the last seconds.
   if (std::exchange(count_, count) != count) return;
@@ -50,20 +50,20 @@ void LogSizes::Tick() {
 void LogSizes::BeginRound() {
   next_round_ = time_.now() + kRoundTicks;
   to_ask_.clear();
-  std::map<GroupId, GrowthPace> paces;
+  std::map<GroupId, GrowthRate> paces;
   replicas_.ForEachOpen([&](GroupId group, const partition::Partition& partition) {
-    GrowthPace& pace = paces.emplace(group, paces_[group]).first->second;
+    GrowthRate& pace = paces.emplace(group, rates_[group]).first->second;
     const Duration passed = time_.tick() * static_cast<int64_t>(kRoundTicks);
     if (partition.config().keeps_keys) {
       const partition::PartitionStatus status = partition.status();
-      pace.LookAtTable(status.kept_bytes + status.uncleaned_bytes, passed);
+      pace.SampleCompacted(status.kept_bytes + status.uncleaned_bytes, passed);
     } else {
-      pace.Look(partition.applied_bytes(), passed);
+      pace.Sample(partition.applied_bytes(), passed);
     }
     const raft::RaftCore* core = host_.Find(group);
     if (core != nullptr && core->role() == raft::Role::kLeader) to_ask_.push_back(group);
   });
-  paces_ = std::move(paces);
+  rates_ = std::move(paces);
   std::sort(to_ask_.begin(), to_ask_.end(), std::greater<>());
   std::map<GroupId, Size> before = std::exchange(sizes_, {});
   for (const GroupId group : to_ask_) {
@@ -79,9 +79,9 @@ uint64_t LogSizes::Of(GroupId group) const {
 
 // In a week, with what is appended until then.
 metadata::GroupGrowth LogSizes::GrowthOf(GroupId group, uint64_t bytes) const {
-  const auto pace = paces_.find(group);
+  const auto pace = rates_.find(group);
   const partition::Partition* partition = replicas_.Find(group);
-  if (pace == paces_.end() || partition == nullptr) return {};
+  if (pace == rates_.end() || partition == nullptr) return {};
   metadata::GroupGrowth growth{.bytes_per_day = pace->second.bytes_per_day()};
   const partition::PartitionConfig& config = partition->config();
   const uint64_t then = bytes + 7 * growth.bytes_per_day;
@@ -102,12 +102,12 @@ std::vector<GroupSize> LogSizes::TakeChanged(bool full) {
   std::vector<GroupSize> changed;
   for (auto& [group, size] : sizes_) {
     const metadata::GroupGrowth growth = GrowthOf(group, size.bytes);
-    const bool news = WorthTelling(size.told, size.bytes) || WorthTelling(size.growth_told.bytes_per_day, growth.bytes_per_day) ||
-                      WorthTelling(size.growth_told.expiring_bytes, growth.expiring_bytes);
-    if (!full && size.ever_told && !news) continue;
-    size.told = size.bytes;
-    size.growth_told = growth;
-    size.ever_told = true;
+    const bool news = WorthTelling(size.reported, size.bytes) || WorthTelling(size.reported_growth.bytes_per_day, growth.bytes_per_day) ||
+                      WorthTelling(size.reported_growth.expiring_bytes, growth.expiring_bytes);
+    if (!full && size.ever_reported && !news) continue;
+    size.reported = size.bytes;
+    size.reported_growth = growth;
+    size.ever_reported = true;
     changed.push_back({.group = group, .bytes = size.bytes, .growth = growth});
   }
   return changed;

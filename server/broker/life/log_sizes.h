@@ -20,12 +20,12 @@
 namespace flotilla::broker {
 
 // Bytes per second over the last hours, so that a burst is not taken for what comes every day.
-class GrowthPace {
+class GrowthRate {
  public:
   // `applied`: in all, so far.
-  void Look(uint64_t applied, Duration passed);
+  void Sample(uint64_t applied, Duration passed);
   // Of a log that keeps keys and takes `bytes` now. Cleanings take back what replaces old records, so only a new peak is growth.
-  void LookAtTable(uint64_t bytes, Duration passed);
+  void SampleCompacted(uint64_t bytes, Duration passed);
   uint64_t bytes_per_day() const { return static_cast<uint64_t>(bytes_per_second_ * 24 * 60 * 60); }
 
  private:
@@ -57,9 +57,9 @@ class LogSizes {
  private:
   struct Size {
     uint64_t bytes = 0;
-    uint64_t told = 0;
-    bool ever_told = false;
-    metadata::GroupGrowth growth_told;
+    uint64_t reported = 0;
+    bool ever_reported = false;
+    metadata::GroupGrowth reported_growth;
   };
   void BeginRound();
   metadata::GroupGrowth GrowthOf(GroupId group, uint64_t bytes) const;
@@ -68,7 +68,7 @@ class LogSizes {
   const Replicas& replicas_;
   const storage::LogStore& store_;
   const TickClock& time_;
-  std::map<GroupId, GrowthPace> paces_;  // of all that are open: whoever leads next knows them, too
+  std::map<GroupId, GrowthRate> rates_;  // of all that are open: whoever leads next knows them, too
   std::map<GroupId, Size> sizes_;        // of the groups led here when the round began
   std::vector<GroupId> to_ask_;          // what is left of the round
   size_t per_tick_ = 0;

@@ -76,7 +76,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       random_(random),
       host_(HostOptionsOf(options, state), around.executor, around.readers, around.store, around.network, random_.Fork()),
       machine_(options.description.features, options.metadata_snapshot_bytes),
-      warden_(machine_, gate, around.clock),
+      authorizer_(machine_, gate, around.clock),
       metadata_log_(host_),
       controller_({.self = MetadataReplicaOf(state, around.store),
                    .liveness = {},
@@ -93,7 +93,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                  .leaders = leaders_,
                  .append_clock = &cluster_clock_,
                  .witness = &cluster_clock_,
-                 .disks = &disk_room_},
+                 .disks = &disk_space_gate_},
                 self_, options.partition),
       sizes_(host_, replicas_, around.store, time_),
       dispatcher_({.self = self_,
@@ -102,7 +102,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                    .replicas = replicas_,
                    .leaders = leaders_,
                    .network = around.network,
-                   .warden = warden_},
+                   .authorizer = authorizer_},
                   Random(random)),  // a copy of what began `random_`: nobody else's draws move
       reads_({.executor = around.executor,
               .time = time_,
@@ -118,7 +118,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
               .waits = waits_,
               .network = around.network,
               .host = host_,
-              .warden = warden_}),
+              .authorizer = authorizer_}),
       decisions_(around.executor, controller_),
       fetches_({.executor = around.executor, .time = time_, .metadata = machine_, .reads = reads_}, fetch_totals_),
       descriptions_(Context()),
@@ -134,7 +134,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                        const auto found = subscriptions_.find(request.subscription_id());
                        if (found == subscriptions_.end()) return std::nullopt;
                        // Ids can be guessed, so another user's subscription looks like one that has ended.
-                       if (warden_.Enforces(principal) && found->second->principal() != principal) return std::nullopt;
+                       if (authorizer_.Enforces(principal) && found->second->principal() != principal) return std::nullopt;
                        return found->second->Grant(request.total_bytes());
                      }),
       key_calls_(Context(), waits_),
@@ -149,10 +149,10 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                          .unfit_to_lead = [this] { return !disk_.fitness().fit(); },
                          .on_unknown = callbacks_.on_unknown}),
       clock_watch_(Context(), cluster_clock_),
-      disk_room_(Context(), options.disk.reserve_bytes, options.disk_space),
+      disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
-      services_{&clock_watch_,    &topic_calls_, &partition_calls_, &cluster_calls_,    &consume_calls_, &key_calls_,
-                &producer_calls_, &group_calls_, &path_calls_,      &membership_calls_, &disk_room_,     &log_watch_},
+      services_{&clock_watch_,    &topic_calls_, &partition_calls_, &cluster_calls_,    &consume_calls_,   &key_calls_,
+                &producer_calls_, &group_calls_, &path_calls_,      &membership_calls_, &disk_space_gate_, &log_watch_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
@@ -186,7 +186,7 @@ MemberContext Member::Context() {
           .board = board_,
           .sizes = sizes_,
           .mover = mover_,
-          .warden = warden_};
+          .authorizer = authorizer_};
 }
 
 AccessContext Member::ContextOfAccess() {
@@ -314,7 +314,7 @@ std::unique_ptr<ForwardSession> Member::OpenForward(ForwardSink& sink) {
                                                                                .leaders = leaders_,
                                                                                .replicas = replicas_,
                                                                                .dispatcher = dispatcher_,
-                                                                               .warden = warden_},
+                                                                               .authorizer = authorizer_},
                                               sink);
 }
 
@@ -624,7 +624,7 @@ MemberCounters Member::counters() const {
                           .disk_slow = disk_.fitness().slow(),
                           .disk_full = disk_.fitness().full(),
                           .disk_space = disk_.space(),
-                          .disk_refusals = disk_room_.refusals(),
+                          .disk_refusals = disk_space_gate_.refusals(),
                           .logs = log_watch_.figures(),
                           .forecasts = forecasts_,
                           .stages = dispatcher_.stage_times(),

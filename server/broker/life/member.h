@@ -32,10 +32,10 @@
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_stream.h"
 #include "server/broker/life/cluster_clock.h"
-#include "server/broker/life/disk_room.h"
+#include "server/broker/life/disk_space_gate.h"
 #include "server/broker/life/disk_watch.h"
-#include "server/broker/life/log_figures.h"
 #include "server/broker/life/log_sizes.h"
+#include "server/broker/life/log_stats.h"
 #include "server/broker/life/member_context.h"
 #include "server/broker/life/membership_calls.h"
 #include "server/broker/life/replica_mover.h"
@@ -76,8 +76,8 @@ struct MemberCounters {
   bool disk_slow = false;
   bool disk_full = false;
   DiskSpace disk_space;
-  uint64_t disk_refusals = 0;              // of entries, before they were proposed
-  std::shared_ptr<const LogFigures> logs;  // never null
+  uint64_t disk_refusals = 0;            // of entries, before they were proposed
+  std::shared_ptr<const LogStats> logs;  // never null
   // Of the node that leads the metadata: the disks that will be full within a week.
   std::vector<DiskForecast> forecasts;
   StageTimes stages;
@@ -185,7 +185,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   Random random_;
   raft::RaftHost host_;
   metadata::MetadataMachine machine_;
-  Warden warden_;
+  Authorizer authorizer_;
   metadata::HostMetadataLog metadata_log_;
   metadata::MetadataController controller_;
   LeaderTable leaders_;
@@ -216,7 +216,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   PathCalls path_calls_;
   MembershipCalls membership_calls_;
   ClockWatch clock_watch_;
-  DiskRoom disk_room_;
+  DiskSpaceGate disk_space_gate_;
   LogWatch log_watch_;
   const std::vector<CallService*> services_;
   const std::unique_ptr<AuditWriter> audit_writer_;

@@ -33,7 +33,7 @@ struct MemberContext {
   CallBoard& board;
   const LogSizes& sizes;
   const ReplicaMover& mover;
-  Warden& warden;
+  Authorizer& authorizer;
 
   const metadata::Image& image() const { return *metadata.image(); }
 };

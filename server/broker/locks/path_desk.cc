@@ -155,9 +155,10 @@ void PathDesk::KeepAlive(const Visit& visit, const v1::KeepAliveRequest& request
 Status PathDesk::AuthorizeRenewal(const Visit& visit, const v1::KeepAliveRequest& request) const {
   const std::string principal = member_.board.PrincipalOf(visit.call);
   const locks::Store& table = visit.keeper.paths();
-  if (!member_.warden.Enforces(principal) || !locks::FindSession(table, {.path = request.path(), .id = request.session()}).ok()) return {};
+  if (!member_.authorizer.Enforces(principal) || !locks::FindSession(table, {.path = request.path(), .id = request.session()}).ok())
+    return {};
   const auto may_write = [&](const std::string& path) {
-    return member_.warden.Check(principal, {.action = security::Action::kWrite, .kind = security::Kind::kPath, .name = path});
+    return member_.authorizer.Check(principal, {.action = security::Action::kWrite, .kind = security::Kind::kPath, .name = path});
   };
   const locks::Belongings& belongings = table.rows().BelongingsOf(request.session());
   for (const auto& [name, claim] : belongings.claims) {

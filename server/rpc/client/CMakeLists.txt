@@ -1,7 +1,7 @@
 # The codecs know no gRPC.
 flotilla_library(
   flotilla_client_codec
-  SOURCES fetch_codec.cc fetch_room.cc produce_codec.cc produce_split.cc
+  SOURCES fetch_codec.cc fetch_budget.cc produce_codec.cc produce_split.cc
   HEADERS messages
   PUBLIC flotilla_partition flotilla_metadata flotilla_messages flotilla_errors
   PRIVATE flotilla_partitioner flotilla_locks)

@@ -61,32 +61,33 @@ const CertificateCheck& ChooseCheck(const ClientServerOptions& options, const gr
 
 }  // namespace
 
-std::unique_ptr<security::Visit> BeginVisit(const Edge& edge, const MethodCounters& counters, const grpc::CallbackServerContext& context) {
-  security::Visitor visitor{.method = counters.method(), .address = context.peer()};
+std::unique_ptr<security::CallContext> NewCallContext(const Edge& edge, const MethodCounters& counters,
+                                                      const grpc::CallbackServerContext& context) {
+  security::CallInfo call_info{.method = counters.method(), .address = context.peer()};
   const std::shared_ptr<const grpc::AuthContext> shown = context.auth_context();
   const std::vector<grpc::string_ref> transport = shown->FindPropertyValues(GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
-  visitor.encrypted = !transport.empty() && transport.front() == GRPC_SSL_TRANSPORT_SECURITY_TYPE;
-  if (!visitor.encrypted) return edge.api.BeginVisit(std::move(visitor));
+  call_info.encrypted = !transport.empty() && transport.front() == GRPC_SSL_TRANSPORT_SECURITY_TYPE;
+  if (!call_info.encrypted) return edge.api.NewCallContext(std::move(call_info));
   if (const auto found = context.client_metadata().find(kAuthorization); found != context.client_metadata().end()) {
-    visitor.authorization.assign(found->second.data(), found->second.size());
+    call_info.authorization.assign(found->second.data(), found->second.size());
   }
   for (const auto& [part, property] : kCertificateParts) {
     for (const grpc::string_ref& name : shown->FindPropertyValues(property))
-      visitor.certificate.push_back(part + std::string(name.data(), name.size()));
+      call_info.certificate.push_back(part + std::string(name.data(), name.size()));
   }
-  const CertificateCheck& check = ChooseCheck(edge.options, *shown, &visitor.certificate);
-  if (check) visitor.check_certificate = [&check, shown] { return check(*shown); };
-  return edge.api.BeginVisit(std::move(visitor));
+  const CertificateCheck& check = ChooseCheck(edge.options, *shown, &call_info.certificate);
+  if (check) call_info.check_certificate = [&check, shown] { return check(*shown); };
+  return edge.api.NewCallContext(std::move(call_info));
 }
 
-void TellSlowed(const security::Visit& visit, grpc::CallbackServerContext* context) {
-  const auto slowed = std::chrono::ceil<std::chrono::milliseconds>(visit.slowed());
+void ReportThrottleTime(const security::CallContext& call_context, grpc::CallbackServerContext* context) {
+  const auto slowed = std::chrono::ceil<std::chrono::milliseconds>(call_context.slowed());
   if (slowed.count() > 0) context->AddTrailingMetadata(kThrottleTrailer, std::to_string(slowed.count()));
 }
 
-broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::Visit& visit) {
+broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::CallContext& call_context) {
   broker::Caller caller;
-  caller.principal = visit.user();
+  caller.principal = call_context.user();
   caller.address = context.peer();
   caller.deadline = DeadlineOf(edge, context);
   const auto found = context.client_metadata().find(kRequireLeader);
@@ -118,14 +119,14 @@ Result<RawStreamRequest> ReadStreamRequest(Edge& edge, const grpc::ByteBuffer& r
   return Counted(edge, ReadProduceStreamRequest(in, received.Length()));
 }
 
-Status AuthoriseProduce(Edge& edge, const RawProduce& request, security::Visit& visit) {
+Status AuthorizeProduce(Edge& edge, const RawProduce& request, security::CallContext& call_context) {
   if (!request.refusal.ok()) return request.refusal;
   const security::NamedTopic topic{.name = request.topic.name, .id = request.topic.topic_id};
-  FLOTILLA_RETURN_IF_ERROR(edge.Judged(visit.AuthoriseTopic(security::Action::kWrite, topic)));
+  FLOTILLA_RETURN_IF_ERROR(edge.Judged(call_context.AuthorizeTopic(security::Action::kWrite, topic)));
   // A condition on a key that fails is answered with the key's record.
   const bool reads = std::any_of(request.items.begin(), request.items.end(),
                                  [](const RawItem& item) { return item.expected_key_offset || item.expected_key_absent; });
-  return reads ? edge.Judged(visit.AuthoriseTopic(security::Action::kRead, topic)) : Status();
+  return reads ? edge.Judged(call_context.AuthorizeTopic(security::Action::kRead, topic)) : Status();
 }
 
 bool NeedsNewerMetadata(const Edge& edge, const RawProduce& request) {

@@ -17,20 +17,21 @@ class MessageLite;
 namespace flotilla::rpc::client {
 
 // Who makes the call, by its connection and its metadata.
-std::unique_ptr<security::Visit> BeginVisit(const Edge& edge, const MethodCounters& counters, const grpc::CallbackServerContext& context);
+std::unique_ptr<security::CallContext> NewCallContext(const Edge& edge, const MethodCounters& counters,
+                                                      const grpc::CallbackServerContext& context);
 // Before the call ends: the trailer that says for how long a quota has slowed it, if one has.
-void TellSlowed(const security::Visit& visit, grpc::CallbackServerContext* context);
+void ReportThrottleTime(const security::CallContext& call_context, grpc::CallbackServerContext* context);
 
 // The deadline is the call's own, or `options.default_deadline` from now.
-broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::Visit& visit);
+broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::CallContext& call_context);
 
 // LIMIT_EXCEEDED, CORRUPT_MESSAGE.
 Status Parse(Edge& edge, const grpc::ByteBuffer& received, google::protobuf::MessageLite* request);
 
 Result<RawProduce> ReadProduce(Edge& edge, const grpc::ByteBuffer& received);
 Result<RawStreamRequest> ReadStreamRequest(Edge& edge, const grpc::ByteBuffer& received);
-// Before anything is looked up for it, so that a refusal does not tell whether the topic exists. As Visit::AuthoriseTopic.
-Status AuthoriseProduce(Edge& edge, const RawProduce& request, security::Visit& visit);
+// Before anything is looked up for it, so that a refusal does not tell whether the topic exists. As CallContext::AuthorizeTopic.
+Status AuthorizeProduce(Edge& edge, const RawProduce& request, security::CallContext& call_context);
 // Whether to wait for newer metadata (ClientApi::SyncMetadata) before it is prepared.
 bool NeedsNewerMetadata(const Edge& edge, const RawProduce& request);
 // Checks and splits it. NOT_INITIALIZED, and what ProduceSplitter says. This thread's work per record.

@@ -83,7 +83,7 @@ class Edge {
   // TOO_MANY_STREAMS, or give it back with LeaveStream.
   Status EnterStream();
   void LeaveStream() { streams_.fetch_sub(1, std::memory_order_relaxed); }
-  // Counts what a security::Visit refuses, and hands it on.
+  // Counts what a security::CallContext refuses, and hands it on.
   Status Judged(Status verdict);
   void Rejected(Rejection why) { rejected_[static_cast<size_t>(why)].fetch_add(1, std::memory_order_relaxed); }
   // For a thread's own generator.

@@ -8,8 +8,8 @@
 #include "server/broker/limits.h"
 #include "server/rpc/byte_buffer.h"
 #include "server/rpc/client/call_input.h"
+#include "server/rpc/client/fetch_budget.h"
 #include "server/rpc/client/fetch_codec.h"
-#include "server/rpc/client/fetch_room.h"
 #include "server/rpc/client/one_request.h"
 #include "server/rpc/client/produce_codec.h"
 #include "server/rpc/grpc_status.h"
@@ -34,7 +34,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   // The thread that received the call.
   void Start() {
     Status status = edge_.CheckCall();
-    if (status.ok()) status = edge_.Judged(visit_->Admit());
+    if (status.ok()) status = edge_.Judged(call_context_->Admit());
     if (status.ok()) status = edge_.EnterStream();
     in_streams_ = status.ok();
     if (!status.ok()) return OnNoRequest(status);
@@ -42,7 +42,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   }
 
   void LookAfter(MonotonicTime now) override {
-    if (const Status still = end_ ? Status() : edge_.Judged(visit_->Recheck()); !still.ok()) {
+    if (const Status still = end_ ? Status() : edge_.Judged(call_context_->Recheck()); !still.ok()) {
       stream_.reset();
       End(still);
     }
@@ -57,11 +57,11 @@ class EventStreamCall : public OneRequest, public LongCall {
  protected:
   EventStreamCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context)
       : OneRequest(edge, *context),
-        visit_(BeginVisit(edge, counters, *context)),
-        caller_(CallerOf(edge, *context, *visit_)),
+        call_context_(NewCallContext(edge, counters, *context)),
+        caller_(CallerOf(edge, *context, *call_context_)),
         counters_(counters),
         context_(context) {
-    caller_.visit = visit_.get();
+    caller_.call_context = call_context_.get();
   }
   ~EventStreamCall() override {
     edge_.Detach(*this);
@@ -94,7 +94,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   // Executor. Nothing more is read or written.
   bool ending() const { return end_.has_value(); }
 
-  const std::unique_ptr<security::Visit> visit_;
+  const std::unique_ptr<security::CallContext> call_context_;
   broker::Caller caller_;
   std::unique_ptr<broker::EventStream> stream_;
 
@@ -102,8 +102,8 @@ class EventStreamCall : public OneRequest, public LongCall {
   void OnRequest(const grpc::ByteBuffer& request) final {
     counters_.Received(request.Length());
     Status status = Accept(request);
-    if (status.ok()) status = edge_.Judged(visit_->Authorise(ToBytes(request).view()));
-    if (status.ok()) status = edge_.Judged(visit_->Pace(request.Length()).status());  // its records wait, and it does not
+    if (status.ok()) status = edge_.Judged(call_context_->Authorize(ToBytes(request).view()));
+    if (status.ok()) status = edge_.Judged(call_context_->Throttle(request.Length()).status());  // its records wait, and it does not
     edge_.executor.Post([this, status] { Begin(status); });
   }
   void OnNoRequest(const Status& why) final {
@@ -127,7 +127,7 @@ class EventStreamCall : public OneRequest, public LongCall {
     }
     if (!encoded->has_value()) return WhenWritten(true);
     response_ = **std::move(encoded);
-    visit_->Sent(response_.Length());
+    call_context_->Sent(response_.Length());
     counters_.Sent(response_.Length());
     StartWrite(&response_);
   }
@@ -146,7 +146,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   }
   void FinishNow() {
     if (std::exchange(finished_, true)) return;
-    TellSlowed(*visit_, context_);
+    ReportThrottleTime(*call_context_, context_);
     grpc::Status sent = ToGrpcStatus(*end_, context_);
     counters_.Ended(sent.error_code());
     Finish(std::move(sent));  // gRPC calls WhenDone, which posts: this lives until the executor comes back to it
@@ -195,11 +195,11 @@ class RecordStreamCall : public EventStreamCall {
     broker::FetchedPartition rest;
     rest.next_offset = fetched.next_offset;
     rest.caught_up = fetched.caught_up;
-    MessageRoom room(reader_, {.bytes = broker::limits::kStreamMessageBytes, .alone = kNoLimit, .frame = FrameBytes(fetched)},
+    FetchBudget room(reader_, {.bytes = broker::limits::kStreamMessageBytes, .alone = kNoLimit, .frame = FrameBytes(fetched)},
                      {.open = edge_.open_batches, .decompressor = decompressor, .clock = edge_.clock, .take_memory = [this](size_t bytes) {
                         return TakeMemory(bytes);
                       }});
-    Result<MessageRoom::Left> left = room.Fill(kNoLimit, &fetched);
+    Result<FetchBudget::Left> left = room.Fill(kNoLimit, &fetched);
     if (!left.ok()) return left.status();
     // The broker goes on behind these batches: what is missing of them must not be passed over.
     if (left->refused.reason() == Reason::kDataLoss) return left->refused;

@@ -1,5 +1,5 @@
 // What was read, as the bytes of flotilla.v1.FetchResponse and SubscribeResponse: what frames the batches is written, the records
-// are the log's own memory. What of it goes into one message: fetch_room.h.
+// are the log's own memory. What of it goes into one message: fetch_budget.h.
 //
 //   grpc::ByteBuffer out = ToByteBuffer(EncodeFetchResponse(answer));
 //

@@ -43,8 +43,8 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
         counters_(counters),
         requests_(requests),
         context_(context),
-        visit_(BeginVisit(edge, counters, *context)),
-        caller_(CallerOf(edge, *context, *visit_)),
+        call_context_(NewCallContext(edge, counters, *context)),
+        caller_(CallerOf(edge, *context, *call_context_)),
         mark_(edge, context->peer()) {
     has_deadline_ = context->deadline() != std::chrono::system_clock::time_point::max();
     const MutexLock lock(mutex_);
@@ -54,7 +54,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   // The thread that received the call.
   void Begin() {
     Status status = edge_.CheckCall();
-    if (status.ok()) status = edge_.Judged(visit_->Admit());
+    if (status.ok()) status = edge_.Judged(call_context_->Admit());
     if (status.ok()) status = edge_.EnterStream();
     in_streams_ = status.ok();
     if (!status.ok()) return EndReading(status);
@@ -124,7 +124,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   Status Judge(const RawProduce& raw, Request* request);
   // Executor.
   void Slow(Duration pause) {
-    visit_->After(pause, [this] { EndPause(); });
+    call_context_->After(pause, [this] { EndPause(); });
   }
   void EndPause();
   // False: nothing more is read.
@@ -185,7 +185,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   MethodCounters& counters_;
   MethodCounters& requests_;
   grpc::CallbackServerContext* const context_;
-  const std::unique_ptr<security::Visit> visit_;
+  const std::unique_ptr<security::CallContext> call_context_;
   const broker::Caller caller_;
   bool has_deadline_ = false;
   bool in_streams_ = false;
@@ -223,8 +223,8 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
 };
 
 Status ProduceStream::Judge(const RawProduce& raw, Request* request) {
-  FLOTILLA_RETURN_IF_ERROR(AuthoriseProduce(edge_, raw, *visit_));
-  const Result<Duration> pause = visit_->Pace(request->bytes);
+  FLOTILLA_RETURN_IF_ERROR(AuthorizeProduce(edge_, raw, *call_context_));
+  const Result<Duration> pause = call_context_->Throttle(request->bytes);
   if (!pause.ok()) return edge_.Judged(pause.status());
   request->pause = *pause;
   return {};
@@ -489,7 +489,7 @@ void ProduceStream::LookForHalfARequest(MonotonicTime now) {
 }
 
 void ProduceStream::LookAfter(MonotonicTime now) {
-  if (const Status still = visit_->Recheck(); !still.ok()) EndReading(still);
+  if (const Status still = call_context_->Recheck(); !still.ok()) EndReading(still);
   LookForHalfARequest(now);
   {
     const MutexLock lock(mutex_);

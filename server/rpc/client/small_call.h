@@ -52,7 +52,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     const Duration patience = end_ ? edge_.options.end_grace : edge_.options.answer_max;
     if (writing_ && now - wrote_at_ >= patience) return context_->TryCancel();  // it does not take its answer
     if (!end_) {
-      if (const Status still = visit_->Recheck(); !still.ok()) return End(still);
+      if (const Status still = call_context_->Recheck(); !still.ok()) return End(still);
     }
     Look();
   }
@@ -73,7 +73,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
         kind_(kind),
         counters_(counters),
         context_(context),
-        visit_(BeginVisit(edge, counters, *context)),
+        call_context_(NewCallContext(edge, counters, *context)),
         mark_(edge, context->peer()) {}
   ~SmallCall() override {
     edge_.Detach(*this);
@@ -121,7 +121,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   Status Admit() {
     if (kind_ == Kind::kCheck) return edge_.CheckCalls();
     FLOTILLA_RETURN_IF_ERROR(edge_.CheckCall());
-    FLOTILLA_RETURN_IF_ERROR(edge_.Judged(visit_->Admit()));
+    FLOTILLA_RETURN_IF_ERROR(edge_.Judged(call_context_->Admit()));
     FLOTILLA_RETURN_IF_ERROR(edge_.EnterStream());
     in_streams_ = true;
     return {};
@@ -171,7 +171,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   const Kind kind_;
   MethodCounters& counters_;
   grpc::CallbackServerContext* const context_;
-  const std::unique_ptr<security::Visit> visit_;
+  const std::unique_ptr<security::CallContext> call_context_;
   CallMark mark_;
   ClientWaits::Row upload_{[this] { WaitedTooLong(); }};
   grpc::ByteBuffer request_;

@@ -10,8 +10,8 @@
 #include "server/errors/refusal.h"
 #include "server/rpc/byte_buffer.h"
 #include "server/rpc/client/call_input.h"
+#include "server/rpc/client/fetch_budget.h"
 #include "server/rpc/client/fetch_codec.h"
-#include "server/rpc/client/fetch_room.h"
 #include "server/rpc/client/one_request.h"
 #include "server/rpc/grpc_status.h"
 
@@ -27,7 +27,7 @@ class UnaryCall : public OneRequest {
   // The thread that received the call.
   void Start() {
     Status status = edge_.CheckCall();
-    if (status.ok()) status = edge_.Judged(visit_->Admit());
+    if (status.ok()) status = edge_.Judged(call_context_->Admit());
     if (status.ok()) status = MayReceive();
     if (!status.ok()) return Send(status);
     Receive();
@@ -48,7 +48,7 @@ class UnaryCall : public OneRequest {
   UnaryCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context)
       : OneRequest(edge, *context),
         counters_(counters),
-        visit_(BeginVisit(edge, counters, *context)),
+        call_context_(NewCallContext(edge, counters, *context)),
         context_(context),
         began_(edge.clock.Now()) {}
   ~UnaryCall() override = default;
@@ -94,7 +94,7 @@ class UnaryCall : public OneRequest {
   }
 
   MethodCounters& counters_;
-  const std::unique_ptr<security::Visit> visit_;
+  const std::unique_ptr<security::CallContext> call_context_;
 
   grpc::CallbackServerContext& context() { return *context_; }
 
@@ -110,7 +110,7 @@ class UnaryCall : public OneRequest {
   void OnNoRequest(const Status& why) final { Send(why); }
 
   void BeginUnlessGone() {
-    if (pause_ > Duration::zero() && !gone_) return visit_->After(std::exchange(pause_, {}), [this] { BeginUnlessGone(); });
+    if (pause_ > Duration::zero() && !gone_) return call_context_->After(std::exchange(pause_, {}), [this] { BeginUnlessGone(); });
     begun_ = true;
     if (gone_) return Cancelled();
     Begin();
@@ -124,13 +124,13 @@ class UnaryCall : public OneRequest {
     Send(Gone());
   }
   void SendAnswer() {
-    if (const Status status = edge_.Judged(visit_->Recheck()); !status.ok()) return Send(status);  // it may have waited for long
+    if (const Status status = edge_.Judged(call_context_->Recheck()); !status.ok()) return Send(status);  // it may have waited for long
     Result<grpc::ByteBuffer> encoded = Encode();
     if (!encoded.ok()) return Send(encoded.status());
     response_ = *std::move(encoded);
-    visit_->Sent(response_.Length());
-    visit_->Ended({});
-    TellSlowed(*visit_, context_);
+    call_context_->Sent(response_.Length());
+    call_context_->Ended({});
+    ReportThrottleTime(*call_context_, context_);
     counters_.Sent(response_.Length());
     counters_.Ended(grpc::StatusCode::OK);
     counters_.Took(edge_.clock.Now() - began_);
@@ -152,7 +152,7 @@ class UnaryCall : public OneRequest {
     grpc_call_unref(call);
   }
   void Send(const Status& status) {
-    visit_->Ended(status);
+    call_context_->Ended(status);
     grpc::Status sent = ToGrpcStatus(status, context_);
     counters_.Ended(sent.error_code());
     counters_.Took(edge_.clock.Now() - began_);
@@ -186,10 +186,10 @@ class PlainCall final : public UnaryCall {
       edge_.Rejected(Rejection::kTooLarge);
       return status;
     }
-    caller_ = CallerOf(edge_, context(), *visit_);
+    caller_ = CallerOf(edge_, context(), *call_context_);
     request_ = std::string(ToBytes(request).view());
-    FLOTILLA_RETURN_IF_ERROR(edge_.Judged(visit_->Authorise(request_)));
-    return Pause(visit_->PaceCall(&request_));
+    FLOTILLA_RETURN_IF_ERROR(edge_.Judged(call_context_->Authorize(request_)));
+    return Pause(call_context_->ThrottleCall(&request_));
   }
 
  private:
@@ -220,7 +220,7 @@ class FetchCall final : public UnaryCall {
 
   Status Take(const grpc::ByteBuffer& request) override {
     FLOTILLA_RETURN_IF_ERROR(Parse(edge_, request, &request_));
-    caller_ = CallerOf(edge_, context(), *visit_);
+    caller_ = CallerOf(edge_, context(), *call_context_);
     reader_ = ReaderOfRequest(request_);
     if (request_.max_bytes() >= 0) {
       const auto wanted = request_.max_bytes() == 0 ? broker::limits::kFetchBytesDefault : static_cast<size_t>(request_.max_bytes());
@@ -228,7 +228,7 @@ class FetchCall final : public UnaryCall {
       request_.set_max_bytes(static_cast<int32_t>(max_bytes_));
     }
     if (static_cast<size_t>(request_.partitions_size()) <= broker::limits::kRequestItemsMax) SetAsideWhatIsDenied();  // else it is refused
-    return Pause(visit_->Pace(request.Length()));
+    return Pause(call_context_->Throttle(request.Length()));
   }
 
  private:
@@ -242,8 +242,8 @@ class FetchCall final : public UnaryCall {
     google::protobuf::RepeatedPtrField<v1::FetchPartition> allowed;
     for (int i = 0; i < request_.partitions_size(); ++i) {
       v1::FetchPartition& wanted = *request_.mutable_partitions(i);
-      Status status =
-          edge_.Judged(visit_->AuthoriseTopic(security::Action::kRead, {.name = wanted.topic().name(), .id = wanted.topic().topic_id()}));
+      Status status = edge_.Judged(
+          call_context_->AuthorizeTopic(security::Action::kRead, {.name = wanted.topic().name(), .id = wanted.topic().topic_id()}));
       if (status.ok()) {
         allowed.Add(std::move(wanted));
         continue;
@@ -308,14 +308,14 @@ class FetchCall final : public UnaryCall {
           .With("limit", reader_.receive_bytes_max)
           .With("value", frame);
     }
-    MessageRoom room(reader_, {.bytes = max_bytes_, .alone = max_bytes_, .frame = frame},
+    FetchBudget room(reader_, {.bytes = max_bytes_, .alone = max_bytes_, .frame = frame},
                      {.open = edge_.open_batches, .decompressor = decompressor, .clock = edge_.clock, .take_memory = [this](size_t bytes) {
                         return TakeRoom(bytes);
                       }});
     for (int i = 0; i < static_cast<int>(answer->partitions.size()); ++i) {
       broker::FetchedPartition& fetched = answer->partitions[static_cast<size_t>(i)];
       const int32_t wanted = i < request_.partitions_size() ? request_.partitions(i).max_bytes() : 0;
-      const Result<MessageRoom::Left> left = room.Fill(wanted > 0 ? static_cast<size_t>(wanted) : max_bytes_, &fetched);
+      const Result<FetchBudget::Left> left = room.Fill(wanted > 0 ? static_cast<size_t>(wanted) : max_bytes_, &fetched);
       if (!left.ok()) return left.status();
       LOG_IF(ERROR, left->refused.reason() == Reason::kDataLoss)
           << "event=batch_does_not_decompress topic=" << fetched.topic.name() << " partition=" << fetched.partition << " status=\""
@@ -349,10 +349,10 @@ class ProduceCall final : public UnaryCall, public broker::ProduceSink {
     taken_bytes_ = request.Length();
     Result<RawProduce> raw = ReadProduce(edge_, request);
     if (!raw.ok()) return raw.status();
-    caller_ = CallerOf(edge_, context(), *visit_);
+    caller_ = CallerOf(edge_, context(), *call_context_);
     raw_ = *std::move(raw);
-    FLOTILLA_RETURN_IF_ERROR(AuthoriseProduce(edge_, raw_, *visit_));
-    FLOTILLA_RETURN_IF_ERROR(Pause(visit_->Pace(taken_bytes_)));
+    FLOTILLA_RETURN_IF_ERROR(AuthorizeProduce(edge_, raw_, *call_context_));
+    FLOTILLA_RETURN_IF_ERROR(Pause(call_context_->Throttle(taken_bytes_)));
     waits_for_metadata_ = NeedsNewerMetadata(edge_, raw_);
     return waits_for_metadata_ ? Status() : PrepareNow();
   }

@@ -27,14 +27,14 @@ void PeerGuard::Look() {
   incomplete_->Look();
 }
 
-PeerGuard::Visit::Visit(PeerGuard& guard, const grpc::CallbackServerContext& context)
+PeerGuard::CallContext::CallContext(PeerGuard& guard, const grpc::CallbackServerContext& context)
     : guard_(guard),
       connection_(guard.connections_.Enter(context.peer())),
       caller_(context.auth_context()),
       began_(guard.clock_.Now()),
       has_room_(guard.calls_.fetch_add(1, std::memory_order_relaxed) < guard.limits_.calls_max) {}
 
-Status PeerGuard::Visit::Admit() const {
+Status PeerGuard::CallContext::Admit() const {
   if (has_room_) return Check();
   const size_t limit = guard_.limits_.calls_max;
   return Status(Reason::kOverloaded,
@@ -42,24 +42,24 @@ Status PeerGuard::Visit::Admit() const {
       .With("limit", limit);
 }
 
-Status PeerGuard::Visit::Check() const {
+Status PeerGuard::CallContext::Check() const {
   if (!heard_ && guard_.clock_.Now() - began_ > guard_.limits_.first_message_max) {
     return Refuse(Refusal::kDeadlineExceeded, "the call's first message did not arrive in time; nothing of it was done");
   }
   return guard_.check_ == nullptr || caller_ == nullptr ? Status() : guard_.check_(*caller_);
 }
 
-void PeerGuard::Visit::Arrived(size_t bytes) {
+void PeerGuard::CallContext::Arrived(size_t bytes) {
   heard_ = true;
   guard_.connections_.RequestArrived(connection_, bytes);
   guard_.incomplete_->Arrived(bytes);
 }
 
-void PeerGuard::Visit::Closed() {
+void PeerGuard::CallContext::Closed() {
   if (!closed_.exchange(true) && !heard_) guard_.connections_.NoRequest(connection_, /*late=*/false);
 }
 
-void PeerGuard::Visit::Leave() {
+void PeerGuard::CallContext::Leave() {
   Connections::ReceivingEnded(connection_, /*whole=*/heard_ && !closed_);
   Connections::Leave(connection_);
   guard_.calls_.fetch_sub(1, std::memory_order_relaxed);

@@ -17,9 +17,9 @@ namespace flotilla::rpc {
 class PeerGuard {
  public:
   // One call, from when gRPC hands it over until Leave.
-  class Visit {
+  class CallContext {
    public:
-    Visit(PeerGuard& guard, const grpc::CallbackServerContext& context);
+    CallContext(PeerGuard& guard, const grpc::CallbackServerContext& context);
 
     // Whether the call is taken: OVERLOADED, and what Check says.
     Status Admit() const;

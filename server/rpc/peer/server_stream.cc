@@ -13,7 +13,7 @@ namespace flotilla::rpc {
 grpc::ServerGenericBidiReactor* ServerStream::Begin(const std::shared_ptr<ServerStream>& stream, const Status& why, LiveStreams& live,
                                                     PeerGuard& guard) {
   stream->self_ = stream;
-  const Status admitted = stream->visit_.emplace(guard, stream->context_).Admit();
+  const Status admitted = stream->call_context_.emplace(guard, stream->context_).Admit();
   stream->ticket_ = live.Enter(stream);
   if (!stream->ticket_.valid()) {
     stream->ticket_ = live.EnterRefused();  // it uses the guard until it is done
@@ -32,7 +32,7 @@ grpc::ServerGenericBidiReactor* ServerStream::Begin(const std::shared_ptr<Server
 
 void ServerStream::LookAfter() {
   if (!begun_) return;
-  if (const Status welcome = visit_->Check(); !welcome.ok()) Abort(welcome);
+  if (const Status welcome = call_context_->Check(); !welcome.ok()) Abort(welcome);
 }
 
 void ServerStream::ReadNext() {
@@ -142,22 +142,22 @@ void ServerStream::FinishNow() {
 
 void ServerStream::WhenRead(bool ok) {
   if (!ok) {
-    visit_->Closed();
+    call_context_->Closed();
     return OnHalfClose();
   }
-  visit_->Arrived(received_.Length());
+  call_context_->Arrived(received_.Length());
   OnMessage(received_);
 }
 
 void ServerStream::WhenCancelled() {
-  visit_->Closed();
+  call_context_->Closed();
   End(Status(Reason::kCancelled, "the caller is gone"));
 }
 
 void ServerStream::WhenDone() {
   const std::shared_ptr<ServerStream> self = std::move(self_);
   if (begun_) OnOver();
-  visit_->Leave();
+  call_context_->Leave();
   ticket_ = {};
 }
 

@@ -64,7 +64,7 @@ class ServerStream : public OrderedServerReactor, public LiveStreams::Stream, pu
 
   LiveStreams::Ticket ticket_;  // until WhenDone: the broker may keep what holds us for longer
   std::shared_ptr<ServerStream> self_;
-  std::optional<PeerGuard::Visit> visit_;  // from Begin on
+  std::optional<PeerGuard::CallContext> call_context_;  // from Begin on
   std::atomic<bool> begun_ = false;
   grpc::CallbackServerContext& context_;
   grpc::ByteBuffer received_;

@@ -4,7 +4,7 @@ flotilla_library(flotilla_broker_sim
     batches.cc
     connections.cc
     end_check.cc
-    gatekeepers.cc
+    access_clients.cc
     group_workers.cc
     key_users.cc
     ledger.cc

@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "tests/sim/broker/access_clients.h"
 #include "tests/sim/broker/end_check.h"
-#include "tests/sim/broker/gatekeepers.h"
 #include "tests/sim/broker/group_workers.h"
 #include "tests/sim/broker/key_users.h"
 #include "tests/sim/broker/lockers.h"
@@ -61,7 +61,7 @@ class Simulation {
     add(swarm.lost_disks != 0 ? 1 : 0, [this] { return std::make_unique<Rescuers>(world_); });
     add(swarm.upgrades ? 1 : 0, [this] { return std::make_unique<Upgraders>(world_); });
     add(swarm.operations.look_often == 0 ? 0 : 1, [this] { return std::make_unique<Onlookers>(world_); });
-    add(swarm.permissions ? 1 : 0, [this] { return std::make_unique<Gatekeepers>(world_); });
+    add(swarm.permissions ? 1 : 0, [this] { return std::make_unique<AccessClients>(world_); });
     // A majority that is lost for good takes places with it.
     add(swarm.lost_disks != 0 ? 0 : swarm.table_keepers, [this] { return std::make_unique<TableKeeper>(world_); });
     add(swarm.lost_disks != 0 ? 0 : swarm.group_workers, [this]() -> std::unique_ptr<Client> {

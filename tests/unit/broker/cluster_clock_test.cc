@@ -13,14 +13,14 @@ constexpr int64_t kYearMillis = int64_t{365} * 24 * 60 * 60 * 1000;
 constexpr int64_t kInDoubt = std::numeric_limits<int64_t>::max();
 
 TEST(JudgeClocksTest, TheMajorityIsRight) {
-  EXPECT_EQ(JudgeClocks({}, 1), (ClockVerdict{Kind::kAgreed, 0}));
-  EXPECT_EQ(JudgeClocks({300, kYearMillis}, 3), (ClockVerdict{Kind::kAgreed, 0}));
-  EXPECT_EQ(JudgeClocks({-kYearMillis, -kYearMillis + 200}, 3).kind, Kind::kAgreed);
-  EXPECT_LT(JudgeClocks({-kYearMillis, -kYearMillis + 200}, 3).ahead_ms, -kYearMillis + 1000);
-  EXPECT_EQ(JudgeClocks({3'600'000, -3'600'000}, 3).kind, Kind::kDisputed);
-  EXPECT_EQ(JudgeClocks({5000}, 2).kind, Kind::kDisputed);
-  EXPECT_EQ(JudgeClocks({}, 3).kind, Kind::kNotKnown);
-  EXPECT_EQ(JudgeClocks({5000}, 3).kind, Kind::kNotKnown) << "the third one decides";
+  EXPECT_EQ(CompareClocks({}, 1), (ClockVerdict{Kind::kAgreed, 0}));
+  EXPECT_EQ(CompareClocks({300, kYearMillis}, 3), (ClockVerdict{Kind::kAgreed, 0}));
+  EXPECT_EQ(CompareClocks({-kYearMillis, -kYearMillis + 200}, 3).kind, Kind::kAgreed);
+  EXPECT_LT(CompareClocks({-kYearMillis, -kYearMillis + 200}, 3).ahead_ms, -kYearMillis + 1000);
+  EXPECT_EQ(CompareClocks({3'600'000, -3'600'000}, 3).kind, Kind::kDisputed);
+  EXPECT_EQ(CompareClocks({5000}, 2).kind, Kind::kDisputed);
+  EXPECT_EQ(CompareClocks({}, 3).kind, Kind::kNotKnown);
+  EXPECT_EQ(CompareClocks({5000}, 3).kind, Kind::kNotKnown) << "the third one decides";
 }
 
 class MachineClock final : public Clock {
@@ -39,7 +39,7 @@ class ClusterClockTest : public testing::Test {
  protected:
   // Nodes 2 and 3 show the right time.
   void AskOthers() {
-    for (uint64_t node : {2, 3}) clock_.Hear(NodeId{node}, right_ms_, {});
+    for (uint64_t node : {2, 3}) clock_.AddSample(NodeId{node}, right_ms_, {});
     clock_.Judge(3);
   }
   void Pass(int64_t ms) {
@@ -88,8 +88,8 @@ TEST_F(ClusterClockTest, AloneItFollowsItsMachineAndDoubtsWhatWasBefore) {
 }
 
 TEST_F(ClusterClockTest, WhenNoTwoAgreeItsOwnTimeIsShownAndNoneIsBelieved) {
-  clock_.Hear(NodeId{2}, right_ms_ + 3'600'000, {});
-  clock_.Hear(NodeId{3}, right_ms_ - 3'600'000, {});
+  clock_.AddSample(NodeId{2}, right_ms_ + 3'600'000, {});
+  clock_.AddSample(NodeId{3}, right_ms_ - 3'600'000, {});
   clock_.Judge(3);
   EXPECT_EQ(clock_.WallMillis(), machine_.wall_ms);
   EXPECT_EQ(clock_.DoubtfulUntilMs(), kInDoubt);

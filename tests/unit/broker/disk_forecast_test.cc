@@ -68,25 +68,25 @@ TEST_F(DiskForecastTest, TheCommandForATableIsOneThatItTakes) {
 }
 
 TEST(GrowthPaceTest, ATableGrowsOnlyByNewKeys) {
-  GrowthPace overwritten;
-  GrowthPace growing;
+  GrowthRate overwritten;
+  GrowthRate growing;
   for (uint64_t i = 0; i < uint64_t{24} * 360; ++i) {
-    overwritten.LookAtTable(kGiB + i % 100 * 10'000'000, std::chrono::seconds(10));
-    growing.LookAtTable(kGiB + i * 10'000'000, std::chrono::seconds(10));
+    overwritten.SampleCompacted(kGiB + i % 100 * 10'000'000, std::chrono::seconds(10));
+    growing.SampleCompacted(kGiB + i * 10'000'000, std::chrono::seconds(10));
   }
   EXPECT_LT(overwritten.bytes_per_day(), 10e6);
   EXPECT_NEAR(static_cast<double>(growing.bytes_per_day()), 86.4e9, 2e9);
 }
 
 TEST(GrowthPaceTest, ABurstIsSpreadOverHoursAndWhatWasThereBeforeDoesNotCount) {
-  GrowthPace pace;
-  pace.Look(1000 * kGiB, std::chrono::seconds(10));
+  GrowthRate pace;
+  pace.Sample(1000 * kGiB, std::chrono::seconds(10));
   EXPECT_EQ(pace.bytes_per_day(), 0u);
-  pace.Look(1001 * kGiB, std::chrono::seconds(10));
+  pace.Sample(1001 * kGiB, std::chrono::seconds(10));
   EXPECT_NEAR(static_cast<double>(pace.bytes_per_day()), 8.0 * kGiB, 0.1 * kGiB);
   uint64_t applied = 0;
-  GrowthPace steady;
-  for (int i = 0; i < 12 * 360; ++i) steady.Look(applied += 10'000, std::chrono::seconds(10));
+  GrowthRate steady;
+  for (int i = 0; i < 12 * 360; ++i) steady.Sample(applied += 10'000, std::chrono::seconds(10));
   EXPECT_NEAR(static_cast<double>(steady.bytes_per_day()), 86.4e6, 2e6);
 }
 

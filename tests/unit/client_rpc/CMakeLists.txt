@@ -1,6 +1,6 @@
 flotilla_test(
   client_codec_test
-  SOURCES produce_codec_test.cc produce_split_test.cc fetch_codec_test.cc fetch_room_test.cc
+  SOURCES produce_codec_test.cc produce_split_test.cc fetch_codec_test.cc fetch_budget_test.cc
   HEADERS message_tests
   LIBRARIES flotilla_client_codec flotilla_partitioner lz4 zstd)
 flotilla_test(

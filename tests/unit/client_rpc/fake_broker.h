@@ -51,13 +51,13 @@ class EventLog {
 };
 
 // Everybody may do everything, but with the topic "secret" and the method DeleteTopic.
-class SomeAreSecret final : public security::Visit {
+class SomeAreSecret final : public security::CallContext {
  public:
   explicit SomeAreSecret(std::string_view method) : method_(method) {}
-  Status Authorise(std::string_view request) override {
+  Status Authorize(std::string_view request) override {
     return Unless(method_.ends_with("/DeleteTopic") || request.find("secret") != std::string_view::npos);
   }
-  Status AuthoriseTopic(security::Action, const security::NamedTopic& topic) override { return Unless(topic.name == "secret"); }
+  Status AuthorizeTopic(security::Action, const security::NamedTopic& topic) override { return Unless(topic.name == "secret"); }
 
  private:
   static Status Unless(bool secret) {
@@ -116,8 +116,8 @@ class FakeBroker final : public broker::ClientApi {
     image_ = nullptr;
   }
 
-  std::unique_ptr<security::Visit> BeginVisit(security::Visitor visitor) override {
-    return std::make_unique<SomeAreSecret>(visitor.method);
+  std::unique_ptr<security::CallContext> NewCallContext(security::CallInfo call_info) override {
+    return std::make_unique<SomeAreSecret>(call_info.method);
   }
   raft::Executor& executor() override { return executor_; }
   metadata::Shared<metadata::Image> metadata() const override {

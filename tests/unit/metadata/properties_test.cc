@@ -3,11 +3,11 @@
 #include <set>
 
 #include "server/metadata/balance.h"
+#include "server/metadata/deleted_topics.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/liveness.h"
 #include "server/metadata/producers.h"
 #include "server/metadata/replication.h"
-#include "server/metadata/shelves.h"
 #include "tests/unit/metadata/scene.h"
 
 namespace flotilla::metadata {

@@ -10,13 +10,13 @@ using std::chrono::seconds;
 
 class GateTest : public SecurityScene {
  protected:
-  std::unique_ptr<Visit> Subscribe(const Visitor& visitor = Ann("ConsumeService/Subscribe")) {
+  std::unique_ptr<CallContext> Subscribe(const CallInfo& call_info = Ann("ConsumeService/Subscribe")) {
     v1::SubscribeRequest request;
     request.add_topics()->mutable_topic()->set_name("orders");
-    std::unique_ptr<Visit> visit = gate_.Begin(visitor);
-    const Status admitted = visit->Admit();
-    answer_ = ReasonOf(admitted.ok() ? visit->Authorise(request.SerializeAsString()) : admitted);
-    return visit;
+    std::unique_ptr<CallContext> call_context = gate_.Begin(call_info);
+    const Status admitted = call_context->Admit();
+    answer_ = ReasonOf(admitted.ok() ? call_context->Authorize(request.SerializeAsString()) : admitted);
+    return call_context;
   }
   std::vector<v1::AuditEvent> Events() { return gate_.audit().Take(2 * limits::kAuditQueueMax, false); }
 
@@ -29,13 +29,13 @@ TEST_F(GateTest, ANodeThatMayHaveMissedTheChangeServesNobody) {
   Gate restarted({.image = [this] { return scene_.shared(); }, .encrypts = true}, clock_);
   EXPECT_EQ(ReasonOf(restarted.Begin(Bearing(""))->Admit()), "NO_LEADER");
   EXPECT_EQ(ReasonOf(restarted.Begin(Ann("ClusterService/GetHealth"))->Admit()), "OK");
-  EXPECT_EQ(ReasonOf(restarted.Begin(Ann("AdminService/ListTopics"))->Authorise("")), "NO_LEADER");
+  EXPECT_EQ(ReasonOf(restarted.Begin(Ann("AdminService/ListTopics"))->Authorize("")), "NO_LEADER");
   restarted.Confirm();
   EXPECT_EQ(ReasonOf(restarted.Begin(Bearing(""))->Admit()), "OK");
 }
 
 TEST_F(GateTest, AStreamFromBeforePermissionsEndsWithThem) {
-  const std::unique_ptr<Visit> stream = Subscribe();
+  const std::unique_ptr<CallContext> stream = Subscribe();
   EXPECT_EQ(ReasonOf(stream->Recheck()), "OK");
   SetMode(v1::AUTH_MODE_ON);
   EXPECT_EQ(ReasonOf(stream->Recheck()), "PERMISSION_DENIED");
@@ -44,8 +44,8 @@ TEST_F(GateTest, AStreamFromBeforePermissionsEndsWithThem) {
 TEST_F(GateTest, UseDoesNotProlongATokenAndARenewalProlongsOpenCallsAlone) {
   Allow("ann", Action::kRead, Kind::kTopic, "orders");
   SetMode(v1::AUTH_MODE_ON);
-  const Visitor ann = Bearing(TokenUntil(clock_.WallMillis() + 3000));
-  const std::unique_ptr<Visit> stream = Subscribe(ann);
+  const CallInfo ann = Bearing(TokenUntil(clock_.WallMillis() + 3000));
+  const std::unique_ptr<CallContext> stream = Subscribe(ann);
   gate_.Renew({.session = session_, .until_ms = clock_.WallMillis() + 5000});
   for (int second = 0; second <= 5; ++second, clock_.passed += seconds(1)) {
     Subscribe(ann);
@@ -86,9 +86,9 @@ TEST_F(GateTest, AChangeIsToldWithoutItsPasswordAndOnOneLine) {
   v1::CreateUserRequest request;
   request.set_user("bob\n");
   request.set_password("correct horse");
-  const std::unique_ptr<Visit> visit = gate_.Begin(Ann("SecurityService/CreateUser"));
-  ASSERT_TRUE(visit->Authorise(request.SerializeAsString()).ok());
-  visit->Ended({});
+  const std::unique_ptr<CallContext> call_context = gate_.Begin(Ann("SecurityService/CreateUser"));
+  ASSERT_TRUE(call_context->Authorize(request.SerializeAsString()).ok());
+  call_context->Ended({});
   EXPECT_EQ(Events().at(0).detail(), R"text(user: "bob\n" password: "(secret)")text");
 }
 
@@ -97,9 +97,9 @@ TEST_F(GateTest, WhoMayMakeUsersMayNotGiveThemRoles) {
   SetMode(v1::AUTH_MODE_ON);
   v1::CreateUserRequest request;
   request.set_user("bob");
-  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("SecurityService/CreateUser"))->Authorise(request.SerializeAsString())), "OK");
+  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("SecurityService/CreateUser"))->Authorize(request.SerializeAsString())), "OK");
   request.add_roles("operators");
-  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("SecurityService/CreateUser"))->Authorise(request.SerializeAsString())), "PERMISSION_DENIED");
+  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("SecurityService/CreateUser"))->Authorize(request.SerializeAsString())), "PERMISSION_DENIED");
 }
 
 TEST_F(GateTest, AllTopicsAreNotTheClustersOwn) {
@@ -108,7 +108,7 @@ TEST_F(GateTest, AllTopicsAreNotTheClustersOwn) {
   v1::SetReplicationFactorRequest request;
   request.mutable_topic()->set_name("audit");
   request.mutable_topic()->set_topic_namespace("system");
-  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("AdminService/SetReplicationFactor"))->Authorise(request.SerializeAsString())), "PERMISSION_DENIED");
+  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("AdminService/SetReplicationFactor"))->Authorize(request.SerializeAsString())), "PERMISSION_DENIED");
 }
 
 }  // namespace

@@ -7,8 +7,8 @@ namespace {
 
 class IdentityTest : public SecurityScene {
  protected:
-  std::string Who(const Visitor& visitor) {
-    const Result<Identity> identity = Identify(image(), visitor);
+  std::string Who(const CallInfo& call_info) {
+    const Result<Identity> identity = Identify(image(), call_info);
     return identity.ok() ? identity->user : ReasonOf(identity);
   }
   std::string KeyOf(const std::string& user) {
@@ -34,7 +34,7 @@ TEST_F(IdentityTest, AKeyIsReadAsPeopleWriteTheHeaderAndOverTlsOnly) {
   Create("a_b");
   const std::string key = KeyOf("a_b");
   for (const char* scheme : {"Bearer ", "bearer  ", ""}) EXPECT_EQ(Who(Bearing(scheme + key)), "a_b");
-  Visitor plain = Bearing(key);
+  CallInfo plain = Bearing(key);
   plain.encrypted = false;
   EXPECT_EQ(Who(plain), "UNAUTHENTICATED");
 }
@@ -66,7 +66,7 @@ TEST_F(IdentityTest, ANewPasswordEndsTokensAndANamesakeInheritsNoKey) {
 }
 
 TEST_F(IdentityTest, AWrongKeyIsNotMadeUpForByACertificate) {
-  Visitor both = Ann("");
+  CallInfo both = Ann("");
   both.authorization = "Bearer flk_0_ann";
   EXPECT_EQ(Who(both), "UNAUTHENTICATED");
 }
@@ -75,11 +75,11 @@ TEST_F(IdentityTest, RulesFindTheNameInACertificate) {
   v1::UpdateAuthRequest request;
   request.mutable_settings()->add_certificate_rules("dns:*.apps.example.org");
   Do(ChangeOf(request, "root"));
-  Visitor visitor = Ann("");
-  visitor.certificate = {"cn:root", "dns:root.example.org", "dns:ann.apps.example.org"};
-  EXPECT_EQ(Who(visitor), "ann");
-  visitor.certificate.pop_back();
-  EXPECT_EQ(Who(visitor), "UNAUTHENTICATED");
+  CallInfo call_info = Ann("");
+  call_info.certificate = {"cn:root", "dns:root.example.org", "dns:ann.apps.example.org"};
+  EXPECT_EQ(Who(call_info), "ann");
+  call_info.certificate.pop_back();
+  EXPECT_EQ(Who(call_info), "UNAUTHENTICATED");
   for (const char* rule : {"cn:ann", "*", "cn:**", "ip:*"}) EXPECT_FALSE(CheckCertificateRule(rule).ok()) << rule;
 }
 

@@ -23,10 +23,10 @@ class QuotaTest : public SecurityScene {
   std::array<int, 2> Offer(const std::array<int, 2>& offered) {
     std::array<Quotas, 2> nodes{Quotas(clock_), Quotas(clock_)};
     std::array<int, 2> taken{};
-    const Allowance ann = AllowanceOf(image(), "ann");
+    const UserQuota ann = UserQuotaOf(image(), "ann");
     for (int step = 1; step <= 10'000; ++step, clock_.passed += milliseconds(10)) {
       for (size_t i = 0; i < 2; ++i) {
-        if (step % 100 == 0) nodes.at(1 - i).Hear(NodeId{i + 1}, nodes.at(i).Report(image()));
+        if (step % 100 == 0) nodes.at(1 - i).OnReport(NodeId{i + 1}, nodes.at(i).Report(image()));
         if (nodes.at(i).Wait(ann, kBytesIn) > Duration::zero()) continue;
         nodes.at(i).Take(ann, kBytesIn, static_cast<uint64_t>(offered.at(i) / 100));
         taken.at(i) += offered.at(i) / 100;
@@ -37,14 +37,14 @@ class QuotaTest : public SecurityScene {
 };
 
 TEST_F(QuotaTest, AUserIsSlowedFirstAndRefusedAfterThat) {
-  const std::unique_ptr<Visit> visit = gate_.Begin(Ann("ProduceService/ProduceStream"));
-  EXPECT_EQ(*visit->Pace(4000), seconds(0));
-  EXPECT_EQ(*visit->Pace(4000), seconds(3));
-  const Status refused = visit->Pace(4000).status();
+  const std::unique_ptr<CallContext> call_context = gate_.Begin(Ann("ProduceService/ProduceStream"));
+  EXPECT_EQ(*call_context->Throttle(4000), seconds(0));
+  EXPECT_EQ(*call_context->Throttle(4000), seconds(3));
+  const Status refused = call_context->Throttle(4000).status();
   EXPECT_EQ(ReasonOf(refused), "QUOTA_EXCEEDED");
   EXPECT_EQ(refused.Detail("retry_after_ms"), "2000");
   clock_.passed += seconds(2);
-  EXPECT_EQ(*visit->Pace(1), seconds(5));
+  EXPECT_EQ(*call_context->Throttle(1), seconds(5));
 }
 
 TEST_F(QuotaTest, NodesShareARateByWhatIsAskedOfThem) {
@@ -58,16 +58,16 @@ TEST_F(QuotaTest, NodesShareARateByWhatIsAskedOfThem) {
 TEST_F(QuotaTest, AMemberFarOverItsQuotaKeepsItsSession) {
   gate_.Begin(Ann("GroupService/Poll"))->Sent(1'000'000);
   std::string request;
-  EXPECT_EQ(*gate_.Begin(Ann("GroupService/Poll"))->PaceCall(&request), seconds(0));
+  EXPECT_EQ(*gate_.Begin(Ann("GroupService/Poll"))->ThrottleCall(&request), seconds(0));
   v1::PollRequest poll;
   EXPECT_TRUE(poll.ParseFromString(request) && poll.paused());
-  EXPECT_EQ(*gate_.Begin(Ann("GroupService/Heartbeat"))->Pace(1), seconds(0));
-  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("ConsumeService/Fetch"))->Pace(1)), "QUOTA_EXCEEDED");
+  EXPECT_EQ(*gate_.Begin(Ann("GroupService/Heartbeat"))->Throttle(1), seconds(0));
+  EXPECT_EQ(ReasonOf(gate_.Begin(Ann("ConsumeService/Fetch"))->Throttle(1)), "QUOTA_EXCEEDED");
 }
 
 TEST_F(QuotaTest, ConnectionsAreCountedOverAllNodesThatStillReport) {
-  gate_.quotas().Hear(NodeId{2}, {{"ann", {.connections = 1}}});
-  const std::unique_ptr<Visit> open = gate_.Begin(Ann("ConsumeService/Fetch", "a"));
+  gate_.quotas().OnReport(NodeId{2}, {{"ann", {.connections = 1}}});
+  const std::unique_ptr<CallContext> open = gate_.Begin(Ann("ConsumeService/Fetch", "a"));
   EXPECT_EQ(ReasonOf(open->Admit()), "OK");
   EXPECT_EQ(ReasonOf(gate_.Begin(Ann("ConsumeService/Fetch", "a"))->Admit()), "OK");
   EXPECT_EQ(ReasonOf(gate_.Begin(Ann("ConsumeService/Fetch", "b"))->Admit()), "QUOTA_EXCEEDED");

@@ -18,7 +18,7 @@ class ResolutionTest : public SecurityScene {
     v1::UndeleteTopicRequest request;
     request.mutable_topic()->set_name(name);
     request.set_new_name(new_name);
-    return gate_.Begin(Ann("AdminService/UndeleteTopic"))->Authorise(request.SerializeAsString());
+    return gate_.Begin(Ann("AdminService/UndeleteTopic"))->Authorize(request.SerializeAsString());
   }
   void AllowUndeleting(const std::string& topic) {
     for (const Action action : {Action::kCreate, Action::kRead}) Allow("ann", action, Kind::kTopic, topic);
@@ -65,7 +65,7 @@ TEST_F(ResolutionTest, APartitionInTheNamespaceOfDeletedTopicsIsThatOfItsTopic) 
   request.mutable_partition()->mutable_topic()->set_topic_namespace("deleted");
   request.mutable_partition()->mutable_topic()->set_name(CreateTopic("payroll"));
   scene_.Shelve("payroll");
-  const auto answer = [&] { return ReasonOf(gate_.Begin(Ann("ClusterService/GetQuorum"))->Authorise(request.SerializeAsString())); };
+  const auto answer = [&] { return ReasonOf(gate_.Begin(Ann("ClusterService/GetQuorum"))->Authorize(request.SerializeAsString())); };
   Allow("ann", Action::kDescribe, Kind::kTopic, "*");
   EXPECT_EQ(answer(), "OK");
   Deny("ann", Action::kDescribe, Kind::kTopic, "payroll");

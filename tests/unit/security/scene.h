@@ -80,10 +80,10 @@ class SecurityScene : public ::testing::Test {
     Do(ChangeOf(request, NewPasswordKeys(tls::SecretBytes)));
     return SignToken({.session = session_, .until_ms = until_ms}, *FindUser(image(), "ann"));
   }
-  static Visitor Ann(std::string_view method, const std::string& address = "ipv4:10.0.0.7:1") {
+  static CallInfo Ann(std::string_view method, const std::string& address = "ipv4:10.0.0.7:1") {
     return {.method = method, .address = address, .encrypted = true, .certificate = {"cn:ann"}};
   }
-  static Visitor Bearing(const std::string& authorization) {
+  static CallInfo Bearing(const std::string& authorization) {
     return {.method = "ConsumeService/Subscribe", .address = "", .encrypted = true, .authorization = authorization};
   }
 

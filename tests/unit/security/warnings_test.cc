@@ -29,11 +29,11 @@ class WarningsTest : public SecurityScene {
   std::string WhyAnnMayNotReadAllTopics(const std::string& caller) {
     return Explain(image(), "ann", {.action = Action::kRead, .kind = Kind::kTopic, .extent = Extent::kAll}, caller);
   }
-  std::string SetRules(const std::vector<std::string>& rules, const Visitor& visitor, bool force = false) {
+  std::string SetRules(const std::vector<std::string>& rules, const CallInfo& call_info, bool force = false) {
     v1::UpdateAuthRequest request;
     request.mutable_settings()->mutable_certificate_rules()->Assign(rules.begin(), rules.end());
     request.set_force(force);
-    return ReasonOf(gate_.Begin(visitor)->Authorise(request.SerializeAsString()));
+    return ReasonOf(gate_.Begin(call_info)->Authorize(request.SerializeAsString()));
   }
 };
 
@@ -99,7 +99,7 @@ TEST_F(WarningsTest, ACheckNamesADeniedTopicOnlyToWhoMaySeeIt) {
 }
 
 TEST_F(WarningsTest, CertificateRulesThatUnmapTheCallerAreRefused) {
-  const Visitor root{
+  const CallInfo root{
       .method = "SecurityService/UpdateAuth", .address = "", .encrypted = true, .certificate = {"cn:root", "dns:ann.example"}};
   EXPECT_EQ(SetRules({"uri:spiffe://example.org/*"}, root), "NO_ADMINISTRATOR");
   EXPECT_EQ(SetRules({"dns:*.example", "cn:*"}, root), "NO_ADMINISTRATOR") << "it would be ann";

@@ -1,6 +1,6 @@
 // What one message to a reader holds: no more batches than he asked for, and nothing that he cannot receive.
 //
-//   MessageRoom room(reader, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(answer)}, tools);
+//   FetchBudget room(reader, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(answer)}, tools);
 //   for (broker::FetchedPartition& fetched : answer.partitions) room.Fill(max_bytes, &fetched);
 //
 // Batches go in as they are stored while they fit. One in a codec that the reader does not accept is decompressed; one that is too large
@@ -34,7 +34,7 @@ Reader ReaderOfRequest(const Request& request) {
   return reader;
 }
 
-class MessageRoom {
+class FetchBudget {
  public:
   struct Limits {
     size_t bytes = 0;  // of records, all together
@@ -56,14 +56,14 @@ class MessageRoom {
     Status refused;
   };
 
-  MessageRoom(const Reader& reader, const Limits& limits, Tools tools);
+  FetchBudget(const Reader& reader, const Limits& limits, Tools tools);
 
   // Keeps of `fetched` what goes in, up to `bytes_max` of this partition; next_offset and caught_up tell how far that is. Fails only when
   // there is no memory.
   Result<Left> Fill(size_t bytes_max, broker::FetchedPartition* fetched);
 
  private:
-  struct Place {
+  struct Cursor {
     broker::FetchedPartition* fetched;
     std::string name;
     Offset at;         // what comes next
@@ -72,11 +72,11 @@ class MessageRoom {
     Status refused;
   };
   // Each: whether all of the batch is in the message.
-  Result<bool> Take(const partition::FetchedBatch& batch, Place* place);
-  Result<bool> TakeWhole(const partition::FetchedBatch& batch, Place* place);
-  Result<bool> TakePart(const partition::FetchedBatch& batch, Place* place);
-  void Put(partition::FetchedBatch batch, Place* place);
-  size_t BytesFor(const Place& place) const;
+  Result<bool> Take(const partition::FetchedBatch& batch, Cursor* cursor);
+  Result<bool> TakeWhole(const partition::FetchedBatch& batch, Cursor* cursor);
+  Result<bool> TakePart(const partition::FetchedBatch& batch, Cursor* cursor);
+  void Put(partition::FetchedBatch batch, Cursor* cursor);
+  size_t BytesFor(const Cursor& cursor) const;
 
   const Reader reader_;
   const Limits limits_;

@@ -11,9 +11,9 @@
 
 namespace flotilla::sim::broker {
 
-class Gatekeepers final : public Client {
+class AccessClients final : public Client {
  public:
-  explicit Gatekeepers(World& world) : Client(world), recurring_(world.events(), world.parts(), world.Fork(), random_) {}
+  explicit AccessClients(World& world) : Client(world), recurring_(world.events(), world.parts(), world.Fork(), random_) {}
   void Start() override;
   void Stop() override;
 
@@ -21,8 +21,8 @@ class Gatekeepers final : public Client {
   void Administer();
   template <typename Request>
   void Ask(const std::string& method, Request request);
-  void Knock(Machine& machine);
-  void Trespass(Machine& machine);
+  void CallUnauthenticated(Machine& machine);
+  void CallUnauthorized(Machine& machine);
 
   Recurring recurring_;
   uint64_t step_ = 0;  // changes that were acknowledged

@@ -1,5 +1,5 @@
 // What goes into a message to a reader: whole batches while they fit, parts of those that never would.
-#include "server/rpc/client/fetch_room.h"
+#include "server/rpc/client/fetch_budget.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -53,10 +53,10 @@ class FetchRoomTest : public testing::Test {
  protected:
   struct Answer {
     broker::FetchedPartition fetched;
-    MessageRoom::Left left;
+    FetchBudget::Left left;
     size_t message_bytes = 0;
   };
-  MessageRoom::Tools Tools() {
+  FetchBudget::Tools Tools() {
     return {.open = open_, .decompressor = decompressor_, .clock = clock_, .take_memory = [this](size_t bytes) {
               memory_ += bytes;
               return memory_ <= memory_max_ ? Status() : Status(Reason::kOverloaded, "no memory");
@@ -64,8 +64,8 @@ class FetchRoomTest : public testing::Test {
   }
   // An answer to Fetch(max_bytes) about one partition.
   Answer Fetch(broker::FetchedPartition fetched, size_t max_bytes = 32 * kMiB) {
-    MessageRoom room(reader_, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(fetched)}, Tools());
-    Result<MessageRoom::Left> left = room.Fill(max_bytes, &fetched);
+    FetchBudget room(reader_, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(fetched)}, Tools());
+    Result<FetchBudget::Left> left = room.Fill(max_bytes, &fetched);
     EXPECT_TRUE(left.ok()) << left.status();
     if (!left.ok()) return {};
     const size_t bytes = EncodeFetchResponse({.partitions = {fetched}, .leaders = {}}).bytes;
@@ -239,7 +239,7 @@ TEST_F(FetchRoomTest, EachPartitionHasItsShareAndItsOwnError) {
   reader_ = ReaderOf({}, 1 << 20);
   std::vector<broker::FetchedPartition> partitions{Fetched({Batch(0, 1, 2 * kMiB)}), Fetched({Batch(0, 100, 10'000)}),
                                                    Fetched({Batch(0, 1, 10)})};
-  MessageRoom room(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 1000}, Tools());
+  FetchBudget room(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 1000}, Tools());
   EXPECT_EQ(RefusalOf(room.Fill(kMiB, &partitions[0])->refused), Refusal::kRecordNotReceivable);
   EXPECT_TRUE(room.Fill(50'000, &partitions[1]).ok());
   EXPECT_TRUE(room.Fill(kMiB, &partitions[2]).ok());
@@ -276,7 +276,7 @@ TEST_F(FetchRoomTest, ADamagedBatchEndsTheAnswerBeforeIt) {
 TEST_F(FetchRoomTest, WithoutMemoryNothingIsDecompressed) {
   memory_max_ = 1000;
   broker::FetchedPartition fetched = Fetched({Batch(0, 1, 5000, Codec::kLz4)});
-  MessageRoom room(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 100}, Tools());
+  FetchBudget room(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 100}, Tools());
   EXPECT_EQ(room.Fill(kMiB, &fetched).status().reason(), Reason::kOverloaded);
 }
 

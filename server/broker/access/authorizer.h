@@ -12,7 +12,7 @@
 
 #include "server/broker/caller.h"
 #include "server/metadata/metadata_machine.h"
-#include "server/security/visit.h"
+#include "server/security/call_context.h"
 
 namespace flotilla::security {
 class Gate;
@@ -31,10 +31,10 @@ struct Usage {
   int64_t last_time_ms = 0;
 };
 
-class Warden {
+class Authorizer {
  public:
   // References outlive this.
-  Warden(const metadata::MetadataMachine& metadata, const security::Gate& gate, const Clock& clock)
+  Authorizer(const metadata::MetadataMachine& metadata, const security::Gate& gate, const Clock& clock)
       : metadata_(metadata), gate_(gate), clock_(clock) {}
 
   // UNAUTHENTICATED, PERMISSION_DENIED; NO_LEADER instead while the image may be too old.

@@ -14,7 +14,7 @@
 
 namespace flotilla::broker {
 
-struct LogFigures {
+struct LogStats {
   // Partitions that are told of one by one: each is several series of a metrics store.
   static constexpr size_t kPartitionsMax = 1000;
 
@@ -39,16 +39,16 @@ class LogWatch final : public CallService {
 
   void Tick() override;
   // Never null.
-  const std::shared_ptr<const LogFigures>& figures() const { return figures_; }
+  const std::shared_ptr<const LogStats>& figures() const { return figures_; }
   // "CLEANING_STALLED: which partition, and why".
   std::optional<std::string> Warning() const;
 
  private:
-  void Add(GroupId group, const partition::Partition& replica, LogFigures* gathered) const;
+  void Add(GroupId group, const partition::Partition& replica, LogStats* gathered) const;
 
   const MemberContext member_;
-  raft::Tick look_at_ = 0;
-  std::shared_ptr<const LogFigures> figures_ = std::make_shared<const LogFigures>();
+  raft::Tick collect_at_ = 0;
+  std::shared_ptr<const LogStats> figures_ = std::make_shared<const LogStats>();
 };
 
 }  // namespace flotilla::broker

@@ -1,4 +1,4 @@
-#include "server/metadata/new_beginning.h"
+#include "server/metadata/partition_reset.h"
 
 #include <string>
 #include <utility>
@@ -10,7 +10,7 @@
 namespace flotilla::metadata {
 namespace {
 
-Status CheckPossible(const PartitionChoice& choice, const BeginAnew& request, const Image& image) {
+Status CheckPossible(const PartitionChoice& choice, const ResetPartition& request, const Image& image) {
   if (choice.topic->topic_namespace != kSystemNamespace) {
     return About(Status(Reason::kInvalidArgument, "only partitions of system topics begin anew; read what the other partitions of topic " +
                                                       Quoted(choice.topic->name) + " have, delete it, and make it again"),
@@ -44,7 +44,7 @@ std::vector<NodeId> PlacesFor(const Topic& topic, const Image& image, uint64_t s
   return {};
 }
 
-Result<Decision> Begin(const BeginAnew& request, const Image& image, const Context& context) {
+Result<Decision> Begin(const ResetPartition& request, const Image& image, const Context& context) {
   const Result<PartitionChoice> choice = SelectPartition(request.topic, request.partition, image);
   if (!choice.ok()) return choice.status();
   FLOTILLA_RETURN_IF_ERROR(CheckPossible(*choice, request, image));
@@ -65,7 +65,7 @@ Result<Decision> Begin(const BeginAnew& request, const Image& image, const Conte
 
 }  // namespace
 
-Result<Decision> DecideNewBeginning(const BeginAnew& request, const Image& image, const Context& context) {
+Result<Decision> DecidePartitionReset(const ResetPartition& request, const Image& image, const Context& context) {
   Fingerprint fingerprint("begin_anew");
   fingerprint.Add(request.topic.name).Add(request.topic.id.bytes()).Add(static_cast<uint64_t>(request.partition));
   return DecideOnce({request.tag, fingerprint.value()}, image, context, [&] { return Begin(request, image, context); });

@@ -1,5 +1,5 @@
 // Topics that were deleted and are kept: hidden, brought back, and gone for good in the end.
-#include "server/metadata/shelves.h"
+#include "server/metadata/deleted_topics.h"
 
 #include "server/metadata/config_schema.h"
 #include "server/metadata/partition_plan.h"
@@ -22,7 +22,7 @@ class ShelvesTest : public testing::Test {
     id_ = scene_.topic("orders").id;
   }
   Result<Decision> Undelete(const UndeleteTopic& request) { return scene_.Do(DecideUndeletion(request, scene_.image(), scene_.Draw())); }
-  std::vector<Uuid> Due(ShelfWatch::View view) {
+  std::vector<Uuid> Due(PurgeScheduler::View view) {
     view.now = MonotonicTime(std::chrono::milliseconds(scene_.now_ms));
     view.wall_ms = scene_.now_ms;
     return watch_.Due(view);
@@ -30,7 +30,7 @@ class ShelvesTest : public testing::Test {
 
   Scene scene_;
   Uuid id_;
-  ShelfWatch watch_;
+  PurgeScheduler watch_;
 };
 
 TEST_F(ShelvesTest, ADeletedTopicIsHiddenAndItsReplicasStay) {
@@ -114,7 +114,7 @@ TEST_F(ShelvesTest, TheyGoForGoodWhenTheirTimeIsOver) {
 
 TEST_F(ShelvesTest, AClockThatNobodyTrustsDeletesNothingEarly) {
   scene_.Shelve("orders");
-  ShelfWatch::View view{
+  PurgeScheduler::View view{
       .image = scene_.image(), .now = MonotonicTime(), .wall_ms = scene_.now_ms + 365 * kDayMillis, .clock_is_sure = false};
   EXPECT_THAT(watch_.Due(view), IsEmpty());
   view.now += std::chrono::hours(23);

@@ -1,5 +1,5 @@
 // A partition of a system topic lost every copy, and begins anew.
-#include "server/metadata/new_beginning.h"
+#include "server/metadata/partition_reset.h"
 
 #include "server/metadata/image_codec.h"
 #include "server/metadata/partition_plan.h"
@@ -21,11 +21,11 @@ class NewBeginningTest : public ::testing::Test {
   }
   const Partition& partition() const { return *scene_.image().FindTopic(kSystemNamespace, kCoordinatorsTopic)->partitions[3]; }
   Result<Decision> Begin(std::vector<ReplicaId> sound = {}, RequestTag tag = {}) {
-    return scene_.Do(DecideNewBeginning({.topic = {.topic_namespace = "system", .name = "coordinators", .id = {}},
-                                         .partition = 3,
-                                         .sound = std::move(sound),
-                                         .tag = std::move(tag)},
-                                        scene_.image(), scene_.Draw()));
+    return scene_.Do(DecidePartitionReset({.topic = {.topic_namespace = "system", .name = "coordinators", .id = {}},
+                                           .partition = 3,
+                                           .sound = std::move(sound),
+                                           .tag = std::move(tag)},
+                                          scene_.image(), scene_.Draw()));
   }
 
   Scene scene_;
@@ -61,13 +61,13 @@ TEST_F(NewBeginningTest, WhatIsLeftIsNotGivenUp) {
   const GroupId before = partition().group;
   EXPECT_EQ(ReasonOf(Begin({partition().replicas.front()})), "REPLICA_EXISTS");
   scene_.Create("orders");
-  const Result<Decision> refused = DecideNewBeginning({.topic = {.name = "orders"}, .partition = 0}, scene_.image(), scene_.Draw());
+  const Result<Decision> refused = DecidePartitionReset({.topic = {.name = "orders"}, .partition = 0}, scene_.image(), scene_.Draw());
   EXPECT_EQ(ReasonOf(refused), "INVALID_ARGUMENT");
   EXPECT_THAT(TextOf(refused), HasSubstr("delete it, and make it again"));
   Image older = scene_.image();
   older.cluster->feature_level = 2;
-  const BeginAnew request{.topic = {.topic_namespace = "system", .name = "coordinators", .id = {}}, .partition = 3};
-  EXPECT_EQ(ReasonOf(DecideNewBeginning(request, older, scene_.Draw())), "UNSUPPORTED");
+  const ResetPartition request{.topic = {.topic_namespace = "system", .name = "coordinators", .id = {}}, .partition = 3};
+  EXPECT_EQ(ReasonOf(DecidePartitionReset(request, older, scene_.Draw())), "UNSUPPORTED");
   EXPECT_EQ(partition().group, before);
 }
 

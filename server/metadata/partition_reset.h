@@ -14,7 +14,7 @@ namespace flotilla::metadata {
 // The feature level from which on partitions can begin anew.
 inline constexpr uint32_t kNewBeginningLevel = 3;
 
-struct BeginAnew {
+struct ResetPartition {
   TopicSelector topic;
   int64_t partition = 0;
   // Replicas that were asked just now and are sound.
@@ -23,6 +23,6 @@ struct BeginAnew {
 };
 // NOT_INITIALIZED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, INVALID_ARGUMENT (a topic of users), UNSUPPORTED (the feature level),
 // REPLICA_EXISTS (there is a sound one), NOT_ENOUGH_NODES (none lives that takes replicas).
-Result<Decision> DecideNewBeginning(const BeginAnew& request, const Image& image, const Context& context);
+Result<Decision> DecidePartitionReset(const ResetPartition& request, const Image& image, const Context& context);
 
 }  // namespace flotilla::metadata

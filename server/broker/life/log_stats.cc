@@ -1,4 +1,4 @@
-#include "server/broker/life/log_figures.h"
+#include "server/broker/life/log_stats.h"
 
 #include <algorithm>
 #include <chrono>
@@ -12,28 +12,28 @@ namespace {
 
 constexpr Duration kGatherEvery = std::chrono::seconds(1);
 
-bool LargerFirst(const LogFigures::Partition& a, const LogFigures::Partition& b) {
+bool LargerFirst(const LogStats::Partition& a, const LogStats::Partition& b) {
   return std::tie(b.bytes, a.topic, a.number) < std::tie(a.bytes, b.topic, b.number);
 }
 
 }  // namespace
 
 void LogWatch::Tick() {
-  if (look_at_ > member_.time.now()) return;
-  look_at_ = member_.time.In(kGatherEvery);
-  LogFigures gathered;
+  if (collect_at_ > member_.time.now()) return;
+  collect_at_ = member_.time.In(kGatherEvery);
+  LogStats gathered;
   member_.replicas.ForEachOpen([&](GroupId group, const partition::Partition& replica) { Add(group, replica, &gathered); });
   std::sort(gathered.partitions.begin(), gathered.partitions.end(), LargerFirst);
-  gathered.partitions.resize(std::min(gathered.partitions.size(), LogFigures::kPartitionsMax));
-  figures_ = std::make_shared<const LogFigures>(std::move(gathered));
+  gathered.partitions.resize(std::min(gathered.partitions.size(), LogStats::kPartitionsMax));
+  figures_ = std::make_shared<const LogStats>(std::move(gathered));
 }
 
-void LogWatch::Add(GroupId group, const partition::Partition& replica, LogFigures* gathered) const {
+void LogWatch::Add(GroupId group, const partition::Partition& replica, LogStats* gathered) const {
   if (member_.leaders.Of(group).node != member_.self) return;
   const metadata::PartitionKey* key = member_.image().groups.Find(group);
   const metadata::Topic* topic = key == nullptr ? nullptr : member_.image().FindTopic(key->topic);
   if (topic == nullptr || topic->shelved || topic->topic_namespace != metadata::kDefaultNamespace) return;
-  LogFigures::Partition row{
+  LogStats::Partition row{
       .topic = topic->name, .number = key->partition, .bytes = member_.sizes.Of(group), .outlook = replica.retention().outlook()};
   if (const partition::Cleaner* cleaner = replica.cleaner()) {
     row.cleaning = cleaner->counters();

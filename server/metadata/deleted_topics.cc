@@ -1,4 +1,4 @@
-#include "server/metadata/shelves.h"
+#include "server/metadata/deleted_topics.h"
 
 #include <algorithm>
 
@@ -29,7 +29,7 @@ Result<Decision> Undelete(const UndeleteTopic& request, const Image& image) {
   if (selector.name.empty() && selector.id.nil()) {
     return Status(Reason::kInvalidArgument, "no topic is named; say its name, its id, or both").With("field", "topic");
   }
-  const Topic* topic = FindShelved(selector, image);
+  const Topic* topic = FindSoftDeleted(selector, image);
   if (topic == nullptr) {
     // It is back already.
     const Topic* in_use = selector.id.nil() ? nullptr : image.FindTopic(selector.id);
@@ -57,7 +57,7 @@ Result<Decision> Undelete(const UndeleteTopic& request, const Image& image) {
 
 }  // namespace
 
-std::vector<const Topic*> ShelvedTopics(const Image& image) {
+std::vector<const Topic*> SoftDeletedTopics(const Image& image) {
   std::vector<const Topic*> topics;
   image.topic_names.ForEachFrom({std::string(kDeletedNamespace), ""}, [&](const TopicName& name, const Uuid& id) {
     if (name.topic_namespace != kDeletedNamespace) return false;
@@ -67,9 +67,9 @@ std::vector<const Topic*> ShelvedTopics(const Image& image) {
   return topics;
 }
 
-const Topic* FindShelved(const TopicSelector& selector, const Image& image) {
+const Topic* FindSoftDeleted(const TopicSelector& selector, const Image& image) {
   const Topic* found = nullptr;
-  for (const Topic* topic : ShelvedTopics(image)) {
+  for (const Topic* topic : SoftDeletedTopics(image)) {
     if (!selector.id.nil() && topic->id != selector.id) continue;
     // The namespace of deleted topics has their ids for names.
     const bool named = selector.name.empty() || selector.name == topic->shelved->name || selector.name == topic->name;
@@ -84,11 +84,11 @@ Result<Decision> DecideUndeletion(const UndeleteTopic& request, const Image& ima
   return DecideOnce({request.tag, fingerprint.value()}, image, context, [&] { return Undelete(request, image); });
 }
 
-std::vector<Uuid> ShelfWatch::Due(const View& view) {
+std::vector<Uuid> PurgeScheduler::Due(const View& view) {
   std::vector<Uuid> due;
   const Topic* oldest = nullptr;
   std::map<Uuid, MonotonicTime> seen;
-  for (const Topic* topic : ShelvedTopics(view.image)) {
+  for (const Topic* topic : SoftDeletedTopics(view.image)) {
     const auto known = seen_.find(topic->id);
     const MonotonicTime since = seen.emplace(topic->id, known == seen_.end() ? view.now : known->second).first->second;
     const Shelved& shelved = *topic->shelved;

@@ -1,11 +1,11 @@
 // One call of a client, from its first byte to its last, as the port for clients asks about it.
 //
-//   std::unique_ptr<Visit> visit = api.BeginVisit({.method = ..., .address = ..., .authorization = ...});
-//   visit->Admit()                      // before the request is received
-//   visit->Authorise(request)           // before anything is done with it
-//   visit->Pace(request.size())         // how long it has to wait
-//   visit->Recheck()                    // while it is open
-//   visit->Ended(status)
+//   std::unique_ptr<CallContext> call_context = api.NewCallContext({.method = ..., .address = ..., .authorization = ...});
+//   call_context->Admit()                      // before the request is received
+//   call_context->Authorize(request)           // before anything is done with it
+//   call_context->Throttle(request.size())         // how long it has to wait
+//   call_context->Recheck()                    // while it is open
+//   call_context->Ended(status)
 #pragma once
 
 #include <cstddef>
@@ -25,7 +25,7 @@ namespace flotilla::security {
 enum class Action : uint8_t { kRead = 1, kWrite, kDescribe, kCreate, kDelete, kAlter, kAdmin };
 
 // What a call shows before its request.
-struct Visitor {
+struct CallInfo {
   std::string_view method;  // "/flotilla.v1.AdminService/CreateTopic"
   std::string address;      // of the connection, with its port
   bool encrypted = false;
@@ -43,27 +43,27 @@ struct NamedTopic {
 };
 
 // Any thread, unless it says otherwise; destroyed on the broker's executor. As it is here, it lets everybody do everything.
-class Visit {
+class CallContext {
  public:
-  virtual ~Visit() = default;
+  virtual ~CallContext() = default;
 
   virtual std::string user() const { return {}; }
   // UNAUTHENTICATED, QUOTA_EXCEEDED (connections); NO_LEADER while the node does not know who may come in. Once, before all below.
   virtual Status Admit() { return {}; }
   // Of the call's first request, serialized. PERMISSION_DENIED, CORRUPT_MESSAGE, and as Admit.
-  virtual Status Authorise(std::string_view /*request*/) { return {}; }
+  virtual Status Authorize(std::string_view /*request*/) { return {}; }
   // The same for Produce and Fetch, whose requests the port takes apart itself.
-  virtual Status AuthoriseTopic(Action /*action*/, const NamedTopic& /*topic*/) { return {}; }
+  virtual Status AuthorizeTopic(Action /*action*/, const NamedTopic& /*topic*/) { return {}; }
   // Whether all that was allowed so far still is. Cheap.
   virtual Status Recheck() { return {}; }
 
   // Counts a request, and tells how long it has to wait. QUOTA_EXCEEDED: too long; it is not counted.
-  virtual Result<Duration> Pace(size_t /*bytes*/) { return Duration::zero(); }
-  // Pace for calls that are served by name. A Poll does not wait: it becomes one that asks for no records.
-  virtual Result<Duration> PaceCall(std::string* request) { return Pace(request->size()); }
+  virtual Result<Duration> Throttle(size_t /*bytes*/) { return Duration::zero(); }
+  // Throttle for calls that are served by name. A Poll does not wait: it becomes one that asks for no records.
+  virtual Result<Duration> ThrottleCall(std::string* request) { return Throttle(request->size()); }
   virtual void Sent(size_t /*bytes*/) {}
   // Whether a stream has to keep its records for now.
-  virtual bool HeldBack() { return false; }
+  virtual bool IsThrottled() { return false; }
   // For how long the call was slowed so far.
   virtual Duration slowed() const { return Duration::zero(); }
   // Executor: calls `then` there after the pause, unless this is gone by then. One at a time.

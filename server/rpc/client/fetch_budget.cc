@@ -1,4 +1,4 @@
-#include "server/rpc/client/fetch_room.h"
+#include "server/rpc/client/fetch_budget.h"
 
 #include <algorithm>
 #include <string>
@@ -29,7 +29,7 @@ Reader ReaderOf(const google::protobuf::RepeatedField<int>& accepted_codecs, int
   return reader;
 }
 
-MessageRoom::MessageRoom(const Reader& reader, const Limits& limits, Tools tools)
+FetchBudget::FetchBudget(const Reader& reader, const Limits& limits, Tools tools)
     : reader_(reader),
       limits_(limits),
       tools_(std::move(tools)),
@@ -37,61 +37,61 @@ MessageRoom::MessageRoom(const Reader& reader, const Limits& limits, Tools tools
       bytes_left_(limits.bytes),
       receivable_left_(receivable_) {}
 
-Result<MessageRoom::Left> MessageRoom::Fill(size_t bytes_max, broker::FetchedPartition* fetched) {
+Result<FetchBudget::Left> FetchBudget::Fill(size_t bytes_max, broker::FetchedPartition* fetched) {
   std::vector<partition::FetchedBatch> batches = std::exchange(fetched->batches, {});
   fetched->brief_batches = reader_.brief_batches;
-  Place place{.fetched = fetched,
-              .name = fetched->topic.topic_id() + fetched->topic.name() + "/" + std::to_string(fetched->partition),
-              .at = fetched->start_offset,
-              .bytes = bytes_max,
-              .alone = std::min(bytes_max, limits_.alone),
-              .refused = {}};
+  Cursor cursor{.fetched = fetched,
+                .name = fetched->topic.topic_id() + fetched->topic.name() + "/" + std::to_string(fetched->partition),
+                .at = fetched->start_offset,
+                .bytes = bytes_max,
+                .alone = std::min(bytes_max, limits_.alone),
+                .refused = {}};
   auto next = batches.begin();
   for (; next != batches.end(); ++next) {
-    const Result<bool> whole = Take(*next, &place);
+    const Result<bool> whole = Take(*next, &cursor);
     if (!whole.ok()) return whole.status();
     if (!*whole) break;
   }
   if (next == batches.end()) return Left{};
-  fetched->next_offset = place.at;
+  fetched->next_offset = cursor.at;
   fetched->caught_up = false;
   batches.erase(batches.begin(), next);
-  return Left{.batches = std::move(batches), .refused = std::move(place.refused)};
+  return Left{.batches = std::move(batches), .refused = std::move(cursor.refused)};
 }
 
 // Of records, for the batch that comes next.
-size_t MessageRoom::BytesFor(const Place& place) const {
-  const size_t asked = begun_ ? std::min(bytes_left_, place.bytes) : place.alone;
+size_t FetchBudget::BytesFor(const Cursor& cursor) const {
+  const size_t asked = begun_ ? std::min(bytes_left_, cursor.bytes) : cursor.alone;
   return std::min(asked, Without(receivable_left_, kBatchFrameBytes));
 }
 
-Result<bool> MessageRoom::Take(const partition::FetchedBatch& batch, Place* place) {
+Result<bool> FetchBudget::Take(const partition::FetchedBatch& batch, Cursor* cursor) {
   const size_t bytes = reader_.codecs.Has(batch.header.codec) ? batch.records.size() : batch.header.uncompressed_bytes;
-  if (bytes <= BytesFor(*place)) return TakeWhole(batch, place);
-  const bool fits_alone = bytes <= std::min(place->alone, Without(receivable_, kBatchFrameBytes));
-  if (begun_ && (fits_alone || BytesFor(*place) == 0)) return false;
-  return TakePart(batch, place);
+  if (bytes <= BytesFor(*cursor)) return TakeWhole(batch, cursor);
+  const bool fits_alone = bytes <= std::min(cursor->alone, Without(receivable_, kBatchFrameBytes));
+  if (begun_ && (fits_alone || BytesFor(*cursor) == 0)) return false;
+  return TakePart(batch, cursor);
 }
 
-Result<bool> MessageRoom::TakeWhole(const partition::FetchedBatch& batch, Place* place) {
+Result<bool> FetchBudget::TakeWhole(const partition::FetchedBatch& batch, Cursor* cursor) {
   partition::FetchedBatch taken = batch;
   if (!reader_.codecs.Has(batch.header.codec)) {
     FLOTILLA_RETURN_IF_ERROR(tools_.take_memory(batch.header.uncompressed_bytes));
-    place->refused = partition::DecompressBatch(&taken, tools_.decompressor);
-    if (!place->refused.ok()) return false;
+    cursor->refused = partition::DecompressBatch(&taken, tools_.decompressor);
+    if (!cursor->refused.ok()) return false;
   }
-  Put(std::move(taken), place);
+  Put(std::move(taken), cursor);
   return true;
 }
 
-Result<bool> MessageRoom::TakePart(const partition::FetchedBatch& batch, Place* place) {
-  const Result<partition::OpenBatch> opened = tools_.open.Open(place->name, batch, tools_.decompressor, tools_.clock.Now());
+Result<bool> FetchBudget::TakePart(const partition::FetchedBatch& batch, Cursor* cursor) {
+  const Result<partition::OpenBatch> opened = tools_.open.Open(cursor->name, batch, tools_.decompressor, tools_.clock.Now());
   if (!opened.ok()) {
-    place->refused = opened.status();
+    cursor->refused = opened.status();
     return false;
   }
-  const auto first = static_cast<uint32_t>(std::max(place->at, batch.base_offset) - batch.base_offset);
-  partition::RecordRun run = opened->Fit(first, BytesFor(*place));
+  const auto first = static_cast<uint32_t>(std::max(cursor->at, batch.base_offset) - batch.base_offset);
+  partition::RecordRun run = opened->Fit(first, BytesFor(*cursor));
   if (run.records == 0) {
     run = opened->Fit(first, ~size_t{0}, 1);
     const bool told = reader_.receive_bytes_max != 0;
@@ -103,7 +103,7 @@ Result<bool> MessageRoom::TakePart(const partition::FetchedBatch& batch, Place* 
       receivable_left_ = Without(receivable_left_, kErrorBytes);
       const uint64_t offset = (batch.base_offset + first).value();
       const size_t needed = limits_.frame + kBatchFrameBytes + run.bytes;
-      place->refused =
+      cursor->refused =
           Refuse(Refusal::kRecordNotReceivable,
                  "with the record at offset " + std::to_string(offset) + " a message takes " + std::to_string(needed) +
                      " bytes, and the client receives " + std::to_string(reader_.receive_bytes_max) +
@@ -114,26 +114,26 @@ Result<bool> MessageRoom::TakePart(const partition::FetchedBatch& batch, Place* 
       return false;
     }
     if (begun_) return false;
-    if (as_stored) return TakeWhole(batch, place);
+    if (as_stored) return TakeWhole(batch, cursor);
   }
   if (batch.header.codec != partition::Codec::kNone) FLOTILLA_RETURN_IF_ERROR(tools_.take_memory(run.bytes));
   Result<partition::FetchedBatch> part = opened->Part(batch, first, run.records);
   if (!part.ok()) {
-    place->refused = part.status();
+    cursor->refused = part.status();
     return false;
   }
-  Put(*std::move(part), place);
+  Put(*std::move(part), cursor);
   return first + run.records == batch.record_count;
 }
 
-void MessageRoom::Put(partition::FetchedBatch batch, Place* place) {
+void FetchBudget::Put(partition::FetchedBatch batch, Cursor* cursor) {
   const size_t bytes = batch.records.size();
   bytes_left_ = Without(bytes_left_, bytes);
   receivable_left_ = Without(receivable_left_, bytes + kBatchFrameBytes);
-  place->bytes = Without(place->bytes, bytes);
-  place->at = batch.base_offset + batch.record_count;
+  cursor->bytes = Without(cursor->bytes, bytes);
+  cursor->at = batch.base_offset + batch.record_count;
   begun_ = true;
-  place->fetched->batches.push_back(std::move(batch));
+  cursor->fetched->batches.push_back(std::move(batch));
 }
 
 }  // namespace flotilla::rpc::client

@@ -1,4 +1,4 @@
-#include "server/broker/access/warden.h"
+#include "server/broker/access/authorizer.h"
 
 #include "flotilla/v1/security.pb.h"
 #include "server/security/gate.h"
@@ -8,7 +8,7 @@
 
 namespace flotilla::broker {
 
-Status Warden::CheckCall(std::string_view principal, std::string_view method, std::string_view request) const {
+Status Authorizer::CheckCall(std::string_view principal, std::string_view method, std::string_view request) const {
   const metadata::Image& image = *metadata_.image();
   if (!Enforces(principal)) return {};
   const security::Rule* rule = security::FindRule(method);
@@ -20,7 +20,7 @@ Status Warden::CheckCall(std::string_view principal, std::string_view method, st
   return {};
 }
 
-Status Warden::CheckTopic(std::string_view principal, security::Action action, const Uuid& topic) const {
+Status Authorizer::CheckTopic(std::string_view principal, security::Action action, const Uuid& topic) const {
   const metadata::Image& image = *metadata_.image();
   if (!Enforces(principal)) return {};
   const metadata::Topic* found = image.FindTopic(topic);
@@ -29,15 +29,15 @@ Status Warden::CheckTopic(std::string_view principal, security::Action action, c
   return gate_.Final(security::Permit(image, principal, {.action = action, .kind = security::Kind::kTopic, .name = found->name}));
 }
 
-Status Warden::Check(std::string_view principal, const security::Need& need) const {
+Status Authorizer::Check(std::string_view principal, const security::Need& need) const {
   return Enforces(principal) ? gate_.Final(security::Permit(*metadata_.image(), principal, need)) : Status();
 }
 
-bool Warden::Enforces(std::string_view principal) const {
+bool Authorizer::Enforces(std::string_view principal) const {
   return !principal.empty() && security::ModeOf(*metadata_.image()) == security::Mode::kOn;
 }
 
-std::shared_ptr<Usage> Warden::Use(const Caller& caller, const Uuid& topic) {
+std::shared_ptr<Usage> Authorizer::Use(const Caller& caller, const Uuid& topic) {
   if (caller.principal.empty() || !security::InUse(*metadata_.image())) return nullptr;
   KeyView key(topic, caller.principal, caller.group, security::HostOf(caller.address));
   auto at = usage_.find(key);
@@ -49,7 +49,7 @@ std::shared_ptr<Usage> Warden::Use(const Caller& caller, const Uuid& topic) {
   return at->second;
 }
 
-std::vector<v1::TopicUsage> Warden::UsageOf(const Uuid& topic) const {
+std::vector<v1::TopicUsage> Authorizer::UsageOf(const Uuid& topic) const {
   std::vector<v1::TopicUsage> rows;
   for (auto at = usage_.lower_bound(Key(topic, "", "", "")); at != usage_.end() && std::get<0>(at->first) == topic; ++at) {
     const auto& [id, user, group, host] = at->first;
@@ -64,7 +64,7 @@ std::vector<v1::TopicUsage> Warden::UsageOf(const Uuid& topic) const {
   return rows;
 }
 
-std::map<Uuid, std::vector<v1::TopicUsage>> Warden::TakeUsage() {
+std::map<Uuid, std::vector<v1::TopicUsage>> Authorizer::TakeUsage() {
   std::map<Uuid, std::vector<v1::TopicUsage>> topics;
   for (const auto& [key, usage] : usage_) {
     const Uuid& topic = std::get<0>(key);

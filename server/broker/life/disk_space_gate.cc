@@ -1,4 +1,4 @@
-#include "server/broker/life/disk_room.h"
+#include "server/broker/life/disk_space_gate.h"
 
 #include <algorithm>
 #include <chrono>
@@ -20,32 +20,32 @@ constexpr const char* kAdvice = " (storage.disk_reserve); nothing was appended; 
 
 }  // namespace
 
-DiskRoom::DiskRoom(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space)
+DiskSpaceGate::DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space)
     : member_(member), reserve_bytes_(reserve_bytes), space_(std::move(space)) {
   member_.board.Register<internal::v1::TellDiskRoomRequest>(
-      kTellDiskRoom, {.serve = [this](uint64_t id, const auto& request) { Hear(id, request); }, .repeatable = true});
+      kTellDiskRoom, {.serve = [this](uint64_t id, const auto& request) { OnReport(id, request); }, .repeatable = true});
 }
 
-Status DiskRoom::Admit(GroupId group, partition::Need need) {
-  if (free_bytes_.value_or(0) < reserve_bytes_ + kNearBytes) Look();
-  const Room needed = need == partition::Need::kRecords ? Room::kForRecords : Room::kForUpkeep;
+Status DiskSpaceGate::Admit(GroupId group, partition::Need need) {
+  if (free_bytes_.value_or(0) < reserve_bytes_ + kNearBytes) Measure();
+  const FreeSpace needed = need == partition::Need::kRecords ? FreeSpace::kForRecords : FreeSpace::kForUpkeep;
   Status status = CheckOwn(needed);
   if (status.ok() && !others_.empty()) status = CheckMajority(group, needed);
   if (!status.ok()) ++refusals_;
   return status;
 }
 
-uint64_t DiskRoom::UpkeepFloorBytes() const { return reserve_bytes_ / 2 + reserve_bytes_ / kMarginShare; }
+uint64_t DiskSpaceGate::UpkeepFloorBytes() const { return reserve_bytes_ / 2 + reserve_bytes_ / kMarginShare; }
 
-std::optional<uint64_t> DiskRoom::SpareBytes() const {
+std::optional<uint64_t> DiskSpaceGate::SpareBytes() const {
   uint64_t free_bytes = free_bytes_.value_or(UINT64_MAX);
   if (!others_.empty()) free_bytes = std::min(free_bytes, reserve_bytes_);  // they write what this node does
   if (free_bytes >= 2 * reserve_bytes_) return std::nullopt;
   return free_bytes - std::min(free_bytes, UpkeepFloorBytes());
 }
 
-Status DiskRoom::CheckOwn(Room needed) const {
-  if (room_ >= needed) return {};
+Status DiskSpaceGate::CheckOwn(FreeSpace needed) const {
+  if (free_space_ >= needed) return {};
   return Status(Reason::kDiskFull, "the disk of node " + std::to_string(member_.self.value()) + " has " +
                                        std::to_string(*free_bytes_ >> 20) + " MiB free, below its reserve of " +
                                        std::to_string(reserve_bytes_ >> 20) + " MiB" + kAdvice)
@@ -54,7 +54,7 @@ Status DiskRoom::CheckOwn(Room needed) const {
       .With("reserve_bytes", reserve_bytes_);
 }
 
-Status DiskRoom::CheckMajority(GroupId group, Room needed) const {
+Status DiskSpaceGate::CheckMajority(GroupId group, FreeSpace needed) const {
   const raft::RaftCore* core = member_.host.Find(group);
   if (core == nullptr) return {};
   const std::vector<ReplicaId>& voters = core->configuration().voters;
@@ -76,30 +76,30 @@ Status DiskRoom::CheckMajority(GroupId group, Room needed) const {
       .With("node_id", one_full.value());
 }
 
-void DiskRoom::Tick() {
-  Look();
+void DiskSpaceGate::Tick() {
+  Measure();
   const raft::Tick now = member_.time.now();
-  if (tell_at_ <= now) Tell();
+  if (report_at_ <= now) Report();
   std::erase_if(others_, [now](const auto& row) { return row.second.until <= now; });
 }
 
-void DiskRoom::Look() {
+void DiskSpaceGate::Measure() {
   const DiskSpace space = space_();
   if (space.total_bytes == 0) return;
   free_bytes_ = space.free_bytes;
-  Room room = Room::kForRecords;
-  if (space.free_bytes < reserve_bytes_) room = Room::kForUpkeep;
-  if (space.free_bytes < UpkeepFloorBytes()) room = Room::kNone;
-  if (std::exchange(room_, room) != room) tell_at_ = member_.time.now();
+  FreeSpace room = FreeSpace::kForRecords;
+  if (space.free_bytes < reserve_bytes_) room = FreeSpace::kForUpkeep;
+  if (space.free_bytes < UpkeepFloorBytes()) room = FreeSpace::kNone;
+  if (std::exchange(free_space_, room) != room) report_at_ = member_.time.now();
 }
 
-void DiskRoom::Tell() {
+void DiskSpaceGate::Report() {
   if (!member_.image().cluster) return;
-  tell_at_ = room_ == Room::kForRecords ? raft::kNever : member_.time.In(kTellEvery);
+  report_at_ = free_space_ == FreeSpace::kForRecords ? raft::kNever : member_.time.In(kTellEvery);
   internal::v1::TellDiskRoomRequest request;
   request.set_node_id(member_.self.value());
-  request.set_refuses_records(room_ < Room::kForRecords);
-  request.set_refuses_upkeep(room_ < Room::kForUpkeep);
+  request.set_refuses_records(free_space_ < FreeSpace::kForRecords);
+  request.set_refuses_upkeep(free_space_ < FreeSpace::kForUpkeep);
   for (const metadata::Node* node : member_.image().LivingNodes()) {
     if (node->id == member_.self) continue;
     // An older node does not know the call, and goes on without it.
@@ -108,10 +108,10 @@ void DiskRoom::Tell() {
   }
 }
 
-void DiskRoom::Hear(uint64_t id, const internal::v1::TellDiskRoomRequest& request) {
+void DiskSpaceGate::OnReport(uint64_t id, const internal::v1::TellDiskRoomRequest& request) {
   const NodeId node{request.node_id()};
   if (request.refuses_records()) {
-    others_[node] = {.room = request.refuses_upkeep() ? Room::kNone : Room::kForUpkeep, .until = member_.time.In(kBelievedFor)};
+    others_[node] = {.room = request.refuses_upkeep() ? FreeSpace::kNone : FreeSpace::kForUpkeep, .until = member_.time.In(kBelievedFor)};
   } else {
     others_.erase(node);
   }

@@ -1,4 +1,4 @@
-#include "tests/sim/broker/gatekeepers.h"
+#include "tests/sim/broker/access_clients.h"
 
 #include <utility>
 
@@ -14,20 +14,20 @@ enum Step : uint8_t { kMakeUser, kMakeGuest, kMakeAdministrator, kEnable };
 
 }  // namespace
 
-void Gatekeepers::Start() {
+void AccessClients::Start() {
   recurring_.Every("administer", 300 * kMillisecond, [this] { Administer(); });
-  recurring_.Every("trespass", kSecond, [this] { Trespass(AnyMachine()); });
+  recurring_.Every("trespass", kSecond, [this] { CallUnauthorized(AnyMachine()); });
   recurring_.Always("knock", 50 * kMillisecond, [this] {
-    for (const auto& machine : world_.machines()) Knock(*machine);
+    for (const auto& machine : world_.machines()) CallUnauthenticated(*machine);
   });
 }
 
-void Gatekeepers::Stop() {
+void AccessClients::Stop() {
   stopped_ = true;
   recurring_.Stop();
 }
 
-void Gatekeepers::Administer() {
+void AccessClients::Administer() {
   if (std::exchange(asking_, true)) return;
   if (step_ == kMakeUser || step_ == kMakeGuest) {
     v1::CreateUserRequest request;
@@ -52,7 +52,7 @@ void Gatekeepers::Administer() {
 }
 
 template <typename Request>
-void Gatekeepers::Ask(const std::string& method, Request request) {
+void AccessClients::Ask(const std::string& method, Request request) {
   request.set_request_id("gate-" + std::to_string(step_));
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.SecurityService/" + method, request.SerializeAsString(), 4 * kSecond,
                             [this, method](const CallOutcome& outcome) {
@@ -66,16 +66,17 @@ void Gatekeepers::Ask(const std::string& method, Request request) {
                             });
 }
 
-void Gatekeepers::Knock(Machine& machine) {
+void AccessClients::CallUnauthenticated(Machine& machine) {
   if (!machine.serving() || machine.broker().metadata() == nullptr) return;
-  const Status answer = machine.broker().BeginVisit({.method = "ConsumeService/Fetch", .address = "stranger", .encrypted = true})->Admit();
+  const Status answer =
+      machine.broker().NewCallContext({.method = "ConsumeService/Fetch", .address = "stranger", .encrypted = true})->Admit();
   if (RefusalOf(answer) == Refusal::kUnauthenticated) closed_from_[machine.place()] = machine.life();
   const auto closed = closed_from_.find(machine.place());
   if (!answer.ok() || closed == closed_from_.end() || machine.life() < closed->second) return;
   world_.verdict().Violated("strangers stay out", "machine ", machine.place(), " lets one in, in its life ", machine.life());
 }
 
-void Gatekeepers::Trespass(Machine& machine) {
+void AccessClients::CallUnauthorized(Machine& machine) {
   if (step_ <= kEnable || !machine.serving()) return;
   v1::CreateTopicRequest request;
   request.mutable_topic()->set_name("forbidden");

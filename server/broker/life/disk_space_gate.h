@@ -17,9 +17,9 @@
 
 namespace flotilla::broker {
 
-class DiskRoom final : public CallService, public partition::DiskGate {
+class DiskSpaceGate final : public CallService, public partition::DiskGate {
  public:
-  DiskRoom(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space);
+  DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space);
 
   Status Admit(GroupId group, partition::Need need) override;
   std::optional<uint64_t> SpareBytes() const override;
@@ -28,26 +28,26 @@ class DiskRoom final : public CallService, public partition::DiskGate {
   uint64_t refusals() const { return refusals_; }
 
  private:
-  enum class Room : uint8_t { kNone, kForUpkeep, kForRecords };
-  struct Heard {
-    Room room = Room::kForRecords;
+  enum class FreeSpace : uint8_t { kNone, kForUpkeep, kForRecords };
+  struct PeerReport {
+    FreeSpace room = FreeSpace::kForRecords;
     raft::Tick until = 0;
   };
 
   uint64_t UpkeepFloorBytes() const;
-  void Look();
-  void Tell();
-  void Hear(uint64_t id, const internal::v1::TellDiskRoomRequest& request);
-  Status CheckOwn(Room needed) const;
-  Status CheckMajority(GroupId group, Room needed) const;
+  void Measure();
+  void Report();
+  void OnReport(uint64_t id, const internal::v1::TellDiskRoomRequest& request);
+  Status CheckOwn(FreeSpace needed) const;
+  Status CheckMajority(GroupId group, FreeSpace needed) const;
 
   const MemberContext member_;
   const uint64_t reserve_bytes_;
   const std::function<DiskSpace()> space_;
   std::optional<uint64_t> free_bytes_;  // nothing: not known
-  Room room_ = Room::kForRecords;
-  raft::Tick tell_at_ = raft::kNever;
-  std::map<NodeId, Heard> others_;
+  FreeSpace free_space_ = FreeSpace::kForRecords;
+  raft::Tick report_at_ = raft::kNever;
+  std::map<NodeId, PeerReport> others_;
   uint64_t refusals_ = 0;
 };
 

@@ -26,12 +26,12 @@ struct UndeleteTopic {
 Result<Decision> DecideUndeletion(const UndeleteTopic& request, const Image& image, const Context& context);
 
 // All of them, by id.
-std::vector<const Topic*> ShelvedTopics(const Image& image);
+std::vector<const Topic*> SoftDeletedTopics(const Image& image);
 // By its id, or the one of that name that was deleted last. Null: there is none.
-const Topic* FindShelved(const TopicSelector& selector, const Image& image);
+const Topic* FindSoftDeleted(const TopicSelector& selector, const Image& image);
 
 // Which of them go for good, by and by. One decides while it leads the metadata.
-class ShelfWatch {
+class PurgeScheduler {
  public:
   struct View {
     const Image& image;
