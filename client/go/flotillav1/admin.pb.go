@@ -571,7 +571,7 @@ type ListTopicsRequest struct {
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Which page, see AdminService. Errors: INVALID_ARGUMENT for one that no answer contained.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Topics that were deleted and can be brought back, instead of those in use.
+	// Lists deleted topics that can be restored, instead of active topics.
 	Deleted       bool `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -825,7 +825,7 @@ func (x *DeleteTopicResponse) GetMetadataVersion() int64 {
 	return 0
 }
 
-// Which topic to bring back.
+// The topic to restore.
 type UndeleteTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic. Required. By name alone: the one of this name that was deleted last.
@@ -898,7 +898,7 @@ func (x *UndeleteTopicRequest) GetRequestId() string {
 	return ""
 }
 
-// It is back.
+// The restored topic.
 type UndeleteTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic.
@@ -953,7 +953,7 @@ func (x *UndeleteTopicResponse) GetMetadataVersion() int64 {
 	return 0
 }
 
-// How many replicas there shall be.
+// The new replication factor.
 type SetReplicationFactorRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic. Required.
@@ -1026,7 +1026,7 @@ func (x *SetReplicationFactorRequest) GetRequestId() string {
 	return ""
 }
 
-// What was decided.
+// The committed change.
 type SetReplicationFactorResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic.
@@ -1374,9 +1374,9 @@ type PartitionDetails struct {
 	UnsafeRecovery *UnsafeRecovery `protobuf:"bytes,7,opt,name=unsafe_recovery,json=unsafeRecovery,proto3" json:"unsafe_recovery,omitempty"`
 	// When the oldest record was appended, milliseconds since 1970-01-01 UTC. 0: there is none.
 	OldestAppendTimeMs int64 `protobuf:"varint,8,opt,name=oldest_append_time_ms,json=oldestAppendTimeMs,proto3" json:"oldest_append_time_ms,omitempty"`
-	// When retention lets go of records next, by their age, milliseconds since 1970-01-01 UTC. 0: nothing goes by age.
+	// When time-based retention next deletes records, milliseconds since 1970-01-01 UTC. 0: no records expire.
 	NextExpiryTimeMs int64 `protobuf:"varint,9,opt,name=next_expiry_time_ms,json=nextExpiryTimeMs,proto3" json:"next_expiry_time_ms,omitempty"`
-	// Bytes that go then and within the hour after it, about.
+	// Approximate bytes that expire at that time and within the following hour.
 	NextExpiryBytes int64 `protobuf:"varint,10,opt,name=next_expiry_bytes,json=nextExpiryBytes,proto3" json:"next_expiry_bytes,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1971,8 +1971,8 @@ type UnsafeRecoverPartitionRequest struct {
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Makes a retry safe, see AdminService.
 	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Where no copy is left: the partition begins anew, empty. For partitions of system topics, which cannot be deleted; needs
-	// accept_data_loss, too.
+	// Recreates the partition empty if no replica is left. For partitions of system topics, which cannot be deleted. Also
+	// needs accept_data_loss.
 	BeginAnew     bool `protobuf:"varint,6,opt,name=begin_anew,json=beginAnew,proto3" json:"begin_anew,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2976,8 +2976,8 @@ type UpdateConfigResponse struct {
 	Version int64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The metadata version with the change. Which nodes have it: Node.metadata_version.
 	MetadataVersion int64 `protobuf:"varint,3,opt,name=metadata_version,json=metadataVersion,proto3" json:"metadata_version,omitempty"`
-	// When the topic begins or ceases to keep keys (`cleanup`): what that does to its records and its clients, as sentences for people.
-	// With `validate_only` they are told before. Empty for other changes.
+	// When compaction is turned on or off (`cleanup`): the effects on records and clients, as human-readable sentences.
+	// `validate_only` returns them in advance. Empty for other changes.
 	Consequences  []string `protobuf:"bytes,4,rep,name=consequences,proto3" json:"consequences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -77,23 +77,24 @@ type AdminServiceClient interface {
 	//
 	// Errors: INVALID_ARGUMENT (page size or token). Retry: safe, it only reads.
 	ListTopics(ctx context.Context, in *ListTopicsRequest, opts ...grpc.CallOption) (*ListTopicsResponse, error)
-	// Deletes a topic with all its records. They cannot be read from the moment this is answered; through another
-	// node, from when it has the `metadata_version` of the answer, usually some milliseconds later. The name is free at once. The records
-	// stay on the disks for `delete_grace_ms` (a day), unless `now` is set, and UndeleteTopic brings them back.
+	// Deletes a topic with all its records. They cannot be read once the call returns; on another node, once that node
+	// has the response's `metadata_version`, usually milliseconds later. The name is free at once. Unless `now` is set,
+	// the records stay on disk for `delete_grace_ms` (a day), and UndeleteTopic restores them.
 	//
 	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT. Retry: safe with the same request_id or a topic_id; by name
 	// alone it might hit a topic that somebody created meanwhile.
 	DeleteTopic(ctx context.Context, in *DeleteTopicRequest, opts ...grpc.CallOption) (*DeleteTopicResponse, error)
-	// Brings back a topic that was deleted, with its id, records, settings and the places of consumer groups. ListTopics with `deleted`
-	// says which can be.
+	// Restores a deleted topic with its id, records, settings and committed offsets. ListTopics with `deleted` lists the
+	// topics that can be restored.
 	//
-	// Errors: TOPIC_NOT_FOUND (none that was deleted, or its time is over), TOPIC_EXISTS (its name was given again: choose `new_name`),
-	// INVALID_ARGUMENT. Retry: safe with the same request_id or a topic_id.
+	// Errors: TOPIC_NOT_FOUND (no such deleted topic, or its grace period is over), TOPIC_EXISTS (the name was reused:
+	// set `new_name`), INVALID_ARGUMENT. Retry: safe with the same request_id or a topic_id.
 	UndeleteTopic(ctx context.Context, in *UndeleteTopicRequest, opts ...grpc.CallOption) (*UndeleteTopicResponse, error)
-	// Changes how many replicas each partition of a topic has. Answers when that is decided; the records follow, see ListMoves.
+	// Changes a topic's replication factor. Returns when the change is committed; the data is copied afterwards, see
+	// ListMoves.
 	//
-	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (not 1, 3 or 5), NOT_ENOUGH_NODES, MOVE_UNDER_WAY, LIMIT_EXCEEDED, UNSUPPORTED (the
-	// cluster's feature level is below 3). Retry: safe, done twice is done once.
+	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (not 1, 3 or 5), NOT_ENOUGH_NODES, MOVE_UNDER_WAY, LIMIT_EXCEEDED,
+	// UNSUPPORTED (the cluster's feature level is below 3). Retry: safe, idempotent.
 	SetReplicationFactor(ctx context.Context, in *SetReplicationFactorRequest, opts ...grpc.CallOption) (*SetReplicationFactorResponse, error)
 	// Gives a topic more partitions, and waits until they have leaders. Keys are spread anew over all of them
 	// by producers that learn of it; records stay where they are.
@@ -368,23 +369,24 @@ type AdminServiceServer interface {
 	//
 	// Errors: INVALID_ARGUMENT (page size or token). Retry: safe, it only reads.
 	ListTopics(context.Context, *ListTopicsRequest) (*ListTopicsResponse, error)
-	// Deletes a topic with all its records. They cannot be read from the moment this is answered; through another
-	// node, from when it has the `metadata_version` of the answer, usually some milliseconds later. The name is free at once. The records
-	// stay on the disks for `delete_grace_ms` (a day), unless `now` is set, and UndeleteTopic brings them back.
+	// Deletes a topic with all its records. They cannot be read once the call returns; on another node, once that node
+	// has the response's `metadata_version`, usually milliseconds later. The name is free at once. Unless `now` is set,
+	// the records stay on disk for `delete_grace_ms` (a day), and UndeleteTopic restores them.
 	//
 	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT. Retry: safe with the same request_id or a topic_id; by name
 	// alone it might hit a topic that somebody created meanwhile.
 	DeleteTopic(context.Context, *DeleteTopicRequest) (*DeleteTopicResponse, error)
-	// Brings back a topic that was deleted, with its id, records, settings and the places of consumer groups. ListTopics with `deleted`
-	// says which can be.
+	// Restores a deleted topic with its id, records, settings and committed offsets. ListTopics with `deleted` lists the
+	// topics that can be restored.
 	//
-	// Errors: TOPIC_NOT_FOUND (none that was deleted, or its time is over), TOPIC_EXISTS (its name was given again: choose `new_name`),
-	// INVALID_ARGUMENT. Retry: safe with the same request_id or a topic_id.
+	// Errors: TOPIC_NOT_FOUND (no such deleted topic, or its grace period is over), TOPIC_EXISTS (the name was reused:
+	// set `new_name`), INVALID_ARGUMENT. Retry: safe with the same request_id or a topic_id.
 	UndeleteTopic(context.Context, *UndeleteTopicRequest) (*UndeleteTopicResponse, error)
-	// Changes how many replicas each partition of a topic has. Answers when that is decided; the records follow, see ListMoves.
+	// Changes a topic's replication factor. Returns when the change is committed; the data is copied afterwards, see
+	// ListMoves.
 	//
-	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (not 1, 3 or 5), NOT_ENOUGH_NODES, MOVE_UNDER_WAY, LIMIT_EXCEEDED, UNSUPPORTED (the
-	// cluster's feature level is below 3). Retry: safe, done twice is done once.
+	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (not 1, 3 or 5), NOT_ENOUGH_NODES, MOVE_UNDER_WAY, LIMIT_EXCEEDED,
+	// UNSUPPORTED (the cluster's feature level is below 3). Retry: safe, idempotent.
 	SetReplicationFactor(context.Context, *SetReplicationFactorRequest) (*SetReplicationFactorResponse, error)
 	// Gives a topic more partitions, and waits until they have leaders. Keys are spread anew over all of them
 	// by producers that learn of it; records stay where they are.

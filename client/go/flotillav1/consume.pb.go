@@ -40,14 +40,13 @@ type FetchRequest struct {
 	// Codecs the client can decompress. Batches in another one are decompressed by the broker. Default: none,
 	// all batches come with plain `records`.
 	AcceptedCodecs []Codec `protobuf:"varint,5,rep,packed,name=accepted_codecs,json=acceptedCodecs,proto3,enum=flotilla.v1.Codec" json:"accepted_codecs,omitempty"`
-	// What the client can receive in one message, bytes: the limit that its stub was given. Larger batches come in parts, cut
-	// between records, and a single record that does not fit is the error RECORD_NOT_RECEIVABLE of its partition. Default
-	// (0): not told; then batches are cut to 3 MiB, which every stub receives, and a larger record is sent as it is. Smallest:
-	// 64 KiB; less is taken as that.
+	// The client's maximum receive message size, bytes. Larger batches are split between records; a single record that
+	// does not fit fails its partition with RECORD_NOT_RECEIVABLE. Default (0): batches are split at 3 MiB, which every
+	// stub can receive, and a larger record is sent whole. Values below 64 KiB are raised to that.
 	ReceiveBytesMax int32 `protobuf:"varint,6,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
-	// Batches come without `leader_epoch`, `min_timestamp_ms`, `max_timestamp_ms`, `crc32c` and what names their producer, and
-	// without `codec` and `timestamp_type` where the default holds. That saves about 25 bytes a batch, which counts in a topic that
-	// keeps keys: there each gap begins a batch. Default: all fields.
+	// Omits `leader_epoch`, `min_timestamp_ms`, `max_timestamp_ms`, `crc32c` and the producer fields from batches, and
+	// also `codec` and `timestamp_type` where they have the default. That saves about 25 bytes a batch, which matters in
+	// a compacted topic, where each offset gap starts a new batch. Default: all fields.
 	BriefBatches  bool `protobuf:"varint,7,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -144,7 +143,8 @@ type FetchPartition struct {
 	// At most so many bytes of this partition. Default (0): the request's max_bytes. Most: 8 MiB; more is taken
 	// as that.
 	MaxBytes int32 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	// `read_since_ms` of the answer before, for who builds a table out of a compacted topic. Default (0): not told, and nothing is checked.
+	// `read_since_ms` of the previous response, for consumers that materialize a compacted topic. Default (0): missed
+	// tombstones are not detected.
 	ReadSinceMs   int64 `protobuf:"varint,5,opt,name=read_since_ms,json=readSinceMs,proto3" json:"read_since_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -282,20 +282,22 @@ type FetchedPartition struct {
 	// Where this answer begins, now that `start` is looked up. The first batch may begin earlier, as it is
 	// stored: skip the records before.
 	StartOffset int64 `protobuf:"varint,4,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	// Batches in order, without a gap; in a topic that keeps keys, or did, offsets may be missing between batches, and never inside one.
-	// One that is larger than the client receives comes in parts, each a batch of its own.
+	// Batches in order, without gaps. In a topic that is or was compacted, offsets may be missing between batches, but
+	// never inside one. A batch larger than the client can receive is split into several.
 	Batches []*RecordBatch `protobuf:"bytes,5,rep,name=batches,proto3" json:"batches,omitempty"`
-	// Where to go on: one past the last record of `batches`, or `start_offset`; in a topic that keeps keys also beyond records that went.
+	// The next offset to fetch: one past the last record of `batches`, or `start_offset`. In a compacted topic it also
+	// skips records that compaction removed.
 	NextOffset int64 `protobuf:"varint,6,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	// The oldest record that is there.
 	LogStartOffset int64 `protobuf:"varint,7,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	// One past the newest committed record.
 	HighWatermark int64 `protobuf:"varint,8,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	// There is nothing at or after `next_offset`: it equals `high_watermark`, which is not older than the call. Whoever reads
-	// to the end and then decides has everything that was acknowledged before it asked.
+	// `next_offset` equals `high_watermark`, which is not older than the call. The consumer has then read every record
+	// that was acknowledged before the call.
 	CaughtUp bool `protobuf:"varint,9,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
-	// In a compacted topic: since when the reader reads, milliseconds since 1970-01-01 UTC. Give it back with the next request: a reader
-	// that is so slow that deletions went before it met them is then told to begin anew (READ_TOO_LONG). 0: not compacted.
+	// In a compacted topic: when the consumer started reading, milliseconds since 1970-01-01 UTC. Send it with the next
+	// request: a consumer so slow that tombstones were removed before it read them then gets READ_TOO_LONG. 0: not
+	// compacted.
 	ReadSinceMs   int64 `protobuf:"varint,10,opt,name=read_since_ms,json=readSinceMs,proto3" json:"read_since_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -406,14 +408,14 @@ type SubscribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 1,000. A topic may occur several times with different partitions.
 	Topics []*SubscribeTopic `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Ends each partition at the high watermark it has when the subscription starts, and the stream, with OK,
-	// after the last one. When compaction overtakes the reader, that partition's end moves to its high watermark of then: a reader that
-	// ends has every key that existed throughout. Default: goes on for ever.
+	// Ends each partition at the high watermark it has when the subscription starts, and ends the stream with OK after
+	// the last one. If compaction overtakes the consumer, that partition's end moves to its current high watermark, so
+	// the consumer gets every key that existed throughout. Default: the stream does not end.
 	UntilEnd bool `protobuf:"varint,2,opt,name=until_end,json=untilEnd,proto3" json:"until_end,omitempty"`
 	// Bytes of batches the broker may send before the client grants more (GrantCredit); at least 1. The last message may
-	// overdraw it, by up to 256 KiB or one larger batch: so grant what was received plus what may be on its way, not fixed
-	// steps. Heartbeats and events need no credit. Default (absent): no credits, the stream flows as fast as it is read, and the
-	// broker keeps one message ready.
+	// exceed the credit by up to 256 KiB or one larger batch, so grant the bytes received plus the bytes allowed in
+	// flight, not fixed steps. Heartbeats and events need no credit. Default (absent): no credits; the stream flows as
+	// fast as it is read, and the broker keeps one message ready.
 	CreditBytes *int64 `protobuf:"varint,3,opt,name=credit_bytes,json=creditBytes,proto3,oneof" json:"credit_bytes,omitempty"`
 	// Codecs the client can decompress, as in FetchRequest. Default: none.
 	AcceptedCodecs []Codec `protobuf:"varint,4,rep,packed,name=accepted_codecs,json=acceptedCodecs,proto3,enum=flotilla.v1.Codec" json:"accepted_codecs,omitempty"`
@@ -424,11 +426,11 @@ type SubscribeRequest struct {
 	MaxWaitMs int32 `protobuf:"varint,6,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	// What the client can receive in one message, bytes, as in FetchRequest.
 	ReceiveBytesMax int32 `protobuf:"varint,7,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
-	// A partition whose next records were trimmed away goes on at its oldest record; the offsets show the gap. Default: the
-	// partition ends with OFFSET_OUT_OF_RANGE.
+	// A partition whose position is below the log start offset continues at its oldest record; the offsets show the gap.
+	// Default: the partition ends with OFFSET_OUT_OF_RANGE.
 	SkipTrimmed bool `protobuf:"varint,8,opt,name=skip_trimmed,json=skipTrimmed,proto3" json:"skip_trimmed,omitempty"`
-	// In a compacted topic: a partition without `read_since_ms` counts as read since this subscription began, so that
-	// READ_TOO_LONG is told. Default: nothing is checked for it.
+	// In a compacted topic: a partition without `read_since_ms` uses the start time of this subscription, so that
+	// READ_TOO_LONG is detected. Default: such a partition is not checked.
 	CheckReadTime bool `protobuf:"varint,9,opt,name=check_read_time,json=checkReadTime,proto3" json:"check_read_time,omitempty"`
 	// As FetchRequest.brief_batches.
 	BriefBatches  bool `protobuf:"varint,10,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
@@ -788,8 +790,8 @@ type SubscriptionStarted struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For GrantCredit. Valid while the stream is open, at any node.
 	SubscriptionId string `protobuf:"bytes,1,opt,name=subscription_id,json=subscriptionId,proto3" json:"subscription_id,omitempty"`
-	// The partitions it begins with, and where: the looked-up `start` of each. One that has no leader for 3 seconds is missing
-	// here; where it begins is told by `start_offset` of its first records.
+	// The initial partitions, each with its resolved `start`. A partition that has no leader for 3 seconds is omitted;
+	// `start_offset` of its first records gives its start.
 	Partitions    []*PartitionOffsets `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1437,7 +1439,7 @@ func (x *LookupRequest) GetKeys() [][]byte {
 	return nil
 }
 
-// What they have.
+// The results of a lookup.
 type LookupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One per key, in the order of the request. The answer stays below 3 MiB: the last results may be missing; ask for those again.
@@ -1483,12 +1485,12 @@ func (x *LookupResponse) GetResults() []*LookupResult {
 	return nil
 }
 
-// What a key has.
+// The result for one key.
 type LookupResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absent: looked up.
+	// Absent: the lookup succeeded.
 	Error *Error `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
-	// The newest record. Absent: there is none, or it deleted the key.
+	// The latest record. Absent: there is none, or it is a tombstone.
 	Record        *StoredRecord `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1549,7 +1551,7 @@ type ScanRequest struct {
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// `next_page_token` of the page before. Default: the first page. Errors: INVALID_ARGUMENT for one that no answer contained.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only keys behind this one, in the order of their bytes. Default (absent): from the first key on.
+	// Only keys after this one, in byte order. Default (absent): from the first key.
 	AfterKey      []byte `protobuf:"bytes,5,opt,name=after_key,json=afterKey,proto3,oneof" json:"after_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

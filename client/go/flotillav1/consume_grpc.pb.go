@@ -44,15 +44,15 @@ const (
 type ConsumeServiceClient interface {
 	// Reads once, and waits a while when there is nothing new (long poll). Up to many partitions in one call.
 	//
-	// Errors of the call: INVALID_ARGUMENT, LIMIT_EXCEEDED, OVERLOADED, SHUTTING_DOWN, NOT_INITIALIZED; errors
-	// of a partition stand in its result: TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OFFSET_OUT_OF_RANGE (also of what was
-	// trimmed away), RECORD_NOT_RECEIVABLE, NO_LEADER, NOT_LEADER, DATA_LOSS, PERMISSION_DENIED. Nothing new is not an error: the answer is OK and
-	// empty, half a second before the call's deadline at the latest. Retry: safe, it only reads. Without a
-	// deadline the broker takes 30 seconds.
+	// Errors of the call: INVALID_ARGUMENT, LIMIT_EXCEEDED, OVERLOADED, SHUTTING_DOWN, NOT_INITIALIZED. Errors of a
+	// partition are in its result: TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OFFSET_OUT_OF_RANGE (also below the log start
+	// offset), RECORD_NOT_RECEIVABLE, NO_LEADER, NOT_LEADER, DATA_LOSS, PERMISSION_DENIED. Without new records the
+	// response is OK and empty, at the latest half a second before the call's deadline (30 seconds if it has none).
+	// Retry: safe, it only reads.
 	Fetch(ctx context.Context, in *FetchRequest, opts ...grpc.CallOption) (*FetchResponse, error)
-	// Reads on and on. Messages of one partition come in order; the broker follows leaders and waits through
-	// elections. A message holds at most 256 KiB of batches, or one larger one (SubscribeRequest.receive_bytes_max). Keeps the
-	// stream alive with heartbeats.
+	// Streams records. Messages of one partition come in order; the broker follows leader changes and waits through
+	// elections. A message holds at most 256 KiB of batches, or one larger batch (SubscribeRequest.receive_bytes_max).
+	// Heartbeats keep the stream alive.
 	//
 	// Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED, TOPIC_NOT_FOUND, TOO_MANY_STREAMS, SHUTTING_DOWN, SLOW_CONSUMER
 	// (the client read nothing for 60 seconds); errors of single partitions come as `partition_error` and leave
@@ -70,18 +70,18 @@ type ConsumeServiceClient interface {
 	// NO_LEADER, NOT_LEADER, PERMISSION_DENIED; of the call: INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe, it
 	// only reads.
 	ListOffsets(ctx context.Context, in *ListOffsetsRequest, opts ...grpc.CallOption) (*ListOffsetsResponse, error)
-	// Finds the newest record of each key, in a topic that keeps them (`cleanup` is `compact` or `delete,compact`). The answer is not older
-	// than the call.
+	// Returns the latest record of each key in a compacted topic (`cleanup` is `compact` or `delete,compact`). The result
+	// includes every write acknowledged before the call.
 	//
-	// Errors of single keys stand in their results: NO_LEADER, NOT_CAUGHT_UP (the topic has just begun to keep keys),
-	// PERMISSION_DENIED; of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the topic keeps no keys). Retry:
-	// safe, it only reads.
+	// Errors of single keys are in their results: NO_LEADER, NOT_CAUGHT_UP (compaction was just turned on),
+	// PERMISSION_DENIED. Errors of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the topic is
+	// not compacted). Retry: safe, it only reads.
 	Lookup(ctx context.Context, in *LookupRequest, opts ...grpc.CallOption) (*LookupResponse, error)
-	// Lists the newest records of all keys that begin with a prefix, in the order of their bytes, in pages. What is written meanwhile
-	// may be in it or not; each key is in it once at most.
+	// Lists the latest records of all keys with a prefix, in byte order, in pages. Concurrent writes may or may not be
+	// included; each key appears at most once.
 	//
-	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic keeps no keys), NO_LEADER, NOT_CAUGHT_UP.
-	// Retry: safe, it only reads.
+	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic is not compacted),
+	// NO_LEADER, NOT_CAUGHT_UP. Retry: safe, it only reads.
 	Scan(ctx context.Context, in *ScanRequest, opts ...grpc.CallOption) (*ScanResponse, error)
 }
 
@@ -178,15 +178,15 @@ func (c *consumeServiceClient) Scan(ctx context.Context, in *ScanRequest, opts .
 type ConsumeServiceServer interface {
 	// Reads once, and waits a while when there is nothing new (long poll). Up to many partitions in one call.
 	//
-	// Errors of the call: INVALID_ARGUMENT, LIMIT_EXCEEDED, OVERLOADED, SHUTTING_DOWN, NOT_INITIALIZED; errors
-	// of a partition stand in its result: TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OFFSET_OUT_OF_RANGE (also of what was
-	// trimmed away), RECORD_NOT_RECEIVABLE, NO_LEADER, NOT_LEADER, DATA_LOSS, PERMISSION_DENIED. Nothing new is not an error: the answer is OK and
-	// empty, half a second before the call's deadline at the latest. Retry: safe, it only reads. Without a
-	// deadline the broker takes 30 seconds.
+	// Errors of the call: INVALID_ARGUMENT, LIMIT_EXCEEDED, OVERLOADED, SHUTTING_DOWN, NOT_INITIALIZED. Errors of a
+	// partition are in its result: TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OFFSET_OUT_OF_RANGE (also below the log start
+	// offset), RECORD_NOT_RECEIVABLE, NO_LEADER, NOT_LEADER, DATA_LOSS, PERMISSION_DENIED. Without new records the
+	// response is OK and empty, at the latest half a second before the call's deadline (30 seconds if it has none).
+	// Retry: safe, it only reads.
 	Fetch(context.Context, *FetchRequest) (*FetchResponse, error)
-	// Reads on and on. Messages of one partition come in order; the broker follows leaders and waits through
-	// elections. A message holds at most 256 KiB of batches, or one larger one (SubscribeRequest.receive_bytes_max). Keeps the
-	// stream alive with heartbeats.
+	// Streams records. Messages of one partition come in order; the broker follows leader changes and waits through
+	// elections. A message holds at most 256 KiB of batches, or one larger batch (SubscribeRequest.receive_bytes_max).
+	// Heartbeats keep the stream alive.
 	//
 	// Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED, TOPIC_NOT_FOUND, TOO_MANY_STREAMS, SHUTTING_DOWN, SLOW_CONSUMER
 	// (the client read nothing for 60 seconds); errors of single partitions come as `partition_error` and leave
@@ -204,18 +204,18 @@ type ConsumeServiceServer interface {
 	// NO_LEADER, NOT_LEADER, PERMISSION_DENIED; of the call: INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe, it
 	// only reads.
 	ListOffsets(context.Context, *ListOffsetsRequest) (*ListOffsetsResponse, error)
-	// Finds the newest record of each key, in a topic that keeps them (`cleanup` is `compact` or `delete,compact`). The answer is not older
-	// than the call.
+	// Returns the latest record of each key in a compacted topic (`cleanup` is `compact` or `delete,compact`). The result
+	// includes every write acknowledged before the call.
 	//
-	// Errors of single keys stand in their results: NO_LEADER, NOT_CAUGHT_UP (the topic has just begun to keep keys),
-	// PERMISSION_DENIED; of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the topic keeps no keys). Retry:
-	// safe, it only reads.
+	// Errors of single keys are in their results: NO_LEADER, NOT_CAUGHT_UP (compaction was just turned on),
+	// PERMISSION_DENIED. Errors of the call: TOPIC_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the topic is
+	// not compacted). Retry: safe, it only reads.
 	Lookup(context.Context, *LookupRequest) (*LookupResponse, error)
-	// Lists the newest records of all keys that begin with a prefix, in the order of their bytes, in pages. What is written meanwhile
-	// may be in it or not; each key is in it once at most.
+	// Lists the latest records of all keys with a prefix, in byte order, in pages. Concurrent writes may or may not be
+	// included; each key appears at most once.
 	//
-	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic keeps no keys), NO_LEADER, NOT_CAUGHT_UP.
-	// Retry: safe, it only reads.
+	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (page size or token), UNSUPPORTED (the topic is not compacted),
+	// NO_LEADER, NOT_CAUGHT_UP. Retry: safe, it only reads.
 	Scan(context.Context, *ScanRequest) (*ScanResponse, error)
 	mustEmbedUnimplementedConsumeServiceServer()
 }

@@ -22,13 +22,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// With whom a holder shares a lock.
+// How a lock is shared.
 type LockMode int32
 
 const (
 	// Not chosen: SEMAPHORE when `permits` is set, else EXCLUSIVE.
 	LockMode_LOCK_MODE_UNSPECIFIED LockMode = 0
-	// With nobody.
+	// One holder at a time.
 	LockMode_LOCK_MODE_EXCLUSIVE LockMode = 1
 	// With other SHARED holders, who all have the same token. Nobody overtakes an EXCLUSIVE caller that waits.
 	LockMode_LOCK_MODE_SHARED LockMode = 2
@@ -86,7 +86,7 @@ type OpenSessionRequest struct {
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// How long the session outlives its last renewal: 5,000 to 60,000 milliseconds. Default: 10,000.
 	TtlMs int32 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	// Who this is, for people: at most 256 bytes without control characters. Default: the caller's address.
+	// A human-readable owner name: at most 256 bytes without control characters. Default: the caller's address.
 	Owner         string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -256,7 +256,7 @@ func (x *KeepAliveRequest) GetSession() string {
 // The session lives, and holds every lock that it was granted and has not released.
 type KeepAliveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// For so many milliseconds from the sending of the request on.
+	// The remaining TTL in milliseconds, counted from when the request was sent.
 	TtlMs         int32 `protobuf:"varint,1,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -357,7 +357,7 @@ func (x *KeepAliveStreamRequest) GetSession() string {
 // As KeepAliveResponse.
 type KeepAliveStreamResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The session lives for so many milliseconds from the sending of the request on.
+	// The remaining TTL in milliseconds, counted from when the request was sent.
 	TtlMs         int32 `protobuf:"varint,1,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -503,7 +503,7 @@ type LockRequest struct {
 	Mode LockMode `protobuf:"varint,3,opt,name=mode,proto3,enum=flotilla.v1.LockMode" json:"mode,omitempty"`
 	// How many may hold a semaphore, 1 to 1,000. All its users give the same number.
 	Permits int32 `protobuf:"varint,4,opt,name=permits,proto3" json:"permits,omitempty"`
-	// Who this is, for people. Default: the session's owner.
+	// A human-readable owner name. Default: the session's owner.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Tells apart several users of one lock in one session, such as threads: at most 64 bytes. Default: empty.
 	Claim string `protobuf:"bytes,6,opt,name=claim,proto3" json:"claim,omitempty"`
@@ -512,8 +512,8 @@ type LockRequest struct {
 	// Waits at most so many milliseconds. Default: until shortly before the call's deadline, which is 30 seconds for a call
 	// without one.
 	MaxWaitMs int32 `protobuf:"varint,8,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
-	// Keeps the place for 10 seconds however this call ends, for the next call to go on there. With it a client waits in short
-	// calls, and so notices a frozen node. It gives up by Unlock or CloseSession.
+	// Keeps the queue position for 10 seconds after this call, however it ends, so that the next call resumes there. A
+	// client can then wait in short calls and detect a frozen node. Unlock or CloseSession leaves the queue.
 	KeepPlace     bool `protobuf:"varint,9,opt,name=keep_place,json=keepPlace,proto3" json:"keep_place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -784,7 +784,7 @@ type ForceUnlockRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Only from holders with this token. Default: from all.
 	Token int64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	// Ends their sessions now, for holders that are known to be dead. One that lives works on until its next renewal.
+	// Ends the holders' sessions now; for holders known to be dead. A live holder keeps working until its next renewal.
 	AtOnce        bool `protobuf:"varint,3,opt,name=at_once,json=atOnce,proto3" json:"at_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -844,7 +844,7 @@ func (x *ForceUnlockRequest) GetAtOnce() bool {
 // The lock was taken away.
 type ForceUnlockResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From these. Empty: nobody held it.
+	// The former holders. Empty: the lock was free.
 	Holders       []*LockUser `protobuf:"bytes,1,rep,name=holders,proto3" json:"holders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -890,7 +890,7 @@ func (x *ForceUnlockResponse) GetHolders() []*LockUser {
 // Somebody who holds a lock or waits for it.
 type LockUser struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who, for people.
+	// The human-readable owner name.
 	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	// How it holds the lock, or wants to.
 	Mode LockMode `protobuf:"varint,2,opt,name=mode,proto3,enum=flotilla.v1.LockMode" json:"mode,omitempty"`
@@ -1296,7 +1296,7 @@ type CampaignRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// A session of the same root. Required.
 	Session string `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
-	// What observers are told while this one leads, such as its address: at most 1,024 bytes.
+	// The value that observers see while this candidate leads, such as its address: at most 1,024 bytes.
 	Value []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	// As in LockRequest.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
@@ -1664,7 +1664,7 @@ func (x *ObserveLeaderResponse) GetHeartbeat() *Heartbeat {
 	return nil
 }
 
-// Shuts earlier holders out of a topic.
+// Fences earlier lock holders out of a topic.
 type RaiseFenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The lock's path. Required.
@@ -1776,7 +1776,7 @@ type KeyValue struct {
 	Revision int64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
 	// The revision at which it came to exist.
 	CreateRevision int64 `protobuf:"varint,4,opt,name=create_revision,json=createRevision,proto3" json:"create_revision,omitempty"`
-	// The owner of the session with which it ends. Empty: it stays.
+	// The owner of the session that an ephemeral key belongs to. Empty: the key is persistent.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Only in WatchResponse.changes: the key was deleted at `revision`.
 	Deleted       bool `protobuf:"varint,6,opt,name=deleted,proto3" json:"deleted,omitempty"`
@@ -1863,7 +1863,8 @@ type PutRequest struct {
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// At most 65,536 bytes.
 	Value []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	// The key ends with this session, which has the same root. Default: it stays. The last Put decides.
+	// Makes the key ephemeral: it is deleted when this session, of the same root, ends. Default: persistent. The last Put
+	// decides.
 	Session string `protobuf:"bytes,3,opt,name=session,proto3" json:"session,omitempty"`
 	// Only if the key's last change has this revision; 0: only if the key does not exist. Absent: no condition.
 	ExpectedRevision *int64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3,oneof" json:"expected_revision,omitempty"`
@@ -1998,7 +1999,7 @@ type GetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its path. Required.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// The answer may be old. A node with a replica of the coordinator then answers by itself, also without a majority.
+	// Allows a stale read. A node with a replica of the coordinator then answers locally, even without a quorum.
 	StaleOk       bool `protobuf:"varint,2,opt,name=stale_ok,json=staleOk,proto3" json:"stale_ok,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2053,7 +2054,7 @@ type GetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent: it does not exist.
 	Entry *KeyValue `protobuf:"bytes,1,opt,name=entry,proto3" json:"entry,omitempty"`
-	// The revision at which it was read. A watch goes on from the one after it.
+	// The revision of the read. Start a watch at the next revision.
 	Revision      int64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2551,7 +2552,7 @@ type TransactRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 64.
 	Conditions []*KeyExpectation `protobuf:"bytes,1,rep,name=conditions,proto3" json:"conditions,omitempty"`
-	// 1 to 64, each of another key.
+	// 1 to 64 writes, with distinct keys.
 	Writes []*KeyWrite `protobuf:"bytes,2,rep,name=writes,proto3" json:"writes,omitempty"`
 	// As in PutRequest.
 	Fence *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -2681,7 +2682,7 @@ type WatchRequest struct {
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Changes of the keys that Range finds with this prefix.
 	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// The first revision to be told. Default: what happens from now on.
+	// The first revision to send. Default: only future changes.
 	StartRevision int64 `protobuf:"varint,3,opt,name=start_revision,json=startRevision,proto3" json:"start_revision,omitempty"`
 	// Without `start_revision`: begins with the present state.
 	WithState bool `protobuf:"varint,4,opt,name=with_state,json=withState,proto3" json:"with_state,omitempty"`
@@ -2756,10 +2757,10 @@ func (x *WatchRequest) GetHeartbeatMs() int32 {
 	return 0
 }
 
-// Changes, a part of the present state, or only a sign of life.
+// Changes, a part of the current state, or a heartbeat.
 type WatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Forget what you know of the watched keys: `state` of this and the following messages replaces it.
+	// Discard the cached state of the watched keys: `state` of this and the following messages replaces it.
 	StartsOver bool `protobuf:"varint,1,opt,name=starts_over,json=startsOver,proto3" json:"starts_over,omitempty"`
 	// With `starts_over`: changes are missing, because they were compacted away or lost in an unsafe recovery.
 	Compacted bool `protobuf:"varint,2,opt,name=compacted,proto3" json:"compacted,omitempty"`
@@ -2767,7 +2768,7 @@ type WatchResponse struct {
 	State []*KeyValue `protobuf:"bytes,3,rep,name=state,proto3" json:"state,omitempty"`
 	// In the order of their revisions. The changes of one revision come in one message.
 	Changes []*KeyValue `protobuf:"bytes,4,rep,name=changes,proto3" json:"changes,omitempty"`
-	// Everything before this revision was told. 0: more of the state follows.
+	// All changes before this revision have been sent. 0: more of the state follows.
 	NextRevision  int64 `protobuf:"varint,5,opt,name=next_revision,json=nextRevision,proto3" json:"next_revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -45,7 +45,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Lets programs agree on who does what. Any node takes any call. Needs feature level 4.
+// Distributed locks, leader election and a key-value store. Any node accepts any call. Needs feature level 4.
 //
 //	session = stub.OpenSession(OpenSessionRequest(path="/billing", owner="host-7")).session
 //	token = stub.Lock(LockRequest(name="/billing/nightly", session=session), timeout=5).token
@@ -75,7 +75,7 @@ const (
 // Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the feature level), NO_LEADER, OVERLOADED,
 // DISK_FULL, OUTCOME_UNKNOWN, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
 type CoordinationServiceClient interface {
-	// Begins a session for one root.
+	// Opens a session for one root.
 	//
 	// Errors: those of all calls. Retry: safe; a session whose answer was lost ends after its TTL.
 	OpenSession(ctx context.Context, in *OpenSessionRequest, opts ...grpc.CallOption) (*OpenSessionResponse, error)
@@ -88,31 +88,31 @@ type CoordinationServiceClient interface {
 	//
 	// Errors: SESSION_NOT_FOUND, TOO_MANY_STREAMS. Retry: safe; open it again at another node.
 	KeepAliveStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[KeepAliveStreamRequest, KeepAliveStreamResponse], error)
-	// Ends a session: releases its locks, gives up its places in queues, and deletes its keys.
+	// Closes a session: releases its locks, removes it from wait queues, and deletes its keys.
 	//
-	// Errors: those of all calls; a session that has ended already is none. Retry: safe.
+	// Errors: those of all calls; closing an ended session succeeds. Retry: safe.
 	CloseSession(ctx context.Context, in *CloseSessionRequest, opts ...grpc.CallOption) (*CloseSessionResponse, error)
-	// Takes a lock. Callers wait in one queue and are served in the order of their coming. An answer means that the lock is
-	// held. The same session, name and claim again get the same grant, or go on waiting at the same place.
+	// Acquires a lock. Callers wait in one FIFO queue. A response means that the lock is held. A repeated call with the
+	// same session, name and claim gets the same grant, or keeps its queue position.
 	//
-	// A call that is cancelled, or whose time runs out, gives up its place. When a node dies under the call, the place is
-	// kept for 10 seconds. An answer can be lost on its way: after a call that ended with neither a grant nor LOCK_HELD, call
-	// Lock again, or Unlock, or CloseSession.
+	// A call that is cancelled or times out loses its queue position. If a node fails during the call, the position is
+	// kept for 10 seconds. A response can be lost: after a call that ended with neither a grant nor LOCK_HELD, call Lock
+	// again, Unlock or CloseSession.
 	//
 	// Errors: LOCK_HELD, SESSION_NOT_FOUND, INVALID_ARGUMENT (also when others use the name with other `permits`). Retry:
 	// safe, unchanged.
 	Lock(ctx context.Context, in *LockRequest, opts ...grpc.CallOption) (*LockResponse, error)
-	// Releases a lock, or gives up a place in its queue.
+	// Releases a lock, or leaves its wait queue.
 	//
 	// Errors: SESSION_NOT_FOUND. Retry: safe with `token`, or with a `claim` that is not used again.
 	Unlock(ctx context.Context, in *UnlockRequest, opts ...grpc.CallOption) (*UnlockResponse, error)
-	// Takes a lock away from its holders. Their token stops being valid, and their sessions cannot be renewed any more, which
-	// tells them to stop. The next in the queue gets the lock when they have released it or their sessions have ended: within
-	// their TTL.
+	// Revokes a lock from its holders. Their token becomes invalid, and their sessions can no longer be renewed, which
+	// signals them to stop. The next waiter gets the lock when they have released it or their sessions have expired, that
+	// is, within their TTL.
 	//
 	// Errors: those of all calls. Retry: safe with `token`; without one it may hit the next holder.
 	ForceUnlock(ctx context.Context, in *ForceUnlockRequest, opts ...grpc.CallOption) (*ForceUnlockResponse, error)
-	// Tells who holds a lock and who waits for it.
+	// Returns the holders and waiters of a lock.
 	//
 	// Errors: those of all calls; a lock that nobody uses has no holders. Retry: safe.
 	DescribeLock(ctx context.Context, in *DescribeLockRequest, opts ...grpc.CallOption) (*DescribeLockResponse, error)
@@ -128,13 +128,14 @@ type CoordinationServiceClient interface {
 	//
 	// Errors: as Unlock. Retry: as Unlock.
 	Resign(ctx context.Context, in *ResignRequest, opts ...grpc.CallOption) (*ResignResponse, error)
-	// Tells who leads: at once, and whenever that has changed. A leader that came and went between two messages is left out.
+	// Streams the current leader: at once, and on every change. A leader whose whole tenure falls between two messages is
+	// omitted.
 	//
 	// Errors: TOO_MANY_STREAMS, SLOW_CONSUMER, NO_LEADER (this node cannot reach the coordinator). Retry: safe; open it again
 	// at another node.
 	ObserveLeader(ctx context.Context, in *ObserveLeaderRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ObserveLeaderResponse], error)
-	// Tells all partitions of a topic of a token. After the answer, everything that earlier holders wrote there can be read,
-	// and nothing with a smaller token is appended any more.
+	// Sends a fencing token to all partitions of a topic. After the call, everything that earlier holders wrote there is
+	// readable, and writes with a smaller token are rejected.
 	//
 	// Errors: LOCK_FENCED (the token does not hold the lock), TOPIC_NOT_FOUND. Retry: safe.
 	RaiseFence(ctx context.Context, in *RaiseFenceRequest, opts ...grpc.CallOption) (*RaiseFenceResponse, error)
@@ -144,7 +145,7 @@ type CoordinationServiceClient interface {
 	Put(ctx context.Context, in *PutRequest, opts ...grpc.CallOption) (*PutResponse, error)
 	// Reads a key. The answer has every write that was acknowledged before the call, unless `stale_ok` is set.
 	//
-	// Errors: those of all calls; a key that does not exist is none. Retry: safe.
+	// Errors: those of all calls; a missing key is not an error. Retry: safe.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
 	// Deletes a key.
 	//
@@ -154,12 +155,12 @@ type CoordinationServiceClient interface {
 	//
 	// Errors: those of all calls. Retry: safe.
 	Range(ctx context.Context, in *RangeRequest, opts ...grpc.CallOption) (*RangeResponse, error)
-	// Changes several keys of one root under one revision if all conditions hold, and else none.
+	// Atomically changes several keys of one root, under one revision, if all conditions hold.
 	//
 	// Errors: as Put. Retry: safe with a request_id.
 	Transact(ctx context.Context, in *TransactRequest, opts ...grpc.CallOption) (*TransactResponse, error)
-	// Tells every change of a key, or of the keys with a prefix, once and in order. The first message comes at once. To go on
-	// after a break, send the last `next_revision` that was not 0 as `start_revision`.
+	// Streams every change of a key or prefix, once and in order. The first message comes at once. To resume after a
+	// disconnect, send the last non-zero `next_revision` as `start_revision`.
 	//
 	// Errors: TOO_MANY_STREAMS, SLOW_CONSUMER, NO_LEADER (this node cannot reach the coordinator). Retry: safe; open it again
 	// at another node.
@@ -389,7 +390,7 @@ type CoordinationService_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 // All implementations must embed UnimplementedCoordinationServiceServer
 // for forward compatibility.
 //
-// Lets programs agree on who does what. Any node takes any call. Needs feature level 4.
+// Distributed locks, leader election and a key-value store. Any node accepts any call. Needs feature level 4.
 //
 //	session = stub.OpenSession(OpenSessionRequest(path="/billing", owner="host-7")).session
 //	token = stub.Lock(LockRequest(name="/billing/nightly", session=session), timeout=5).token
@@ -419,7 +420,7 @@ type CoordinationService_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 // Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the feature level), NO_LEADER, OVERLOADED,
 // DISK_FULL, OUTCOME_UNKNOWN, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
 type CoordinationServiceServer interface {
-	// Begins a session for one root.
+	// Opens a session for one root.
 	//
 	// Errors: those of all calls. Retry: safe; a session whose answer was lost ends after its TTL.
 	OpenSession(context.Context, *OpenSessionRequest) (*OpenSessionResponse, error)
@@ -432,31 +433,31 @@ type CoordinationServiceServer interface {
 	//
 	// Errors: SESSION_NOT_FOUND, TOO_MANY_STREAMS. Retry: safe; open it again at another node.
 	KeepAliveStream(grpc.BidiStreamingServer[KeepAliveStreamRequest, KeepAliveStreamResponse]) error
-	// Ends a session: releases its locks, gives up its places in queues, and deletes its keys.
+	// Closes a session: releases its locks, removes it from wait queues, and deletes its keys.
 	//
-	// Errors: those of all calls; a session that has ended already is none. Retry: safe.
+	// Errors: those of all calls; closing an ended session succeeds. Retry: safe.
 	CloseSession(context.Context, *CloseSessionRequest) (*CloseSessionResponse, error)
-	// Takes a lock. Callers wait in one queue and are served in the order of their coming. An answer means that the lock is
-	// held. The same session, name and claim again get the same grant, or go on waiting at the same place.
+	// Acquires a lock. Callers wait in one FIFO queue. A response means that the lock is held. A repeated call with the
+	// same session, name and claim gets the same grant, or keeps its queue position.
 	//
-	// A call that is cancelled, or whose time runs out, gives up its place. When a node dies under the call, the place is
-	// kept for 10 seconds. An answer can be lost on its way: after a call that ended with neither a grant nor LOCK_HELD, call
-	// Lock again, or Unlock, or CloseSession.
+	// A call that is cancelled or times out loses its queue position. If a node fails during the call, the position is
+	// kept for 10 seconds. A response can be lost: after a call that ended with neither a grant nor LOCK_HELD, call Lock
+	// again, Unlock or CloseSession.
 	//
 	// Errors: LOCK_HELD, SESSION_NOT_FOUND, INVALID_ARGUMENT (also when others use the name with other `permits`). Retry:
 	// safe, unchanged.
 	Lock(context.Context, *LockRequest) (*LockResponse, error)
-	// Releases a lock, or gives up a place in its queue.
+	// Releases a lock, or leaves its wait queue.
 	//
 	// Errors: SESSION_NOT_FOUND. Retry: safe with `token`, or with a `claim` that is not used again.
 	Unlock(context.Context, *UnlockRequest) (*UnlockResponse, error)
-	// Takes a lock away from its holders. Their token stops being valid, and their sessions cannot be renewed any more, which
-	// tells them to stop. The next in the queue gets the lock when they have released it or their sessions have ended: within
-	// their TTL.
+	// Revokes a lock from its holders. Their token becomes invalid, and their sessions can no longer be renewed, which
+	// signals them to stop. The next waiter gets the lock when they have released it or their sessions have expired, that
+	// is, within their TTL.
 	//
 	// Errors: those of all calls. Retry: safe with `token`; without one it may hit the next holder.
 	ForceUnlock(context.Context, *ForceUnlockRequest) (*ForceUnlockResponse, error)
-	// Tells who holds a lock and who waits for it.
+	// Returns the holders and waiters of a lock.
 	//
 	// Errors: those of all calls; a lock that nobody uses has no holders. Retry: safe.
 	DescribeLock(context.Context, *DescribeLockRequest) (*DescribeLockResponse, error)
@@ -472,13 +473,14 @@ type CoordinationServiceServer interface {
 	//
 	// Errors: as Unlock. Retry: as Unlock.
 	Resign(context.Context, *ResignRequest) (*ResignResponse, error)
-	// Tells who leads: at once, and whenever that has changed. A leader that came and went between two messages is left out.
+	// Streams the current leader: at once, and on every change. A leader whose whole tenure falls between two messages is
+	// omitted.
 	//
 	// Errors: TOO_MANY_STREAMS, SLOW_CONSUMER, NO_LEADER (this node cannot reach the coordinator). Retry: safe; open it again
 	// at another node.
 	ObserveLeader(*ObserveLeaderRequest, grpc.ServerStreamingServer[ObserveLeaderResponse]) error
-	// Tells all partitions of a topic of a token. After the answer, everything that earlier holders wrote there can be read,
-	// and nothing with a smaller token is appended any more.
+	// Sends a fencing token to all partitions of a topic. After the call, everything that earlier holders wrote there is
+	// readable, and writes with a smaller token are rejected.
 	//
 	// Errors: LOCK_FENCED (the token does not hold the lock), TOPIC_NOT_FOUND. Retry: safe.
 	RaiseFence(context.Context, *RaiseFenceRequest) (*RaiseFenceResponse, error)
@@ -488,7 +490,7 @@ type CoordinationServiceServer interface {
 	Put(context.Context, *PutRequest) (*PutResponse, error)
 	// Reads a key. The answer has every write that was acknowledged before the call, unless `stale_ok` is set.
 	//
-	// Errors: those of all calls; a key that does not exist is none. Retry: safe.
+	// Errors: those of all calls; a missing key is not an error. Retry: safe.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
 	// Deletes a key.
 	//
@@ -498,12 +500,12 @@ type CoordinationServiceServer interface {
 	//
 	// Errors: those of all calls. Retry: safe.
 	Range(context.Context, *RangeRequest) (*RangeResponse, error)
-	// Changes several keys of one root under one revision if all conditions hold, and else none.
+	// Atomically changes several keys of one root, under one revision, if all conditions hold.
 	//
 	// Errors: as Put. Retry: safe with a request_id.
 	Transact(context.Context, *TransactRequest) (*TransactResponse, error)
-	// Tells every change of a key, or of the keys with a prefix, once and in order. The first message comes at once. To go on
-	// after a break, send the last `next_revision` that was not 0 as `start_revision`.
+	// Streams every change of a key or prefix, once and in order. The first message comes at once. To resume after a
+	// disconnect, send the last non-zero `next_revision` as `start_revision`.
 	//
 	// Errors: TOO_MANY_STREAMS, SLOW_CONSUMER, NO_LEADER (this node cannot reach the coordinator). Retry: safe; open it again
 	// at another node.

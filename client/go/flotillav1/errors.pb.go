@@ -184,26 +184,28 @@ const (
 	// OUT_OF_RANGE. Before the start or after the end of the log. Seek to one of the ends. Metadata:
 	// log_start_offset, high_watermark, offset.
 	ErrorReason_ERROR_REASON_OFFSET_OUT_OF_RANGE ErrorReason = 80
-	// OUT_OF_RANGE. Not used: what was trimmed away is OFFSET_OUT_OF_RANGE. Metadata: log_start_offset.
+	// OUT_OF_RANGE. Not used: an offset below the log start offset gives OFFSET_OUT_OF_RANGE. Metadata: log_start_offset.
 	ErrorReason_ERROR_REASON_TRIMMED ErrorReason = 81
 	// RESOURCE_EXHAUSTED. The stream was not read for too long and was ended. Resume where it stopped.
 	// Metadata: limit_ms.
 	ErrorReason_ERROR_REASON_SLOW_CONSUMER ErrorReason = 82
-	// FAILED_PRECONDITION. A record is larger than the client said it can receive. Raise `receive_bytes_max` together with the
-	// limit of the stub, or go on behind it. Metadata: offset, size_bytes, receive_bytes_max.
+	// FAILED_PRECONDITION. A record is larger than the client's receive limit. Raise `receive_bytes_max` together with
+	// the stub's limit, or skip the record. Metadata: offset, size_bytes, receive_bytes_max.
 	ErrorReason_ERROR_REASON_RECORD_NOT_RECEIVABLE ErrorReason = 83
-	// OUT_OF_RANGE. The reader of a compacted topic took longer than deletions are kept, and some went before it met them: what it has
-	// may contain keys that were deleted. Begin anew at the earliest record. Metadata: read_since_ms, tombstone_retention_ms.
+	// OUT_OF_RANGE. The consumer of a compacted topic took longer than the tombstone retention and missed tombstones, so
+	// its state may contain deleted keys. Restart from the earliest offset. Metadata: read_since_ms,
+	// tombstone_retention_ms.
 	ErrorReason_ERROR_REASON_READ_TOO_LONG ErrorReason = 99
-	// FAILED_PRECONDITION. The cluster has no coordinators for groups yet: `flotilla cluster upgrade` makes them. Metadata:
+	// FAILED_PRECONDITION. The cluster has no group coordinators yet: `flotilla cluster upgrade` creates them. Metadata:
 	// feature_level, needed.
 	ErrorReason_ERROR_REASON_COORDINATORS_MISSING ErrorReason = 84
 	// NOT_FOUND. No consumer group of this name. Metadata: consumer_group.
 	ErrorReason_ERROR_REASON_CONSUMER_GROUP_NOT_FOUND ErrorReason = 85
-	// FAILED_PRECONDITION. The group has members: stop them, or say that it is meant. Metadata: consumer_group, members.
+	// FAILED_PRECONDITION. The group has active members: stop them, or set `force` where the call has it. Metadata:
+	// consumer_group, members.
 	ErrorReason_ERROR_REASON_CONSUMER_GROUP_ACTIVE ErrorReason = 86
-	// FAILED_PRECONDITION. Another process took this member's place, or uses its id. Stop this one, or start again with a new
-	// member id. Metadata: consumer_group, member, address (of the other one).
+	// FAILED_PRECONDITION. This member was fenced: another process uses its instance or member id. Stop this process, or
+	// rejoin with a new member id. Metadata: consumer_group, member, address (of the other process).
 	ErrorReason_ERROR_REASON_MEMBER_REPLACED ErrorReason = 87
 	// RESOURCE_EXHAUSTED. Too much is in flight at this node or in this partition. Wait. Metadata: limit.
 	ErrorReason_ERROR_REASON_OVERLOADED ErrorReason = 100
@@ -238,8 +240,8 @@ const (
 	// FAILED_PRECONDITION. A change of members is under way, or the leader has not committed in its own term
 	// yet. Wait.
 	ErrorReason_ERROR_REASON_CONFIGURATION_PENDING ErrorReason = 125
-	// FAILED_PRECONDITION. The replica lags too far behind for this. Metadata: node_id, lag. Or a partition has begun to keep keys,
-	// and has not indexed all of its older records yet. Metadata: lag.
+	// FAILED_PRECONDITION. The replica lags too far behind. Metadata: node_id, lag. Or compaction was just turned on, and
+	// the partition has not indexed all its older records yet. Metadata: lag.
 	ErrorReason_ERROR_REASON_NOT_CAUGHT_UP ErrorReason = 126
 	// INVALID_ARGUMENT. A change of members that would leave no voter, or names a replica that is not one.
 	ErrorReason_ERROR_REASON_ILLEGAL_CONFIGURATION ErrorReason = 127
@@ -294,7 +296,7 @@ const (
 	// NOT_FOUND. The session has ended, is of another root, or a lock was taken from it by force. Stop what its locks
 	// protected, then close it and open a new one. Metadata: path.
 	ErrorReason_ERROR_REASON_SESSION_NOT_FOUND ErrorReason = 160
-	// ABORTED. Others hold the lock or are ahead in its queue, and the time to wait is over. Metadata: name, owner (of the
+	// ABORTED. The wait timed out while others held the lock or were ahead in its queue. Metadata: name, owner (of the
 	// first of them).
 	ErrorReason_ERROR_REASON_LOCK_HELD ErrorReason = 161
 	// FAILED_PRECONDITION. The token does not hold the lock. Nothing was written. Metadata: name, token.

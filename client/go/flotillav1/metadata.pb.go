@@ -546,7 +546,8 @@ type Topic struct {
 	State TopicState `protobuf:"varint,7,opt,name=state,proto3,enum=flotilla.v1.TopicState" json:"state,omitempty"`
 	// When it was deleted, milliseconds since 1970-01-01 UTC. 0: it was not.
 	DeleteTimeMs int64 `protobuf:"varint,8,opt,name=delete_time_ms,json=deleteTimeMs,proto3" json:"delete_time_ms,omitempty"`
-	// Until when a deleted topic can be brought back, milliseconds since 1970-01-01 UTC. It goes earlier when a disk runs full.
+	// Until when a deleted topic can be restored, milliseconds since 1970-01-01 UTC. It is purged earlier if a disk fills
+	// up.
 	PurgeTimeMs   int64 `protobuf:"varint,9,opt,name=purge_time_ms,json=purgeTimeMs,proto3" json:"purge_time_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -237,10 +237,11 @@ type ProduceRequest struct {
 	// for items with a producer id and without a partition, see ProduceService. Default: as many as the topic
 	// has. Errors: INVALID_ARGUMENT.
 	PartitionCount int32 `protobuf:"varint,4,opt,name=partition_count,json=partitionCount,proto3" json:"partition_count,omitempty"`
-	// The fencing token of a lock (coordination.proto). A partition asks the coordinator about a token that is new to it, and from then on
-	// refuses smaller ones. So a former holder's token passes until the partition has met a newer one, and never behind the next holder's
-	// first record. A duplicate is recognised before this is looked at. Needs feature level 4.
-	// Absent: no condition. Errors: LOCK_FENCED, which uses up no sequence and does not end the producer; UNSUPPORTED.
+	// The fencing token of a lock (coordination.proto). A partition validates a new token with the coordinator, and from
+	// then on rejects smaller ones. So a former holder's token is accepted until the partition has seen a newer one, and
+	// never after the next holder's first record. Duplicates are detected before this check. Needs feature level 4.
+	// Absent: no condition. Errors: LOCK_FENCED, which consumes no sequence number and does not end the producer;
+	// UNSUPPORTED.
 	Fence         *Fence `protobuf:"bytes,32,opt,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -385,9 +386,9 @@ type ProduceItem struct {
 	// recognised before this is looked at. Absent: no condition. Errors: OFFSET_MISMATCH with the partition's
 	// end.
 	ExpectedNextOffset *int64 `protobuf:"varint,3,opt,name=expected_next_offset,json=expectedNextOffset,proto3,oneof" json:"expected_next_offset,omitempty"`
-	// Appends only if the newest record of the key still has this offset, from 0: whoever read it there changes what it saw, and nothing
-	// else. For an item of one record with a key, in a topic that keeps keys. Needs feature level 3. Errors: KEY_CHANGED, with the newest
-	// record in Placement.current; UNSUPPORTED.
+	// Compare-and-set: appends only if the key's latest record still has this offset, from 0. For an item of one keyed
+	// record in a compacted topic. Needs feature level 3. Errors: KEY_CHANGED, with the latest record in
+	// Placement.current; UNSUPPORTED.
 	ExpectedKeyOffset *int64 `protobuf:"varint,32,opt,name=expected_key_offset,json=expectedKeyOffset,proto3,oneof" json:"expected_key_offset,omitempty"`
 	// Appends only if the key has no record, or was deleted. As `expected_key_offset`.
 	ExpectedKeyAbsent bool `protobuf:"varint,33,opt,name=expected_key_absent,json=expectedKeyAbsent,proto3" json:"expected_key_absent,omitempty"`
@@ -467,9 +468,9 @@ type ProduceResponse struct {
 	Results []*ProduceResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	// For each partition whose leader is another node than the one that answers.
 	Leaders []*LeaderHint `protobuf:"bytes,2,rep,name=leaders,proto3" json:"leaders,omitempty"`
-	// How many partitions the topic has, from 1. Whoever chooses partitions by key, or sends a `partition_count`, goes over to
-	// this number when it is another one than before, once everything sent so far is answered: else the records of a key
-	// are in two partitions. 0: an older broker, which does not tell.
+	// The topic's partition count, from 1. A client that partitions by key, or sends a `partition_count`, switches to a
+	// changed count once all requests in flight are answered; otherwise a key's records end up in two partitions. 0: an
+	// older broker, which does not report it.
 	PartitionCount int32 `protobuf:"varint,3,opt,name=partition_count,json=partitionCount,proto3" json:"partition_count,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -691,8 +692,8 @@ type ProduceStreamRequest struct {
 	CorrelationId int64 `protobuf:"varint,1,opt,name=correlation_id,json=correlationId,proto3" json:"correlation_id,omitempty"`
 	// What to append.
 	Request *ProduceRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
-	// The answer may come in `more` of another one, and bring others: less work for both sides when requests are small.
-	// Default: each answer is a message.
+	// Lets the broker combine this response with others, in `more`. That is cheaper for both sides when requests are
+	// small. Default: one message per response.
 	CombineAnswers bool `protobuf:"varint,3,opt,name=combine_answers,json=combineAnswers,proto3" json:"combine_answers,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -762,7 +763,7 @@ type ProduceStreamResponse struct {
 	//	*ProduceStreamResponse_Error
 	//	*ProduceStreamResponse_Heartbeat
 	Answer isProduceStreamResponse_Answer `protobuf_oneof:"answer"`
-	// The user is over a quota (security.proto): behind this request the stream was not read for so many milliseconds.
+	// The user exceeded a quota (security.proto): the stream was throttled for this many milliseconds after this request.
 	ThrottleMs int32 `protobuf:"varint,5,opt,name=throttle_ms,json=throttleMs,proto3" json:"throttle_ms,omitempty"`
 	// The answers that follow this one, in their order; they have no `more`. Only for requests with `combine_answers`.
 	More          []*ProduceStreamResponse `protobuf:"bytes,6,rep,name=more,proto3" json:"more,omitempty"`

@@ -365,7 +365,7 @@ func (x *Header) GetValue() []byte {
 	return nil
 }
 
-// A record with its place.
+// A record with its position.
 type StoredRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The record.
