@@ -49,7 +49,7 @@ flotilla_library(
     groups/coordinator.cc
     groups/group_lag.cc
     groups/group_offsets.cc
-    groups/group_places.cc
+    groups/offset_resolver.cc
     groups/group_rules.cc
     groups/group_stream.cc
     groups/joins.cc
@@ -70,12 +70,12 @@ flotilla_library(
     life/replicas.cc
     locks/fence_calls.cc
     locks/key_watches.cc
-    locks/lead_proofs.cc
+    locks/leadership_checks.cc
     locks/local_copies.cc
     locks/lock_waits.cc
-    locks/path_calls.cc
-    locks/path_desk.cc
-    locks/path_stream.cc
+    locks/lock_calls.cc
+    locks/lock_handler.cc
+    locks/lock_stream.cc
     locks/relay.cc
   HEADERS messages
   PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_errors flotilla_messages

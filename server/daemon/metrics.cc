@@ -65,16 +65,16 @@ void CollectLogs(const broker::LogStats& logs, http::MetricWriter& writer) {
                Number(logs.stalled.size()));
 }
 
-void CollectPaths(const broker::PathCounters& paths, http::MetricWriter& writer) {
-  writer.Gauge("flotilla_lock_sessions", "Sessions at the coordinators that this node leads.", {}, Number(paths.sessions));
-  writer.Counter("flotilla_lock_sessions_lost_total", "Sessions that ended without being closed.", {}, Number(paths.sessions_lost));
-  writer.Gauge("flotilla_locks_held", "Locks, semaphores and elections that have a holder.", {}, Number(paths.locks_held));
-  writer.Gauge("flotilla_lock_waiters", "Callers in the queues of locks.", {}, Number(paths.waiters));
+void CollectLocks(const broker::LockCounters& locks, http::MetricWriter& writer) {
+  writer.Gauge("flotilla_lock_sessions", "Sessions at the coordinators that this node leads.", {}, Number(locks.sessions));
+  writer.Counter("flotilla_lock_sessions_lost_total", "Sessions that ended without being closed.", {}, Number(locks.sessions_lost));
+  writer.Gauge("flotilla_locks_held", "Locks, semaphores and elections that have a holder.", {}, Number(locks.locks_held));
+  writer.Gauge("flotilla_lock_waiters", "Callers in the queues of locks.", {}, Number(locks.waiters));
   writer.Gauge("flotilla_lock_longest_wait_seconds", "The longest time for which one of them has been waiting.", {},
-               static_cast<double>(paths.longest_wait_ms) / 1e3);
-  writer.Gauge("flotilla_kv_keys", "Small keys at the coordinators that this node leads.", {}, Number(paths.keys));
-  writer.Gauge("flotilla_kv_bytes", "Bytes of their paths and values.", {}, Number(paths.key_bytes));
-  writer.Gauge("flotilla_kv_watches", "Watches of keys that clients have open at this node.", {}, Number(paths.watches));
+               static_cast<double>(locks.longest_wait_ms) / 1e3);
+  writer.Gauge("flotilla_kv_keys", "Small keys at the coordinators that this node leads.", {}, Number(locks.keys));
+  writer.Gauge("flotilla_kv_bytes", "Bytes of their paths and values.", {}, Number(locks.key_bytes));
+  writer.Gauge("flotilla_kv_watches", "Watches of keys that clients have open at this node.", {}, Number(locks.watches));
 }
 
 }  // namespace
@@ -178,12 +178,12 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
   writer.Counter("flotilla_raft_messages_sent_total", "Raft messages to other nodes.", {}, Number(counters->host.messages_sent));
   writer.Counter("flotilla_raft_messages_received_total", "Raft messages from other nodes.", {}, Number(counters->host.messages_received));
   CollectGroups(*counters->group_lags, writer);
-  CollectPaths(counters->paths, writer);
+  CollectLocks(counters->locks, writer);
 }
 
 // Each group is told of by the node that keeps it, and by no other.
 void NodeMetrics::CollectGroups(const broker::GroupLags& lags, http::MetricWriter& writer) {
-  for (const broker::GroupLag& lag : lags.places) {
+  for (const broker::GroupLag& lag : lags.partitions) {
     const http::Labels labels = {{"group", lag.group}, {"topic", lag.topic}, {"partition", std::to_string(lag.partition)}};
     writer.Gauge("flotilla_consumer_group_lag_records", "Records that wait for a consumer group.", labels, Number(lag.records));
     if (!lag.waiting_ms) continue;

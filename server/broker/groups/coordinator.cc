@@ -106,7 +106,7 @@ Status Coordinator::Replay(const partition::FetchResult& read) {
       const Offset at = batch.base_offset + static_cast<uint64_t>(i);
       if (at < read.start_offset) continue;
       if (set.records(i).key().empty()) {
-        FLOTILLA_RETURN_IF_ERROR(paths_.Replay(set.records(i).value(), at));
+        FLOTILLA_RETURN_IF_ERROR(store_.Replay(set.records(i).value(), at));
         continue;
       }
       internal::v1::GroupChange change;
@@ -122,7 +122,7 @@ Status Coordinator::Replay(const partition::FetchResult& read) {
 // --- Into the log
 
 void Coordinator::WhenWritten(Then then) {
-  waiting_for_write_.push_back({.then = std::move(then), .path_records = paths_.log().decided()});
+  waiting_for_write_.push_back({.then = std::move(then), .store_records = store_.log().decided()});
   WriteSoon();
 }
 
@@ -140,7 +140,7 @@ void Coordinator::Write() {
     return;
   }
   if (attempt_ != 0) return;  // its end leads back here
-  if (!groups_.changed() && !paths_.changed()) {
+  if (!groups_.changed() && !store_.changed()) {
     for (const Waiter& waiter : std::exchange(waiting_for_write_, {})) waiter.then({});
     return;
   }
@@ -165,17 +165,17 @@ void Coordinator::Write() {
 v1::RecordSet Coordinator::TakeRecords() {
   v1::RecordSet set;
   // Where the paths make the log long in bytes, groups must not hold back its cut.
-  const Offset rewrite_before = paths_.log().needed_from().value_or(Offset{});
+  const Offset rewrite_before = store_.log().needed_from().value_or(Offset{});
   for (const auto& change : groups_.TakeChanges({.first = end_, .bytes_max = kWriteBytes, .rewrite_before = rewrite_before})) {
     v1::Record& record = *set.add_records();
     record.set_key(change.group());
     record.set_value(change.SerializeAsString());
   }
   if (groups_.changed()) return set;
-  for (std::string& record : paths_.TakeRecords(end_ + static_cast<uint64_t>(set.records_size()), kWriteBytes)) {
+  for (std::string& record : store_.TakeRecords(end_ + static_cast<uint64_t>(set.records_size()), kWriteBytes)) {
     set.add_records()->set_value(std::move(record));
   }
-  for (; !waiting_for_write_.empty() && waiting_for_write_.front().path_records <= paths_.log().taken(); waiting_for_write_.pop_front()) {
+  for (; !waiting_for_write_.empty() && waiting_for_write_.front().store_records <= store_.log().taken(); waiting_for_write_.pop_front()) {
     being_written_.push_back(std::move(waiting_for_write_.front().then));
   }
   return set;
@@ -196,7 +196,7 @@ void Coordinator::Written(const AttemptAnswer& answer) {
 
 void Coordinator::Trim() {
   partition::Partition* partition = member_.replicas.Find(group_);
-  const Offset needed = std::min(groups_.needed_from(end_), paths_.log().needed_from().value_or(end_));
+  const Offset needed = std::min(groups_.needed_from(end_), store_.log().needed_from().value_or(end_));
   const uint64_t worthwhile = bytes_since_trim_ < slack_.bytes / 4 ? kTrimAtLeast : 1;
   if (trimming_ || partition == nullptr || needed < partition->log_start() + worthwhile) return;
   bytes_since_trim_ = 0;
@@ -217,8 +217,8 @@ void Coordinator::Drop(const Status& why) {
   token_ = 0;
   stage_ = Stage::kIdle;
   groups_ = groups::GroupTable(random_.Fork());
-  paths_ = flotilla::locks::Store(slack_);
-  ++reading_;
+  store_ = flotilla::locks::Store(slack_);
+  ++generation_;
   const std::vector<Then> written = std::exchange(being_written_, {});
   std::vector<Then> waiting = std::exchange(waiting_for_groups_, {});
   for (Waiter& waiter : std::exchange(waiting_for_write_, {})) waiting.push_back(std::move(waiter.then));

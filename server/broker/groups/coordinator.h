@@ -22,7 +22,7 @@
 namespace flotilla::broker {
 
 // The feature level from which on members may read by themselves, and assignments have epochs.
-inline constexpr uint32_t kSelfReadersLevel = 3;
+inline constexpr uint32_t kSelfFetchingLevel = 3;
 
 class Coordinator final : private AttemptSink, private partition::TrimSink {
  public:
@@ -43,7 +43,7 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
   }
   // When ready; what is changed in a turn has to be followed by a WhenWritten in it.
   groups::GroupTable& groups() { return groups_; }
-  flotilla::locks::Store& paths() { return paths_; }
+  flotilla::locks::Store& store() { return store_; }
   // Calls `then`, in a later turn, once everything that was decided so far is committed. OUTCOME_UNKNOWN: it may be. Any other error: the
   // last of it is not.
   void WhenWritten(Then then);
@@ -52,11 +52,11 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
   GroupId group() const { return group_; }
   Term term() const { return term_; }
   // Another number whenever the keeper has forgotten everything.
-  uint64_t reading() const { return reading_; }
+  uint64_t generation() const { return generation_; }
   groups::Now now() const {
     return {.monotonic = member_.time.clock().Now(),
             .wall_ms = member_.time.clock().WallMillis(),
-            .epochs = member_.image().feature_level() >= kSelfReadersLevel};
+            .epochs = member_.image().feature_level() >= kSelfFetchingLevel};
   }
   // Forgets the groups when this node does not lead any more.
   void Tick();
@@ -65,7 +65,7 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
   enum class Stage : uint8_t { kIdle, kLoading, kReady };
   struct Waiter {
     Then then;
-    uint64_t path_records;  // that were decided when it came
+    uint64_t store_records;  // that were decided when it came
   };
 
   // The term in which this node leads the partition.
@@ -90,8 +90,8 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
   Random random_;
   const Then dropped_;
   groups::GroupTable groups_;
-  flotilla::locks::Store paths_{slack_};
-  uint64_t reading_ = 0;
+  flotilla::locks::Store store_{slack_};
+  uint64_t generation_ = 0;
   partition::Decompressor decompressor_;
   Stage stage_ = Stage::kIdle;
   Term term_;  // in which the groups were read

@@ -14,7 +14,7 @@ namespace flotilla::broker {
 namespace {
 
 // Sessions are looked at twice a second, and so are topics that came.
-constexpr Duration kLookInterval = std::chrono::milliseconds(500);
+constexpr Duration kCheckInterval = std::chrono::milliseconds(500);
 constexpr Duration kSweepInterval = std::chrono::hours(1);
 
 }  // namespace
@@ -66,39 +66,39 @@ Result<GroupId> CoordinatorRegistry::GroupForPath(std::string_view path) const {
 
 std::vector<Coordinator*> CoordinatorRegistry::Ready() const {
   std::vector<Coordinator*> ready;
-  for (const auto& [group, keeper] : keepers_) {
-    if (keeper->current()) ready.push_back(keeper.get());
+  for (const auto& [group, coordinator] : coordinators_) {
+    if (coordinator->current()) ready.push_back(coordinator.get());
   }
   return ready;
 }
 
-void CoordinatorRegistry::LoadWhatIsLed() {
-  if (topic() == nullptr || member_.image().feature_level() < kPathsLevel) return;
+void CoordinatorRegistry::LoadLedPartitions() {
+  if (topic() == nullptr || member_.image().feature_level() < kLocksLevel) return;
   for (const auto& partition : topic()->partitions) {
-    if (TermLed(member_.replicas, partition->group)) KeeperOf(partition->group).WhenReady([](const Status&) {});
+    if (TermLed(member_.replicas, partition->group)) CoordinatorOf(partition->group).WhenReady([](const Status&) {});
   }
 }
 
-Coordinator& CoordinatorRegistry::KeeperOf(GroupId group) {
-  std::unique_ptr<Coordinator>& keeper = keepers_[group];
-  if (keeper == nullptr) {
-    keeper = std::make_unique<Coordinator>(member_, *member_.image().groups.Find(group), group, slack_, random_.Fork(),
-                                           [this, group](const Status& why) { listener_.OnDropped(group, why); });
+Coordinator& CoordinatorRegistry::CoordinatorOf(GroupId group) {
+  std::unique_ptr<Coordinator>& coordinator = coordinators_[group];
+  if (coordinator == nullptr) {
+    coordinator = std::make_unique<Coordinator>(member_, *member_.image().groups.Find(group), group, slack_, random_.Fork(),
+                                                [this, group](const Status& why) { listener_.OnDropped(group, why); });
   }
-  return *keeper;
+  return *coordinator;
 }
 
-TopicsAsked CoordinatorRegistry::LookFor(const TopicTexts& topics) const {
+SubscriptionMatch CoordinatorRegistry::MatchSubscription(const TopicTexts& topics) const {
   const groups::TopicShapes there = ShapesOf(member_.image(), topics);
   const auto missing = std::find_if(topics.begin(), topics.end(), [&there](const std::string& wanted) {
-    return std::none_of(there.begin(), there.end(), [&wanted](const auto& shape) { return groups::Wants(wanted, shape.first); });
+    return std::none_of(there.begin(), there.end(), [&wanted](const auto& shape) { return groups::MatchesTopic(wanted, shape.first); });
   });
   if (missing == topics.end()) return {};
   return {.missing = *missing, .nothing_there = there.empty() && missing->back() != '*'};
 }
 
-Status CoordinatorRegistry::TakeUp(const TopicTexts& topics, groups::Group* group, groups::Now now) const {
-  std::set<std::string> wanted = group->Wanted();
+Status CoordinatorRegistry::FollowSubscription(const TopicTexts& topics, groups::Group* group, groups::Now now) const {
+  std::set<std::string> wanted = group->Subscriptions();
   wanted.insert(topics.begin(), topics.end());
   return group->Follow(ShapesOf(member_.image(), wanted), now);
 }
@@ -110,45 +110,45 @@ raft::Tick CoordinatorRegistry::WaitUntil(uint64_t call, Duration wait) const {
 }
 
 void CoordinatorRegistry::Tick() {
-  for (auto& [group, keeper] : keepers_) keeper->Tick();
-  if (look_at_ > member_.time.now()) return;
-  look_at_ = member_.time.In(kLookInterval);
-  LoadWhatIsLed();
+  for (auto& [group, coordinator] : coordinators_) coordinator->Tick();
+  if (check_at_ > member_.time.now()) return;
+  check_at_ = member_.time.In(kCheckInterval);
+  LoadLedPartitions();
   const bool sweep = sweep_at_ <= member_.time.now();
   if (sweep) sweep_at_ = member_.time.In(kSweepInterval);
   const bool follow = seen_ != member_.metadata.image()->version;
   seen_ = member_.metadata.image()->version;
-  for (auto& [group, keeper] : keepers_) {
-    if (!keeper->ready()) continue;
-    std::vector<std::string> changed = keeper->groups().Expire(keeper->now());
-    if (follow) FollowTopics(group, *keeper);
-    if (follow || sweep) ForgetTopics(*keeper);
-    if (sweep) keeper->groups().Sweep(keeper->now().wall_ms);
-    if (!keeper->groups().changed()) continue;
-    keeper->WhenWritten([](const Status&) {});
+  for (auto& [group, coordinator] : coordinators_) {
+    if (!coordinator->ready()) continue;
+    std::vector<std::string> changed = coordinator->groups().Expire(coordinator->now());
+    if (follow) FollowTopics(group, *coordinator);
+    if (follow || sweep) ForgetTopics(*coordinator);
+    if (sweep) coordinator->groups().Sweep(coordinator->now().wall_ms);
+    if (!coordinator->groups().changed()) continue;
+    coordinator->WhenWritten([](const Status&) {});
     for (const std::string& name : changed) listener_.OnGroupChanged(group, name);
   }
 }
 
 // Groups that somebody is in take up topics that came.
-void CoordinatorRegistry::FollowTopics(GroupId group, Coordinator& keeper) {
+void CoordinatorRegistry::FollowTopics(GroupId group, Coordinator& coordinator) {
   const metadata::Image& image = member_.image();
   std::vector<std::string> active;
-  for (const auto& [name, entry] : keeper.groups().groups()) {
+  for (const auto& [name, entry] : coordinator.groups().groups()) {
     if (!entry->members().empty()) active.push_back(name);
   }
   for (const std::string& name : active) {
-    groups::Group& found = *keeper.groups().Find(name);
+    groups::Group& found = *coordinator.groups().Find(name);
     // One that would have too many partitions stays as it is; its members are told why with their next calls.
-    (void)found.Follow(ShapesOf(image, found.Wanted()), keeper.now());
+    (void)found.Follow(ShapesOf(image, found.Subscriptions()), coordinator.now());
     listener_.OnGroupChanged(group, name);
   }
 }
 
-void CoordinatorRegistry::ForgetTopics(Coordinator& keeper) {
-  const auto gone = [this, &keeper] {
+void CoordinatorRegistry::ForgetTopics(Coordinator& coordinator) {
+  const auto gone = [this, &coordinator] {
     std::set<std::pair<std::string, Uuid>> topics;
-    for (const auto& [name, group] : keeper.groups().groups()) {
+    for (const auto& [name, group] : coordinator.groups().groups()) {
       for (const auto& [id, partition] : group->partitions()) {
         if (member_.image().FindTopic(id.topic) == nullptr) topics.emplace(name, id.topic);
       }
@@ -156,10 +156,10 @@ void CoordinatorRegistry::ForgetTopics(Coordinator& keeper) {
     return topics;
   };
   if (gone().empty()) return;
-  member_.board.SyncMetadata([&keeper, gone](const Status& synced) {
-    if (!synced.ok() || !keeper.ready()) return;
-    for (const auto& [name, topic] : gone()) keeper.groups().Find(name)->ForgetTopic(topic);
-    keeper.WhenWritten([](const Status&) {});
+  member_.board.SyncMetadata([&coordinator, gone](const Status& synced) {
+    if (!synced.ok() || !coordinator.ready()) return;
+    for (const auto& [name, topic] : gone()) coordinator.groups().Find(name)->ForgetTopic(topic);
+    coordinator.WhenWritten([](const Status&) {});
   });
 }
 

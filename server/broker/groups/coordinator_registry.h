@@ -19,12 +19,12 @@ namespace flotilla::broker {
 // The feature level from which on there are coordinators.
 inline constexpr uint32_t kCoordinatorsLevel = 2;
 // And the one from which on they keep sessions, locks and keys.
-inline constexpr uint32_t kPathsLevel = 4;
+inline constexpr uint32_t kLocksLevel = 4;
 
 using TopicTexts = google::protobuf::RepeatedPtrField<std::string>;
 
 // What a member asks for, as far as this node knows.
-struct TopicsAsked {
+struct SubscriptionMatch {
   // The first text that no topic fits; nothing: each fits one.
   std::optional<std::string> missing;
   // No topic fits any of them, and there may never be one: `missing` is a whole name.
@@ -60,13 +60,13 @@ class CoordinatorRegistry {
   // Before the first keeper is made.
   void set_slack(const locks::Slack& slack) { slack_ = slack; }
   // Of a partition of the topic; there for good.
-  Coordinator& KeeperOf(GroupId group);
+  Coordinator& CoordinatorOf(GroupId group);
   // Those that are current.
   std::vector<Coordinator*> Ready() const;
 
-  TopicsAsked LookFor(const TopicTexts& topics) const;
+  SubscriptionMatch MatchSubscription(const TopicTexts& topics) const;
   // The group follows what the caller asks for, with what its members do. LIMIT_EXCEEDED.
-  Status TakeUp(const TopicTexts& topics, groups::Group* group, groups::Now now) const;
+  Status FollowSubscription(const TopicTexts& topics, groups::Group* group, groups::Now now) const;
   // When a call that wants to wait so long has to be answered.
   raft::Tick WaitUntil(uint64_t call, Duration wait) const;
   // Whoever waits for the group looks at it again.
@@ -76,31 +76,31 @@ class CoordinatorRegistry {
 
  private:
   // Sessions of locks end in time only if a new leader reads them without being asked.
-  void LoadWhatIsLed();
-  void FollowTopics(GroupId group, Coordinator& keeper);
+  void LoadLedPartitions();
+  void FollowTopics(GroupId group, Coordinator& coordinator);
   // Forgets topics that are gone, once that is sure: this node may know less than the groups.
-  void ForgetTopics(Coordinator& keeper);
+  void ForgetTopics(Coordinator& coordinator);
 
   const MemberContext member_;
   Random random_;
   Listener& listener_;
   locks::Slack slack_;
-  std::map<GroupId, std::unique_ptr<Coordinator>> keepers_;
-  raft::Tick look_at_ = 0;
+  std::map<GroupId, std::unique_ptr<Coordinator>> coordinators_;
+  raft::Tick check_at_ = 0;
   raft::Tick sweep_at_ = 0;
   LogIndex seen_;  // version of the metadata that groups have followed
 };
 
 // The topics of this image that somebody who asked for `wanted` means.
-template <typename Wanted>
-groups::TopicShapes ShapesOf(const metadata::Image& image, const Wanted& wanted) {
+template <typename Subscriptions>
+groups::TopicShapes ShapesOf(const metadata::Image& image, const Subscriptions& wanted) {
   groups::TopicShapes shapes;
   const std::string space(metadata::kDefaultNamespace);
   for (const std::string& text : wanted) {
     const bool many = !text.empty() && text.back() == '*';
     const std::string begin = many ? text.substr(0, text.size() - 1) : text;
     image.topic_names.ForEachFrom({space, begin}, [&](const metadata::TopicName& name, const Uuid& id) {
-      if (name.topic_namespace != space || !groups::Wants(text, name.name)) return false;
+      if (name.topic_namespace != space || !groups::MatchesTopic(text, name.name)) return false;
       shapes[name.name] = {.id = id, .partitions = static_cast<uint32_t>(image.FindTopic(id)->partitions.size())};
       return many;
     });

@@ -45,7 +45,7 @@ Status AuthorizeHeartbeat(const MemberContext& member, const std::string& princi
 
 Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, groups::PollToken* done) {
   Status denied;
-  std::erase_if(done->places, [&](const auto& offset) {
+  std::erase_if(done->offsets, [&](const auto& offset) {
     Status status = AuthorizePartition(member, principal, offset.first);
     if (status.ok()) return false;
     denied = std::move(status);

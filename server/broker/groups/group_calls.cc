@@ -29,7 +29,7 @@ using groups::PartitionId;
 constexpr std::string_view kMakeCoordinators = "/flotilla.internal.v1.GroupService/MakeCoordinators";
 constexpr std::string_view kListOwn = "/flotilla.internal.v1.GroupService/ListOwnGroups";
 // How long the node that keeps a group is waited for, beyond what the call itself waits, before it is taken for frozen.
-constexpr Duration kPatience = std::chrono::seconds(5);
+constexpr Duration kForwardTimeout = std::chrono::seconds(5);
 // A call that came to nothing is passed on again after so long.
 constexpr Duration kRetryAfter = std::chrono::milliseconds(100);
 constexpr Duration kLookupTimeout = std::chrono::seconds(1);
@@ -44,8 +44,8 @@ Duration LongestWaitOf(const Request&) {
 }
 
 // Of members that read by themselves; else nothing that groups do not need anyway.
-uint32_t LevelOf(const v1::JoinGroupRequest&) { return kSelfReadersLevel; }
-uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : kSelfReadersLevel; }
+uint32_t LevelOf(const v1::JoinGroupRequest&) { return kSelfFetchingLevel; }
+uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : kSelfFetchingLevel; }
 // Older nodes do not know these calls.
 constexpr uint32_t kOffsetCallsLevel = 4;
 uint32_t LevelOf(const v1::GetOffsetsRequest&) { return kOffsetCallsLevel; }
@@ -56,7 +56,7 @@ uint32_t LevelOf(const Request&) {
 }
 
 // It did not arrive, or nobody knows: all calls of groups may be made twice.
-bool MayAskAgain(const Status& status) {
+bool IsRetriable(const Status& status) {
   if (RefusalOf(status) == Refusal::kDeadlineExceeded) return true;
   if (RefusalOf(status) != Refusal::kNone) return false;
   return status.reason() == Reason::kOutcomeUnknown || status.reason() == Reason::kNoLeader || status.reason() == Reason::kNotLeader;
@@ -88,7 +88,7 @@ void GroupCalls::Register(const Method& method, void (GroupCalls::*serve)(uint64
                                     coordinators_.WhenLevel(
                                         LevelOf(request), std::string(inner.substr(inner.rfind('/') + 1)), [=, this](const Status& level) {
                                           if (!level.ok()) return member_.board.Fail(id, level);
-                                          Enter(id, inner, request.SerializeAsString(), LongestWaitOf(request) + kPatience);
+                                          Enter(id, inner, request.SerializeAsString(), LongestWaitOf(request) + kForwardTimeout);
                                         });
                                   }});
   member_.board.Register<Request>(method.inner,
@@ -102,9 +102,9 @@ GroupCalls::GroupCalls(const MemberContext& member, Decisions& decisions, raft::
     : member_(member),
       decisions_(decisions),
       coordinators_(member_, random, *this),
-      places_(member_, coordinators_),
-      polls_(member_, workers, coordinators_, places_),
-      joins_(member_, coordinators_, places_),
+      resolver_(member_, coordinators_),
+      polls_(member_, workers, coordinators_, resolver_),
+      joins_(member_, coordinators_, resolver_),
       lag_watch_(member_, coordinators_) {
   // Those that wait do so for longer than calls that are asked for again: Enter sees to it.
   Register<v1::PollRequest>({"/flotilla.v1.GroupService/Poll", "/flotilla.internal.v1.GroupService/Poll"}, &GroupCalls::Poll, false);
@@ -150,32 +150,33 @@ void GroupCalls::Tick() {
     if (retry.at <= member_.time.now()) due.push_back(retry);
     return retry.at <= member_.time.now();
   });
-  for (const Retry& retry : due) PassOn(retry.id, retry.inner, retry.request, retry.patience);
+  for (const Retry& retry : due) PassOn(retry.id, retry.inner, retry.request, retry.attempt_timeout);
 }
 
 // --- The way to the node that keeps the group
 
-void GroupCalls::Enter(uint64_t id, std::string_view inner, const std::string& request, Duration patience) {
+void GroupCalls::Enter(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout) {
   if (Status status = coordinators_.Supported(); !status.ok()) return member_.board.Fail(id, status);
-  if (coordinators_.topic() != nullptr) return PassOn(id, inner, request, patience);
+  if (coordinators_.topic() != nullptr) return PassOn(id, inner, request, attempt_timeout);
   const Caller caller = *member_.board.CallerOf(id);
-  member_.board.Begin(0, kMakeCoordinators, "", caller, [this, id, inner, request, patience](const Result<std::string>& answer) {
+  member_.board.Begin(0, kMakeCoordinators, "", caller, [this, id, inner, request, attempt_timeout](const Result<std::string>& answer) {
     if (!answer.ok()) return member_.board.Fail(id, answer.status());
-    PassOn(id, inner, request, patience);
+    PassOn(id, inner, request, attempt_timeout);
   });
 }
 
-void GroupCalls::PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration patience) {
+void GroupCalls::PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout) {
   const Caller* client = member_.board.CallerOf(id);
   if (client == nullptr) return;
   Caller caller = *client;
-  caller.deadline = std::min(caller.deadline, member_.time.clock().Now() + patience);
-  member_.board.Begin(0, inner, request, caller, [this, id, inner, request, patience](Result<std::string> answer) {
+  caller.deadline = std::min(caller.deadline, member_.time.clock().Now() + attempt_timeout);
+  member_.board.Begin(0, inner, request, caller, [this, id, inner, request, attempt_timeout](Result<std::string> answer) {
     if (answer.ok()) return member_.board.AnswerBytes(id, *std::move(answer));
     const Caller* waiting = member_.board.CallerOf(id);
     const bool in_time = waiting != nullptr && waiting->deadline > member_.time.clock().Now() + limits::kLongPollMargin;
-    if (!in_time || !MayAskAgain(answer.status())) return member_.board.Fail(id, answer.status());
-    retries_.push_back({.at = member_.time.In(kRetryAfter), .id = id, .inner = inner, .request = request, .patience = patience});
+    if (!in_time || !IsRetriable(answer.status())) return member_.board.Fail(id, answer.status());
+    retries_.push_back(
+        {.at = member_.time.In(kRetryAfter), .id = id, .inner = inner, .request = request, .attempt_timeout = attempt_timeout});
   });
 }
 
@@ -196,30 +197,30 @@ void GroupCalls::MakeCoordinators(uint64_t id) {
 
 void GroupCalls::WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then) {
   if (Status status = CheckGroupName(group); !status.ok()) return member_.board.Fail(id, status);
-  const Result<GroupId> keeper_group = coordinators_.GroupFor(group);
-  if (!keeper_group.ok()) return member_.board.Fail(id, keeper_group.status());
-  Coordinator& keeper = coordinators_.KeeperOf(*keeper_group);
-  keeper.WhenReady([this, id, &keeper, then = std::move(then)](const Status& status) {
+  const Result<GroupId> coordinator_id = coordinators_.GroupFor(group);
+  if (!coordinator_id.ok()) return member_.board.Fail(id, coordinator_id.status());
+  Coordinator& coordinator = coordinators_.CoordinatorOf(*coordinator_id);
+  coordinator.WhenReady([this, id, &coordinator, then = std::move(then)](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
-    then(keeper);
+    then(coordinator);
   });
 }
 
-Group* GroupCalls::Current(Coordinator& keeper, const std::string& name) {
-  Group* group = keeper.groups().Find(name);
+Group* GroupCalls::Current(Coordinator& coordinator, const std::string& name) {
+  Group* group = coordinator.groups().Find(name);
   if (group == nullptr) return nullptr;
-  group->Expire(keeper.now());
+  group->Expire(coordinator.now());
   if (group->changed()) {
-    keeper.WhenWritten([](const Status&) {});
+    coordinator.WhenWritten([](const Status&) {});
     OnGroupChanged(*coordinators_.GroupFor(name), name);
   }
   return group;
 }
 
-void GroupCalls::WhenSure(uint64_t id, GroupId group, std::function<void()> then) {
+void GroupCalls::WhenLeaderConfirmed(uint64_t id, GroupId group, std::function<void()> then) {
   const Caller* caller = member_.board.CallerOf(id);
   if (caller == nullptr) return;
-  places_.WhenSure(group, *caller, [this, id, then = std::move(then)](const Status& status) {
+  resolver_.WhenLeaderConfirmed(group, *caller, [this, id, then = std::move(then)](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
     then();
   });
@@ -229,13 +230,13 @@ void GroupCalls::WhenSure(uint64_t id, GroupId group, std::function<void()> then
 
 void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  WithGroups(id, request.group(), [this, id, request](Coordinator& keeper) {
-    Group* group = Current(keeper, request.group());
+  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
+    Group* group = Current(coordinator, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
     Status status = AuthorizeHeartbeat(member_, member_.board.PrincipalOf(id), *group, request.member());
-    if (status.ok()) status = group->Heartbeat(request.member(), keeper.now());
+    if (status.ok()) status = group->Heartbeat(request.member(), coordinator.now());
     if (!status.ok()) return member_.board.Fail(id, status);
-    AnswerWhenWritten(keeper, id, v1::HeartbeatResponse());
+    AnswerWhenWritten(coordinator, id, v1::HeartbeatResponse());
   });
 }
 
@@ -245,13 +246,13 @@ void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
   if (!done.ok()) return member_.board.Fail(id, done.status());
   // The member leaves in any case, so that its partitions do not wait for its session timeout.
   const Status denied = RemoveDeniedOffsets(member_, member_.board.PrincipalOf(id), &*done);
-  WithGroups(id, request.group(), [this, id, request, done = *done, denied](Coordinator& keeper) {
-    if (Group* group = keeper.groups().Find(request.group())) {
-      group->Leave(request.member(), done, keeper.now());
+  WithGroups(id, request.group(), [this, id, request, done = *done, denied](Coordinator& coordinator) {
+    if (Group* group = coordinator.groups().Find(request.group())) {
+      group->Leave(request.member(), done, coordinator.now());
       OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
     }
-    if (denied.ok()) return AnswerWhenWritten(keeper, id, v1::LeaveGroupResponse());
-    keeper.WhenWritten([this, id, denied](const Status& written) { member_.board.Fail(id, written.ok() ? denied : written); });
+    if (denied.ok()) return AnswerWhenWritten(coordinator, id, v1::LeaveGroupResponse());
+    coordinator.WhenWritten([this, id, denied](const Status& written) { member_.board.Fail(id, written.ok() ? denied : written); });
   });
 }
 
@@ -260,7 +261,7 @@ void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
 void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
   if (request.member().empty()) return Commit(id, request, false);
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  coordinators_.WhenLevel(kSelfReadersLevel, "CommitOffsets of a member", [this, id, request](const Status& level) {
+  coordinators_.WhenLevel(kSelfFetchingLevel, "CommitOffsets of a member", [this, id, request](const Status& level) {
     if (!level.ok()) return member_.board.Fail(id, level);
     Commit(id, request, false);
   });
@@ -273,62 +274,63 @@ void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bo
                                              std::to_string(limits::kRequestItemsMax) + " in one call")
                                       .With("field", "offsets"));
   }
-  std::map<PartitionId, groups::ClaimedPlace> places;
-  for (const v1::GroupOffset& place : request.offsets()) {
-    const Result<metadata::PartitionKey> key = FindPartition(place.topic(), place.partition(), member_.image());
+  std::map<PartitionId, groups::OffsetCommit> offsets;
+  for (const v1::GroupOffset& commit : request.offsets()) {
+    const Result<metadata::PartitionKey> key = FindPartition(commit.topic(), commit.partition(), member_.image());
     if (!key.ok() && !synced) {
       // It may have been made through another node a moment ago.
       return member_.board.SyncMetadata([this, id, request](const Status&) { Commit(id, request, true); });
     }
     if (!key.ok()) return member_.board.Fail(id, key.status());
-    if (place.offset() < 0) {
+    if (commit.offset() < 0) {
       return member_.board.Fail(
           id,
-          Status(Reason::kInvalidArgument, "offset " + std::to_string(place.offset()) + " is negative").With("field", "offsets.offset"));
+          Status(Reason::kInvalidArgument, "offset " + std::to_string(commit.offset()) + " is negative").With("field", "offsets.offset"));
     }
-    if (!request.member().empty() && place.epoch() <= 0) {
-      return member_.board.Fail(id, Status(Reason::kInvalidArgument, "epoch " + std::to_string(place.epoch()) + " of partition " +
-                                                                         std::to_string(place.partition()) +
+    if (!request.member().empty() && commit.epoch() <= 0) {
+      return member_.board.Fail(id, Status(Reason::kInvalidArgument, "epoch " + std::to_string(commit.epoch()) + " of partition " +
+                                                                         std::to_string(commit.partition()) +
                                                                          " is none; a member says the one that JoinGroup told it")
                                         .With("field", "offsets.epoch"));
     }
-    places[{.topic = key->topic, .partition = key->partition}] = {.next = Offset{static_cast<uint64_t>(place.offset())},
-                                                                  .epoch = static_cast<groups::Epoch>(place.epoch())};
+    offsets[{.topic = key->topic, .partition = key->partition}] = {.next = Offset{static_cast<uint64_t>(commit.offset())},
+                                                                   .epoch = static_cast<groups::Epoch>(commit.epoch())};
   }
-  if (!request.member().empty()) return CommitAsMember(id, request, places);
-  WithGroups(id, request.group(), [this, id, request, places](Coordinator& keeper) {
-    const Group* there = Current(keeper, request.group());
+  if (!request.member().empty()) return CommitAsMember(id, request, offsets);
+  WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
+    const Group* there = Current(coordinator, request.group());
     if (there != nullptr && !there->members().empty()) return member_.board.Fail(id, HasMembers(*there));
-    Group& group = keeper.groups().Make(request.group());
-    for (const auto& [partition, place] : places) group.ResetTo(partition, place.next, keeper.now());
-    AnswerWhenWritten(keeper, id, v1::CommitOffsetsResponse());
+    Group& group = coordinator.groups().Make(request.group());
+    for (const auto& [partition, commit] : offsets) group.ResetTo(partition, commit.next, coordinator.now());
+    AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
   });
 }
 
 void GroupCalls::CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& request,
-                                const std::map<PartitionId, groups::ClaimedPlace>& places) {
-  WithGroups(id, request.group(), [this, id, request, places](Coordinator& keeper) {
-    Group* group = Current(keeper, request.group());
+                                const std::map<PartitionId, groups::OffsetCommit>& offsets) {
+  WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
+    Group* group = Current(coordinator, request.group());
     if (group != nullptr) {
-      if (Status status = group->CheckNotGone(request.member()); !status.ok()) return member_.board.Fail(id, status);
+      if (Status status = group->CheckNotDeparted(request.member()); !status.ok()) return member_.board.Fail(id, status);
     }
-    const PartitionId* fenced = group == nullptr ? &places.begin()->first : group->FirstFenced(request.member(), places);
+    const PartitionId* fenced = group == nullptr ? &offsets.begin()->first : group->FirstFenced(request.member(), offsets);
     if (fenced != nullptr) {
-      return WhenSure(id, *coordinators_.GroupFor(request.group()),
-                      [this, id, request, partition = *fenced] { member_.board.Fail(id, Fenced(request, partition, member_.image())); });
+      return WhenLeaderConfirmed(id, *coordinators_.GroupFor(request.group()), [this, id, request, partition = *fenced] {
+        member_.board.Fail(id, Fenced(request, partition, member_.image()));
+      });
     }
-    group->Commit(places, keeper.now());
-    AnswerWhenWritten(keeper, id, v1::CommitOffsetsResponse());
+    group->Commit(offsets, coordinator.now());
+    AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
   });
 }
 
 void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
-  const bool one_place = request.position().position_case() == v1::StartPosition::kOffset;
+  const bool absolute_offset = request.position().position_case() == v1::StartPosition::kOffset;
   if (request.position().position_case() == v1::StartPosition::POSITION_NOT_SET) {
     return member_.board.Fail(
         id, Status(Reason::kInvalidArgument, "no position is named; say where the group shall go on").With("field", "position"));
   }
-  if (one_place && request.partitions().empty()) return member_.board.Fail(id, CheckGroupStart(request.position(), "position"));
+  if (absolute_offset && request.partitions().empty()) return member_.board.Fail(id, CheckGroupStart(request.position(), "position"));
   const Result<partition::StartPosition> start = StartOf(request.position());
   if (!start.ok()) return member_.board.Fail(id, start.status());
   std::optional<Uuid> topic;
@@ -344,70 +346,70 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
     if (!key.ok()) return member_.board.Fail(id, key.status());
     numbers.insert(key->partition);
   }
-  WithGroups(id, request.group(), [this, id, request, topic, numbers, start = *start](Coordinator& keeper) {
-    Group* group = Current(keeper, request.group());
+  WithGroups(id, request.group(), [this, id, request, topic, numbers, start = *start](Coordinator& coordinator) {
+    Group* group = Current(coordinator, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
     if (!request.force() && !request.validate_only() && !group->members().empty()) return member_.board.Fail(id, HasMembers(*group));
-    std::vector<Spot> places;
+    std::vector<OffsetLookup> offsets;
     if (topic) {
-      for (const uint32_t number : numbers) places.push_back({.partition = {*topic, number}, .start = start});
+      for (const uint32_t number : numbers) offsets.push_back({.partition = {*topic, number}, .start = start});
     } else {
-      for (const auto& [partition, place] : group->partitions()) {
+      for (const auto& [partition, state] : group->partitions()) {
         const metadata::Topic* in_use = member_.image().FindTopic(partition.topic);
         const bool seen = in_use != nullptr && security::Sees(member_.image(), member_.board.PrincipalOf(id), *in_use);
-        if (place.next && seen && !in_use->shelved) places.push_back({.partition = partition, .start = start});
+        if (state.next && seen && !in_use->shelved) offsets.push_back({.partition = partition, .start = start});
       }
     }
-    LookUp(id, places, false, [this, id, request, &keeper](const std::map<PartitionId, ReadAnswer>& found) {
-      Group* now_there = keeper.ready() ? keeper.groups().Find(request.group()) : nullptr;
+    LookUp(id, offsets, false, [this, id, request, &coordinator](const std::map<PartitionId, ReadAnswer>& found) {
+      Group* now_there = coordinator.ready() ? coordinator.groups().Find(request.group()) : nullptr;
       if (now_there == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
-      for (const auto& [partition, place] : found) {
-        if (!place.status.ok()) return member_.board.Fail(id, place.status);
+      for (const auto& [partition, state] : found) {
+        if (!state.status.ok()) return member_.board.Fail(id, state.status);
       }
       v1::ResetOffsetsResponse response;
-      for (const auto& [partition, place] : found) {
+      for (const auto& [partition, state] : found) {
         v1::OffsetChange& change = *response.add_changes();
         *change.mutable_topic() = RefOf(*member_.image().FindTopic(partition.topic));
         change.set_partition(static_cast<int32_t>(partition.partition));
         const auto at = now_there->partitions().find(partition);
         if (at != now_there->partitions().end() && at->second.next) change.set_old_offset(static_cast<int64_t>(at->second.next->value()));
-        change.set_new_offset(static_cast<int64_t>(place.result.start_offset.value()));
-        if (!request.validate_only()) now_there->ResetTo(partition, place.result.start_offset, keeper.now());
+        change.set_new_offset(static_cast<int64_t>(state.result.start_offset.value()));
+        if (!request.validate_only()) now_there->ResetTo(partition, state.result.start_offset, coordinator.now());
       }
       polls_.EndAllOf(request.group());
       OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
-      AnswerWhenWritten(keeper, id, response);
+      AnswerWhenWritten(coordinator, id, response);
     });
   });
 }
 
 void GroupCalls::Delete(uint64_t id, const v1::DeleteGroupRequest& request) {
-  WithGroups(id, request.group(), [this, id, request](Coordinator& keeper) {
-    Group* group = Current(keeper, request.group());
+  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
+    Group* group = Current(coordinator, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
     if (!request.force() && !group->members().empty()) return member_.board.Fail(id, HasMembers(*group));
-    keeper.groups().Delete(request.group());
+    coordinator.groups().Delete(request.group());
     polls_.EndAllOf(request.group());
     OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
-    AnswerWhenWritten(keeper, id, v1::DeleteGroupResponse());
+    AnswerWhenWritten(coordinator, id, v1::DeleteGroupResponse());
   });
 }
 
 // --- Looks
 
-void GroupCalls::LookUp(uint64_t id, const std::vector<Spot>& places, bool fetch,
+void GroupCalls::LookUp(uint64_t id, const std::vector<OffsetLookup>& offsets, bool fetch,
                         std::function<void(std::map<PartitionId, ReadAnswer>)> then) {
   const Caller* caller = member_.board.CallerOf(id);
   if (caller == nullptr) return;
-  if (places.empty()) return then({});
+  if (offsets.empty()) return then({});
   Lookups& lookups = lookups_[id];
-  lookups.open = places.size();
+  lookups.open = offsets.size();
   lookups.then = std::move(then);
-  for (const Spot& place : places) {
+  for (const OffsetLookup& lookup : offsets) {
     const uint64_t token = next_token_++;
-    lookup_places_[token] = {id, place.partition};
-    const ReadCall call{.partition = {.topic = place.partition.topic, .partition = place.partition.partition},
-                        .start = place.start,
+    lookup_targets_[token] = {id, lookup.partition};
+    const ReadCall call{.partition = {.topic = lookup.partition.topic, .partition = lookup.partition.partition},
+                        .start = lookup.start,
                         .min_bytes = 1,
                         .max_bytes = 1,
                         .max_wait = Duration::zero(),
@@ -421,10 +423,10 @@ void GroupCalls::LookUp(uint64_t id, const std::vector<Spot>& places, bool fetch
 }
 
 void GroupCalls::OnRead(uint64_t token, ReadAnswer answer) {
-  const auto at = lookup_places_.find(token);
-  if (at == lookup_places_.end()) return;
+  const auto at = lookup_targets_.find(token);
+  if (at == lookup_targets_.end()) return;
   const auto [id, partition] = at->second;
-  lookup_places_.erase(at);
+  lookup_targets_.erase(at);
   Lookups& lookups = lookups_.at(id);
   lookups.answers.emplace(partition, std::move(answer));
   if (--lookups.open != 0) return;
@@ -433,9 +435,10 @@ void GroupCalls::OnRead(uint64_t token, ReadAnswer answer) {
   complete.then(std::move(complete.answers));
 }
 
-void GroupCalls::LookUpWaiting(uint64_t id, const std::vector<Spot>& places, std::function<void(std::map<PartitionId, ReadAnswer>)> then) {
-  LookUp(id, places, true, [this, id, then = std::move(then)](std::map<PartitionId, ReadAnswer> found) {
-    std::vector<Spot> trimmed;
+void GroupCalls::LookUpWaiting(uint64_t id, const std::vector<OffsetLookup>& offsets,
+                               std::function<void(std::map<PartitionId, ReadAnswer>)> then) {
+  LookUp(id, offsets, true, [this, id, then = std::move(then)](std::map<PartitionId, ReadAnswer> found) {
+    std::vector<OffsetLookup> trimmed;
     for (const auto& [partition, answer] : found) {
       if (answer.status.reason() == Reason::kOffsetOutOfRange) trimmed.push_back({.partition = partition, .start = partition::Earliest{}});
     }
@@ -447,46 +450,47 @@ void GroupCalls::LookUpWaiting(uint64_t id, const std::vector<Spot>& places, std
 }
 
 void GroupCalls::Get(uint64_t id, const v1::GetGroupRequest& request) {
-  WithGroups(id, request.group(), [this, id, request](Coordinator& keeper) {
-    WhenSure(id, *coordinators_.GroupFor(request.group()), [this, id, request, &keeper] { Describe(id, request, keeper); });
+  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
+    WhenLeaderConfirmed(id, *coordinators_.GroupFor(request.group()),
+                        [this, id, request, &coordinator] { Describe(id, request, coordinator); });
   });
 }
 
-void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& keeper) {
-  const Group* group = Current(keeper, request.group());
+void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& coordinator) {
+  const Group* group = Current(coordinator, request.group());
   if (group == nullptr || (group->members().empty() && group->partitions().empty())) {
-    return keeper.WhenWritten(
+    return coordinator.WhenWritten(
         [this, id, name = request.group()](const Status& written) { member_.board.Fail(id, written.ok() ? NoSuchGroup(name) : written); });
   }
-  const groups::Now now = keeper.now();
+  const groups::Now now = coordinator.now();
   v1::GetGroupResponse response;
   response.set_group(request.group());
   response.set_last_change(group->row().change());
   response.set_last_change_time_ms(group->row().changed_at_ms());
   if (const int64_t settled = group->row().settled_at_ms()) response.set_last_change_took_ms(settled - group->row().changed_at_ms());
-  response.set_partitions_changing_hands(static_cast<int32_t>(group->ChangingHands()));
+  response.set_partitions_changing_hands(static_cast<int32_t>(group->PartitionsRebalancing()));
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
   const std::string principal = member_.board.PrincipalOf(id);
   std::map<std::string, int32_t> held;
-  std::vector<Spot> places;
-  for (const auto& [partition, place] : group->partitions()) {
+  std::vector<OffsetLookup> offsets;
+  for (const auto& [partition, state] : group->partitions()) {
     const metadata::Topic* topic = member_.image().FindTopic(partition.topic);
     if (topic == nullptr || topic->shelved || !security::Sees(member_.image(), principal, *topic)) continue;
     v1::GroupPartition& row = *response.add_partitions();
     *row.mutable_topic() = RefOf(*topic);
     row.set_partition(static_cast<int32_t>(partition.partition));
-    if (place.next) row.set_offset(static_cast<int64_t>(place.next->value()));
-    row.set_member(place.holder);
-    row.set_commit_time_ms(place.committed_at_ms);
-    row.set_lost_deliveries(static_cast<int32_t>(place.lost_deliveries));
-    row.set_not_receivable_bytes(static_cast<int64_t>(place.not_receivable_bytes));
-    ++held[place.holder];
+    if (state.next) row.set_offset(static_cast<int64_t>(state.next->value()));
+    row.set_member(state.holder);
+    row.set_commit_time_ms(state.committed_at_ms);
+    row.set_lost_deliveries(static_cast<int32_t>(state.lost_deliveries));
+    row.set_not_receivable_bytes(static_cast<int64_t>(state.not_receivable_bytes));
+    ++held[state.holder];
     if (!request.with_lag()) continue;
     if (const Status led = CheckHasLeader(member_, partition); !led.ok()) {
       *row.mutable_lag_error() = ToError(led);
     } else {
-      places.push_back({.partition = partition,
-                        .start = place.next ? partition::StartPosition(*place.next) : partition::StartPosition(partition::Earliest{})});
+      offsets.push_back({.partition = partition,
+                         .start = state.next ? partition::StartPosition(*state.next) : partition::StartPosition(partition::Earliest{})});
     }
   }
   std::sort(response.mutable_partitions()->begin(), response.mutable_partitions()->end(),
@@ -507,9 +511,9 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coord
     row.set_rack(member.row.rack());
   }
   // The groups may have decided more since this node was sure: a place that is told may not be lost with its leader.
-  keeper.WhenWritten([this, id, places, response, now](const Status& written) {
+  coordinator.WhenWritten([this, id, offsets, response, now](const Status& written) {
     if (!written.ok()) return member_.board.Fail(id, written);
-    LookUpWaiting(id, places, [this, id, response, now](const std::map<PartitionId, ReadAnswer>& found) mutable {
+    LookUpWaiting(id, offsets, [this, id, response, now](const std::map<PartitionId, ReadAnswer>& found) mutable {
       for (v1::GroupPartition& row : *response.mutable_partitions()) {
         const std::optional<Uuid> topic = Uuid::FromText(row.topic().topic_id());
         const auto at = found.find({.topic = *topic, .partition = static_cast<uint32_t>(row.partition())});
@@ -519,8 +523,8 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coord
           *row.mutable_lag_error() = ToError(at->second.status);
           continue;
         }
-        const Offset place{static_cast<uint64_t>(row.offset())};
-        row.set_lag_records(static_cast<int64_t>(RecordsWaiting(place, read.log_start_offset, read.high_watermark)));
+        const Offset committed{static_cast<uint64_t>(row.offset())};
+        row.set_lag_records(static_cast<int64_t>(LagRecords(committed, read.log_start_offset, read.high_watermark)));
         if (row.lag_records() == 0) {
           row.set_lag_ms(0);
         } else if (!read.batches.empty()) {
@@ -536,16 +540,16 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coord
 void GroupCalls::ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request) {
   const Result<GroupId> group = coordinators_.GroupFor(request.partition());
   if (!group.ok()) return member_.board.Fail(id, group.status());
-  Coordinator& keeper = coordinators_.KeeperOf(*group);
-  keeper.WhenReady([this, id, request, &keeper, group = *group](const Status& status) {
+  Coordinator& coordinator = coordinators_.CoordinatorOf(*group);
+  coordinator.WhenReady([this, id, request, &coordinator, group = *group](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
-    WhenSure(id, group, [this, id, request, &keeper] { ListReady(id, request, keeper); });
+    WhenLeaderConfirmed(id, group, [this, id, request, &coordinator] { ListReady(id, request, coordinator); });
   });
 }
 
-void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& keeper) {
+void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& coordinator) {
   v1::ListGroupsResponse response;
-  const auto& groups = keeper.groups().groups();
+  const auto& groups = coordinator.groups().groups();
   const std::string& prefix = request.name_prefix();
   for (auto at = groups.lower_bound(std::max(prefix, request.after())); at != groups.end(); ++at) {
     const auto& [name, entry] = *at;
@@ -556,9 +560,9 @@ void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest
     summary.set_group(name);
     summary.set_members(static_cast<int32_t>(entry->members().size()));
     summary.set_partitions(static_cast<int32_t>(std::count_if(entry->partitions().begin(), entry->partitions().end(),
-                                                              [](const auto& place) { return place.second.next.has_value(); })));
+                                                              [](const auto& state) { return state.second.next.has_value(); })));
   }
-  AnswerWhenWritten(keeper, id, response);
+  AnswerWhenWritten(coordinator, id, response);
 }
 
 void GroupCalls::List(uint64_t id, const v1::ListGroupsRequest& request) {

@@ -32,17 +32,17 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   template <typename Request>
   void Register(const Method& method, void (GroupCalls::*serve)(uint64_t, const Request&), bool repeatable);
   // Passes the call of a client on to the node that keeps the group; makes the coordinators first where there are none.
-  void Enter(uint64_t id, std::string_view inner, const std::string& request, Duration patience);
-  void PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration patience);
+  void Enter(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
+  void PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
   // Calls `then` once it is sure that what the keeper has is what the log says, as of this call.
-  void WhenSure(uint64_t id, GroupId group, std::function<void()> then);
+  void WhenLeaderConfirmed(uint64_t id, GroupId group, std::function<void()> then);
   void MakeCoordinators(uint64_t id);
   // Calls `then` with the keeper of the group when that is ready, else answers why not.
   void WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then);
   // The group without those whose session has ended, of which others are told. Null: there is none.
-  groups::Group* Current(Coordinator& keeper, const std::string& name);
+  groups::Group* Current(Coordinator& coordinator, const std::string& name);
   template <typename Response>
-  void AnswerWhenWritten(Coordinator& keeper, uint64_t id, const Response& response);
+  void AnswerWhenWritten(Coordinator& coordinator, uint64_t id, const Response& response);
 
   void Poll(uint64_t id, const v1::PollRequest& request) { polls_.Begin(id, request); }
   void Heartbeat(uint64_t id, const v1::HeartbeatRequest& request);
@@ -51,23 +51,23 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   void Commit(uint64_t id, const v1::CommitOffsetsRequest& request);
   void Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced);
   void CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& request,
-                      const std::map<groups::PartitionId, groups::ClaimedPlace>& places);
+                      const std::map<groups::PartitionId, groups::OffsetCommit>& offsets);
   void Get(uint64_t id, const v1::GetGroupRequest& request);
-  void Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& keeper);
+  void Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& coordinator);
   void Reset(uint64_t id, const v1::ResetOffsetsRequest& request);
   void Delete(uint64_t id, const v1::DeleteGroupRequest& request);
 
   // In group_offsets.cc.
   void GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request);
-  void TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& keeper);
+  void AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& coordinator);
   void DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request);
-  void ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& keeper);
+  void AnswerDeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& coordinator);
   // As WithGroups, once this node knows all topics and places that there were when the call came.
   void WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then);
 
   void List(uint64_t id, const v1::ListGroupsRequest& request);
   void ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request);
-  void ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& keeper);
+  void ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& coordinator);
 
   // Lookups in many partitions for one call: of a reset where to go on, of a description what waits.
   struct Lookups {
@@ -75,15 +75,16 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
     std::map<groups::PartitionId, ReadAnswer> answers;
     std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then;
   };
-  struct Spot {
+  struct OffsetLookup {
     groups::PartitionId partition;
     partition::StartPosition start;
   };
   // `fetch`: also the first record there.
-  void LookUp(uint64_t id, const std::vector<Spot>& places, bool fetch,
+  void LookUp(uint64_t id, const std::vector<OffsetLookup>& offsets, bool fetch,
               std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then);
   // What is at these places, or, where they were trimmed away, at the oldest record that is left.
-  void LookUpWaiting(uint64_t id, const std::vector<Spot>& places, std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then);
+  void LookUpWaiting(uint64_t id, const std::vector<OffsetLookup>& offsets,
+                     std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then);
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   void OnDropped(GroupId group, const Status& why) override {
@@ -98,20 +99,20 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   const MemberContext member_;
   Decisions& decisions_;
   CoordinatorRegistry coordinators_;
-  GroupPlaces places_;
+  OffsetResolver resolver_;
   Polls polls_;
   Joins joins_;
   GroupLagWatch lag_watch_;
   uint64_t next_token_ = 1;
-  std::map<uint64_t, Lookups> lookups_;                                         // by call
-  std::map<uint64_t, std::pair<uint64_t, groups::PartitionId>> lookup_places_;  // by token
+  std::map<uint64_t, Lookups> lookups_;                                          // by call
+  std::map<uint64_t, std::pair<uint64_t, groups::PartitionId>> lookup_targets_;  // by token
   // Calls that are passed on once more in a moment.
   struct Retry {
     raft::Tick at = 0;
     uint64_t id = 0;
     std::string_view inner;
     std::string request;
-    Duration patience{};
+    Duration attempt_timeout{};
   };
   std::vector<Retry> retries_;
   // Lists of groups that are put together, by call.
@@ -124,8 +125,8 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
 };
 
 template <typename Response>
-void GroupCalls::AnswerWhenWritten(Coordinator& keeper, uint64_t id, const Response& response) {
-  keeper.WhenWritten([this, id, response](const Status& status) {
+void GroupCalls::AnswerWhenWritten(Coordinator& coordinator, uint64_t id, const Response& response) {
+  coordinator.WhenWritten([this, id, response](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
     member_.board.Answer(id, response);
   });

@@ -8,12 +8,12 @@ namespace flotilla::broker {
 namespace {
 
 // Shorter than the time between two scrapes, which is 15 s by default.
-constexpr Duration kLookInterval = std::chrono::seconds(10);
+constexpr Duration kCheckInterval = std::chrono::seconds(10);
 // While there is no group: the first one is seen soon.
 constexpr Duration kIdleInterval = std::chrono::seconds(1);
 constexpr Duration kTimeout = std::chrono::seconds(1);
 // So many questions in one tick: a look at many partitions keeps nobody waiting.
-constexpr size_t kQuestionsPerTick = 20;
+constexpr size_t kRequestsPerTick = 20;
 // The ends, the ages, and once more the ages where a trim came between.
 constexpr int kRoundsMax = 3;
 
@@ -28,111 +28,112 @@ Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& pa
 }
 
 void GroupLagWatch::Tick() {
-  if (!questions_.empty()) return AskSome();
+  if (!requests_.empty()) return SendRequests();
   if (!waiting_.empty()) return;
   if (rounds_ == 0) {
-    if (look_at_ <= member_.time.now()) Look();
+    if (check_at_ <= member_.time.now()) BeginScan();
     return;
   }
-  if (rounds_ < kRoundsMax) questions_ = AgesWanted();
+  if (rounds_ < kRoundsMax) requests_ = AgesWanted();
   ++rounds_;
-  if (!questions_.empty()) return AskSome();
+  if (!requests_.empty()) return SendRequests();
   Publish();
   rounds_ = 0;
 }
 
-void GroupLagWatch::Look() {
+void GroupLagWatch::BeginScan() {
   rounds_ = 1;
-  places_.clear();
+  offsets_.clear();
   left_out_ = 0;
-  std::vector<Coordinator*> keepers;
-  look_at_ = member_.time.In(kLookInterval);
+  std::vector<Coordinator*> coordinators;
+  check_at_ = member_.time.In(kCheckInterval);
   bool loading = false;
   const metadata::Topic* topic = coordinators_.topic();
   for (uint32_t i = 0; topic != nullptr && i < topic->partitions.size(); ++i) {
     const GroupId group = topic->partitions[i]->group;
     const partition::Partition* here = member_.replicas.Find(group);
     if (here == nullptr || !here->MayServe().ok()) continue;
-    Coordinator& keeper = coordinators_.KeeperOf(group);
-    if (keeper.current()) {
-      keepers.push_back(&keeper);
+    Coordinator& coordinator = coordinators_.CoordinatorOf(group);
+    if (coordinator.current()) {
+      coordinators.push_back(&coordinator);
     } else {
       loading = true;
-      keeper.WhenReady([this](const Status& status) {
-        if (status.ok()) look_at_ = 0;
+      coordinator.WhenReady([this](const Status& status) {
+        if (status.ok()) check_at_ = 0;
       });
     }
   }
   for (const bool with_members : {true, false}) {
-    for (Coordinator* keeper : keepers) AddPlaces(*keeper, with_members);
+    for (Coordinator* coordinator : coordinators) AddOffsets(*coordinator, with_members);
   }
-  if (places_.empty() && !loading) look_at_ = member_.time.In(kIdleInterval);
-  ForgetWhatNobodyReads();
-  for (const auto& [partition, seen] : seen_) questions_.push_back({.partition = partition, .record = {}});
+  if (offsets_.empty() && !loading) check_at_ = member_.time.In(kIdleInterval);
+  DropUnusedPartitions();
+  for (const auto& [partition, seen] : seen_) requests_.push_back({.partition = partition, .record = {}});
 }
 
-void GroupLagWatch::AddPlaces(Coordinator& keeper, bool with_members) {
-  for (const auto& [name, group] : keeper.groups().groups()) {
+void GroupLagWatch::AddOffsets(Coordinator& coordinator, bool with_members) {
+  for (const auto& [name, group] : coordinator.groups().groups()) {
     if (group->members().empty() == with_members) continue;
-    if (places_.size() >= kGroupLagsMax) {
+    if (offsets_.size() >= kGroupLagsMax) {
       left_out_ += group->partitions().size();
       continue;
     }
     for (const auto& [id, partition] : group->partitions()) {
       // One without a place gets it with the next call of the member that has the partition.
       if (!partition.next || TopicInUse(member_.image(), id.topic) == nullptr) continue;
-      if (places_.size() >= kGroupLagsMax) {
+      if (offsets_.size() >= kGroupLagsMax) {
         ++left_out_;
         continue;
       }
-      places_.push_back({.group = name, .partition = id, .next = *partition.next, .committed_at_ms = partition.committed_at_ms});
+      offsets_.push_back({.group = name, .partition = id, .next = *partition.next, .committed_at_ms = partition.committed_at_ms});
     }
   }
 }
 
-void GroupLagWatch::ForgetWhatNobodyReads() {
-  std::map<groups::PartitionId, Seen> kept;
-  for (const Place& place : places_) {
-    Seen& seen = kept[place.partition];
-    const auto before = seen_.find(place.partition);
+void GroupLagWatch::DropUnusedPartitions() {
+  std::map<groups::PartitionId, LogBounds> kept;
+  for (const CommittedOffset& committed : offsets_) {
+    LogBounds& seen = kept[committed.partition];
+    const auto before = seen_.find(committed.partition);
     if (before == seen_.end()) continue;
     seen.known = before->second.known;
     seen.log_start = before->second.log_start;
     seen.end = before->second.end;
-    const std::optional<Offset> next = seen.NextOf(place.next);
+    const std::optional<Offset> next = seen.NextOf(committed.next);
     const auto age = next ? before->second.appended_at_ms.find(*next) : before->second.appended_at_ms.end();
     if (age != before->second.appended_at_ms.end()) seen.appended_at_ms.insert(*age);
   }
   seen_ = std::move(kept);
 }
 
-std::vector<GroupLagWatch::Question> GroupLagWatch::AgesWanted() const {
-  std::map<std::pair<groups::PartitionId, Offset>, Question> wanted;  // groups may stand at the same record
-  for (const Place& place : places_) {
-    const Seen& seen = seen_.at(place.partition);
-    const std::optional<Offset> next = seen.NextOf(place.next);
-    if (next && !seen.appended_at_ms.contains(*next)) wanted[{place.partition, *next}] = {.partition = place.partition, .record = next};
+std::vector<GroupLagWatch::OffsetRequest> GroupLagWatch::AgesWanted() const {
+  std::map<std::pair<groups::PartitionId, Offset>, OffsetRequest> wanted;  // groups may stand at the same record
+  for (const CommittedOffset& committed : offsets_) {
+    const LogBounds& seen = seen_.at(committed.partition);
+    const std::optional<Offset> next = seen.NextOf(committed.next);
+    if (next && !seen.appended_at_ms.contains(*next))
+      wanted[{committed.partition, *next}] = {.partition = committed.partition, .record = next};
   }
-  std::vector<Question> questions;
-  questions.reserve(wanted.size());
-  for (const auto& [record, question] : wanted) questions.push_back(question);
-  return questions;
+  std::vector<OffsetRequest> requests;
+  requests.reserve(wanted.size());
+  for (const auto& [record, request] : wanted) requests.push_back(request);
+  return requests;
 }
 
-void GroupLagWatch::AskSome() {
+void GroupLagWatch::SendRequests() {
   const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + kTimeout};
-  for (size_t i = 0; i < kQuestionsPerTick && !questions_.empty(); ++i) {
-    const Question question = questions_.back();
-    questions_.pop_back();
-    if (!CheckHasLeader(member_, question.partition).ok()) continue;
+  for (size_t i = 0; i < kRequestsPerTick && !requests_.empty(); ++i) {
+    const OffsetRequest request = requests_.back();
+    requests_.pop_back();
+    if (!CheckHasLeader(member_, request.partition).ok()) continue;
     const uint64_t token = next_token_++;
-    waiting_.emplace(token, question);
-    ReadCall call{.partition = {.topic = question.partition.topic, .partition = question.partition.partition},
+    waiting_.emplace(token, request);
+    ReadCall call{.partition = {.topic = request.partition.topic, .partition = request.partition.partition},
                   .start = partition::Latest{},
                   .max_bytes = 1,
                   .deadline = member_.time.In(kTimeout)};
-    if (question.record) {
-      call.start = *question.record;
+    if (request.record) {
+      call.start = *request.record;
       member_.reads.Fetch(call, self, token, *this);
     } else {
       member_.reads.Locate(call, self, token, *this);
@@ -143,39 +144,39 @@ void GroupLagWatch::AskSome() {
 void GroupLagWatch::OnRead(uint64_t token, ReadAnswer answer) {
   const auto at = waiting_.find(token);
   if (at == waiting_.end()) return;
-  const Question question = at->second;
+  const OffsetRequest request = at->second;
   waiting_.erase(at);
   const bool trimmed = answer.status.reason() == Reason::kOffsetOutOfRange;
   if (!answer.status.ok() && !trimmed) return;
-  Seen& seen = seen_.at(question.partition);
+  LogBounds& seen = seen_.at(request.partition);
   const partition::FetchResult& read = answer.result;
   // A shorter log has other records at these offsets.
   if (read.high_watermark < seen.end) seen.appended_at_ms.clear();
   seen.known = true;
   seen.log_start = read.log_start_offset;
   seen.end = read.high_watermark;
-  if (question.record && !read.batches.empty()) seen.appended_at_ms[*question.record] = read.batches.front().header.append_timestamp_ms;
+  if (request.record && !read.batches.empty()) seen.appended_at_ms[*request.record] = read.batches.front().header.append_timestamp_ms;
 }
 
 void GroupLagWatch::Publish() {
   const int64_t now_ms = member_.time.clock().WallMillis();
   auto lags = std::make_shared<GroupLags>();
   lags->left_out = left_out_;
-  for (const Place& place : places_) {
-    const Seen& seen = seen_.at(place.partition);
-    const metadata::Topic* topic = TopicInUse(member_.image(), place.partition.topic);
+  for (const CommittedOffset& committed : offsets_) {
+    const LogBounds& seen = seen_.at(committed.partition);
+    const metadata::Topic* topic = TopicInUse(member_.image(), committed.partition.topic);
     if (!seen.known || topic == nullptr) continue;
-    GroupLag& lag = lags->places.emplace_back();
-    lag.group = place.group;
+    GroupLag& lag = lags->partitions.emplace_back();
+    lag.group = committed.group;
     lag.topic = topic->name;
-    lag.partition = place.partition.partition;
-    lag.records = RecordsWaiting(place.next, seen.log_start, seen.end);
-    const std::optional<Offset> next = seen.NextOf(place.next);
+    lag.partition = committed.partition.partition;
+    lag.records = LagRecords(committed.next, seen.log_start, seen.end);
+    const std::optional<Offset> next = seen.NextOf(committed.next);
     if (!next) {
       lag.waiting_ms = lag.standing_ms = 0;
     } else if (const auto appended = seen.appended_at_ms.find(*next); appended != seen.appended_at_ms.end()) {
       lag.waiting_ms = std::max<int64_t>(0, now_ms - appended->second);
-      lag.standing_ms = std::max<int64_t>(0, now_ms - std::max(appended->second, place.committed_at_ms));
+      lag.standing_ms = std::max<int64_t>(0, now_ms - std::max(appended->second, committed.committed_at_ms));
     }
   }
   lags_ = std::move(lags);

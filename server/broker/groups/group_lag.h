@@ -24,8 +24,8 @@ namespace flotilla::broker {
 inline constexpr size_t kGroupLagsMax = 1000;
 
 // Records that wait for whoever goes on at `place`. What was trimmed away waits for nobody.
-inline uint64_t RecordsWaiting(Offset place, Offset log_start, Offset end) {
-  const Offset next = std::max(place, log_start);
+inline uint64_t LagRecords(Offset committed, Offset log_start, Offset end) {
+  const Offset next = std::max(committed, log_start);
   return next < end ? end - next : 0;
 }
 
@@ -43,7 +43,7 @@ struct GroupLag {
   std::optional<int64_t> standing_ms;
 };
 struct GroupLags {
-  std::vector<GroupLag> places;
+  std::vector<GroupLag> partitions;
   // Places beyond kGroupLagsMax. Groups in which somebody is come first.
   uint64_t left_out = 0;
 };
@@ -57,51 +57,51 @@ class GroupLagWatch final : private ReadSink {
   const std::shared_ptr<const GroupLags>& lags() const { return lags_; }
 
  private:
-  struct Place {
+  struct CommittedOffset {
     std::string group;
     groups::PartitionId partition;
     Offset next;
     int64_t committed_at_ms = 0;
   };
   // What its leaders said of a partition.
-  struct Seen {
+  struct LogBounds {
     bool known = false;
     Offset log_start;
     Offset end;
     std::map<Offset, int64_t> appended_at_ms;  // of records at which groups stand
 
     // The next record for a group; nothing: none waits, as far as is known.
-    std::optional<Offset> NextOf(Offset place) const {
-      const Offset next = std::max(place, log_start);
+    std::optional<Offset> NextOf(Offset committed) const {
+      const Offset next = std::max(committed, log_start);
       return known && next < end ? std::optional(next) : std::nullopt;
     }
   };
-  struct Question {
+  struct OffsetRequest {
     groups::PartitionId partition;
     std::optional<Offset> record;  // of which the age is wanted; nothing: both ends
   };
 
-  void Look();
-  void AddPlaces(Coordinator& keeper, bool with_members);
-  void ForgetWhatNobodyReads();
+  void BeginScan();
+  void AddOffsets(Coordinator& coordinator, bool with_members);
+  void DropUnusedPartitions();
   // For what is still to be known of the places.
-  std::vector<Question> AgesWanted() const;
-  void AskSome();
+  std::vector<OffsetRequest> AgesWanted() const;
+  void SendRequests();
   void Publish();
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
   std::shared_ptr<const GroupLags> lags_;
-  raft::Tick look_at_ = 0;
+  raft::Tick check_at_ = 0;
   // Of the look that is under way.
   int rounds_ = 0;  // 0: none is
-  std::vector<Place> places_;
+  std::vector<CommittedOffset> offsets_;
   uint64_t left_out_ = 0;
-  std::vector<Question> questions_;       // not asked yet
-  std::map<uint64_t, Question> waiting_;  // by token
+  std::vector<OffsetRequest> requests_;        // not asked yet
+  std::map<uint64_t, OffsetRequest> waiting_;  // by token
   uint64_t next_token_ = 1;
-  std::map<groups::PartitionId, Seen> seen_;
+  std::map<groups::PartitionId, LogBounds> seen_;
 };
 
 }  // namespace flotilla::broker

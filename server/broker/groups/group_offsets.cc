@@ -21,7 +21,7 @@ v1::GroupOffset OffsetOf(const metadata::Topic& topic, uint32_t partition, Offse
   return offset;
 }
 
-Status StillAsked(const Group& group, const Group::Member& member, const std::string& topic) {
+Status StillSubscribed(const Group& group, const Group::Member& member, const std::string& topic) {
   return Refuse(Refusal::kConsumerGroupActive, "member " + Quoted(member.row.member()) + " of group " + Quoted(group.name()) +
                                                    " asks for topic " + Quoted(topic) +
                                                    "; stop the members that read it, or reset the group instead")
@@ -33,8 +33,8 @@ Status StillAsked(const Group& group, const Group::Member& member, const std::st
 
 // A place in a topic that this node has not heard of would be left out, and its reader would begin anew.
 void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then) {
-  const auto when_sure = [this, id, group, then](Coordinator& keeper) {
-    WhenSure(id, *coordinators_.GroupFor(group), [then, &keeper] { then(keeper); });
+  const auto when_sure = [this, id, group, then](Coordinator& coordinator) {
+    WhenLeaderConfirmed(id, *coordinators_.GroupFor(group), [then, &coordinator] { then(coordinator); });
   };
   member_.board.SyncMetadata([this, id, group, when_sure](const Status& synced) {
     if (!synced.ok()) return member_.board.Fail(id, synced);
@@ -43,10 +43,10 @@ void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::
 }
 
 void GroupCalls::GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request) {
-  WithAllKnown(id, request.group(), [this, id, request](Coordinator& keeper) { TellOffsets(id, request, keeper); });
+  WithAllKnown(id, request.group(), [this, id, request](Coordinator& coordinator) { AnswerGetOffsets(id, request, coordinator); });
 }
 
-void GroupCalls::TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& keeper) {
+void GroupCalls::AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& coordinator) {
   std::optional<Uuid> only;
   if (request.has_topic()) {
     const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
@@ -54,24 +54,24 @@ void GroupCalls::TellOffsets(uint64_t id, const v1::GetOffsetsRequest& request, 
     only = (*found)->id;
   }
   v1::GetOffsetsResponse response;
-  const Group* group = keeper.groups().Find(request.group());
-  if (group == nullptr) return AnswerWhenWritten(keeper, id, response);
-  for (const auto& [partition, place] : group->partitions()) {
+  const Group* group = coordinator.groups().Find(request.group());
+  if (group == nullptr) return AnswerWhenWritten(coordinator, id, response);
+  for (const auto& [partition, state] : group->partitions()) {
     const metadata::Topic* topic = TopicInUse(member_.image(), partition.topic);
-    if (topic == nullptr || !place.next || (only && *only != topic->id)) continue;
+    if (topic == nullptr || !state.next || (only && *only != topic->id)) continue;
     if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic)) continue;
-    *response.add_offsets() = OffsetOf(*topic, partition.partition, *place.next);
+    *response.add_offsets() = OffsetOf(*topic, partition.partition, *state.next);
   }
   std::stable_sort(response.mutable_offsets()->begin(), response.mutable_offsets()->end(),
                    [](const v1::GroupOffset& a, const v1::GroupOffset& b) { return a.topic().name() < b.topic().name(); });
-  AnswerWhenWritten(keeper, id, response);
+  AnswerWhenWritten(coordinator, id, response);
 }
 
 void GroupCalls::DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request) {
-  WithAllKnown(id, request.group(), [this, id, request](Coordinator& keeper) { ForgetOffsets(id, request, keeper); });
+  WithAllKnown(id, request.group(), [this, id, request](Coordinator& coordinator) { AnswerDeleteOffsets(id, request, coordinator); });
 }
 
-void GroupCalls::ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& keeper) {
+void GroupCalls::AnswerDeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& coordinator) {
   const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
   if (!found.ok()) return member_.board.Fail(id, found.status());
   const metadata::Topic& topic = **found;
@@ -81,18 +81,19 @@ void GroupCalls::ForgetOffsets(uint64_t id, const v1::DeleteOffsetsRequest& requ
     if (!key.ok()) return member_.board.Fail(id, key.status());
     only.insert(key->partition);
   }
-  Group* group = Current(keeper, request.group());
+  Group* group = Current(coordinator, request.group());
   if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
-  if (const Group::Member* asker = group->AskerOf(topic.name)) return member_.board.Fail(id, StillAsked(*group, *asker, topic.name));
+  if (const Group::Member* asker = group->SubscriberOf(topic.name))
+    return member_.board.Fail(id, StillSubscribed(*group, *asker, topic.name));
   v1::DeleteOffsetsResponse response;
-  std::vector<groups::PartitionId> places;
-  for (const auto& [partition, place] : group->partitions()) {
+  std::vector<groups::PartitionId> ids;
+  for (const auto& [partition, state] : group->partitions()) {
     if (partition.topic != topic.id || (!only.empty() && !only.contains(partition.partition))) continue;
-    places.push_back(partition);
-    if (place.next) *response.add_offsets() = OffsetOf(topic, partition.partition, *place.next);
+    ids.push_back(partition);
+    if (state.next) *response.add_offsets() = OffsetOf(topic, partition.partition, *state.next);
   }
-  if (!request.validate_only() && !places.empty()) group->ForgetPlaces(topic.name, places, keeper.now());
-  AnswerWhenWritten(keeper, id, response);
+  if (!request.validate_only() && !ids.empty()) group->DeleteOffsets(topic.name, ids, coordinator.now());
+  AnswerWhenWritten(coordinator, id, response);
 }
 
 }  // namespace flotilla::broker

@@ -65,10 +65,11 @@ Status CheckMemberCall(const Request& request) {
   for (const auto& [field, value] : {std::pair{"max_wait_ms", request.max_wait_ms()}, std::pair{"session_ms", request.session_ms()}}) {
     if (value < 0) return Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
   }
-  if (request.session_ms() > limits::kSessionMax.count()) return TooMuch("session_ms", request.session_ms(), limits::kSessionMax.count());
-  if (request.session_ms() != 0 && request.session_ms() < limits::kSessionMin.count()) {
+  if (request.session_ms() > limits::kSessionTimeoutMax.count())
+    return TooMuch("session_ms", request.session_ms(), limits::kSessionTimeoutMax.count());
+  if (request.session_ms() != 0 && request.session_ms() < limits::kSessionTimeoutMin.count()) {
     return Wrong("session_ms", "session_ms " + std::to_string(request.session_ms()) + " is too short; use " +
-                                   std::to_string(limits::kSessionMin.count()) + " or more, or leave it out for a minute");
+                                   std::to_string(limits::kSessionTimeoutMin.count()) + " or more, or leave it out for a minute");
   }
   return {};
 }
@@ -133,7 +134,7 @@ std::string HoldersOf(const groups::Group& group) {
 }
 
 int64_t SessionLeftMillis(const groups::Group::Member& member, groups::Now now) {
-  return std::max<int64_t>(0, member.row.session_ms() - (now.monotonic - member.heard) / std::chrono::milliseconds(1));
+  return std::max<int64_t>(0, member.row.session_ms() - (now.monotonic - member.last_heartbeat) / std::chrono::milliseconds(1));
 }
 
 int64_t HeldUntilMillis(const groups::Group& group, groups::Now now) {

@@ -30,7 +30,7 @@ Status CheckGroupStart(const v1::StartPosition& start, const char* field);
 // Of requests that were checked: Poll and JoinGroup.
 template <typename Request>
 Duration SessionOf(const Request& request) {
-  return request.session_ms() == 0 ? groups::limits::kSessionDefault : std::chrono::milliseconds(request.session_ms());
+  return request.session_ms() == 0 ? groups::limits::kSessionTimeoutDefault : std::chrono::milliseconds(request.session_ms());
 }
 // How long it waits for something, half a session at most.
 template <typename Request>

@@ -140,7 +140,7 @@ void GroupStream::Take(const v1::JoinGroupResponse& answer) {
     if (!mine.contains(id)) lost.push_back(id);
   }
   for (const PartitionId& id : lost) Lose(id);
-  TellNotices(answer.notices());
+  SendNotices(answer.notices());
 }
 
 void GroupStream::Assign(const PartitionId& id, const v1::AssignedPartition& row) {
@@ -149,7 +149,7 @@ void GroupStream::Assign(const PartitionId& id, const v1::AssignedPartition& row
   v1::ConsumeResponse event;
   *event.mutable_assigned() = row;
   event.mutable_assigned()->set_revoked(false);
-  Tell(std::move(event));
+  Send(std::move(event));
   const Offset from{static_cast<uint64_t>(row.offset())};
   if (!row.revoked()) return Read(id, from);
   Held& held = partitions_.at(id);
@@ -164,7 +164,7 @@ void GroupStream::Revoke(const PartitionId& id, Held* held) {
   v1::ConsumeResponse event;
   *event.mutable_revoked() = held->row;
   event.mutable_revoked()->set_revoked(true);
-  Tell(std::move(event));
+  Send(std::move(event));
 }
 
 void GroupStream::Lose(const PartitionId& id) {
@@ -172,18 +172,18 @@ void GroupStream::Lose(const PartitionId& id) {
   v1::ConsumeResponse event;
   *event.mutable_lost() = partitions_.at(id).row;
   partitions_.erase(id);
-  Tell(std::move(event));
+  Send(std::move(event));
 }
 
 // The same notices come with every answer.
-void GroupStream::TellNotices(const PollNotices& notices) {
+void GroupStream::SendNotices(const PollNotices& notices) {
   std::string text;
   for (const v1::PollNotice& notice : notices) text += notice.SerializeAsString();
   if (text == std::exchange(last_notices_, text)) return;
   for (const v1::PollNotice& notice : notices) {
     v1::ConsumeResponse event;
     *event.mutable_notice() = notice;
-    Tell(std::move(event));
+    Send(std::move(event));
   }
 }
 
@@ -210,7 +210,7 @@ void GroupStream::Hear(const v1::ConsumeRequest& request, std::function<void()> 
     Release(released);
   }
   for (const v1::HeldPartition& partition : request.paused()) Pause(partition);
-  for (const v1::GroupOffset& place : request.seeks()) Seek(place);
+  for (const v1::GroupOffset& position : request.seeks()) Seek(position);
   for (const v1::HeldPartition& partition : request.resumed()) Resume(partition);
   if (request.credit_bytes_total() > 0) reader_->Grant(request.credit_bytes_total());
   if (request.leave() && leaving_ == Leaving::kNo) leaving_ = Leaving::kLeaves;
@@ -287,11 +287,11 @@ void GroupStream::Resume(const v1::HeldPartition& partition) {
   if (held != nullptr && !held->revoked && held->paused) Read(id, Offset{*held->stopped_at});
 }
 
-void GroupStream::Seek(const v1::GroupOffset& place) {
+void GroupStream::Seek(const v1::GroupOffset& position) {
   PartitionId id;
-  Held* held = Find(place.topic(), place.partition(), place.epoch(), &id);
+  Held* held = Find(position.topic(), position.partition(), position.epoch(), &id);
   if (held == nullptr || held->revoked) return;
-  const Offset to{static_cast<uint64_t>(std::max<int64_t>(place.offset(), 0))};
+  const Offset to{static_cast<uint64_t>(std::max<int64_t>(position.offset(), 0))};
   StopReading(id);
   if (!held->paused) return Read(id, to);
   held->stopped_at = to;
@@ -317,20 +317,20 @@ void GroupStream::OnReadFailed(const v1::PartitionError& failed) {
     notice.set_next_offset(static_cast<int64_t>(next));
     notice.set_message(offset < start ? "records were trimmed away before the group had them; it goes on with the oldest that is there"
                                       : "the partition ends before this place; it goes on at the end");
-    Tell(std::move(event));
+    Send(std::move(event));
     return Read(id, Offset{next});
   }
   if (error.reason() == v1::ERROR_REASON_RECORD_NOT_RECEIVABLE) {
     notice.set_kind(v1::POLL_NOTICE_KIND_NOT_RECEIVABLE);
     notice.set_message(error.message() + "; the partition waits for a seek");
     held->stopped_at = Offset{offset};
-    return Tell(std::move(event));
+    return Send(std::move(event));
   }
   held->stopped_at = StopReading(id);
   held->again_at = around_.time.In(kReadAgainAfter);
   // This node may not have heard of the partition yet. Of a topic that is gone the group says so itself.
   if (error.reason() == v1::ERROR_REASON_TOPIC_NOT_FOUND || error.reason() == v1::ERROR_REASON_PARTITION_NOT_FOUND) return;
-  Tell(std::move(event));
+  Send(std::move(event));
 }
 
 // --- Commits
@@ -343,7 +343,7 @@ void GroupStream::NextCommit() {
   v1::CommitOffsetsRequest request;
   request.set_group(start_.group());
   request.set_member(start_.member());
-  for (const v1::GroupOffset& place : commits_.front().offsets) *request.add_offsets() = place;
+  for (const v1::GroupOffset& position : commits_.front().offsets) *request.add_offsets() = position;
   committing_ = true;
   Call(kCommit, request, {}, [this](const Result<std::string>& answer) { OnCommitted(answer); });
 }
@@ -354,7 +354,7 @@ void GroupStream::Answer(v1::ConsumeCommitted committed) {
   if (commit.refused) *committed.mutable_error() = *commit.refused;
   v1::ConsumeResponse event;
   *event.mutable_committed() = std::move(committed);
-  Tell(std::move(event));
+  Send(std::move(event));
   Release(commit.released);
 }
 
@@ -363,7 +363,7 @@ void GroupStream::OnCommitted(const Result<std::string>& answer) {
   Commit& commit = commits_.front();
   if (answer.ok()) {
     v1::ConsumeCommitted committed;
-    for (const v1::GroupOffset& place : commit.offsets) *committed.add_offsets() = place;
+    for (const v1::GroupOffset& position : commit.offsets) *committed.add_offsets() = position;
     Answer(std::move(committed));
   } else if (const v1::Error error = ToError(answer.status()); !TakeOutRefused(error, &commit)) {
     if (EndsStream(answer.status())) return End(answer.status());
@@ -380,10 +380,10 @@ bool GroupStream::TakeOutRefused(const v1::Error& error, Commit* commit) const {
   const metadata::Image& image = *around_.metadata.image();
   const auto named = error.metadata().find("topic");
   const auto partition = static_cast<int64_t>(NumberOf(error, "partition"));
-  const auto refused = [&](const v1::GroupOffset& place) {
-    const Result<metadata::PartitionKey> key = FindPartition(place.topic(), place.partition(), image);
+  const auto refused = [&](const v1::GroupOffset& position) {
+    const Result<metadata::PartitionKey> key = FindPartition(position.topic(), position.partition(), image);
     if (gone || !key.ok()) return !key.ok();
-    return place.partition() == partition && named != error.metadata().end() && image.FindTopic(key->topic)->name == named->second;
+    return position.partition() == partition && named != error.metadata().end() && image.FindTopic(key->topic)->name == named->second;
   };
   const size_t taken = std::erase_if(commit->offsets, refused);
   // This node may not know yet that it is gone, or what it is called: then nothing of it is kept, which is safe.
@@ -409,7 +409,7 @@ void GroupStream::Leave() {
 
 // --- To the client
 
-void GroupStream::Tell(v1::ConsumeResponse event) {
+void GroupStream::Send(v1::ConsumeResponse event) {
   events_.push_back(std::move(event));
   Pump();
 }
@@ -423,17 +423,17 @@ void GroupStream::OnEvent(SubscribeEvent event) {
   around_.executor.Post([self = self_] {
     if (*self != nullptr && !(*self)->ended_) (*self)->reader_->Ready();
   });
-  const auto& said = std::get<v1::SubscribeResponse>(event);
-  if (said.has_partition_error()) return OnReadFailed(said.partition_error());
-  v1::ConsumeResponse told;
-  if (said.has_caught_up()) {
-    *told.mutable_caught_up() = said.caught_up();
-  } else if (said.has_heartbeat()) {
-    *told.mutable_heartbeat() = said.heartbeat();
+  const auto& received = std::get<v1::SubscribeResponse>(event);
+  if (received.has_partition_error()) return OnReadFailed(received.partition_error());
+  v1::ConsumeResponse response;
+  if (received.has_caught_up()) {
+    *response.mutable_caught_up() = received.caught_up();
+  } else if (received.has_heartbeat()) {
+    *response.mutable_heartbeat() = received.heartbeat();
   } else {
     return;
   }
-  Tell(std::move(told));
+  Send(std::move(response));
 }
 
 void GroupStream::Pump() {

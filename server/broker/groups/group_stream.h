@@ -16,7 +16,7 @@
 
 #include "server/broker/calls/call_board.h"
 #include "server/broker/data/subscription.h"
-#include "server/broker/groups/group_places.h"
+#include "server/broker/groups/offset_resolver.h"
 
 namespace flotilla::broker {
 
@@ -71,7 +71,7 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
   void Revoke(const PartitionId& id, Held* held);
   void Lose(const PartitionId& id);
   void Release(const std::vector<v1::HeldPartition>& partitions);
-  void TellNotices(const PollNotices& notices);
+  void SendNotices(const PollNotices& notices);
 
   // --- reading
   void Read(const PartitionId& id, Offset from);
@@ -79,7 +79,7 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
   Offset StopReading(const PartitionId& id);
   void Pause(const v1::HeldPartition& partition);
   void Resume(const v1::HeldPartition& partition);
-  void Seek(const v1::GroupOffset& place);
+  void Seek(const v1::GroupOffset& position);
   void OnReadFailed(const v1::PartitionError& failed);
   Held* Find(const v1::TopicRef& topic, int32_t partition, int64_t epoch, PartitionId* id);
 
@@ -93,7 +93,7 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
   void Leave();
 
   // --- to the client
-  void Tell(v1::ConsumeResponse event);
+  void Send(v1::ConsumeResponse event);
   void Pump();
   void End(const Status& status);
   void OnEvent(SubscribeEvent event) override;

@@ -19,7 +19,7 @@ using groups::PartitionId;
 constexpr Duration kSearchTimeout = std::chrono::milliseconds(500);
 constexpr Duration kSearchAgainAfter = std::chrono::seconds(1);
 // A member that still reads what others are to have may not have heard of it: it is told again after so long.
-constexpr Duration kTellAgainAfter = std::chrono::seconds(1);
+constexpr Duration kResendRevocationAfter = std::chrono::seconds(1);
 
 groups::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& caller) {
   groups::JoinCall call{.from = MemberCallOf(request, &caller), .reads = {}};
@@ -34,29 +34,29 @@ groups::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& calle
 
 void Joins::Begin(uint64_t id, const v1::JoinGroupRequest& request) {
   if (Status status = CheckJoin(request); !status.ok()) return member_.board.Fail(id, status);
-  coordinators_.WhenLevel(kSelfReadersLevel, "JoinGroup", [this, id, request](const Status& level) {
+  coordinators_.WhenLevel(kSelfFetchingLevel, "JoinGroup", [this, id, request](const Status& level) {
     if (!level.ok()) return member_.board.Fail(id, level);
-    const Result<GroupId> keeper = coordinators_.GroupFor(request.group());
-    if (!keeper.ok()) return member_.board.Fail(id, keeper.status());
-    coordinators_.KeeperOf(*keeper).WhenReady([this, id, request](const Status& status) {
+    const Result<GroupId> coordinator = coordinators_.GroupFor(request.group());
+    if (!coordinator.ok()) return member_.board.Fail(id, coordinator.status());
+    coordinators_.CoordinatorOf(*coordinator).WhenReady([this, id, request](const Status& status) {
       if (!status.ok()) return member_.board.Fail(id, status);
-      Turn(id, request, false);
+      Serve(id, request, false);
     });
   });
 }
 
-void Joins::Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced) {
+void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced) {
   const Caller* client = member_.board.CallerOf(id);
   if (client == nullptr) return;  // its time ran out
-  const GroupId keeper_group = *coordinators_.GroupFor(request.group());
-  Coordinator& keeper = coordinators_.KeeperOf(keeper_group);
-  if (!keeper.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
-  const TopicsAsked asked = coordinators_.LookFor(request.topics());
+  const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
+  Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
+  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
+  const SubscriptionMatch asked = coordinators_.MatchSubscription(request.topics());
   if (asked.missing && !synced) {
     // It may have been made through another node a moment ago.
-    return member_.board.SyncMetadata([this, id, request](const Status&) { Turn(id, request, true); });
+    return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
   }
-  const Group* known = keeper.groups().Find(request.group());
+  const Group* known = coordinator.groups().Find(request.group());
   const bool first = known == nullptr || !known->members().contains(request.member());
   if (asked.nothing_there && first) return member_.board.Fail(id, NoSuchTopic(*asked.missing));
 
@@ -64,7 +64,7 @@ void Joins::Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced) 
             .call = CallOf(request, *client),
             .start = request.start(),
             .caller = *client,
-            .keeper = keeper_group,
+            .coordinator = coordinator_id,
             .response = {},
             .until = coordinators_.WaitUntil(id, WaitOf(request))};
   for (const auto& [partition, epoch] : join.call.reads) {
@@ -72,68 +72,71 @@ void Joins::Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced) 
   }
   join.caller.require_leader = false;  // that was about the coordinator
   if (asked.missing) AddMissing(*asked.missing, join.response.mutable_notices());
-  Group& group = keeper.groups().Make(request.group());
-  const groups::Now now = keeper.now();
-  group.See(ViewOf(member_.metadata));
-  Status status = coordinators_.TakeUp(request.topics(), &group, now);
+  Group& group = coordinator.groups().Make(request.group());
+  const groups::Now now = coordinator.now();
+  group.SetClusterView(ViewOf(member_.metadata));
+  Status status = coordinators_.FollowSubscription(request.topics(), &group, now);
   if (status.ok()) status = group.Join(join.call, now);
   const std::vector<HeldPartition> held = group.HeldBy(request.member());
-  if (status.ok()) places_.FollowRecoveries(held, &group, now, join.response.mutable_notices());
+  if (status.ok()) resolver_.FollowRecoveries(held, &group, now, join.response.mutable_notices());
   const bool changed = group.changed();
-  keeper.WhenWritten([](const Status&) {});
+  coordinator.WhenWritten([](const Status&) {});
   if (!status.ok()) return member_.board.Fail(id, status);
 
-  join.told_revoked = group.members().at(request.member()).told_revoked;
-  const bool reads_revoked = std::any_of(join.told_revoked.begin(), join.told_revoked.end(),
-                                         [&join](const PartitionId& place) { return join.call.reads.contains(place); });
-  if (reads_revoked) join.until = std::min(join.until, member_.time.In(kTellAgainAfter));
+  join.notified_revoked = group.members().at(request.member()).notified_revoked;
+  const bool reads_revoked = std::any_of(join.notified_revoked.begin(), join.notified_revoked.end(),
+                                         [&join](const PartitionId& revoked) { return join.call.reads.contains(revoked); });
+  if (reads_revoked) join.until = std::min(join.until, member_.time.In(kResendRevocationAfter));
   joins_.emplace(id, std::move(join));
-  if (changed) coordinators_.NoteChange(keeper_group, request.group());
-  Look(id);
+  if (changed) coordinators_.NoteChange(coordinator_id, request.group());
+  MaybeAnswer(id);
 }
 
 bool Joins::IsReadable(const HeldPartition& held) const { return held.next && TopicInUse(member_.image(), held.id.topic) != nullptr; }
 
-void Joins::Look(uint64_t id) {
+void Joins::MaybeAnswer(uint64_t id) {
   const auto found = joins_.find(id);
   if (found == joins_.end() || found->second.ending || found->second.searching) return;
   Join& join = found->second;
   const std::string& member = join.call.from.member;
-  Coordinator& keeper = coordinators_.KeeperOf(join.keeper);
-  Group* group = keeper.ready() ? keeper.groups().Find(join.group) : nullptr;
+  Coordinator& coordinator = coordinators_.CoordinatorOf(join.coordinator);
+  Group* group = coordinator.ready() ? coordinator.groups().Find(join.group) : nullptr;
   if (group == nullptr) return End(id, {}, nullptr);  // it was deleted: the next call makes a new one
-  if (Status status = group->CheckNotGone(member); !status.ok()) return Fail(id, status);
-  group->Grant(member, keeper.now());
-  if (group->changed()) keeper.WhenWritten([](const Status&) {});
+  if (Status status = group->CheckNotDeparted(member); !status.ok()) return Fail(id, status);
+  group->Grant(member, coordinator.now());
+  if (group->changed()) coordinator.WhenWritten([](const Status&) {});
   const std::vector<HeldPartition> held = group->HeldBy(member);
-  const bool placeless = std::any_of(held.begin(), held.end(), [](const HeldPartition& partition) { return !partition.next; });
-  if (placeless && join.search_at <= member_.time.now()) return Search(id, held);
-  if (!placeless) join.search_at = 0;
+  const bool lacks_offset = std::any_of(held.begin(), held.end(), [](const HeldPartition& partition) { return !partition.next; });
+  if (lacks_offset && join.search_at <= member_.time.now()) return Search(id, held);
+  if (!lacks_offset) join.search_at = 0;
   const bool expired = !group->members().contains(member);
-  if (expired || join.until <= member_.time.now() || HasNews(join, held)) End(id, held, group);
+  if (expired || join.until <= member_.time.now() || AssignmentChanged(join, held)) End(id, held, group);
 }
 
 void Joins::Search(uint64_t id, const std::vector<HeldPartition>& held) {
   Join& join = joins_.at(id);
   join.searching = true;
   join.search_at = member_.time.In(kSearchAgainAfter);
-  places_.Find(
-      {.keeper = join.keeper, .group = join.group, .start = join.start, .caller = join.caller, .deadline = member_.time.In(kSearchTimeout)},
-      held, [this, id] {
-        const auto found = joins_.find(id);
-        if (found == joins_.end()) return;
-        found->second.searching = false;
-        Look(id);
-      });
+  resolver_.Find({.coordinator = join.coordinator,
+                  .group = join.group,
+                  .start = join.start,
+                  .caller = join.caller,
+                  .deadline = member_.time.In(kSearchTimeout)},
+                 held, [this, id] {
+                   const auto found = joins_.find(id);
+                   if (found == joins_.end()) return;
+                   found->second.searching = false;
+                   MaybeAnswer(id);
+                 });
 }
 
-bool Joins::HasNews(const Join& join, const std::vector<HeldPartition>& held) const {
+bool Joins::AssignmentChanged(const Join& join, const std::vector<HeldPartition>& held) const {
   size_t known = 0;
   for (const HeldPartition& partition : held) {
     if (!IsReadable(partition)) continue;
     const auto reads = join.call.reads.find(partition.id);
     if (reads == join.call.reads.end() || reads->second != partition.epoch) return true;
-    if (partition.revoked != join.told_revoked.contains(partition.id)) return true;
+    if (partition.revoked != join.notified_revoked.contains(partition.id)) return true;
     ++known;
   }
   return known != join.call.reads.size();
@@ -163,12 +166,12 @@ void Joins::End(uint64_t id, const std::vector<HeldPartition>& held, Group* grou
             });
   if (group != nullptr) {
     const std::string& member = join.call.from.member;
-    group->ToldRevoked(member, std::move(revoked));
-    if (held.empty() && response.notices().empty() && !group->IsUnsettled(member)) {
+    group->NoteRevocationsSent(member, std::move(revoked));
+    if (held.empty() && response.notices().empty() && !group->NeedsRebalance(member)) {
       AddNothingAssigned(HoldersOf(*group), response.mutable_notices());
     }
   }
-  places_.WhenSure(join.keeper, join.caller, [this, id](const Status& status) {
+  resolver_.WhenLeaderConfirmed(join.coordinator, join.caller, [this, id](const Status& status) {
     const auto found = joins_.find(id);
     if (found == joins_.end()) return;
     if (!status.ok()) return Fail(id, status);
@@ -192,11 +195,11 @@ std::vector<uint64_t> Joins::Find(const std::function<bool(const Join&)>& which)
 }
 
 void Joins::OnDropped(GroupId group, const Status& why) {
-  for (const uint64_t id : Find([group](const Join& join) { return join.keeper == group; })) Fail(id, why);
+  for (const uint64_t id : Find([group](const Join& join) { return join.coordinator == group; })) Fail(id, why);
 }
 
 void Joins::OnGroupChanged(GroupId group, const std::string& name) {
-  for (const uint64_t id : Find([&](const Join& join) { return join.keeper == group && join.group == name; })) Look(id);
+  for (const uint64_t id : Find([&](const Join& join) { return join.coordinator == group && join.group == name; })) MaybeAnswer(id);
 }
 
 void Joins::Reauthorize() {
@@ -212,7 +215,7 @@ void Joins::Tick() {
   if (std::exchange(authorized_at_, member_.image().version) != member_.image().version) Reauthorize();
   const raft::Tick now = member_.time.now();
   const auto due = [now](const Join& join) { return join.until <= now || (join.search_at != 0 && join.search_at <= now); };
-  for (const uint64_t id : Find(due)) Look(id);
+  for (const uint64_t id : Find(due)) MaybeAnswer(id);
 }
 
 }  // namespace flotilla::broker

@@ -14,14 +14,14 @@
 #include <vector>
 
 #include "flotilla/v1/group.pb.h"
-#include "server/broker/groups/group_places.h"
+#include "server/broker/groups/offset_resolver.h"
 
 namespace flotilla::broker {
 
 class Joins {
  public:
-  Joins(const MemberContext& member, CoordinatorRegistry& coordinators, GroupPlaces& places)
-      : member_(member), coordinators_(coordinators), places_(places) {}
+  Joins(const MemberContext& member, CoordinatorRegistry& coordinators, OffsetResolver& resolver)
+      : member_(member), coordinators_(coordinators), resolver_(resolver) {}
 
   void Begin(uint64_t id, const v1::JoinGroupRequest& request);
 
@@ -36,9 +36,9 @@ class Joins {
     groups::JoinCall call;
     v1::StartPosition start;
     Caller caller;
-    GroupId keeper;
+    GroupId coordinator;
     // What the client was told before that others are to have.
-    std::set<groups::PartitionId> told_revoked;
+    std::set<groups::PartitionId> notified_revoked;
     v1::JoinGroupResponse response;  // without partitions
     raft::Tick until = 0;
     // Where the group begins is looked up, and when that may be done once more.
@@ -47,11 +47,11 @@ class Joins {
     bool ending = false;  // its answer waits for what it rests on
   };
 
-  void Turn(uint64_t id, const v1::JoinGroupRequest& request, bool synced);
+  void Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced);
   // Answers if there is something to say.
-  void Look(uint64_t id);
+  void MaybeAnswer(uint64_t id);
   void Search(uint64_t id, const std::vector<groups::HeldPartition>& held);
-  bool HasNews(const Join& join, const std::vector<groups::HeldPartition>& held) const;
+  bool AssignmentChanged(const Join& join, const std::vector<groups::HeldPartition>& held) const;
   // Says what there is, once it is committed and sure.
   void End(uint64_t id, const std::vector<groups::HeldPartition>& held, groups::Group* group);
   void Fail(uint64_t id, const Status& status);
@@ -64,7 +64,7 @@ class Joins {
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
-  GroupPlaces& places_;
+  OffsetResolver& resolver_;
   std::map<uint64_t, Join> joins_;
   LogIndex authorized_at_;  // version of the metadata
 };

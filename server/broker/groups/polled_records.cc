@@ -23,10 +23,10 @@ void AppendVarint(uint32_t value, std::string* out) {
 bool PolledRecords::Take(const RecordSource& source, const partition::FetchedBatch& batch, Offset* next, size_t most, TooLarge* too_large) {
   const std::string_view set = batch.records.view();
   CodedInputStream in(reinterpret_cast<const uint8_t*>(set.data()), static_cast<int>(set.size()));
-  v1::PolledRecord place;
-  place.set_topic(std::string(source.topic));
-  place.set_partition(static_cast<int32_t>(source.partition));
-  place.set_append_timestamp_ms(batch.header.append_timestamp_ms);
+  v1::PolledRecord trailer;
+  trailer.set_topic(std::string(source.topic));
+  trailer.set_partition(static_cast<int32_t>(source.partition));
+  trailer.set_append_timestamp_ms(batch.header.append_timestamp_ms);
   for (Offset at = batch.base_offset; at < batch.base_offset + batch.record_count; ++at) {
     uint32_t length = 0;
     if (in.ReadTag() == 0 || !in.ReadVarint32(&length)) return false;  // it was checked when it was appended
@@ -34,9 +34,9 @@ bool PolledRecords::Take(const RecordSource& source, const partition::FetchedBat
     in.Skip(static_cast<int>(length));
     if (at < *next) continue;
     if (records_left_ == 0 || most == 0) return false;
-    place.set_offset(static_cast<int64_t>(at.value()));
-    place.set_lost_deliveries(count_ == 0 ? static_cast<int32_t>(source.lost_deliveries) : 0);
-    const std::string behind = place.SerializeAsString();
+    trailer.set_offset(static_cast<int64_t>(at.value()));
+    trailer.set_lost_deliveries(count_ == 0 ? static_cast<int32_t>(source.lost_deliveries) : 0);
+    const std::string behind = trailer.SerializeAsString();
     const size_t bytes = record.size() + behind.size();
     constexpr size_t kFrame = 8;  // tag and length
     if (bytes + kFrame > bytes_left_) {

@@ -53,22 +53,22 @@ struct Polls::Composed {
   std::optional<std::pair<PartitionId, PolledRecords::TooLarge>> too_large;
 };
 
-Polls::Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRegistry& coordinators, GroupPlaces& places)
+Polls::Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRegistry& coordinators, OffsetResolver& resolver)
     : member_(member),
       workers_(workers),
       coordinators_(coordinators),
-      places_(places),
+      resolver_(resolver),
       fetches_({.executor = member.executor, .time = member.time, .metadata = member.metadata, .reads = member.reads}, totals_) {}
 
 // --- The turn
 
 void Polls::Begin(uint64_t id, const v1::PollRequest& request) {
   if (Status status = CheckPoll(request); !status.ok()) return member_.board.Fail(id, status);
-  const Result<GroupId> keeper = coordinators_.GroupFor(request.group());
-  if (!keeper.ok()) return member_.board.Fail(id, keeper.status());
-  coordinators_.KeeperOf(*keeper).WhenReady([this, id, request](const Status& status) {
+  const Result<GroupId> coordinator = coordinators_.GroupFor(request.group());
+  if (!coordinator.ok()) return member_.board.Fail(id, coordinator.status());
+  coordinators_.CoordinatorOf(*coordinator).WhenReady([this, id, request](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
-    Turn(id, request, false);
+    Serve(id, request, false);
   });
 }
 
@@ -84,56 +84,56 @@ groups::PollCall Polls::CallOf(uint64_t id, const v1::PollRequest& request, cons
   return call;
 }
 
-void Polls::Turn(uint64_t id, const v1::PollRequest& request, bool synced) {
+void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   const Caller* caller = member_.board.CallerOf(id);
   if (caller == nullptr) return;  // its time ran out
-  const GroupId keeper_group = *coordinators_.GroupFor(request.group());
-  Coordinator& keeper = coordinators_.KeeperOf(keeper_group);
-  if (!keeper.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
+  const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
+  Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
+  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
   const Result<groups::PollToken> done = groups::DecodePollToken(request.done());
   if (!done.ok()) return member_.board.Fail(id, done.status());
-  for (const auto& [partition, offset] : done->places) {
+  for (const auto& [partition, offset] : done->offsets) {
     if (Status status = AuthorizePartition(member_, caller->principal, partition); !status.ok()) return member_.board.Fail(id, status);
   }
-  const TopicsAsked asked = coordinators_.LookFor(request.topics());
+  const SubscriptionMatch asked = coordinators_.MatchSubscription(request.topics());
   if (asked.missing && !synced) {
     // It may have been made through another node a moment ago.
-    return member_.board.SyncMetadata([this, id, request](const Status&) { Turn(id, request, true); });
+    return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
   }
   if (asked.nothing_there && request.done().empty()) return member_.board.Fail(id, NoSuchTopic(*asked.missing));
   const Caller client = *caller;
-  groups::Group& group = keeper.groups().Make(request.group());
-  const groups::Now now = keeper.now();
-  group.See(ViewOf(member_.metadata));
-  if (Status status = coordinators_.TakeUp(request.topics(), &group, now); !status.ok()) return member_.board.Fail(id, status);
-  Result<groups::PollTurn> turn = group.Poll(CallOf(id, request, *done), now);
-  keeper.WhenWritten([](const Status&) {});  // it may take its time while the partitions are read
-  if (!turn.ok()) return member_.board.Fail(id, turn.status());
+  groups::Group& group = coordinator.groups().Make(request.group());
+  const groups::Now now = coordinator.now();
+  group.SetClusterView(ViewOf(member_.metadata));
+  if (Status status = coordinators_.FollowSubscription(request.topics(), &group, now); !status.ok()) return member_.board.Fail(id, status);
+  Result<groups::PollGrant> grant = group.Poll(CallOf(id, request, *done), now);
+  coordinator.WhenWritten([](const Status&) {});  // it may take its time while the partitions are read
+  if (!grant.ok()) return member_.board.Fail(id, grant.status());
 
   Poll& poll = polls_[id];
   poll.request = request;
   poll.caller = client;
   poll.caller.group = request.group();
   poll.caller.require_leader = false;  // that was about the coordinator
-  poll.keeper = keeper_group;
-  poll.turn = *std::move(turn);
+  poll.coordinator = coordinator_id;
+  poll.grant = *std::move(grant);
   poll.until = coordinators_.WaitUntil(id, WaitOf(request));
   if (asked.missing) AddMissing(*asked.missing, poll.response.mutable_notices());
   EndOthersOf(id, poll);
-  places_.FollowRecoveries(poll.turn.partitions, &group, now, poll.response.mutable_notices());
-  coordinators_.NoteChange(keeper_group, request.group());
-  if (polls_.contains(id)) Place(id, polls_.at(id));
+  resolver_.FollowRecoveries(poll.grant.partitions, &group, now, poll.response.mutable_notices());
+  coordinators_.NoteChange(coordinator_id, request.group());
+  if (polls_.contains(id)) ResolveOffsets(id, polls_.at(id));
 }
 
-void Polls::Place(uint64_t id, const Poll& poll) {
-  const GroupPlaces::Search search{.keeper = poll.keeper,
-                                   .group = poll.request.group(),
-                                   .start = poll.request.start(),
-                                   .caller = poll.caller,
-                                   .deadline = std::max(poll.until, member_.time.In(kAfterError))};
-  places_.Find(search, poll.turn.partitions, [this, id] {
+void Polls::ResolveOffsets(uint64_t id, const Poll& poll) {
+  const OffsetResolver::Search search{.coordinator = poll.coordinator,
+                                      .group = poll.request.group(),
+                                      .start = poll.request.start(),
+                                      .caller = poll.caller,
+                                      .deadline = std::max(poll.until, member_.time.In(kAfterError))};
+  resolver_.Find(search, poll.grant.partitions, [this, id] {
     const auto found = polls_.find(id);
-    if (found != polls_.end() && found->second.stage == Stage::kPlacing) Read(id);
+    if (found != polls_.end() && found->second.stage == Stage::kResolvingOffsets) Read(id);
   });
 }
 
@@ -153,7 +153,7 @@ v1::PollNotice& Polls::Notice(Poll* poll, v1::PollNoticeKind kind, const Partiti
   return AddNotice(member_.image(), kind, partition, poll->response.mutable_notices());
 }
 
-void Polls::TellNotReceivable(Poll* poll, const PartitionId& partition, const PolledRecords::TooLarge& record) {
+void Polls::ReportNotReceivable(Poll* poll, const PartitionId& partition, const PolledRecords::TooLarge& record) {
   v1::PollNotice& notice = Notice(poll, v1::POLL_NOTICE_KIND_NOT_RECEIVABLE, partition);
   notice.set_offset(static_cast<int64_t>(record.offset.value()));
   notice.set_next_offset(static_cast<int64_t>(record.offset.value()));
@@ -163,8 +163,8 @@ void Polls::TellNotReceivable(Poll* poll, const PartitionId& partition, const Po
 }
 
 groups::Group* Polls::GroupOf(const Poll& poll) {
-  Coordinator& keeper = coordinators_.KeeperOf(poll.keeper);
-  return keeper.ready() ? keeper.groups().Find(poll.request.group()) : nullptr;
+  Coordinator& coordinator = coordinators_.CoordinatorOf(poll.coordinator);
+  return coordinator.ready() ? coordinator.groups().Find(poll.request.group()) : nullptr;
 }
 
 // --- Reading
@@ -176,7 +176,7 @@ void Polls::Read(uint64_t id) {
   // That a topic is missing can wait.
   const bool news = std::any_of(poll.response.notices().begin(), poll.response.notices().end(),
                                 [](const v1::PollNotice& notice) { return notice.kind() != v1::POLL_NOTICE_KIND_TOPIC_MISSING; });
-  if (news || group->IsUnsettled(poll.request.member())) poll.until = 0;
+  if (news || group->NeedsRebalance(poll.request.member())) poll.until = 0;
   std::vector<PollRead>& reads = poll.reads;
   if (!poll.request.paused()) reads = ReadsOf(&poll, *group);
   if (reads.empty()) {
@@ -186,15 +186,15 @@ void Polls::Read(uint64_t id) {
   }
   poll.stage = Stage::kReading;
   // Each answer begins with another partition, so that none waits behind a busy one.
-  std::rotate(reads.begin(), reads.begin() + static_cast<ptrdiff_t>(poll.turn.token.number % reads.size()), reads.end());
+  std::rotate(reads.begin(), reads.begin() + static_cast<ptrdiff_t>(poll.grant.token.number % reads.size()), reads.end());
   if (reads.size() > limits::kRequestItemsMax) {
     reads.resize(limits::kRequestItemsMax);
     poll.until = std::min(poll.until, member_.time.In(kAfterError));  // then the others get their turn
   }
   // Records that come alone take turns with the others, so that the answer is filled in another order.
-  const bool careful =
-      std::any_of(poll.turn.partitions.begin(), poll.turn.partitions.end(), [](const HeldPartition& held) { return held.careful; });
-  if (!careful) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(poll.request));
+  const bool suspected_poison = std::any_of(poll.grant.partitions.begin(), poll.grant.partitions.end(),
+                                            [](const HeldPartition& held) { return held.suspected_poison; });
+  if (!suspected_poison) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(poll.request));
   if (poll.narrow.empty()) return FetchAll(id);
   poll.narrow_until = member_.time.In(limits::kFetchGatherMax);
   Fetch(id, poll.narrow, Duration::zero());
@@ -204,16 +204,16 @@ void Polls::Read(uint64_t id) {
 std::vector<PollRead> Polls::ReadsOf(Poll* poll, const groups::Group& group) {
   std::vector<PollRead> reads;
   const MonotonicTime now = member_.time.clock().Now();
-  for (const HeldPartition& held : poll->turn.partitions) {
+  for (const HeldPartition& held : poll->grant.partitions) {
     const auto at = group.partitions().find(held.id);
     if (at == group.partitions().end() || TopicInUse(member_.image(), held.id.topic) == nullptr) continue;
-    const groups::Group::Partition& place = at->second;
-    if (!place.next || place.mark != held.mark) continue;
-    if (place.not_receivable_bytes > AnswerBytes(poll->request) && now - place.not_receivable_at < kNotReceivableFor) {
-      TellNotReceivable(poll, held.id, {.offset = *place.next, .bytes = place.not_receivable_bytes});
+    const groups::Group::Partition& state = at->second;
+    if (!state.next || state.mark != held.mark) continue;
+    if (state.not_receivable_bytes > AnswerBytes(poll->request) && now - state.not_receivable_at < kNotReceivableFor) {
+      ReportNotReceivable(poll, held.id, {.offset = *state.next, .bytes = state.not_receivable_bytes});
       continue;
     }
-    reads.push_back({.partition = held.id, .next = *place.next, .since_ms = place.read_since_ms});
+    reads.push_back({.partition = held.id, .next = *state.next, .since_ms = state.read_since_ms});
   }
   return reads;
 }
@@ -255,8 +255,8 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
     records |= !fetched.batches.empty();
     failed |= !fetched.status.ok();
     FollowReadTime(&poll, group, fetched);
-    if (fetched.status.reason() == Reason::kOffsetOutOfRange) GoOnInLog(&poll, group, fetched);
-    if (fetched.status.ok() && fetched.batches.empty()) PassEmptied(poll, group, fetched);
+    if (fetched.status.reason() == Reason::kOffsetOutOfRange) ResetOutOfRange(&poll, group, fetched);
+    if (fetched.status.ok() && fetched.batches.empty()) SkipCompactedGap(poll, group, fetched);
   }
   if (records) return Compose(id, *std::move(answer));
   if (!failed || !poll.response.notices().empty()) return End(id);
@@ -265,13 +265,13 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
 }
 
 // A topic with keys lets go of records: what is not there any more does not wait for the group.
-void Polls::PassEmptied(const Poll& poll, groups::Group* group, const FetchedPartition& fetched) {
+void Polls::SkipCompactedGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched) {
   const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
   if (!topic || fetched.next_offset == fetched.start_offset) return;
   const PartitionId id{.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)};
   const auto at = group->partitions().find(id);
   if (at == group->partitions().end() || at->second.next != fetched.start_offset) return;  // it was reset meanwhile
-  group->GoOnAt(id, fetched.next_offset, coordinators_.KeeperOf(poll.keeper).now());
+  group->AdvanceTo(id, fetched.next_offset, coordinators_.CoordinatorOf(poll.coordinator).now());
 }
 
 void Polls::FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched) {
@@ -296,14 +296,14 @@ void Polls::FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartit
       "empty it and reset the group to the earliest record");
 }
 
-void Polls::GoOnInLog(Poll* poll, groups::Group* group, const FetchedPartition& fetched) {
+void Polls::ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched) {
   const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
   if (!topic) return;
   const PartitionId id{.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)};
   const auto at = group->partitions().find(id);
   if (at == group->partitions().end() || !at->second.next) return;
   const Offset next = *at->second.next;
-  Coordinator& keeper = coordinators_.KeeperOf(poll->keeper);
+  Coordinator& coordinator = coordinators_.CoordinatorOf(poll->coordinator);
   const bool trimmed = next < fetched.log_start_offset;
   if (!trimmed && next <= fetched.high_watermark) return;  // it moved meanwhile
   v1::PollNotice& notice = Notice(poll, trimmed ? v1::POLL_NOTICE_KIND_TRIMMED : v1::POLL_NOTICE_KIND_LOG_CUT, id);
@@ -313,9 +313,9 @@ void Polls::GoOnInLog(Poll* poll, groups::Group* group, const FetchedPartition& 
   notice.set_message(trimmed ? "records were trimmed away before the group had them; it goes on with the oldest that is there"
                              : "the partition's log is shorter than the group had read; it goes on at its end");
   if (trimmed) {
-    group->GoOnAt(id, to, keeper.now());
+    group->AdvanceTo(id, to, coordinator.now());
   } else {
-    group->ResetTo(id, to, keeper.now());
+    group->ResetTo(id, to, coordinator.now());
   }
 }
 
@@ -326,7 +326,7 @@ void Polls::Compose(uint64_t id, FetchAnswer answer) {
   struct Source {
     PartitionId id;
     Offset next;
-    bool careful = false;
+    bool suspected_poison = false;
     uint32_t lost_deliveries = 0;
     std::string topic;
     std::vector<partition::FetchedBatch> batches;
@@ -341,14 +341,14 @@ void Polls::Compose(uint64_t id, FetchAnswer answer) {
     if (at == group->partitions().end()) continue;
     sources.push_back({.id = partition,
                        .next = fetched.start_offset,
-                       .careful = fetched.start_offset < at->second.careful_until,
+                       .suspected_poison = fetched.start_offset < at->second.poison_suspected_until,
                        .lost_deliveries = at->second.lost_deliveries,
                        .topic = fetched.topic.name(),
                        .batches = std::move(fetched.batches)});
   }
-  const bool careful_turn = poll.turn.token.number % 2 == 0;
-  std::stable_sort(sources.begin(), sources.end(), [careful_turn](const Source& a, const Source& b) {
-    return careful_turn ? a.careful > b.careful : a.careful < b.careful;
+  const bool suspects_first = poll.grant.token.number % 2 == 0;
+  std::stable_sort(sources.begin(), sources.end(), [suspects_first](const Source& a, const Source& b) {
+    return suspects_first ? a.suspected_poison > b.suspected_poison : a.suspected_poison < b.suspected_poison;
   });
   const size_t records_max = RecordsWanted(poll.request);
   workers_.Post([this, id, sources = std::move(sources), records_max, bytes_max = AnswerBytes(poll.request)]() mutable {
@@ -356,20 +356,21 @@ void Polls::Compose(uint64_t id, FetchAnswer answer) {
     Composed composed;
     PolledRecords records(records_max, bytes_max);
     for (Source& source : sources) {
-      if (source.careful && records.size() != 0) break;
-      const size_t most = source.careful ? 1 : records_max;
+      if (source.suspected_poison && records.size() != 0) break;
+      const size_t most = source.suspected_poison ? 1 : records_max;
       const size_t before = records.size();
       Offset next = source.next;
       PolledRecords::TooLarge too_large;
       for (partition::FetchedBatch& batch : source.batches) {
         if (batch.header.codec != partition::Codec::kNone && !partition::DecompressBatch(&batch, decompressor).ok()) break;
-        const RecordSource from{
-            .topic = source.topic, .partition = source.id.partition, .lost_deliveries = source.careful ? source.lost_deliveries : 0};
+        const RecordSource from{.topic = source.topic,
+                                .partition = source.id.partition,
+                                .lost_deliveries = source.suspected_poison ? source.lost_deliveries : 0};
         if (!records.Take(from, batch, &next, most - std::min(most, records.size() - before), &too_large)) break;
       }
       if (too_large.bytes != 0 && !composed.too_large) composed.too_large = {source.id, too_large};
       if (records.size() != before) composed.next[source.id] = next;
-      if (source.careful && records.size() != 0) break;
+      if (source.suspected_poison && records.size() != 0) break;
     }
     composed.records = records.bytes();
     composed.count = records.size();
@@ -385,16 +386,16 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
   if (group == nullptr) return End(id);
   if (composed.too_large) {
     const auto& [partition, record] = *composed.too_large;
-    TellNotReceivable(&poll, partition, record);
+    ReportNotReceivable(&poll, partition, record);
     const auto at = group->partitions().find(partition);
     if (at != group->partitions().end() && at->second.next == record.offset) {
-      group->NoteNotReceivable(partition, record.bytes, coordinators_.KeeperOf(poll.keeper).now());
+      group->NoteNotReceivable(partition, record.bytes, coordinators_.CoordinatorOf(poll.coordinator).now());
     }
   }
   // With the marks of when it was read: where the group was reset meanwhile, the token commits nothing.
-  for (const HeldPartition& held : poll.turn.partitions) {
+  for (const HeldPartition& held : poll.grant.partitions) {
     const auto read = composed.next.find(held.id);
-    if (read != composed.next.end()) poll.turn.token.places[held.id] = {.next = read->second, .mark = held.mark};
+    if (read != composed.next.end()) poll.grant.token.offsets[held.id] = {.next = read->second, .mark = held.mark};
   }
   poll.records = composed.records;
   End(id);
@@ -406,8 +407,8 @@ void Polls::End(uint64_t id) {
   Poll& poll = polls_.at(id);
   if (poll.stage == Stage::kReading) fetches_.Cancel(poll.fetch);
   poll.stage = Stage::kEnding;
-  Coordinator& keeper = coordinators_.KeeperOf(poll.keeper);
-  keeper.WhenWritten([this, id](const Status& status) {
+  Coordinator& coordinator = coordinators_.CoordinatorOf(poll.coordinator);
+  coordinator.WhenWritten([this, id](const Status& status) {
     if (!polls_.contains(id)) return;
     if (!status.ok()) return Fail(id, status);
     Answer(id);
@@ -418,16 +419,16 @@ void Polls::Answer(uint64_t id) {
   Poll& poll = polls_.at(id);
   groups::Group* group = GroupOf(poll);
   if (group != nullptr) {
-    const groups::Now now = coordinators_.KeeperOf(poll.keeper).now();
-    group->HandOut(poll.request.member(), poll.turn.token, now);
-    if (poll.turn.partitions.empty() && poll.response.notices().empty() && !group->IsUnsettled(poll.request.member())) {
-      const std::string& taken_by = poll.turn.taken_by;
+    const groups::Now now = coordinators_.CoordinatorOf(poll.coordinator).now();
+    group->MarkDelivered(poll.request.member(), poll.grant.token, now);
+    if (poll.grant.partitions.empty() && poll.response.notices().empty() && !group->NeedsRebalance(poll.request.member())) {
+      const std::string& taken_by = poll.grant.taken_by;
       AddNothingAssigned(taken_by.empty() ? HoldersOf(*group) : Quoted(taken_by) + ", which has the same instance",
                          poll.response.mutable_notices());
       poll.response.mutable_notices(0)->set_held_until_ms(HeldUntilMillis(*group, now));
     }
   }
-  poll.response.set_token(groups::Encode(poll.turn.token));
+  poll.response.set_token(groups::Encode(poll.grant.token));
   std::string bytes = poll.response.SerializeAsString() + poll.records;
   polls_.erase(id);
   member_.board.AnswerBytes(id, std::move(bytes));
@@ -452,18 +453,18 @@ void Polls::EndAllOf(const std::string& group) {
 void Polls::OnDropped(GroupId group, const Status& why) {
   std::vector<uint64_t> lost;
   for (const auto& [id, poll] : polls_) {
-    if (poll.keeper == group) lost.push_back(id);
+    if (poll.coordinator == group) lost.push_back(id);
   }
   for (const uint64_t id : lost) Fail(id, why);
 }
 
-void Polls::OnGroupChanged(GroupId keeper, const std::string& name) {
+void Polls::OnGroupChanged(GroupId coordinator, const std::string& name) {
   std::vector<uint64_t> unsettled;
   for (auto& [id, poll] : polls_) {
-    if (poll.keeper != keeper || poll.request.group() != name) continue;
+    if (poll.coordinator != coordinator || poll.request.group() != name) continue;
     if (poll.stage != Stage::kReading && poll.stage != Stage::kWaiting) continue;
     const groups::Group* group = GroupOf(poll);
-    if (group == nullptr || group->IsUnsettled(poll.request.member())) unsettled.push_back(id);
+    if (group == nullptr || group->NeedsRebalance(poll.request.member())) unsettled.push_back(id);
   }
   for (const uint64_t id : unsettled) End(id);
 }

@@ -15,7 +15,7 @@
 #include "flotilla/v1/group.pb.h"
 #include "server/broker/data/fetch_session.h"
 #include "server/broker/groups/backlogs.h"
-#include "server/broker/groups/group_places.h"
+#include "server/broker/groups/offset_resolver.h"
 #include "server/broker/groups/polled_records.h"
 
 namespace flotilla::broker {
@@ -23,7 +23,7 @@ namespace flotilla::broker {
 class Polls final {
  public:
   // `workers`: where batches are decompressed.
-  Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRegistry& coordinators, GroupPlaces& places);
+  Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRegistry& coordinators, OffsetResolver& resolver);
 
   void Begin(uint64_t id, const v1::PollRequest& request);
 
@@ -36,7 +36,7 @@ class Polls final {
 
  private:
   enum class Stage : uint8_t {
-    kPlacing,  // looks up where the group begins
+    kResolvingOffsets,  // looks up where the group begins
     kReading,
     kWaiting,  // without anything to read
     kEnding,   // its answer is being made, or waits for what it rests on
@@ -44,9 +44,9 @@ class Polls final {
   struct Poll {
     v1::PollRequest request;
     Caller caller;
-    GroupId keeper;
-    Stage stage = Stage::kPlacing;
-    groups::PollTurn turn;
+    GroupId coordinator;
+    Stage stage = Stage::kResolvingOffsets;
+    groups::PollGrant grant;
     v1::PollResponse response;  // without token and records
     std::string records;        // as fields of the response
     raft::Tick until = 0;
@@ -58,17 +58,17 @@ class Polls final {
   };
   struct Composed;
 
-  void Turn(uint64_t id, const v1::PollRequest& request, bool synced);
+  void Serve(uint64_t id, const v1::PollRequest& request, bool synced);
   groups::PollCall CallOf(uint64_t id, const v1::PollRequest& request, const groups::PollToken& done) const;
-  void Place(uint64_t id, const Poll& poll);
+  void ResolveOffsets(uint64_t id, const Poll& poll);
   void Read(uint64_t id);
   std::vector<PollRead> ReadsOf(Poll* poll, const groups::Group& group);
   void Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait);
   void FetchAll(uint64_t id);
   void OnFetched(uint64_t id, Result<FetchAnswer> answer);
   // The group's place is not in the log (any more).
-  void GoOnInLog(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
-  void PassEmptied(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
+  void ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
+  void SkipCompactedGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
   // In a topic that keeps keys: keeps since when the group reads, and tells when that was too long.
   void FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void Compose(uint64_t id, FetchAnswer answer);
@@ -82,12 +82,12 @@ class Polls final {
   void EndOthersOf(uint64_t id, const Poll& poll);
   groups::Group* GroupOf(const Poll& poll);
   v1::PollNotice& Notice(Poll* poll, v1::PollNoticeKind kind, const groups::PartitionId& partition);
-  void TellNotReceivable(Poll* poll, const groups::PartitionId& partition, const PolledRecords::TooLarge& record);
+  void ReportNotReceivable(Poll* poll, const groups::PartitionId& partition, const PolledRecords::TooLarge& record);
 
   const MemberContext member_;
   raft::Executor& workers_;
   CoordinatorRegistry& coordinators_;
-  GroupPlaces& places_;
+  OffsetResolver& resolver_;
   FetchTotals totals_;
   Fetches fetches_;
   uint64_t next_fetch_ = 1;

@@ -141,7 +141,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       producer_calls_(Context(), decisions_),
       // Draws of its own, from a number that nobody else's come from.
       group_calls_(Context(), decisions_, around.readers, Random(Random(random).Next() ^ 0x67726f757073)),
-      path_calls_(Context(), group_calls_.coordinators(), options, around, Random(Random(random).Next() ^ 0x7061746873)),
+      lock_calls_(Context(), group_calls_.coordinators(), options, around, Random(Random(random).Next() ^ 0x7061746873)),
       membership_calls_(Context(), decisions_, sizes_,
                         {.identity = callbacks_.identity,
                          .disk_space = [this] { return disk_.space(); },
@@ -152,7 +152,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
       services_{&clock_watch_,    &topic_calls_, &partition_calls_, &cluster_calls_,    &consume_calls_,   &key_calls_,
-                &producer_calls_, &group_calls_, &path_calls_,      &membership_calls_, &disk_space_gate_, &log_watch_},
+                &producer_calls_, &group_calls_, &lock_calls_,      &membership_calls_, &disk_space_gate_, &log_watch_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
@@ -562,7 +562,7 @@ void Member::BeginShutdown() {
   const Status stopping(Reason::kShuttingDown, "this node is about to stop; ask another one");
   for (const auto& [id, subscription] : subscriptions_) subscription->End(stopping);
   for (const auto& [number, watch] : watches_) watch->End(stopping);
-  path_calls_.EndAll(stopping);
+  lock_calls_.EndAll(stopping);
   HandOver();
 }
 
@@ -629,7 +629,7 @@ MemberCounters Member::counters() const {
                           .forecasts = forecasts_,
                           .stages = dispatcher_.stage_times(),
                           .group_lags = group_calls_.lags(),
-                          .paths = path_calls_.counters()};
+                          .locks = lock_calls_.counters()};
   image().groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {
     if (leaders_.Of(group).node.value() == 0) ++counters.leaderless;
   });

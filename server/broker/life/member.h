@@ -39,7 +39,7 @@
 #include "server/broker/life/member_context.h"
 #include "server/broker/life/membership_calls.h"
 #include "server/broker/life/replica_mover.h"
-#include "server/broker/locks/path_calls.h"
+#include "server/broker/locks/lock_calls.h"
 #include "server/broker/options.h"
 #include "server/metadata/leader_balance.h"
 
@@ -83,7 +83,7 @@ struct MemberCounters {
   StageTimes stages;
   // How far the consumer groups are that this node keeps. Never null.
   std::shared_ptr<const GroupLags> group_lags;
-  PathCounters paths;
+  LockCounters locks;
 };
 
 class Member final : private metadata::MetadataListener, private LeaderListener, private raft::GroupSink {
@@ -122,7 +122,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::unique_ptr<ConsumeStream> Consume(const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink);
   std::unique_ptr<EventStream> Watch(const v1::WatchMetadataRequest& request, const Caller& caller, WatchSink& sink);
   std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller, ByteSink& sink) {
-    return path_calls_.OpenStream(method, request, caller, sink);
+    return lock_calls_.OpenStream(method, request, caller, sink);
   }
   std::unique_ptr<ForwardSession> OpenForward(ForwardSink& sink);
 
@@ -213,7 +213,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   KeyCalls key_calls_;
   ProducerCalls producer_calls_;
   GroupCalls group_calls_;
-  PathCalls path_calls_;
+  LockCalls lock_calls_;
   MembershipCalls membership_calls_;
   ClockWatch clock_watch_;
   DiskSpaceGate disk_space_gate_;

@@ -14,22 +14,23 @@ using internal::v1::RaiseOwnFenceRequest;
 
 // Appends wait at the gate for so long at most; then their own node sends them again.
 constexpr Duration kAskWithin = std::chrono::seconds(2);
-constexpr size_t kPartitionsToldAtOnce = 32;
+constexpr size_t kRequestsInFlightMax = 32;
 
-Relay::Question WhetherItHolds(const Fence& fence) {
+Relay::Request CheckFenceRequest(const Fence& fence) {
   v1::Fence request;
   request.set_name(fence.name);
   request.set_token(fence.token);
-  return {.method = path_methods::kCheckFence, .request = request.SerializeAsString()};
+  return {.method = lock_methods::kCheckFence, .request = request.SerializeAsString()};
 }
 
 }  // namespace
 
-FenceCalls::FenceCalls(const MemberContext& member, Relay& relay, LeadProofs& proofs) : member_(member), relay_(relay), proofs_(proofs) {
+FenceCalls::FenceCalls(const MemberContext& member, Relay& relay, LeadershipChecks& leadership)
+    : member_(member), relay_(relay), leadership_(leadership) {
   member_.dispatcher.fences().AskWith(std::bind_front(&FenceCalls::AskCoordinator, this));
   member_.board.Register<v1::RaiseFenceRequest>("/flotilla.v1.CoordinationService/RaiseFence",
                                                 {.serve = std::bind_front(&FenceCalls::Raise, this)});
-  member_.board.Register<RaiseOwnFenceRequest>(path_methods::kRaiseOwnFence,
+  member_.board.Register<RaiseOwnFenceRequest>(lock_methods::kRaiseOwnFence,
                                                {.place = Place::kGroupLeader,
                                                 .serve = std::bind_front(&FenceCalls::RaiseOwn, this),
                                                 .group = [](const RaiseOwnFenceRequest& request) { return GroupId{request.group()}; }});
@@ -39,7 +40,7 @@ void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(con
   if (const Status valid = locks::CheckFence(fence.name, fence.token); !valid.ok()) return then(valid);
   // Produce is not read by generated code, which would have seen to this.
   if (!partition::IsUtf8(fence.name)) return then(Status(Reason::kInvalidArgument, "fence.name is not UTF-8").With("field", "fence.name"));
-  relay_.AskWithin(kAskWithin, WhetherItHolds(fence), [then](const Result<std::string>& answer) {
+  relay_.AskWithin(kAskWithin, CheckFenceRequest(fence), [then](const Result<std::string>& answer) {
     const Refusal refusal = RefusalOf(answer.status());
     if (answer.ok() || refusal == Refusal::kLockFenced || refusal == Refusal::kUnsupported) return then(answer.status());
     then(Status(Reason::kNoLeader, "the lock's coordinator cannot say whether the token holds: " + std::string(answer.status().message())));
@@ -50,42 +51,42 @@ void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(con
 
 void FenceCalls::Raise(uint64_t call, const v1::RaiseFenceRequest& request) {
   if (const Status valid = locks::CheckFence(request.name(), request.token()); !valid.ok()) return member_.board.Fail(call, valid);
-  relay_.AskFor(call, WhetherItHolds({.name = request.name(), .token = request.token()}),
+  relay_.AskFor(call, CheckFenceRequest({.name = request.name(), .token = request.token()}),
                 std::bind_front(&FenceCalls::OnChecked, this, call, request));
 }
 
 void FenceCalls::OnChecked(uint64_t call, const v1::RaiseFenceRequest& request, const Result<std::string>& holds) {
   if (!holds.ok()) return member_.board.Fail(call, holds.status());
   // A partition that is added after this look asks the coordinator, which knows the token by now.
-  member_.board.SyncMetadata(std::bind_front(&FenceCalls::TellPartitions, this, call, request));
+  member_.board.SyncMetadata(std::bind_front(&FenceCalls::NotifyPartitions, this, call, request));
 }
 
-void FenceCalls::TellPartitions(uint64_t call, const v1::RaiseFenceRequest& request, const Status& synced) {
+void FenceCalls::NotifyPartitions(uint64_t call, const v1::RaiseFenceRequest& request, const Status& synced) {
   if (!synced.ok()) return member_.board.Fail(call, synced);
   const Result<const metadata::Topic*> topic = FindTopic(request.topic(), member_.image());
   if (!topic.ok()) return member_.board.Fail(call, topic.status());
   Raising& raising = raisings_[call];
   raising.request.set_name(request.name());
   raising.request.set_token(request.token());
-  for (const auto& partition : (*topic)->partitions) raising.untold.push_back(partition->group);
-  raising.unanswered = raising.untold.size();
-  for (size_t i = 0; i < kPartitionsToldAtOnce; ++i) TellNext(call);
+  for (const auto& partition : (*topic)->partitions) raising.unnotified.push_back(partition->group);
+  raising.unanswered = raising.unnotified.size();
+  for (size_t i = 0; i < kRequestsInFlightMax; ++i) NotifyNext(call);
 }
 
-void FenceCalls::TellNext(uint64_t call) {
+void FenceCalls::NotifyNext(uint64_t call) {
   const auto found = raisings_.find(call);
-  if (found == raisings_.end() || found->second.untold.empty()) return;
+  if (found == raisings_.end() || found->second.unnotified.empty()) return;
   Raising& raising = found->second;
-  raising.request.set_group(raising.untold.back().value());
-  raising.untold.pop_back();
-  relay_.AskFor(call, {.method = path_methods::kRaiseOwnFence, .request = raising.request.SerializeAsString()},
-                std::bind_front(&FenceCalls::OnTold, this, call));
+  raising.request.set_group(raising.unnotified.back().value());
+  raising.unnotified.pop_back();
+  relay_.AskFor(call, {.method = lock_methods::kRaiseOwnFence, .request = raising.request.SerializeAsString()},
+                std::bind_front(&FenceCalls::OnNotified, this, call));
 }
 
-void FenceCalls::OnTold(uint64_t call, const Result<std::string>& answer) {
+void FenceCalls::OnNotified(uint64_t call, const Result<std::string>& answer) {
   const auto found = raisings_.find(call);
   if (found == raisings_.end()) return;
-  if (answer.ok() && --found->second.unanswered != 0) return TellNext(call);
+  if (answer.ok() && --found->second.unanswered != 0) return NotifyNext(call);
   raisings_.erase(found);
   answer.ok() ? member_.board.Answer(call, v1::RaiseFenceResponse()) : member_.board.Fail(call, answer.status());
 }
@@ -109,7 +110,7 @@ void FenceCalls::Drain(const Draining& draining) {
   if (member_.board.CallerOf(draining.call) == nullptr) return;
   const bool leads = TermLed(member_.replicas, draining.group) == draining.term;
   if (leads && member_.replicas.Find(draining.group)->high_watermark() < draining.end) return draining_.push_back(draining);
-  proofs_.Prove(draining.group, draining.term, [this, call = draining.call](const Status& led) {
+  leadership_.Confirm(draining.group, draining.term, [this, call = draining.call](const Status& led) {
     led.ok() ? member_.board.Answer(call, v1::RaiseFenceResponse()) : member_.board.Fail(call, led);
   });
 }

@@ -6,14 +6,14 @@
 #include <map>
 #include <vector>
 
-#include "server/broker/locks/lead_proofs.h"
+#include "server/broker/locks/leadership_checks.h"
 #include "server/broker/locks/relay.h"
 
 namespace flotilla::broker {
 
 class FenceCalls {
  public:
-  FenceCalls(const MemberContext& member, Relay& relay, LeadProofs& proofs);
+  FenceCalls(const MemberContext& member, Relay& relay, LeadershipChecks& leadership);
 
   void Tick();
 
@@ -21,7 +21,7 @@ class FenceCalls {
   // A RaiseFence of a client.
   struct Raising {
     internal::v1::RaiseOwnFenceRequest request;
-    std::vector<GroupId> untold;
+    std::vector<GroupId> unnotified;
     size_t unanswered = 0;  // with the untold
   };
   // A partition that knows the token, and may still commit what earlier holders sent.
@@ -36,9 +36,9 @@ class FenceCalls {
 
   void Raise(uint64_t call, const v1::RaiseFenceRequest& request);
   void OnChecked(uint64_t call, const v1::RaiseFenceRequest& request, const Result<std::string>& holds);
-  void TellPartitions(uint64_t call, const v1::RaiseFenceRequest& request, const Status& synced);
-  void TellNext(uint64_t call);
-  void OnTold(uint64_t call, const Result<std::string>& answer);
+  void NotifyPartitions(uint64_t call, const v1::RaiseFenceRequest& request, const Status& synced);
+  void NotifyNext(uint64_t call);
+  void OnNotified(uint64_t call, const Result<std::string>& answer);
 
   void RaiseOwn(uint64_t call, const internal::v1::RaiseOwnFenceRequest& request);
   void OnAdmitted(uint64_t call, GroupId group, const FenceGate::Check& check);
@@ -46,7 +46,7 @@ class FenceCalls {
 
   const MemberContext member_;
   Relay& relay_;
-  LeadProofs& proofs_;
+  LeadershipChecks& leadership_;
   std::map<uint64_t, Raising> raisings_;  // by call
   std::vector<Draining> draining_;
 };

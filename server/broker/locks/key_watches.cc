@@ -19,9 +19,9 @@ constexpr size_t kFeedBytesMax = 4 * locks::limits::kMiB;
 
 }  // namespace
 
-class KeyWatches::Watch final : public PathStream {
+class KeyWatches::Watch final : public LockStream {
  public:
-  Watch(KeyWatches& watches, ByteSink& sink) : PathStream(watches.roll_, sink), watches_(watches) { ++watches_.size_; }
+  Watch(KeyWatches& watches, ByteSink& sink) : LockStream(watches.registry_, sink), watches_(watches) { ++watches_.size_; }
   ~Watch() override {
     --watches_.size_;
     if (feed_ == nullptr) return;
@@ -32,10 +32,10 @@ class KeyWatches::Watch final : public PathStream {
   }
 
   Status Start(const std::string& request) override {
-    FLOTILLA_RETURN_IF_ERROR(ParseRequest(request, question_.mutable_watch()));
-    FLOTILLA_RETURN_IF_ERROR(locks::Check(question_.watch()));
+    FLOTILLA_RETURN_IF_ERROR(ParseRequest(request, request_.mutable_watch()));
+    FLOTILLA_RETURN_IF_ERROR(locks::Check(request_.watch()));
     FLOTILLA_RETURN_IF_ERROR(locks::CheckLimit("request", "watches at this node", watches_.size_, locks::limits::kWatchesMax));
-    if (question_.watch().heartbeat_ms() != 0) heartbeat_ = std::chrono::milliseconds(question_.watch().heartbeat_ms());
+    if (request_.watch().heartbeat_ms() != 0) heartbeat_ = std::chrono::milliseconds(request_.watch().heartbeat_ms());
     feed_ = &watches_.feeds_[root()];
     index()[watched()].emplace(number(), this);
     if (!feed_->asking) watches_.Follow(root());
@@ -47,32 +47,32 @@ class KeyWatches::Watch final : public PathStream {
   void Wake(int64_t quiet_before) {
     if (!std::exchange(idle_, false) || ended()) return;
     SkipTo(quiet_before);
-    GoOn();
+    Continue();
   }
 
  private:
-  const std::string& watched() const { return locks::WatchedBy(question_.watch()); }
+  const std::string& watched() const { return locks::WatchedBy(request_.watch()); }
   std::string root() const { return std::string(locks::RootOf(watched())); }
-  Index& index() const { return question_.watch().key().empty() ? feed_->by_prefix : feed_->by_key; }
-  int64_t next_revision() const { return question_.watch().start_revision(); }
-  void SkipTo(int64_t revision) { question_.mutable_watch()->set_start_revision(std::max(next_revision(), revision)); }
+  Index& index() const { return request_.watch().key().empty() ? feed_->by_prefix : feed_->by_key; }
+  int64_t next_revision() const { return request_.watch().start_revision(); }
+  void SkipTo(int64_t revision) { request_.mutable_watch()->set_start_revision(std::max(next_revision(), revision)); }
 
-  void GoOn() override {
-    if (!question_.state_after().empty() || next_revision() < feed_->history.first_revision()) return AskCoordinator();
-    const v1::WatchResponse news = feed_->history.Read(question_.watch());
+  void Continue() override {
+    if (!request_.state_after().empty() || next_revision() < feed_->history.first_revision()) return AskCoordinator();
+    const v1::WatchResponse news = feed_->history.Read(request_.watch());
     SkipTo(news.next_revision());
     idle_ = news.changes().empty();
     if (!idle_) Send(news);
   }
 
-  void AskCoordinator() { Ask<ReadChangesResponse>(path_methods::kReadChanges, question_, std::bind_front(&Watch::OnAnswer, this)); }
+  void AskCoordinator() { Ask<ReadChangesResponse>(lock_methods::kReadChanges, request_, std::bind_front(&Watch::OnAnswer, this)); }
 
   void OnAnswer(const ReadChangesResponse& answer) {
-    const bool is_state = answer.message().starts_over() || !question_.state_after().empty();
+    const bool is_state = answer.message().starts_over() || !request_.state_after().empty();
     const bool is_first = !std::exchange(greeted_, true);
     SkipTo(answer.next_revision());
-    question_.set_state_after(answer.state_after());
-    is_first || is_state || !answer.message().changes().empty() ? Send(answer.message()) : GoOn();
+    request_.set_state_after(answer.state_after());
+    is_first || is_state || !answer.message().changes().empty() ? Send(answer.message()) : Continue();
   }
 
   void OnSilence() override {
@@ -85,12 +85,12 @@ class KeyWatches::Watch final : public PathStream {
 
   KeyWatches& watches_;
   Feed* feed_ = nullptr;
-  ReadChangesRequest question_;
+  ReadChangesRequest request_;
   bool greeted_ = false;
   bool idle_ = false;  // it has told all that the feed has, and neither writes nor asks
 };
 
-std::unique_ptr<PathStream> KeyWatches::NewWatch(ByteSink& sink) { return std::make_unique<Watch>(*this, sink); }
+std::unique_ptr<LockStream> KeyWatches::NewWatch(ByteSink& sink) { return std::make_unique<Watch>(*this, sink); }
 
 void KeyWatches::Follow(const std::string& root) {
   Feed& feed = feeds_.at(root);
@@ -99,8 +99,8 @@ void KeyWatches::Follow(const std::string& root) {
   request.mutable_watch()->set_start_revision(feed.begun ? feed.history.next_revision() : 0);
   request.set_wait(feed.begun);
   feed.asking = true;
-  roll_.relay.AskWithin(kCoordinatorSilenceMax, {.method = path_methods::kReadChanges, .request = request.SerializeAsString()},
-                        std::bind_front(&KeyWatches::OnChanges, this, root));
+  registry_.relay.AskWithin(kCoordinatorSilenceMax, {.method = lock_methods::kReadChanges, .request = request.SerializeAsString()},
+                            std::bind_front(&KeyWatches::OnChanges, this, root));
 }
 
 void KeyWatches::OnChanges(const std::string& root, const Result<std::string>& answer) {

@@ -9,17 +9,17 @@
 #include <string>
 #include <string_view>
 
-#include "server/broker/locks/path_stream.h"
+#include "server/broker/locks/lock_stream.h"
 #include "server/coordinator/locks/history.h"
 
 namespace flotilla::broker {
 
 class KeyWatches {
  public:
-  explicit KeyWatches(PathStream::Roll& roll) : roll_(roll) {}
+  explicit KeyWatches(LockStream::Registry& registry) : registry_(registry) {}
 
   // This outlives the watch.
-  std::unique_ptr<PathStream> NewWatch(ByteSink& sink);
+  std::unique_ptr<LockStream> NewWatch(ByteSink& sink);
   size_t size() const { return size_; }
 
  private:
@@ -39,7 +39,7 @@ class KeyWatches {
   static Watches All(const Feed& feed);
   static Watches Concerned(const Feed& feed, const v1::WatchResponse& news);
 
-  PathStream::Roll& roll_;
+  LockStream::Registry& registry_;
   std::map<std::string, Feed> feeds_;  // by root; each is asking or has watches
   size_t size_ = 0;
 };

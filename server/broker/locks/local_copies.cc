@@ -10,9 +10,9 @@ namespace flotilla::broker {
 namespace {
 
 // A copy is made anew after so long, so that one that nobody uses takes no memory.
-constexpr Duration kCopyLife = std::chrono::minutes(5);
+constexpr Duration kCopyTtl = std::chrono::minutes(5);
 
-Status Replay(const std::vector<storage::Entry>& entries, locks::Store* table) {
+Status Replay(const std::vector<storage::Entry>& entries, locks::Store* store) {
   for (const storage::Entry& entry : entries) {
     if (entry.header.record_count == 0) continue;
     FLOTILLA_RETURN_IF_ERROR(partition::DecodeBatchHeader(entry.payload.view()).status());
@@ -22,7 +22,7 @@ Status Replay(const std::vector<storage::Entry>& entries, locks::Store* table) {
       return Status(Reason::kDataLoss, "records of a coordinator do not decode");
     }
     for (const v1::Record& record : set.records()) {
-      if (record.key().empty()) FLOTILLA_RETURN_IF_ERROR(table->Replay(record.value(), entry.header.base_offset));
+      if (record.key().empty()) FLOTILLA_RETURN_IF_ERROR(store->Replay(record.value(), entry.header.base_offset));
     }
   }
   return {};
@@ -37,7 +37,7 @@ void LocalCopies::WithCopy(GroupId group, Then then) {
   Copy& copy = copies_[group];
   copy.waiting.push_back(std::move(then));
   if (copy.waiting.size() > 1) return;
-  if (copy.drop_at == 0) copy.drop_at = member_.time.In(kCopyLife);
+  if (copy.drop_at == 0) copy.drop_at = member_.time.In(kCopyTtl);
   copy.goal = std::min(replica->status().applied, core->log().stable());
   ReadOn(group);
 }
@@ -45,7 +45,7 @@ void LocalCopies::WithCopy(GroupId group, Then then) {
 void LocalCopies::ReadOn(GroupId group) {
   Copy& copy = copies_.at(group);
   if (copy.next <= copy.goal) return readers_.Post([this, group, next = copy.next, goal = copy.goal] { ReadOnReader(group, next, goal); });
-  for (const Then& then : std::exchange(copy.waiting, {})) then(copy.table.whole() ? &copy.table : nullptr);
+  for (const Then& then : std::exchange(copy.waiting, {})) then(copy.store.whole() ? &copy.store : nullptr);
 }
 
 void LocalCopies::ReadOnReader(GroupId group, LogIndex next, LogIndex goal) {
@@ -58,8 +58,8 @@ void LocalCopies::OnRead(GroupId group, const Result<std::vector<storage::Entry>
   Copy& copy = copies_.at(group);
   const bool read = entries.ok() && !entries->empty();
   // The log was cut beyond what the copy has.
-  if (read && entries->front().index() != copy.next) copy.table = Copy().table;
-  if (read && Replay(*entries, &copy.table).ok()) {
+  if (read && entries->front().index() != copy.next) copy.store = Copy().store;
+  if (read && Replay(*entries, &copy.store).ok()) {
     copy.next = entries->back().index() + 1;
     return ReadOn(group);
   }

@@ -32,23 +32,23 @@ void LockWaits::Begin(uint64_t call, const v1::LockRequest& request, const std::
   wait.request.set_value(value);
   wait.request.set_call(request.keep_place() ? 0 : random_.Next() | 1);
   wait.until = now + LongestWaitOf(request, member_.board.CallerOf(call)->deadline - now);
-  AskTurn(call);
+  SendAcquire(call);
 }
 
-void LockWaits::AskTurn(uint64_t call) {
+void LockWaits::SendAcquire(uint64_t call) {
   Wait& wait = waits_.at(call);
-  const Duration turn = std::clamp<Duration>(wait.until - member_.time.clock().Now(), Duration::zero(), kPathTurn);
+  const Duration turn = std::clamp<Duration>(wait.until - member_.time.clock().Now(), Duration::zero(), kLongPollTimeout);
   wait.request.mutable_lock()->set_max_wait_ms(static_cast<int32_t>(std::chrono::ceil<milliseconds>(turn).count()));
-  relay_.AskFor(call, {.method = path_methods::kAcquire, .request = wait.request.SerializeAsString()},
-                [this, call](const Result<std::string>& answer) { OnTurn(call, answer); });
+  relay_.AskFor(call, {.method = lock_methods::kAcquire, .request = wait.request.SerializeAsString()},
+                [this, call](const Result<std::string>& answer) { OnAcquireAnswer(call, answer); });
 }
 
-void LockWaits::OnTurn(uint64_t call, const Result<std::string>& answer) {
+void LockWaits::OnAcquireAnswer(uint64_t call, const Result<std::string>& answer) {
   const auto found = waits_.find(call);
   if (found == waits_.end()) return;
   const bool wanted = member_.board.CallerOf(call) != nullptr;
   const bool held = RefusalOf(answer.status()) == Refusal::kLockHeld;
-  if (wanted && held && member_.time.clock().Now() < found->second.until) return AskTurn(call);
+  if (wanted && held && member_.time.clock().Now() < found->second.until) return SendAcquire(call);
   internal::v1::AcquireRequest request = std::move(found->second.request);
   waits_.erase(found);
   if (wanted && answer.ok()) return member_.board.AnswerBytes(call, *answer);
@@ -61,7 +61,7 @@ void LockWaits::Withdraw(uint64_t call, internal::v1::AcquireRequest request, co
   // Only LOCK_HELD promises that the place is given up.
   if (RefusalOf(why) != Refusal::kLockHeld) member_.board.Fail(call, why);
   request.set_withdraw(true);
-  relay_.AskWithin(kWithdrawWithin, {.method = path_methods::kAcquire, .request = request.SerializeAsString()},
+  relay_.AskWithin(kWithdrawWithin, {.method = lock_methods::kAcquire, .request = request.SerializeAsString()},
                    [this, call, why](const Result<std::string>& answer) { member_.board.Fail(call, answer.ok() ? why : answer.status()); });
 }
 

@@ -27,8 +27,8 @@ class LockWaits {
     bool withdrawn = false;
   };
 
-  void AskTurn(uint64_t call);
-  void OnTurn(uint64_t call, const Result<std::string>& answer);
+  void SendAcquire(uint64_t call);
+  void OnAcquireAnswer(uint64_t call, const Result<std::string>& answer);
   // Then the call fails with `why`, if it is still there.
   void Withdraw(uint64_t call, internal::v1::AcquireRequest request, const Status& why);
 

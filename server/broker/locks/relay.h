@@ -13,7 +13,7 @@
 namespace flotilla::broker {
 
 // The calls between nodes.
-namespace path_methods {
+namespace lock_methods {
 inline constexpr std::string_view kOpenSession = "/flotilla.internal.v1.PathService/OpenSession";
 inline constexpr std::string_view kKeepAlive = "/flotilla.internal.v1.PathService/KeepAlive";
 inline constexpr std::string_view kCloseSession = "/flotilla.internal.v1.PathService/CloseSession";
@@ -29,40 +29,40 @@ inline constexpr std::string_view kTransact = "/flotilla.internal.v1.PathService
 inline constexpr std::string_view kGet = "/flotilla.internal.v1.PathService/Get";
 inline constexpr std::string_view kRange = "/flotilla.internal.v1.PathService/Range";
 inline constexpr std::string_view kReadChanges = "/flotilla.internal.v1.PathService/ReadChanges";
-}  // namespace path_methods
+}  // namespace lock_methods
 
 // A question that waits for something is answered after so long in any case: silence means that the coordinator is frozen.
-inline constexpr Duration kPathTurn = std::chrono::seconds(1);
+inline constexpr Duration kLongPollTimeout = std::chrono::seconds(1);
 
 class Relay {
  public:
   Relay(const MemberContext& member, const CoordinatorRegistry& coordinators) : member_(member), coordinators_(coordinators) {}
 
-  struct Question {
+  struct Request {
     std::string_view method;
     std::string request;
     bool repeatable = true;
     std::string principal = {};  // for AskWithin: the user on whose behalf the node asks
   };
   // For a call of the board, within its deadline. `done` once, perhaps before this returns, also when that call is over by then.
-  void AskFor(uint64_t call, Question question, CallDone done);
+  void AskFor(uint64_t call, Request request, CallDone done);
   // The same without a call of the board.
-  void AskWithin(Duration timeout, Question question, CallDone done);
+  void AskWithin(Duration timeout, Request request, CallDone done);
   // AskFor, and the answer is that of the call.
-  void PassOn(uint64_t call, Question question);
+  void PassOn(uint64_t call, Request request);
   void Tick();
 
  private:
-  struct Errand {
-    Question question;
+  struct PendingRequest {
+    Request request;
     Caller caller;
     uint64_t call = 0;
     CallDone done;
-    Duration patience = 2 * kPathTurn;  // of the next attempt
-    Status failure = {};                // of the last one
+    Duration attempt_timeout = 2 * kLongPollTimeout;  // of the next attempt
+    Status failure = {};                              // of the last one
   };
 
-  void Begin(Errand errand);
+  void Begin(PendingRequest pending);
   void OnLevel(uint64_t number, const Status& level);
   void Try(uint64_t number);
   void OnAnswer(uint64_t number, Result<std::string> answer);
@@ -71,7 +71,7 @@ class Relay {
   const MemberContext member_;
   const CoordinatorRegistry& coordinators_;
   uint64_t next_number_ = 1;
-  std::map<uint64_t, Errand> errands_;
+  std::map<uint64_t, PendingRequest> pending_;
   std::vector<uint64_t> again_;  // at the next tick
 };
 

@@ -1,6 +1,6 @@
 # Consumer groups as values and rules: no gRPC, no log, no clock of its own.
 flotilla_library(
   flotilla_groups
-  SOURCES assignment.cc group.cc group_plan.cc group_rows.cc group_table.cc poll_token.cc
+  SOURCES assignment.cc group.cc group_rebalance.cc group_rows.cc group_table.cc poll_token.cc
   HEADERS messages
   PUBLIC flotilla_metadata flotilla_refusal flotilla_messages)

@@ -14,40 +14,39 @@ constexpr int kPassesMax = 8;
 constexpr int kSwapsTriedMax = 256;
 
 // An answer in the making.
-class Shares {
+class Assignor {
  public:
   // Everybody keeps what it has and still asks for.
-  explicit Shares(const AssignmentQuestion& question)
-      : question_(question), owners_(question.partitions.size(), kNobody), loads_(question.members) {
+  explicit Assignor(const AssignmentInput& input) : input_(input), owners_(input.partitions.size(), kNobody), loads_(input.members) {
     for (size_t i = 0; i < owners_.size(); ++i) {
       if (IsEligible(i, HolderOf(i))) Give(i, HolderOf(i));
     }
   }
 
-  void GiveAwayTheFree() {
+  void AssignUnowned() {
     for (size_t i = 0; i < owners_.size(); ++i) {
       if (owners_[i] == kNobody && !EligibleFor(i).empty()) Give(i, LeastLoaded(i));
     }
   }
 
-  void MakeEven() {
+  void Balance() {
     for (int pass = 0; pass < kPassesMax; ++pass) {
-      if (!TakeFromTheRichest()) return;
+      if (!TakeFromMostLoaded()) return;
     }
   }
 
   // Brings partitions to members of their racks, and leaves the shares as even as they are. Unless `moves_more`, no more partitions change
   // hands afterwards than before.
-  void BringHome(bool moves_more) {
-    Strangers strangers;
+  void AlignRacks(bool moves_more) {
+    OffRack off_rack;
     for (size_t i = 0; i < owners_.size(); ++i) {
-      if (IsStranger(i)) strangers[RackOf(owners_[i])].insert(i);
+      if (IsOffRack(i)) off_rack[RackOf(owners_[i])].insert(i);
     }
     for (size_t i = 0; i < owners_.size(); ++i) {
-      if (!IsStranger(i) || question_.partitions[i].rack == kNoRack || SwapHome(i, moves_more, &strangers)) continue;
+      if (!IsOffRack(i) || input_.partitions[i].rack == kNoRack || SwapIntoRack(i, moves_more, &off_rack)) continue;
       const uint32_t taker = LeastLoaded(i);
-      if (!IsNear(i, taker) || loads_[taker] >= loads_[owners_[i]] || (!moves_more && MovesAdded(i, taker) > 0)) continue;
-      Rehome(i, taker, &strangers);
+      if (!IsSameRack(i, taker) || loads_[taker] >= loads_[owners_[i]] || (!moves_more && MovesAdded(i, taker) > 0)) continue;
+      Reassign(i, taker, &off_rack);
     }
   }
 
@@ -55,19 +54,19 @@ class Shares {
 
  private:
   // By rack: the partitions that its members own and that are led elsewhere.
-  using Strangers = std::map<Rack, std::set<size_t>>;
+  using OffRack = std::map<Rack, std::set<size_t>>;
 
-  uint32_t HolderOf(size_t partition) const { return question_.partitions[partition].holder; }
-  const std::vector<uint32_t>& EligibleFor(size_t partition) const { return *question_.partitions[partition].eligible; }
+  uint32_t HolderOf(size_t partition) const { return input_.partitions[partition].holder; }
+  const std::vector<uint32_t>& EligibleFor(size_t partition) const { return *input_.partitions[partition].eligible; }
   bool IsEligible(size_t partition, uint32_t member) const {
     return std::binary_search(EligibleFor(partition).begin(), EligibleFor(partition).end(), member);
   }
-  Rack RackOf(uint32_t member) const { return question_.member_racks.empty() ? kNoRack : question_.member_racks[member]; }
-  bool IsNear(size_t partition, uint32_t member) const {
-    const Rack rack = question_.partitions[partition].rack;
+  Rack RackOf(uint32_t member) const { return input_.member_racks.empty() ? kNoRack : input_.member_racks[member]; }
+  bool IsSameRack(size_t partition, uint32_t member) const {
+    const Rack rack = input_.partitions[partition].rack;
     return rack != kNoRack && rack == RackOf(member);
   }
-  bool IsStranger(size_t partition) const { return owners_[partition] != kNobody && !IsNear(partition, owners_[partition]); }
+  bool IsOffRack(size_t partition) const { return owners_[partition] != kNobody && !IsSameRack(partition, owners_[partition]); }
   // How many more partitions change hands if the member gets this one: 1, 0 or -1.
   int MovesAdded(size_t partition, uint32_t member) const {
     return (owners_[partition] == HolderOf(partition) ? 1 : 0) - (member == HolderOf(partition) ? 1 : 0);
@@ -78,7 +77,7 @@ class Shares {
     uint32_t best = EligibleFor(partition).front();
     for (const uint32_t member : EligibleFor(partition)) {
       if (loads_[member] > loads_[best]) continue;
-      if (loads_[member] < loads_[best] || (IsNear(partition, member) && !IsNear(partition, best))) best = member;
+      if (loads_[member] < loads_[best] || (IsSameRack(partition, member) && !IsSameRack(partition, best))) best = member;
     }
     return best;
   }
@@ -91,7 +90,7 @@ class Shares {
 
   // The members with the most give first, one partition each: so nobody gives away what it has to get back from another. Every partition
   // is offered once at most. False: none was taken.
-  bool TakeFromTheRichest() {
+  bool TakeFromMostLoaded() {
     if (loads_.empty()) return false;
     std::vector<std::deque<size_t>> offers(loads_.size());
     for (size_t i = 0; i < owners_.size(); ++i) {
@@ -121,43 +120,43 @@ class Shares {
   }
 
   // Trades the partition for a stranger in its rack. False: none fits.
-  bool SwapHome(size_t partition, bool moves_more, Strangers* strangers) {
+  bool SwapIntoRack(size_t partition, bool moves_more, OffRack* off_rack) {
     const uint32_t giver = owners_[partition];
     int tried = 0;
-    for (const size_t other : (*strangers)[question_.partitions[partition].rack]) {
+    for (const size_t other : (*off_rack)[input_.partitions[partition].rack]) {
       if (++tried > kSwapsTriedMax) break;
       const uint32_t taker = owners_[other];
       if (!moves_more && MovesAdded(partition, taker) + MovesAdded(other, giver) > 0) continue;
       if (!IsEligible(partition, taker) || !IsEligible(other, giver)) continue;
-      Rehome(partition, taker, strangers);
-      Rehome(other, giver, strangers);
+      Reassign(partition, taker, off_rack);
+      Reassign(other, giver, off_rack);
       return true;
     }
     return false;
   }
 
-  void Rehome(size_t partition, uint32_t member, Strangers* strangers) {
-    (*strangers)[RackOf(owners_[partition])].erase(partition);
+  void Reassign(size_t partition, uint32_t member, OffRack* off_rack) {
+    (*off_rack)[RackOf(owners_[partition])].erase(partition);
     Give(partition, member);
-    if (IsStranger(partition)) (*strangers)[RackOf(member)].insert(partition);
+    if (IsOffRack(partition)) (*off_rack)[RackOf(member)].insert(partition);
   }
 
-  const AssignmentQuestion& question_;
+  const AssignmentInput& input_;
   std::vector<uint32_t> owners_;
   std::vector<uint32_t> loads_;
 };
 
 }  // namespace
 
-std::vector<uint32_t> Assign(const AssignmentQuestion& question) {
-  Shares shares(question);
-  shares.GiveAwayTheFree();
-  shares.MakeEven();
-  if (question.member_racks.empty()) return shares.owners();
-  shares.BringHome(/*moves_more=*/false);
-  if (question.moves_for_racks) shares.BringHome(/*moves_more=*/true);
-  shares.MakeEven();  // among members with different topics, a swap may have opened a way
-  return shares.owners();
+std::vector<uint32_t> Assign(const AssignmentInput& input) {
+  Assignor shares(input);
+  assignor.AssignUnowned();
+  assignor.Balance();
+  if (input.member_racks.empty()) return assignor.owners();
+  assignor.AlignRacks(/*moves_more=*/false);
+  if (input.moves_for_racks) assignor.AlignRacks(/*moves_more=*/true);
+  assignor.Balance();  // among members with different topics, a swap may have opened a way
+  return assignor.owners();
 }
 
 }  // namespace flotilla::groups

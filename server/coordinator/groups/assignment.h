@@ -25,7 +25,7 @@ struct AssignedPartition {
   const std::vector<uint32_t>* eligible = nullptr;
   Rack rack = kNoRack;
 };
-struct AssignmentQuestion {
+struct AssignmentInput {
   uint32_t members = 0;
   std::vector<AssignedPartition> partitions;
   // By member; empty: none has a rack.
@@ -35,6 +35,6 @@ struct AssignmentQuestion {
 };
 
 // For each partition its member; kNobody where none is eligible.
-std::vector<uint32_t> Assign(const AssignmentQuestion& question);
+std::vector<uint32_t> Assign(const AssignmentInput& input);
 
 }  // namespace flotilla::groups

@@ -23,24 +23,24 @@ size_t BytesOf(const Names& names) {
 
 }  // namespace
 
-bool Wants(std::string_view wanted, std::string_view topic) {
+bool MatchesTopic(std::string_view wanted, std::string_view topic) {
   if (wanted.empty() || wanted.back() != '*') return wanted == topic;
   wanted.remove_suffix(1);
   return topic.substr(0, wanted.size()) == wanted;
 }
 
-bool AsksFor(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic) {
-  return std::any_of(wanted.begin(), wanted.end(), [topic](const std::string& one) { return Wants(one, topic); });
+bool SubscribesTo(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic) {
+  return std::any_of(wanted.begin(), wanted.end(), [topic](const std::string& one) { return MatchesTopic(one, topic); });
 }
 
-const Group::Member* Group::AskerOf(std::string_view topic) const {
+const Group::Member* Group::SubscriberOf(std::string_view topic) const {
   for (const auto& [id, member] : members_) {
-    if (AsksFor(member.row.topics(), topic)) return &member;
+    if (SubscribesTo(member.row.topics(), topic)) return &member;
   }
   return nullptr;
 }
 
-std::set<std::string> Group::Wanted() const {
+std::set<std::string> Group::Subscriptions() const {
   std::set<std::string> wanted;
   for (const auto& [id, member] : members_) wanted.insert(member.row.topics().begin(), member.row.topics().end());
   return wanted;
@@ -61,7 +61,7 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
     const bool is_new = partitions_at_first_.emplace(shape.id, shape.partitions).second;
     if (is_new) changed_topics_.insert(shape.id);
     // Producers may have found it before the group did: a group that begins at the end would skip what they wrote.
-    const bool awaited = is_new && (AskerOf(name) != nullptr || AsksFor(row_.last_asked(), name));
+    const bool awaited = is_new && (SubscriberOf(name) != nullptr || SubscribesTo(row_.last_asked(), name));
     for (uint32_t i = 0; i < shape.partitions; ++i) {
       const PartitionId id{shape.id, i};
       const auto [at, added] = partitions_.try_emplace(id);
@@ -75,7 +75,7 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
   std::string why = shapes_.empty() ? "" : "the topics that members ask for changed";
   if (fresh != 0) why = std::to_string(fresh) + " partitions came";
   shapes_ = shapes;
-  Plan(why, now);
+  Rebalance(why, now);
   return {};
 }
 
@@ -88,15 +88,15 @@ void Group::ForgetTopic(const Uuid& topic) {
   std::erase_if(shapes_, [&topic](const auto& entry) { return entry.second.id == topic; });
 }
 
-void Group::ForgetPlaces(std::string_view topic, const std::vector<PartitionId>& places, Now now) {
-  for (const PartitionId& id : places) {
+void Group::DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now) {
+  for (const PartitionId& id : ids) {
     if (partitions_.erase(id) != 0) changed_partitions_.insert(id);
     const auto left = partitions_.lower_bound({id.topic, 0});
     if (left == partitions_.end() || left->first.topic != id.topic) ForgetTopic(id.topic);
   }
   // Whoever asks for the topic again says where to begin.
   shapes_.erase(std::string(topic));
-  if (AsksFor(row_.last_asked(), topic)) row_.clear_last_asked();
+  if (SubscribesTo(row_.last_asked(), topic)) row_.clear_last_asked();
   // The 30 days of the other places may have counted from a commit to one of these.
   if (members_.empty()) row_.set_empty_since_ms(now.wall_ms);
   row_changed_ = true;
@@ -127,16 +127,16 @@ const Group::Member* Group::HolderOf(const std::string& instance, const std::str
   return nullptr;
 }
 
-Status Group::CheckNotGone(const std::string& member) const {
-  const auto gone = gone_.find(member);
-  return gone == gone_.end() ? Status() : Replaced(member, gone->second.replaced_by);
+Status Group::CheckNotDeparted(const std::string& member) const {
+  const auto gone = departed_.find(member);
+  return gone == departed_.end() ? Status() : Replaced(member, gone->second.replaced_by);
 }
 
-Result<PollTurn> Group::Poll(const PollCall& call, Now now) {
+Result<PollGrant> Group::Poll(const PollCall& call, Now now) {
   const std::string& id = call.from.member;
   Expire(now);
-  FLOTILLA_RETURN_IF_ERROR(CheckNotGone(id));
-  FLOTILLA_RETURN_IF_ERROR(CheckRoom(call.from));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotDeparted(id));
+  FLOTILLA_RETURN_IF_ERROR(CheckLimits(call.from));
   bool holds_nothing = false;
   if (const auto known = answered_.find(id); known != answered_.end()) {
     const Answered& last = known->second;
@@ -156,42 +156,42 @@ Result<PollTurn> Group::Poll(const PollCall& call, Now now) {
       if (call.done.number != 0) return Replaced(id, other);
       answered_[id] = {.number = token.number, .called_number = call.done.number, .called_stamp = call.done.stamp, .at = now.monotonic};
       token.claims = other;
-      return PollTurn{.token = std::move(token), .partitions = {}, .taken_by = other};
+      return PollGrant{.token = std::move(token), .partitions = {}, .taken_by = other};
     }
     Admit(call.from, now);
   }
   Member& member = members_.at(id);
-  Update(&member, call.from, /*reads_itself=*/false, now);
+  Update(&member, call.from, /*self_fetching=*/false, now);
   Commit(call.done, now);
   if (holds_nothing) {
-    member.in_hand.clear();
+    member.uncommitted.clear();
     member.busy_since_ms = 0;
   }
   if (call.skip) {
     const auto at = partitions_.find(call.skip->partition);
     if (at != partitions_.end() && at->second.next == call.skip->offset) Move(at->first, &at->second, call.skip->offset + 1, now);
   }
-  for (auto& [place, partition] : partitions_) {
+  for (auto& [partition_id, partition] : partitions_) {
     if (!holds_nothing || partition.holder != id || partition.target == id) continue;
     partition.holder.clear();
-    changed_partitions_.insert(place);
+    changed_partitions_.insert(partition_id);
   }
   Grant(id, now);
   answered_[id] = {.number = token.number, .called_number = call.done.number, .called_stamp = call.done.stamp, .at = now.monotonic};
-  return PollTurn{.token = std::move(token), .partitions = HeldBy(id), .taken_by = {}};
+  return PollGrant{.token = std::move(token), .partitions = HeldBy(id), .taken_by = {}};
 }
 
 Status Group::Join(const JoinCall& call, Now now) {
   const std::string& id = call.from.member;
   Expire(now);
-  FLOTILLA_RETURN_IF_ERROR(CheckNotGone(id));
-  FLOTILLA_RETURN_IF_ERROR(CheckRoom(call.from));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotDeparted(id));
+  FLOTILLA_RETURN_IF_ERROR(CheckLimits(call.from));
   if (!members_.contains(id)) Admit(call.from, now);
-  Update(&members_.at(id), call.from, /*reads_itself=*/true, now);
-  for (auto& [place, partition] : partitions_) {
-    if (partition.holder != id || partition.target == id || call.reads.contains(place)) continue;
+  Update(&members_.at(id), call.from, /*self_fetching=*/true, now);
+  for (auto& [partition_id, partition] : partitions_) {
+    if (partition.holder != id || partition.target == id || call.reads.contains(partition_id)) continue;
     partition.holder.clear();
-    changed_partitions_.insert(place);
+    changed_partitions_.insert(partition_id);
   }
   Grant(id, now);
   return {};
@@ -202,7 +202,7 @@ void Group::Grant(const std::string& member, Now now) {
   for (auto& [id, partition] : partitions_) {
     if (partition.holder.empty() && partition.target == member) Give(id, &partition, member, now);
   }
-  NoteSettled(now);
+  NoteRebalanceDone(now);
 }
 
 void Group::Give(const PartitionId& id, Partition* partition, const std::string& holder, Now now) {
@@ -227,7 +227,7 @@ std::vector<HeldPartition> Group::HeldBy(const std::string& member) const {
                     .later = first != partitions_at_first_.end() && id.partition >= first->second,
                     .mark = partition.mark,
                     .recovery = partition.recovery,
-                    .careful = partition.next && *partition.next < partition.careful_until,
+                    .suspected_poison = partition.next && *partition.next < partition.poison_suspected_until,
                     .lost_deliveries = partition.lost_deliveries,
                     .epoch = partition.epoch,
                     .revoked = partition.target != member});
@@ -235,12 +235,12 @@ std::vector<HeldPartition> Group::HeldBy(const std::string& member) const {
   return held;
 }
 
-void Group::ToldRevoked(const std::string& member, std::set<PartitionId> partitions) {
+void Group::NoteRevocationsSent(const std::string& member, std::set<PartitionId> partitions) {
   const auto found = members_.find(member);
-  if (found != members_.end()) found->second.told_revoked = std::move(partitions);
+  if (found != members_.end()) found->second.notified_revoked = std::move(partitions);
 }
 
-Status Group::CheckRoom(const MemberCall& call) const {
+Status Group::CheckLimits(const MemberCall& call) const {
   const auto known = members_.find(call.member);
   const Member* before = known != members_.end() ? &known->second : HolderOf(call.instance, call.member);
   if (before == nullptr && members_.size() >= limits::kMembersMax) {
@@ -249,8 +249,8 @@ Status Group::CheckRoom(const MemberCall& call) const {
   size_t bytes = BytesOf(call.topics);
   if (before != nullptr && bytes <= BytesOf(before->row.topics())) return {};
   for (const auto& [id, member] : members_) bytes += &member == before ? 0 : BytesOf(member.row.topics());
-  if (bytes <= limits::kAskedBytesMax) return {};
-  return TooMany("bytes of topic names that the members of group " + Quoted(name_) + " ask for", bytes, limits::kAskedBytesMax);
+  if (bytes <= limits::kSubscriptionBytesMax) return {};
+  return TooMany("bytes of topic names that the members of group " + Quoted(name_) + " ask for", bytes, limits::kSubscriptionBytesMax);
 }
 
 void Group::Admit(const MemberCall& call, Now now) {
@@ -269,14 +269,14 @@ void Group::Admit(const MemberCall& call, Now now) {
   }
 }
 
-void Group::Update(Member* member, const MemberCall& call, bool reads_itself, Now now) {
-  member->heard = now.monotonic;
+void Group::Update(Member* member, const MemberCall& call, bool self_fetching, Now now) {
+  member->last_heartbeat = now.monotonic;
   member->principal = call.principal;
   internal::v1::MemberRow& row = member->row;
-  if (row.reads_itself() != reads_itself) {
-    row.set_reads_itself(reads_itself);
+  if (row.reads_itself() != self_fetching) {
+    row.set_reads_itself(self_fetching);
     changed_members_.insert(call.member);
-    member->in_hand.clear();
+    member->uncommitted.clear();
     member->busy_since_ms = 0;
     // What it has from before is another assignment for it, and may have no epoch yet.
     for (auto& [id, partition] : partitions_) {
@@ -299,58 +299,58 @@ void Group::Update(Member* member, const MemberCall& call, bool reads_itself, No
     row_changed_ = true;
   }
   const char* change = other_topics ? " asks for other topics" : " is in another rack";
-  regrouping_ = true;
-  Plan("member " + Quoted(call.member) + (joined ? " joined" : change), now);
+  membership_changed_ = true;
+  Rebalance("member " + Quoted(call.member) + (joined ? " joined" : change), now);
 }
 
 void Group::Remove(const std::string& id, const std::string& by, const std::string& why, Now now) {
   const auto found = members_.find(id);
   if (found == members_.end()) return;
-  for (const auto& [place, end] : found->second.in_hand) {
-    const auto at = partitions_.find(place);
+  for (const auto& [partition_id, end] : found->second.uncommitted) {
+    const auto at = partitions_.find(partition_id);
     if (at == partitions_.end() || !at->second.next || end <= *at->second.next) continue;
-    at->second.careful_until = std::max(at->second.careful_until, end);
+    at->second.poison_suspected_until = std::max(at->second.poison_suspected_until, end);
     ++at->second.lost_deliveries;
-    changed_partitions_.insert(place);
+    changed_partitions_.insert(partition_id);
   }
   members_.erase(found);
   answered_.erase(id);
   changed_members_.insert(id);
-  for (auto& [place, partition] : partitions_) {
+  for (auto& [partition_id, partition] : partitions_) {
     if (partition.target == id) partition.target = by;
     if (partition.holder != id) continue;
     if (!by.empty()) {
-      Give(place, &partition, by, now);
+      Give(partition_id, &partition, by, now);
       continue;
     }
     partition.holder.clear();
-    changed_partitions_.insert(place);
+    changed_partitions_.insert(partition_id);
   }
   if (members_.empty()) {
     row_.set_empty_since_ms(now.wall_ms);
     row_changed_ = true;
   }
   if (by.empty()) {
-    regrouping_ = true;
-    Plan(why, now);
+    membership_changed_ = true;
+    Rebalance(why, now);
   } else {
-    gone_[id] = {.replaced_by = by, .until_ms = now.wall_ms + limits::kGoneMin.count()};
-    changed_gone_.insert(id);
+    departed_[id] = {.replaced_by = by, .until_ms = now.wall_ms + limits::kDepartedRetention.count()};
+    changed_departed_.insert(id);
   }
 }
 
-void Group::HandOut(const std::string& id, const PollToken& token, Now now) {
+void Group::MarkDelivered(const std::string& id, const PollToken& token, Now now) {
   const auto found = members_.find(id);
   if (found == members_.end()) return;
   Member& member = found->second;
-  member.in_hand.clear();
-  for (const auto& [place, read] : token.places) member.in_hand[place] = read.next;
-  member.busy_since_ms = member.in_hand.empty() ? 0 : now.wall_ms;
+  member.uncommitted.clear();
+  for (const auto& [partition_id, read] : token.offsets) member.uncommitted[partition_id] = read.next;
+  member.busy_since_ms = member.uncommitted.empty() ? 0 : now.wall_ms;
   // Its session is for handling what it got; one that got nothing shows that it lives with its next call.
-  if (!member.in_hand.empty()) member.heard = now.monotonic;
+  if (!member.uncommitted.empty()) member.last_heartbeat = now.monotonic;
 }
 
-bool Group::IsUnsettled(const std::string& member) const {
+bool Group::NeedsRebalance(const std::string& member) const {
   if (!members_.contains(member)) return true;
   return std::any_of(partitions_.begin(), partitions_.end(), [&member](const auto& entry) {
     const Partition& partition = entry.second;
@@ -360,14 +360,14 @@ bool Group::IsUnsettled(const std::string& member) const {
 
 Status Group::Heartbeat(const std::string& member, Now now) {
   Expire(now);
-  FLOTILLA_RETURN_IF_ERROR(CheckNotGone(member));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotDeparted(member));
   const auto found = members_.find(member);
   if (found == members_.end()) {
     return Refuse(Refusal::kConsumerGroupNotFound, "group " + Quoted(name_) + " has no member " + Quoted(member) +
                                                        "; its session may have ended, and its next Poll begins a new one")
         .With("consumer_group", name_);
   }
-  found->second.heard = now.monotonic;
+  found->second.last_heartbeat = now.monotonic;
   return {};
 }
 
@@ -376,11 +376,11 @@ void Group::Leave(const std::string& id, const PollToken& done, Now now) {
   const auto found = members_.find(id);
   if (found != members_.end()) {
     const auto last = answered_.find(id);
-    if (last != answered_.end() && last->second.number == done.number) found->second.in_hand.clear();
+    if (last != answered_.end() && last->second.number == done.number) found->second.uncommitted.clear();
     Remove(id, "", "member " + Quoted(id) + " left", now);
   }
-  gone_[id] = {.replaced_by = "", .until_ms = now.wall_ms + limits::kGoneMin.count()};
-  changed_gone_.insert(id);
+  departed_[id] = {.replaced_by = "", .until_ms = now.wall_ms + limits::kDepartedRetention.count()};
+  changed_departed_.insert(id);
 }
 
 // --- Places
@@ -390,28 +390,28 @@ void Group::Move(const PartitionId& id, Partition* partition, Offset next, Now n
   partition->committed_at_ms = now.wall_ms;
   partition->lost_deliveries = 0;
   partition->not_receivable_bytes = 0;
-  if (next >= partition->careful_until) partition->careful_until = {};
+  if (next >= partition->poison_suspected_until) partition->poison_suspected_until = {};
   changed_partitions_.insert(id);
 }
 
 void Group::Commit(const PollToken& done, Now now) {
-  for (const auto& [id, place] : done.places) {
+  for (const auto& [id, commit] : done.offsets) {
     const auto at = partitions_.find(id);
-    if (at == partitions_.end() || at->second.mark != place.mark || !at->second.next || place.next <= *at->second.next) continue;
-    Move(id, &at->second, place.next, now);
+    if (at == partitions_.end() || at->second.mark != commit.mark || !at->second.next || commit.next <= *at->second.next) continue;
+    Move(id, &at->second, commit.next, now);
   }
 }
 
-const PartitionId* Group::FirstFenced(const std::string& member, const std::map<PartitionId, ClaimedPlace>& places) const {
-  for (const auto& [id, place] : places) {
+const PartitionId* Group::FirstFenced(const std::string& member, const std::map<PartitionId, OffsetCommit>& offsets) const {
+  for (const auto& [id, commit] : offsets) {
     const auto at = partitions_.find(id);
-    if (at == partitions_.end() || at->second.holder != member || at->second.epoch != place.epoch) return &id;
+    if (at == partitions_.end() || at->second.holder != member || at->second.epoch != commit.epoch) return &id;
   }
   return nullptr;
 }
 
-void Group::Commit(const std::map<PartitionId, ClaimedPlace>& places, Now now) {
-  for (const auto& [id, place] : places) GoOnAt(id, place.next, now);
+void Group::Commit(const std::map<PartitionId, OffsetCommit>& offsets, Now now) {
+  for (const auto& [id, commit] : offsets) AdvanceTo(id, commit.next, now);
 }
 
 void Group::Begin(const PartitionId& id, Offset offset, Now now) {
@@ -419,7 +419,7 @@ void Group::Begin(const PartitionId& id, Offset offset, Now now) {
   if (at != partitions_.end() && !at->second.next) Move(id, &at->second, offset, now);
 }
 
-void Group::GoOnAt(const PartitionId& id, Offset offset, Now now) {
+void Group::AdvanceTo(const PartitionId& id, Offset offset, Now now) {
   const auto at = partitions_.find(id);
   if (at != partitions_.end() && (!at->second.next || *at->second.next < offset)) Move(id, &at->second, offset, now);
 }
@@ -429,7 +429,7 @@ void Group::ResetTo(const PartitionId& id, Offset offset, Now now) {
   partition.mark = random_.Next();
   RaiseEpoch(&partition, now);
   partition.read_since_ms = 0;
-  partition.careful_until = {};
+  partition.poison_suspected_until = {};
   Move(id, &partition, offset, now);
 }
 
@@ -457,31 +457,32 @@ void Group::AcceptRecovery(const PartitionId& id, uint64_t recovery) {
 void Group::Expire(Now now) {
   std::vector<std::string> late;
   for (const auto& [id, member] : members_) {
-    if (now.monotonic - member.heard > std::chrono::milliseconds(member.row.session_ms())) late.push_back(id);
+    if (now.monotonic - member.last_heartbeat > std::chrono::milliseconds(member.row.session_ms())) late.push_back(id);
   }
   for (const std::string& id : late) Remove(id, "", "the session of member " + Quoted(id) + " ended", now);
-  for (auto at = gone_.begin(); at != gone_.end();) {
+  for (auto at = departed_.begin(); at != departed_.end();) {
     if (at->second.until_ms > now.wall_ms) {
       ++at;
       continue;
     }
-    changed_gone_.insert(at->first);
-    at = gone_.erase(at);
+    changed_departed_.insert(at->first);
+    at = departed_.erase(at);
   }
   // Of those that asked and never joined.
-  std::erase_if(answered_,
-                [&](const auto& entry) { return !members_.contains(entry.first) && now.monotonic - entry.second.at > limits::kGoneMin; });
+  std::erase_if(answered_, [&](const auto& entry) {
+    return !members_.contains(entry.first) && now.monotonic - entry.second.at > limits::kDepartedRetention;
+  });
 }
 
-bool Group::IsForgotten(int64_t wall_ms) const {
+bool Group::IsExpired(int64_t wall_ms) const {
   if (!members_.empty()) return false;
   int64_t last = row_.empty_since_ms();
   for (const auto& [id, partition] : partitions_) last = std::max(last, partition.committed_at_ms);
-  return wall_ms - last > limits::kForgottenAfterMillis;
+  return wall_ms - last > limits::kOffsetRetentionMillis;
 }
 
 void Group::BeginSessions(Now now) {
-  for (auto& [id, member] : members_) member.heard = now.monotonic;
+  for (auto& [id, member] : members_) member.last_heartbeat = now.monotonic;
 }
 
 }  // namespace flotilla::groups

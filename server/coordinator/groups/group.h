@@ -1,7 +1,7 @@
 // One consumer group: who is in it, who has which partition, and how far they are.
 //
 //   group.Follow(shapes, now);                        // topics as they are, before each call of a member
-//   Result<PollTurn> turn = group.Poll(call, now);    // what the member may read, and the token that its answer gets
+//   Result<PollGrant> turn = group.Poll(call, now);    // what the member may read, and the token that its answer gets
 //   ... read from each turn->partitions[i].next on; add the places to turn->token ...
 //   group.HandOut(call.member, token, now);
 //   GroupChange change = group.TakeChange();          // what has to be durable before anybody is told
@@ -56,9 +56,9 @@ struct ClusterView {
 };
 
 // Whether a member that asked for `wanted`, a name or a beginning of names followed by '*', means the topic.
-bool Wants(std::string_view wanted, std::string_view topic);
+bool MatchesTopic(std::string_view wanted, std::string_view topic);
 // Whether any of them does.
-bool AsksFor(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic);
+bool SubscribesTo(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic);
 
 // Names an assignment of a partition: larger with each new holder and with each reset. 0: there was none yet.
 using Epoch = uint64_t;
@@ -92,7 +92,7 @@ struct JoinCall {
 };
 
 // How far a member that reads by itself has dealt with a partition.
-struct ClaimedPlace {
+struct OffsetCommit {
   Offset next;
   Epoch epoch = 0;
 };
@@ -107,14 +107,14 @@ struct HeldPartition {
   Mark mark = 0;
   uint64_t recovery = 0;
   // Its next record comes alone: members went away with it in hand, so many as is known.
-  bool careful = false;
+  bool suspected_poison = false;
   uint32_t lost_deliveries = 0;
   Epoch epoch = 0;
   // Another member is to have it.
   bool revoked = false;
 };
 
-struct PollTurn {
+struct PollGrant {
   // Of the answer; its places are up to what is read.
   PollToken token;
   std::vector<HeldPartition> partitions;  // by id
@@ -126,14 +126,14 @@ class Group {
  public:
   struct Member {
     internal::v1::MemberRow row;
-    MonotonicTime heard;
+    MonotonicTime last_heartbeat;
     // The user of its last Poll or JoinGroup at this coordinator. Empty: not known.
     std::string principal;
     // What it has in hand: one past the last record, by partition; since when, by the wall clock.
-    std::map<PartitionId, Offset> in_hand;
+    std::map<PartitionId, Offset> uncommitted;
     int64_t busy_since_ms = 0;
     // Of one that reads by itself: the partitions of which it was last told that others are to have them.
-    std::set<PartitionId> told_revoked;
+    std::set<PartitionId> notified_revoked;
   };
   struct Partition {
     std::string holder;
@@ -142,7 +142,7 @@ class Group {
     int64_t committed_at_ms = 0;
     Mark mark = 0;
     uint64_t recovery = 0;
-    Offset careful_until;
+    Offset poison_suspected_until;
     uint32_t lost_deliveries = 0;
     Epoch epoch = 0;
     int64_t read_since_ms = 0;  // in a topic that keeps keys; 0: not told yet
@@ -154,37 +154,37 @@ class Group {
   Group(std::string name, Random random) : name_(std::move(name)), random_(random) {}
 
   // --- calls of members
-  void See(ClusterView cluster) { cluster_ = std::move(cluster); }
+  void SetClusterView(ClusterView cluster) { cluster_ = std::move(cluster); }
   // Takes up topics that came, and partitions that were added. LIMIT_EXCEEDED: more partitions than a group may have; nothing changed.
   Status Follow(const TopicShapes& shapes, Now now);
   // MEMBER_REPLACED, LIMIT_EXCEEDED.
-  Result<PollTurn> Poll(const PollCall& call, Now now);
+  Result<PollGrant> Poll(const PollCall& call, Now now);
   // The token is on its way to the member, with records up to its places.
-  void HandOut(const std::string& member, const PollToken& token, Now now);
+  void MarkDelivered(const std::string& member, const PollToken& token, Now now);
   // What it does not read any more goes to others, and it gets what is free. MEMBER_REPLACED, LIMIT_EXCEEDED.
   Status Join(const JoinCall& call, Now now);
   // Gives the member what is free by now and meant for it.
   void Grant(const std::string& member, Now now);
   // What the member has, by id.
   std::vector<HeldPartition> HeldBy(const std::string& member) const;
-  void ToldRevoked(const std::string& member, std::set<PartitionId> partitions);
+  void NoteRevocationsSent(const std::string& member, std::set<PartitionId> partitions);
   // MEMBER_REPLACED: it left, or another one took its place.
-  Status CheckNotGone(const std::string& member) const;
+  Status CheckNotDeparted(const std::string& member) const;
   // The member should call again rather than wait: it has to let go of a partition, or can have another one.
-  bool IsUnsettled(const std::string& member) const;
+  bool NeedsRebalance(const std::string& member) const;
   // CONSUMER_GROUP_NOT_FOUND: no such member (any more); MEMBER_REPLACED.
   Status Heartbeat(const std::string& member, Now now);
   void Leave(const std::string& member, const PollToken& done, Now now);
 
   // --- places
   // The first of these that the member does not have, or not by this epoch; null: it has them all.
-  const PartitionId* FirstFenced(const std::string& member, const std::map<PartitionId, ClaimedPlace>& places) const;
+  const PartitionId* FirstFenced(const std::string& member, const std::map<PartitionId, OffsetCommit>& offsets) const;
   // Of a member that has them all. Forward only, so that a late call does no harm.
-  void Commit(const std::map<PartitionId, ClaimedPlace>& places, Now now);
+  void Commit(const std::map<PartitionId, OffsetCommit>& offsets, Now now);
   // Where the group begins in a partition; nothing when it has a place already.
   void Begin(const PartitionId& id, Offset offset, Now now);
   // Goes on there, forward only; tokens stay good.
-  void GoOnAt(const PartitionId& id, Offset offset, Now now);
+  void AdvanceTo(const PartitionId& id, Offset offset, Now now);
   // Goes on there, and tokens from before commit nothing. The partition need not be known.
   void ResetTo(const PartitionId& id, Offset offset, Now now);
   // The place takes account of this unsafe recovery of the partition.
@@ -194,7 +194,7 @@ class Group {
   // The topic is gone.
   void ForgetTopic(const Uuid& topic);
   // Forgets the places in these partitions of a topic that no member asks for.
-  void ForgetPlaces(std::string_view topic, const std::vector<PartitionId>& places, Now now);
+  void DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now);
   // The next record of the partition has so many bytes, which is too much for its member.
   void NoteNotReceivable(const PartitionId& id, size_t bytes, Now now);
 
@@ -202,7 +202,7 @@ class Group {
   // Ends sessions that have run out.
   void Expire(Now now);
   // Nobody was in it and nothing was committed for so long that it is forgotten.
-  bool IsForgotten(int64_t wall_ms) const;
+  bool IsExpired(int64_t wall_ms) const;
 
   // --- views
   const std::string& name() const { return name_; }
@@ -211,11 +211,11 @@ class Group {
   // When partitions were last given to others, and why.
   const internal::v1::GroupRow& row() const { return row_; }
   // All that members asked for.
-  std::set<std::string> Wanted() const;
+  std::set<std::string> Subscriptions() const;
   // A member that asks for the topic; null: none.
-  const Member* AskerOf(std::string_view topic) const;
+  const Member* SubscriberOf(std::string_view topic) const;
   // How many partitions are on their way to another member.
-  size_t ChangingHands() const;
+  size_t PartitionsRebalancing() const;
 
   // --- rows
   bool changed() const;
@@ -234,7 +234,7 @@ class Group {
     uint64_t called_stamp = 0;
     MonotonicTime at;
   };
-  struct Gone {
+  struct DepartedMember {
     std::string replaced_by;
     int64_t until_ms = 0;
   };
@@ -242,9 +242,9 @@ class Group {
   Status Replaced(const std::string& member, const std::string& by) const;
   const Member* HolderOf(const std::string& instance, const std::string& but) const;
   // LIMIT_EXCEEDED: the group could not be written with this member, or with what it asks for.
-  Status CheckRoom(const MemberCall& call) const;
+  Status CheckLimits(const MemberCall& call) const;
   void Admit(const MemberCall& call, Now now);
-  void Update(Member* member, const MemberCall& call, bool reads_itself, Now now);
+  void Update(Member* member, const MemberCall& call, bool self_fetching, Now now);
   // `by`: takes its place, and its partitions.
   void Remove(const std::string& member, const std::string& by, const std::string& why, Now now);
   void Commit(const PollToken& done, Now now);
@@ -252,28 +252,28 @@ class Group {
   static void RaiseEpoch(Partition* partition, Now now);
   void Move(const PartitionId& id, Partition* partition, Offset next, Now now);
   // Who should have what; nothing changes hands here. An empty `why` carries on with the change of before.
-  void Plan(const std::string& why, Now now);
+  void Rebalance(const std::string& why, Now now);
   // Notes when the last partition of a change has arrived.
-  void NoteSettled(Now now);
+  void NoteRebalanceDone(Now now);
 
   const std::string name_;
   Random random_;
   internal::v1::GroupRow row_;
   std::map<std::string, Member> members_;
   std::map<PartitionId, Partition> partitions_;
-  std::map<std::string, Gone> gone_;
+  std::map<std::string, DepartedMember> departed_;
   std::map<Uuid, uint32_t> partitions_at_first_;
   TopicShapes shapes_;
   ClusterView cluster_;
   // Members came or went, and their partitions have not all arrived. Only then do partitions move for the sake of racks.
-  bool regrouping_ = false;
+  bool membership_changed_ = false;
   std::map<std::string, Answered> answered_;
 
   // Rows that are to be written.
   bool row_changed_ = false;
   std::set<std::string> changed_members_;
   std::set<PartitionId> changed_partitions_;
-  std::set<std::string> changed_gone_;
+  std::set<std::string> changed_departed_;
   std::set<Uuid> changed_topics_;
 };
 

@@ -23,7 +23,8 @@ Result<PartitionId> IdOf(const internal::v1::GroupPartitionKey& key) {
 }  // namespace
 
 bool Group::changed() const {
-  return row_changed_ || !changed_members_.empty() || !changed_partitions_.empty() || !changed_gone_.empty() || !changed_topics_.empty();
+  return row_changed_ || !changed_members_.empty() || !changed_partitions_.empty() || !changed_departed_.empty() ||
+         !changed_topics_.empty();
 }
 
 internal::v1::GroupChange Group::TakeChange(bool everything) {
@@ -31,7 +32,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     row_changed_ = true;
     for (const auto& [id, member] : members_) changed_members_.insert(id);
     for (const auto& [id, partition] : partitions_) changed_partitions_.insert(id);
-    for (const auto& [id, gone] : gone_) changed_gone_.insert(id);
+    for (const auto& [id, gone] : departed_) changed_departed_.insert(id);
     for (const auto& [topic, count] : partitions_at_first_) changed_topics_.insert(topic);
   }
   internal::v1::GroupChange change;
@@ -60,15 +61,15 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     row.set_committed_at_ms(partition.committed_at_ms);
     row.set_mark(partition.mark);
     row.set_recovery(partition.recovery);
-    row.set_careful_until(partition.careful_until.value());
+    row.set_careful_until(partition.poison_suspected_until.value());
     row.set_lost_deliveries(partition.lost_deliveries);
     row.set_epoch(partition.epoch);
     row.set_read_since_ms(partition.read_since_ms);
   }
-  for (const std::string& id : changed_gone_) {
-    const auto found = gone_.find(id);
-    if (found == gone_.end()) continue;  // whoever replays it forgets it by itself
-    if (static_cast<size_t>(change.gone_size()) == limits::kGoneWrittenMax) break;
+  for (const std::string& id : changed_departed_) {
+    const auto found = departed_.find(id);
+    if (found == departed_.end()) continue;  // whoever replays it forgets it by itself
+    if (static_cast<size_t>(change.gone_size()) == limits::kDepartedWrittenMax) break;
     internal::v1::GoneMember& row = *change.add_gone();
     row.set_member(id);
     row.set_replaced_by(found->second.replaced_by);
@@ -83,7 +84,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
   row_changed_ = false;
   changed_members_.clear();
   changed_partitions_.clear();
-  changed_gone_.clear();
+  changed_departed_.clear();
   changed_topics_.clear();
   return change;
 }
@@ -106,13 +107,13 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
     partition.committed_at_ms = row.committed_at_ms();
     partition.mark = row.mark();
     partition.recovery = row.recovery();
-    partition.careful_until = Offset{row.careful_until()};
+    partition.poison_suspected_until = Offset{row.careful_until()};
     partition.lost_deliveries = row.lost_deliveries();
     partition.epoch = row.epoch();
     partition.read_since_ms = row.read_since_ms();
   }
   for (const internal::v1::GoneMember& row : change.gone()) {
-    gone_[row.member()] = {.replaced_by = row.replaced_by(), .until_ms = row.until_ms()};
+    departed_[row.member()] = {.replaced_by = row.replaced_by(), .until_ms = row.until_ms()};
   }
   for (const internal::v1::GroupTopicRow& row : change.topics()) {
     const std::optional<Uuid> topic = Uuid::FromBytes(row.topic_id());

@@ -8,7 +8,7 @@ namespace {
 // Records beyond those that the groups need, before any is written again for the sake of the log: they load in a moment.
 constexpr uint64_t kLogSlack = 10'000;
 // Groups written whole for the log's sake with one write.
-constexpr size_t kRewrittenAtOnce = 50;
+constexpr size_t kSnapshotsPerWrite = 50;
 
 }  // namespace
 
@@ -23,7 +23,7 @@ Group& GroupTable::Make(const std::string& name) {
   std::unique_ptr<Group>& group = groups_[name];
   if (group == nullptr) {
     group = std::make_unique<Group>(name, random_.Fork());
-    Unwrite(name);
+    DropSnapshot(name);
   }
   touched_.insert(name);
   return *group;
@@ -31,34 +31,34 @@ Group& GroupTable::Make(const std::string& name) {
 
 void GroupTable::Delete(const std::string& name) {
   if (groups_.erase(name) == 0) return;
-  Unwrite(name);
+  DropSnapshot(name);
   deleted_.insert(name);
 }
 
-void GroupTable::WrittenWhole(const std::string& name, Offset at) {
-  Unwrite(name);
-  whole_[name] = at;
-  whole_at_.emplace(at, name);
+void GroupTable::NoteSnapshot(const std::string& name, Offset at) {
+  DropSnapshot(name);
+  snapshot_offsets_[name] = at;
+  snapshots_by_offset_.emplace(at, name);
 }
 
-void GroupTable::Unwrite(const std::string& name) {
-  const auto found = whole_.find(name);
-  if (found == whole_.end()) return;
-  whole_at_.erase({found->second, name});
-  whole_.erase(found);
+void GroupTable::DropSnapshot(const std::string& name) {
+  const auto found = snapshot_offsets_.find(name);
+  if (found == snapshot_offsets_.end()) return;
+  snapshots_by_offset_.erase({found->second, name});
+  snapshot_offsets_.erase(found);
 }
 
 Status GroupTable::Apply(const internal::v1::GroupChange& change, Offset at) {
   const std::string& name = change.group();
   if (change.deleted()) {
     groups_.erase(name);
-    Unwrite(name);
+    DropSnapshot(name);
     return {};
   }
   if (change.starts_over()) {
     groups_.erase(name);
     Make(name);
-    WrittenWhole(name, at);
+    NoteSnapshot(name, at);
   }
   Group* group = Find(name);
   return group == nullptr ? Status() : group->Apply(change);
@@ -84,7 +84,7 @@ std::vector<std::string> GroupTable::Expire(Now now) {
 void GroupTable::Sweep(int64_t wall_ms) {
   std::vector<std::string> forgotten;
   for (const auto& [name, group] : groups_) {
-    if (group->IsForgotten(wall_ms)) forgotten.push_back(name);
+    if (group->IsExpired(wall_ms)) forgotten.push_back(name);
   }
   for (const std::string& name : forgotten) Delete(name);
 }
@@ -96,7 +96,7 @@ bool GroupTable::changed() const {
   });
 }
 
-std::vector<internal::v1::GroupChange> GroupTable::TakeChanges(const Room& room) {
+std::vector<internal::v1::GroupChange> GroupTable::TakeChanges(const WriteBudget& budget) {
   std::vector<internal::v1::GroupChange> changes;
   size_t bytes = 0;
   const auto add = [&](internal::v1::GroupChange change) {
@@ -111,17 +111,17 @@ std::vector<internal::v1::GroupChange> GroupTable::TakeChanges(const Room& room)
     add(std::move(change));
   }
   const auto write = [&](const std::string& name, Group& group, bool whole) {
-    if (whole) WrittenWhole(name, room.first + changes.size());
+    if (whole) NoteSnapshot(name, budget.first + changes.size());
     add(group.TakeChange(whole));
   };
   for (auto at = touched_.begin(); at != touched_.end(); at = touched_.erase(at)) {
-    if (bytes >= room.bytes_max) return changes;
+    if (bytes >= budget.bytes_max) return changes;
     const auto group = groups_.find(*at);
-    if (group != groups_.end() && group->second->changed()) write(*at, *group->second, !whole_.contains(*at));
+    if (group != groups_.end() && group->second->changed()) write(*at, *group->second, !snapshot_offsets_.contains(*at));
   }
-  for (size_t i = 0; i < kRewrittenAtOnce && !whole_at_.empty() && bytes < room.bytes_max; ++i) {
-    const auto [at, name] = *whole_at_.begin();
-    if (at >= room.first || (at >= room.rewrite_before && room.first - at < 2 * groups_.size() + kLogSlack)) break;
+  for (size_t i = 0; i < kSnapshotsPerWrite && !snapshots_by_offset_.empty() && bytes < budget.bytes_max; ++i) {
+    const auto [at, name] = *snapshots_by_offset_.begin();
+    if (at >= budget.first || (at >= budget.rewrite_before && budget.first - at < 2 * groups_.size() + kLogSlack)) break;
     write(name, *groups_.at(name), true);
   }
   return changes;

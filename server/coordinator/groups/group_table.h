@@ -45,30 +45,30 @@ class GroupTable {
   // Deletes groups that are to be forgotten.
   void Sweep(int64_t wall_ms);
 
-  struct Room {
+  struct WriteBudget {
     Offset first;          // of the first record
     size_t bytes_max = 0;  // of all records, unless the first one alone is larger
     // Groups that were last written whole before this are written whole again, however few records the log has.
     Offset rewrite_before = {};
   };
   // What has changed, as one record each; and, where the log is long, groups that are written whole for its sake.
-  std::vector<internal::v1::GroupChange> TakeChanges(const Room& room);
+  std::vector<internal::v1::GroupChange> TakeChanges(const WriteBudget& budget);
   // Whether something is to be written.
   bool changed() const;
   // Records before this are not needed, once all that was taken is committed.
-  Offset needed_from(Offset end) const { return whole_at_.empty() ? end : whole_at_.begin()->first; }
+  Offset needed_from(Offset end) const { return snapshots_by_offset_.empty() ? end : snapshots_by_offset_.begin()->first; }
 
  private:
-  void WrittenWhole(const std::string& name, Offset at);
-  void Unwrite(const std::string& name);
+  void NoteSnapshot(const std::string& name, Offset at);
+  void DropSnapshot(const std::string& name);
 
   Random random_;
   std::map<std::string, std::unique_ptr<Group>, std::less<>> groups_;
   std::set<std::string> touched_;  // may have changed
   std::set<std::string> deleted_;  // not yet in the log
   // Where each group was last written whole.
-  std::set<std::pair<Offset, std::string>> whole_at_;
-  std::map<std::string, Offset> whole_;
+  std::set<std::pair<Offset, std::string>> snapshots_by_offset_;
+  std::map<std::string, Offset> snapshot_offsets_;
 };
 
 }  // namespace flotilla::groups

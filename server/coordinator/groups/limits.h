@@ -21,27 +21,27 @@ inline constexpr size_t kTopicsPerMemberMax = 100;
 inline constexpr size_t kRecordBytesMax = size_t{8} << 20;
 inline constexpr size_t kPartitionsMax = 10'000;
 // The names that all members ask for, together.
-inline constexpr size_t kAskedBytesMax = size_t{2} << 20;
+inline constexpr size_t kSubscriptionBytesMax = size_t{2} << 20;
 // Of more members that are gone, the next coordinator does not hear: a late call of one of them costs a session.
-inline constexpr size_t kGoneWrittenMax = 5000;
+inline constexpr size_t kDepartedWrittenMax = 5000;
 // With the row of its topic.
 inline constexpr size_t kPartitionRowBytesMax = 200;
 // Without the letters of the names that it asks for.
 inline constexpr size_t kMemberRowBytesMax = 2 * kMemberIdBytesMax + flotilla::limits::kRackBytesMax + 3 * kTopicsPerMemberMax + 192;
-inline constexpr size_t kGoneRowBytesMax = 2 * kMemberIdBytesMax + 32;
+inline constexpr size_t kDepartedRowBytesMax = 2 * kMemberIdBytesMax + 32;
 
-inline constexpr std::chrono::milliseconds kSessionDefault{60'000};
+inline constexpr std::chrono::milliseconds kSessionTimeoutDefault{60'000};
 // Twice what an election takes: a coordinator that was deposed and does not know it yet ends nobody's session.
-inline constexpr std::chrono::milliseconds kSessionMin{5'000};
-inline constexpr std::chrono::milliseconds kSessionMax{3'600'000};
+inline constexpr std::chrono::milliseconds kSessionTimeoutMin{5'000};
+inline constexpr std::chrono::milliseconds kSessionTimeoutMax{3'600'000};
 // Who left or was replaced stays away for so long at least: longer than a call can be late.
-inline constexpr std::chrono::milliseconds kGoneMin{120'000};
+inline constexpr std::chrono::milliseconds kDepartedRetention{120'000};
 // Offsets are kept for 30 days after the last member or the last commit.
-inline constexpr int64_t kForgottenAfterMillis = int64_t{30} * 24 * 60 * 60 * 1000;
+inline constexpr int64_t kOffsetRetentionMillis = int64_t{30} * 24 * 60 * 60 * 1000;
 
-static_assert(kSessionMin < kSessionDefault && kSessionDefault < kSessionMax);
-static_assert(kPartitionsMax * kPartitionRowBytesMax + kMembersMax * kMemberRowBytesMax + kAskedBytesMax +
-                      kGoneWrittenMax * kGoneRowBytesMax <
+static_assert(kSessionTimeoutMin < kSessionTimeoutDefault && kSessionTimeoutDefault < kSessionTimeoutMax);
+static_assert(kPartitionsMax * kPartitionRowBytesMax + kMembersMax * kMemberRowBytesMax + kSubscriptionBytesMax +
+                      kDepartedWrittenMax * kDepartedRowBytesMax <
                   kRecordBytesMax * 3 / 4,
               "other groups are written in the same batch");
 

@@ -11,12 +11,12 @@ std::string Encode(const PollToken& token) {
   message.set_number(token.number);
   message.set_stamp(token.stamp);
   message.set_claims(token.claims);
-  for (const auto& [id, place] : token.places) {
+  for (const auto& [id, position] : token.offsets) {
     internal::v1::PollTokenPlace& row = *message.add_places();
     row.mutable_key()->set_topic_id(std::string(id.topic.bytes()));
     row.mutable_key()->set_partition(id.partition);
-    row.set_next_offset(place.next.value());
-    row.set_mark(place.mark);
+    row.set_next_offset(position.next.value());
+    row.set_mark(position.mark);
   }
   return message.SerializeAsString();
 }
@@ -35,7 +35,7 @@ Result<PollToken> DecodePollToken(std::string_view bytes) {
   for (const internal::v1::PollTokenPlace& row : message.places()) {
     const std::optional<Uuid> topic = Uuid::FromBytes(row.key().topic_id());
     if (!topic) return wrong;
-    token.places[{.topic = *topic, .partition = row.key().partition()}] = {.next = Offset{row.next_offset()}, .mark = row.mark()};
+    token.offsets[{.topic = *topic, .partition = row.key().partition()}] = {.next = Offset{row.next_offset()}, .mark = row.mark()};
   }
   return token;
 }

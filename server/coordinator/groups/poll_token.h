@@ -23,16 +23,16 @@ struct PartitionId {
 using Mark = uint64_t;
 
 struct PollToken {
-  struct Place {
+  struct Position {
     Offset next;
     Mark mark = 0;
-    bool operator==(const Place&) const = default;
+    bool operator==(const Position&) const = default;
   };
   // One more than that of the call it answers; 0: the call before the first answer.
   uint64_t number = 0;
   // Tells two answers with one number apart.
   uint64_t stamp = 0;
-  std::map<PartitionId, Place> places = {};
+  std::map<PartitionId, Position> offsets = {};
   // The member whose place the bearer takes.
   std::string claims = {};
   bool operator==(const PollToken&) const = default;

@@ -45,7 +45,7 @@ Status CheckCondition(const Rows& rows, const v1::KeyExpectation& condition) {
       .With("actual", std::to_string(actual));
 }
 
-Status CheckRoom(const Rows& rows, const v1::TransactRequest& request) {
+Status CheckLimits(const Rows& rows, const v1::TransactRequest& request) {
   size_t keys = rows.keys.size();
   size_t bytes = rows.key_bytes;
   std::map<std::string_view, size_t> gained;  // keys, by session
@@ -61,7 +61,7 @@ Status CheckRoom(const Rows& rows, const v1::TransactRequest& request) {
     if (!write.session().empty() && (old == nullptr || old->session() != write.session())) ++gained[write.session()];
   }
   for (const auto& [session, count] : gained) {
-    FLOTILLA_RETURN_IF_ERROR(CheckLimit("session", "keys", rows.BelongingsOf(session).keys.size() + count, limits::kSessionKeysMax));
+    FLOTILLA_RETURN_IF_ERROR(CheckLimit("session", "keys", rows.ResourcesOf(session).keys.size() + count, limits::kSessionKeysMax));
   }
   FLOTILLA_RETURN_IF_ERROR(CheckLimit("key", "keys at its coordinator", keys, limits::kKeysMax));
   return CheckLimit("key", "bytes of keys and values at its coordinator", bytes, limits::kKeyBytesMax);
@@ -75,9 +75,9 @@ Status Decide(const Store& store, const v1::TransactRequest& request) {
   if (request.has_fence()) FLOTILLA_RETURN_IF_ERROR(CheckHolds(store, request.fence()));
   for (const v1::KeyExpectation& condition : request.conditions()) FLOTILLA_RETURN_IF_ERROR(CheckCondition(store.rows(), condition));
   for (const v1::KeyWrite& write : request.writes()) {
-    if (!write.session().empty()) FLOTILLA_RETURN_IF_ERROR(FindLivingSession(store, {.path = write.key(), .id = write.session()}).status());
+    if (!write.session().empty()) FLOTILLA_RETURN_IF_ERROR(FindLiveSession(store, {.path = write.key(), .id = write.session()}).status());
   }
-  return CheckRoom(store.rows(), request);
+  return CheckLimits(store.rows(), request);
 }
 
 // --- Do

@@ -38,7 +38,7 @@ inline constexpr size_t kSessionClaimsMax = 1'000;
 // --- Of a lock: holders and waiters are described in one answer.
 inline constexpr size_t kLockClaimsMax = 2'000;
 // A waiter that nobody asks for loses its place after so long.
-inline constexpr int64_t kPlaceKeptMs = 10'000;
+inline constexpr int64_t kWaiterTimeoutMs = 10'000;
 
 // --- Of a coordinator, for all roots that it keeps
 inline constexpr size_t kKeysMax = 100'000;

@@ -14,7 +14,7 @@ namespace flotilla::locks {
 namespace {
 
 // A grant that was told to more calls than this is not withdrawn any more.
-constexpr int kToldCallsMax = 64;
+constexpr int kGrantedCallsMax = 64;
 constexpr uint64_t kNeverWithdrawn = 0;
 
 v1::LockMode ModeOf(const v1::LockRequest& request) {
@@ -26,7 +26,7 @@ std::string KindOf(int32_t permits) { return permits == 0 ? "a lock" : "a semaph
 
 template <typename Request>
 Shared<ClaimRow> ClaimOf(const Store& store, const Request& request) {
-  return Find(store.rows().BelongingsOf(request.session()).claims, std::pair(request.name(), request.claim()));
+  return Find(store.rows().ResourcesOf(request.session()).claims, std::pair(request.name(), request.claim()));
 }
 
 const SessionRow& SessionOf(const Store& store, const ClaimRow& claim) {
@@ -40,7 +40,7 @@ bool Knows(const ClaimRow& claim, uint64_t call) { return std::count(claim.calls
 
 // The first holder whose token is valid; null: there is none.
 const ClaimRow* HolderOf(const Store& store, std::string_view name) {
-  for (const auto& [place, claim] : store.rows().QueueOf(name)) {
+  for (const auto& [position, claim] : store.rows().QueueOf(name)) {
     if (claim->held() && !IsRevoked(store, *claim)) return claim.get();
   }
   return nullptr;
@@ -55,9 +55,9 @@ bool MayHold(const Store& store, const ClaimRow& claim) {
       return other.mode() == v1::LOCK_MODE_SHARED ? other.held() && IsRevoked(store, other) : other.place() < claim.place();
     });
   }
-  int32_t room = std::max(claim.permits(), 1);
-  for (auto at = queue.begin(); room > 0 && at != queue.end() && at->first < claim.place(); ++at) --room;
-  return room > 0;
+  int32_t free_permits = std::max(claim.permits(), 1);
+  for (auto at = queue.begin(); free_permits > 0 && at != queue.end() && at->first < claim.place(); ++at) --free_permits;
+  return free_permits > 0;
 }
 
 int64_t TokenFor(Store& store, const ClaimRow& claim) {
@@ -82,24 +82,24 @@ Status GivenUp(const std::string& name) {
   return Status(Reason::kCancelled, "this place in the queue of " + Quoted(name) + " was given up");
 }
 
-Status CheckRoom(const Rows& rows, const v1::LockRequest& lock) {
-  const size_t own = rows.BelongingsOf(lock.session()).claims.size();
+Status CheckLimits(const Rows& rows, const v1::LockRequest& lock) {
+  const size_t own = rows.ResourcesOf(lock.session()).claims.size();
   FLOTILLA_RETURN_IF_ERROR(CheckLimit("session", "locks held or waited for", own + 1, limits::kSessionClaimsMax));
   FLOTILLA_RETURN_IF_ERROR(CheckLimit("name", "holders and waiters", rows.QueueOf(lock.name()).size() + 1, limits::kLockClaimsMax));
   return CheckLimit("name", "holders and waiters at its coordinator", rows.claim_count + 1, limits::kClaimsMax);
 }
 
-Result<int64_t> TakeUp(Store& store, ClaimRow claim, const AcquireRequest& request) {
+Result<int64_t> Reattach(Store& store, ClaimRow claim, const AcquireRequest& request) {
   if (claim.mode() != ModeOf(request.lock())) {
     return Status(Reason::kInvalidArgument, "this session has asked for " + Quoted(claim.name()) + " in another mode; unlock it first")
         .With("field", "mode");
   }
-  const int64_t place = claim.place();
-  if (claim.held() || Knows(claim, request.call())) return place;
+  const int64_t position = claim.place();
+  if (claim.held() || Knows(claim, request.call())) return position;
   claim.clear_calls();
   claim.add_calls(request.call());
   Write(store, std::move(claim));
-  return place;
+  return position;
 }
 
 v1::LockUser UserOf(const Store& store, const ClaimRow& claim) {
@@ -117,7 +117,7 @@ v1::LockUser UserOf(const Store& store, const ClaimRow& claim) {
 v1::LockState StateOf(const Store& store, const std::string& name, int users_max) {
   v1::LockState state;
   state.set_name(name);
-  for (const auto& [place, claim] : store.rows().QueueOf(name)) {
+  for (const auto& [position, claim] : store.rows().QueueOf(name)) {
     state.set_permits(claim->permits());
     state.set_holder_count(state.holder_count() + (claim->held() ? 1 : 0));
     state.set_waiter_count(state.waiter_count() + (claim->held() ? 0 : 1));
@@ -139,17 +139,17 @@ void Revoke(Store& store, const ClaimRow& claim) {
 
 Result<int64_t> Enqueue(Store& store, const AcquireRequest& request) {
   const v1::LockRequest& lock = request.lock();
-  const Result<Shared<SessionRow>> session = FindLivingSession(store, {.path = lock.name(), .id = lock.session()});
+  const Result<Shared<SessionRow>> session = FindLiveSession(store, {.path = lock.name(), .id = lock.session()});
   if (!session.ok()) return session.status();
-  if (store.IsCallOver(request.call())) return GivenUp(lock.name());
+  if (store.IsCallFinished(request.call())) return GivenUp(lock.name());
   const Queue& queue = store.rows().QueueOf(lock.name());
   if (const int32_t permits = queue.empty() ? lock.permits() : queue.begin()->second->permits(); permits != lock.permits()) {
     return Status(Reason::kInvalidArgument, Quoted(lock.name()) + " is in use as " + KindOf(permits) + ", not as " +
                                                 KindOf(lock.permits()) + "; all its users have to agree")
         .With("field", "permits");
   }
-  if (const Shared<ClaimRow> known = ClaimOf(store, lock)) return TakeUp(store, *known, request);
-  FLOTILLA_RETURN_IF_ERROR(CheckRoom(store.rows(), lock));
+  if (const Shared<ClaimRow> known = ClaimOf(store, lock)) return Reattach(store, *known, request);
+  FLOTILLA_RETURN_IF_ERROR(CheckLimits(store.rows(), lock));
   ClaimRow claim;
   claim.set_name(lock.name());
   claim.set_place(store.revision() + 1);
@@ -162,19 +162,19 @@ Result<int64_t> Enqueue(Store& store, const AcquireRequest& request) {
   claim.set_since_ms(store.clock_ms());
   claim.add_calls(request.call());
   if (lock.try_once() && !lock.keep_place() && !MayHold(store, claim)) return HeldByOthers(store, lock.name());
-  const int64_t place = store.NextRevision();
+  const int64_t position = store.NextRevision();
   Write(store, std::move(claim));
-  return place;
+  return position;
 }
 
-Result<std::optional<int64_t>> TakeTurn(Store& store, const AcquireRequest& request, int64_t place) {
+Result<std::optional<int64_t>> TryGrant(Store& store, const AcquireRequest& request, int64_t position) {
   const v1::LockRequest& lock = request.lock();
-  FLOTILLA_RETURN_IF_ERROR(FindLivingSession(store, {.path = lock.name(), .id = lock.session()}).status());
-  const Shared<ClaimRow> known = Find(store.rows().QueueOf(lock.name()), place);
+  FLOTILLA_RETURN_IF_ERROR(FindLiveSession(store, {.path = lock.name(), .id = lock.session()}).status());
+  const Shared<ClaimRow> known = Find(store.rows().QueueOf(lock.name()), position);
   if (known == nullptr) return GivenUp(lock.name());
   if (known->held() && (Knows(*known, request.call()) || Knows(*known, kNeverWithdrawn))) return std::optional(known->token());
   if (!known->held() && !MayHold(store, *known)) {
-    store.asked_at_ms()[place] = store.clock_ms();
+    store.asked_at_ms()[position] = store.clock_ms();
     return std::optional<int64_t>();
   }
   ClaimRow claim = *known;
@@ -184,14 +184,14 @@ Result<std::optional<int64_t>> TakeTurn(Store& store, const AcquireRequest& requ
     claim.set_since_ms(store.clock_ms());
     claim.clear_calls();
   }
-  claim.add_calls(claim.calls_size() < kToldCallsMax ? request.call() : kNeverWithdrawn);
+  claim.add_calls(claim.calls_size() < kGrantedCallsMax ? request.call() : kNeverWithdrawn);
   const int64_t token = claim.token();
   Write(store, std::move(claim));
   return std::optional(token);
 }
 
 std::optional<int64_t> Withdraw(Store& store, const AcquireRequest& request) {
-  store.NoteCallOver(request.call());
+  store.NoteCallFinished(request.call());
   const Shared<ClaimRow> known = ClaimOf(store, request.lock());
   if (known == nullptr || request.call() == kNeverWithdrawn || !Knows(*known, request.call())) return std::nullopt;
   if (known->calls_size() == 1) {
@@ -207,10 +207,10 @@ std::optional<int64_t> Withdraw(Store& store, const AcquireRequest& request) {
 void DropAbsentWaiters(Store& store) {
   std::vector<Shared<ClaimRow>> absent;
   for (const auto& [name, queue] : store.rows().locks) {
-    for (const auto& [place, claim] : queue) {
+    for (const auto& [position, claim] : queue) {
       if (claim->held()) continue;
-      const int64_t asked_at_ms = store.asked_at_ms().try_emplace(place, store.clock_ms()).first->second;
-      if (store.clock_ms() - asked_at_ms > limits::kPlaceKeptMs) absent.push_back(claim);
+      const int64_t asked_at_ms = store.asked_at_ms().try_emplace(position, store.clock_ms()).first->second;
+      if (store.clock_ms() - asked_at_ms > limits::kWaiterTimeoutMs) absent.push_back(claim);
     }
   }
   for (const Shared<ClaimRow>& claim : absent) End(store, *claim);
@@ -230,7 +230,7 @@ Result<v1::UnlockResponse> Unlock(Store& store, const v1::UnlockRequest& request
   v1::UnlockResponse response;
   response.set_released(claim != nullptr && (request.token() == 0 || request.token() == claim->token()));
   if (!response.released()) return response;
-  for (const uint64_t call : claim->calls()) store.NoteCallOver(call);
+  for (const uint64_t call : claim->calls()) store.NoteCallFinished(call);
   End(store, *claim);
   return response;
 }
@@ -238,7 +238,7 @@ Result<v1::UnlockResponse> Unlock(Store& store, const v1::UnlockRequest& request
 Result<v1::ForceUnlockResponse> ForceUnlock(Store& store, const v1::ForceUnlockRequest& request) {
   v1::ForceUnlockResponse response;
   std::vector<Shared<ClaimRow>> holders;
-  for (const auto& [place, claim] : store.rows().QueueOf(request.name())) {
+  for (const auto& [position, claim] : store.rows().QueueOf(request.name())) {
     if (!claim->held() || (request.token() != 0 && request.token() != claim->token())) continue;
     holders.push_back(claim);
     *response.add_holders() = UserOf(store, *claim);

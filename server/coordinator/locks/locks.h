@@ -4,7 +4,7 @@
 // asks for it at that moment, so a caller that has gone is never made a holder:
 //
 //   place = Enqueue(store, request);
-//   token = TakeTurn(store, request, *place);      // at once, and whenever the lock was touched
+//   token = TryGrant(store, request, *place);      // at once, and whenever the lock was touched
 #pragma once
 
 #include <cstdint>
@@ -21,10 +21,10 @@ using internal::v1::AcquireRequest;
 // tries once and would have to wait.
 Result<int64_t> Enqueue(Store& store, const AcquireRequest& request);
 // The token; nothing: the claim has to wait. SESSION_NOT_FOUND; CANCELLED: the claim was given up.
-Result<std::optional<int64_t>> TakeTurn(Store& store, const AcquireRequest& request, int64_t place);
+Result<std::optional<int64_t>> TryGrant(Store& store, const AcquireRequest& request, int64_t position);
 // The call is over and its client knows of no grant. Ends the claim unless another call has taken it up. Returns the place that was freed.
 std::optional<int64_t> Withdraw(Store& store, const AcquireRequest& request);
-// Ends the waiting claims that nobody has asked for in limits::kPlaceKeptMs.
+// Ends the waiting claims that nobody has asked for in limits::kWaiterTimeoutMs.
 void DropAbsentWaiters(Store& store);
 // LOCK_HELD, naming who is first.
 Status HeldByOthers(const Store& store, std::string_view name);

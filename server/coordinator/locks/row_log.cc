@@ -34,7 +34,7 @@ void RowLog::Note(const Shared<PathRow>& row) {
 }
 
 void RowLog::Replayed(Offset at, size_t bytes) {
-  placed_.push_back({.at = at, .bytes = bytes});
+  appended_.push_back({.at = at, .bytes = bytes});
   window_bytes_ += bytes;
 }
 
@@ -52,14 +52,14 @@ std::vector<std::string> RowLog::Take(Offset first, size_t bytes_max) {
     waiting_bytes_ -= next.record.size();
     Replayed(first + records.size(), next.record.size());
     records.push_back(std::move(next.record));
-    for (; first_placed_ < std::min(next.oldest_needed, first_in_window_); ++first_placed_) placed_.pop_front();
+    for (; first_appended_ < std::min(next.oldest_needed, first_in_window_); ++first_appended_) appended_.pop_front();
   }
   return records;
 }
 
 std::optional<std::vector<Shared<PathRow>>> RowLog::Overdue(Offset end, size_t bytes_max) {
   for (; first_in_window_ < taken(); ++first_in_window_) {
-    const Placed& oldest = placed_[first_in_window_ - first_placed_];
+    const Appended& oldest = appended_[first_in_window_ - first_appended_];
     if (window_bytes_ <= 2 * live_bytes_ + slack_.bytes && end - oldest.at <= 2 * row_count() + slack_.records) break;
     window_bytes_ -= oldest.bytes;
   }

@@ -35,11 +35,11 @@ class RowLog {
   // when the last record itself has left the window.
   std::optional<std::vector<Shared<PathRow>>> Overdue(Offset end, size_t bytes_max);
   // Records before this are not needed once all that was taken is committed. Nothing: none was ever written.
-  std::optional<Offset> needed_from() const { return placed_.empty() ? std::nullopt : std::optional(placed_.front().at); }
+  std::optional<Offset> needed_from() const { return appended_.empty() ? std::nullopt : std::optional(appended_.front().at); }
 
   // Records are numbered from 0. So many were replayed or enqueued, and so many of them replayed or taken.
   uint64_t decided() const { return taken() + waiting_.size(); }
-  uint64_t taken() const { return first_placed_ + placed_.size(); }
+  uint64_t taken() const { return first_appended_ + appended_.size(); }
   size_t waiting_bytes() const { return waiting_bytes_; }
   size_t row_count() const { return by_age_.size(); }
 
@@ -49,7 +49,7 @@ class RowLog {
     uint64_t record;
     size_t bytes;
   };
-  struct Placed {
+  struct Appended {
     Offset at;
     size_t bytes;
   };
@@ -62,8 +62,8 @@ class RowLog {
   std::list<Live> by_age_;
   std::unordered_map<std::string, std::list<Live>::iterator> by_identity_;
   size_t live_bytes_ = 0;
-  std::deque<Placed> placed_;
-  uint64_t first_placed_ = 0;
+  std::deque<Appended> appended_;
+  uint64_t first_appended_ = 0;
   uint64_t first_in_window_ = 0;
   size_t window_bytes_ = 0;
   std::deque<Waiting> waiting_;

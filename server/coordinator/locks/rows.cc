@@ -4,8 +4,8 @@ namespace flotilla::locks {
 namespace {
 
 void DropIfEmpty(Rows& rows, const std::string& session) {
-  const Belongings& left = rows.BelongingsOf(session);
-  if (left.keys.empty() && left.claims.empty()) rows.belongings.erase(session);
+  const SessionResources& left = rows.ResourcesOf(session);
+  if (left.keys.empty() && left.claims.empty()) rows.resources.erase(session);
 }
 
 void Remove(Rows& rows, const SessionRow& session) {
@@ -27,14 +27,14 @@ void Remove(Rows& rows, const ClaimRow& claim) {
   queue.erase(old->place());
   if (queue.empty()) rows.locks.erase(old->name());
   --rows.claim_count;
-  rows.belongings[old->session()].claims.erase({old->name(), old->claim()});
+  rows.resources[old->session()].claims.erase({old->name(), old->claim()});
   DropIfEmpty(rows, old->session());
 }
 
 void Add(Rows& rows, const Shared<ClaimRow>& claim) {
   rows.locks[claim->name()].emplace(claim->place(), claim);
   ++rows.claim_count;
-  rows.belongings[claim->session()].claims[{claim->name(), claim->claim()}] = claim;
+  rows.resources[claim->session()].claims[{claim->name(), claim->claim()}] = claim;
 }
 
 void Remove(Rows& rows, const KeyRow& key) {
@@ -43,14 +43,14 @@ void Remove(Rows& rows, const KeyRow& key) {
   rows.key_bytes -= BytesOf(old.mapped()->entry());
   const std::string& session = old.mapped()->session();
   if (session.empty()) return;
-  rows.belongings[session].keys.erase(old.key());
+  rows.resources[session].keys.erase(old.key());
   DropIfEmpty(rows, session);
 }
 
 void Add(Rows& rows, const Shared<KeyRow>& key) {
   rows.keys.emplace(key->entry().key(), key);
   rows.key_bytes += BytesOf(key->entry());
-  if (!key->session().empty()) rows.belongings[key->session()].keys.insert(key->entry().key());
+  if (!key->session().empty()) rows.resources[key->session()].keys.insert(key->entry().key());
 }
 
 void Remove(Rows& rows, const ReceiptRow& receipt) {
@@ -87,10 +87,10 @@ const Queue& Rows::QueueOf(std::string_view lock) const {
   return found == locks.end() ? kNobody : found->second;
 }
 
-const Belongings& Rows::BelongingsOf(std::string_view session) const {
-  static const Belongings kNothing;
-  const auto found = belongings.find(session);
-  return found == belongings.end() ? kNothing : found->second;
+const SessionResources& Rows::ResourcesOf(std::string_view session) const {
+  static const SessionResources kNothing;
+  const auto found = resources.find(session);
+  return found == resources.end() ? kNothing : found->second;
 }
 
 }  // namespace flotilla::locks

@@ -31,7 +31,7 @@ using ByName = std::map<std::string, Value, std::less<>>;
 using Queue = std::map<int64_t, Shared<ClaimRow>>;
 
 // What ends with a session.
-struct Belongings {
+struct SessionResources {
   std::set<std::string> keys;
   std::map<std::pair<std::string, std::string>, Shared<ClaimRow>> claims;  // by lock and claim
 };
@@ -41,11 +41,11 @@ struct Rows {
   void Apply(const Shared<PathRow>& row);
   // Both are empty where there is none.
   const Queue& QueueOf(std::string_view lock) const;
-  const Belongings& BelongingsOf(std::string_view session) const;
+  const SessionResources& ResourcesOf(std::string_view session) const;
 
   ByName<Shared<SessionRow>> sessions;
   std::set<std::pair<int64_t, std::string>> sessions_by_end;
-  ByName<Belongings> belongings;
+  ByName<SessionResources> resources;
   ByName<Queue> locks;
   size_t claim_count = 0;
   ByName<Shared<KeyRow>> keys;

@@ -27,7 +27,7 @@ void BeginAfterLoss(Store& store, const Now& now) {
   store.Commit();
   while (!rows.sessions.empty()) EndSession(store, rows.sessions.begin()->first);
   // A replica that was still being filled may have a session's rows without the session.
-  while (!rows.belongings.empty()) EndSession(store, rows.belongings.begin()->first);
+  while (!rows.resources.empty()) EndSession(store, rows.resources.begin()->first);
   store.SkipTo(store.revision() + 1, now.recovery);
   store.Commit();
 }
@@ -68,7 +68,7 @@ Result<v1::OpenSessionResponse> OpenSession(Store& store, const v1::OpenSessionR
 }
 
 Result<v1::KeepAliveResponse> KeepAlive(Store& store, const v1::KeepAliveRequest& request) {
-  const Result<Shared<SessionRow>> session = FindLivingSession(store, {.path = request.path(), .id = request.session()});
+  const Result<Shared<SessionRow>> session = FindLiveSession(store, {.path = request.path(), .id = request.session()});
   if (!session.ok()) return session.status();
   Renew(store, **session);
   v1::KeepAliveResponse response;
@@ -88,17 +88,17 @@ Result<Shared<SessionRow>> FindSession(const Store& store, const SessionRef& ref
                   "the session has ended, or was not opened for " + Quoted(RootOf(ref.path)) + "; it holds no lock there: open a new one");
 }
 
-Result<Shared<SessionRow>> FindLivingSession(const Store& store, const SessionRef& ref) {
+Result<Shared<SessionRow>> FindLiveSession(const Store& store, const SessionRef& ref) {
   Result<Shared<SessionRow>> session = FindSession(store, ref);
   if (!session.ok() || (*session)->revoked_for().empty()) return session;
   return NotFound(ref, "lock " + Quoted((*session)->revoked_for()) + " was released by force; stop its work, then close the session");
 }
 
 void EndSession(Store& store, std::string id) {
-  const Belongings belongings = store.rows().BelongingsOf(id);
-  for (const auto& [name, claim] : belongings.claims) store.RemoveClaim(*claim);
-  const int64_t revision = belongings.keys.empty() ? 0 : store.NextRevision();
-  for (const std::string& key : belongings.keys) store.RemoveKey(key, revision);
+  const SessionResources resources = store.rows().ResourcesOf(id);
+  for (const auto& [name, claim] : resources.claims) store.RemoveClaim(*claim);
+  const int64_t revision = resources.keys.empty() ? 0 : store.NextRevision();
+  for (const std::string& key : resources.keys) store.RemoveKey(key, revision);
   PathRow row;
   row.set_removed(true);
   row.mutable_session()->set_id(std::move(id));

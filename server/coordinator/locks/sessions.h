@@ -38,7 +38,7 @@ struct SessionRef {
 // SESSION_NOT_FOUND: it has ended, or is of another root.
 Result<Shared<SessionRow>> FindSession(const Store& store, const SessionRef& ref);
 // The same, and also when a lock was taken from it by force.
-Result<Shared<SessionRow>> FindLivingSession(const Store& store, const SessionRef& ref);
+Result<Shared<SessionRow>> FindLiveSession(const Store& store, const SessionRef& ref);
 // Removes the session with its claims and keys, as one decision.
 void EndSession(Store& store, std::string id);
 

@@ -95,12 +95,12 @@ void Store::Commit() {
   decision_.Clear();
 }
 
-void Store::NoteCallOver(uint64_t call) {
-  if (call == 0 || !calls_over_.insert(call).second) return;
-  calls_over_by_age_.push_back(call);
-  if (calls_over_.size() <= limits::kClaimsMax) return;
-  calls_over_.erase(calls_over_by_age_.front());
-  calls_over_by_age_.pop_front();
+void Store::NoteCallFinished(uint64_t call) {
+  if (call == 0 || !finished_calls_.insert(call).second) return;
+  finished_calls_by_age_.push_back(call);
+  if (finished_calls_.size() <= limits::kClaimsMax) return;
+  finished_calls_.erase(finished_calls_by_age_.front());
+  finished_calls_by_age_.pop_front();
 }
 
 void Store::AdvanceClock(MonotonicTime now) {

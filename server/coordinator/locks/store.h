@@ -65,8 +65,8 @@ class Store {
   // When each waiter was last asked for, by place.
   std::map<int64_t, int64_t>& asked_at_ms() { return asked_at_ms_; }
   // The latest calls for a lock that are over. A copy of one that was delayed between nodes must not queue again.
-  void NoteCallOver(uint64_t call);
-  bool IsCallOver(uint64_t call) const { return calls_over_.contains(call); }
+  void NoteCallFinished(uint64_t call);
+  bool IsCallFinished(uint64_t call) const { return finished_calls_.contains(call); }
   // The locks whose queue may move, and the roots in which keys changed, since the last call of this.
   std::set<std::string> TakeTouched() { return std::exchange(touched_, {}); }
 
@@ -84,8 +84,8 @@ class Store {
   int64_t committed_clock_ms_ = 0;
   std::optional<MonotonicTime> clock_read_at_;
   std::map<int64_t, int64_t> asked_at_ms_;
-  std::set<uint64_t> calls_over_;
-  std::deque<uint64_t> calls_over_by_age_;
+  std::set<uint64_t> finished_calls_;
+  std::deque<uint64_t> finished_calls_by_age_;
   std::set<std::string> touched_;
 };
 

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/sim/broker/path_client.h"
+#include "tests/sim/broker/lock_client.h"
 
 namespace flotilla::sim::broker {
 
@@ -39,9 +39,9 @@ struct KeyFacts {
   std::vector<Span> spans;
 };
 
-class KeyUser final : public PathClient {
+class KeyUser final : public LockClient {
  public:
-  KeyUser(World& world, KeyFacts& facts) : PathClient(world), facts_(facts) {}
+  KeyUser(World& world, KeyFacts& facts) : LockClient(world), facts_(facts) {}
   void Start() override { Work(); }
   std::string Waiting() const override { return busy_ ? "a write of a small key is not answered" : ""; }
 
@@ -58,9 +58,9 @@ class KeyUser final : public PathClient {
   bool busy_ = false;
 };
 
-class KeyWatcher final : public PathClient, private ByteListener {
+class KeyWatcher final : public LockClient, private ByteListener {
  public:
-  KeyWatcher(World& world, KeyFacts& facts) : PathClient(world), facts_(facts) {}
+  KeyWatcher(World& world, KeyFacts& facts) : LockClient(world), facts_(facts) {}
   void Start() override { Work(); }
   std::string Waiting() const override { return stream_ == 0 && !behind() ? "" : "a watch has not caught up"; }
 

@@ -15,7 +15,7 @@ constexpr char kNoSmallerToken[] = "no smaller token passes behind a larger one"
 // The clocks of machines run up to 1.3 times too fast.
 constexpr Time Surely(int64_t millis) { return millis * kMillisecond * 10 / 13; }
 constexpr Time kSureLife = Surely(locks::limits::kTtlMsMin);
-constexpr Time kSurePlace = Surely(locks::limits::kPlaceKeptMs);
+constexpr Time kSurePlace = Surely(locks::limits::kWaiterTimeoutMs);
 
 std::string KeyOfSession(const std::string& session) { return "/workers/alive/" + session; }
 

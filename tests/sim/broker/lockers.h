@@ -6,7 +6,7 @@
 #include <map>
 #include <string>
 
-#include "tests/sim/broker/path_client.h"
+#include "tests/sim/broker/lock_client.h"
 
 namespace flotilla::sim::broker {
 
@@ -28,9 +28,9 @@ struct LockFacts {
   int64_t raised = 0;
 };
 
-class Locker final : public PathClient, private ProduceListener {
+class Locker final : public LockClient, private ProduceListener {
  public:
-  Locker(World& world, LockFacts& facts) : PathClient(world), facts_(facts), own_(facts.standings[number()]) {}
+  Locker(World& world, LockFacts& facts) : LockClient(world), facts_(facts), own_(facts.standings[number()]) {}
   void Start() override;
   std::string Waiting() const override { return busy_ ? "a client has not had its turn at the lock" : ""; }
 

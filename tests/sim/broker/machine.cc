@@ -80,7 +80,7 @@ flotilla::broker::BrokerOptions Machine::Options() {
   options.partition = swarm.partition;
   options.metadata_snapshot_bytes = swarm.metadata_snapshot_bytes;
   options.keep_entries_for_followers = swarm.keep_entries_for_followers;
-  options.path_log = swarm.path_log;
+  options.lock_log = swarm.lock_log;
   options.streams = swarm.streams;
   options.access.encrypts = swarm.permissions;
   options.disk = swarm.disk;

@@ -141,7 +141,7 @@ void MakeRetention(Random& random, Swarm* swarm) {
 // Mostly with a log that is cut again and again.
 void MakePaths(Random& random, Swarm* swarm) {
   swarm->path_clients = static_cast<uint32_t>(random.Between(2, 4));
-  swarm->path_log.bytes = OneOf<size_t>(random, {500, 5000, swarm->path_log.bytes});
+  swarm->lock_log.bytes = OneOf<size_t>(random, {500, 5000, swarm->lock_log.bytes});
 }
 
 }  // namespace

@@ -6,16 +6,16 @@ namespace flotilla::broker {
 namespace {
 
 TEST(GroupLagTest, WhatIsBetweenThePlaceAndTheEndWaits) {
-  EXPECT_EQ(RecordsWaiting(Offset{5}, Offset{0}, Offset{20}), 15u);
-  EXPECT_EQ(RecordsWaiting(Offset{20}, Offset{0}, Offset{20}), 0u);
+  EXPECT_EQ(LagRecords(Offset{5}, Offset{0}, Offset{20}), 15u);
+  EXPECT_EQ(LagRecords(Offset{20}, Offset{0}, Offset{20}), 0u);
 }
 
 TEST(GroupLagTest, WhatWasTrimmedAwayDoesNotWait) {
-  EXPECT_EQ(RecordsWaiting(Offset{5}, Offset{12}, Offset{20}), 8u);
-  EXPECT_EQ(RecordsWaiting(Offset{5}, Offset{20}, Offset{20}), 0u) << "all of it was";
+  EXPECT_EQ(LagRecords(Offset{5}, Offset{12}, Offset{20}), 8u);
+  EXPECT_EQ(LagRecords(Offset{5}, Offset{20}, Offset{20}), 0u) << "all of it was";
 }
 
-TEST(GroupLagTest, APlaceBehindTheEndWaitsForNothing) { EXPECT_EQ(RecordsWaiting(Offset{14'000}, Offset{0}, Offset{13'000}), 0u); }
+TEST(GroupLagTest, APlaceBehindTheEndWaitsForNothing) { EXPECT_EQ(LagRecords(Offset{14'000}, Offset{0}, Offset{13'000}), 0u); }
 
 }  // namespace
 }  // namespace flotilla::broker

@@ -26,22 +26,22 @@ std::vector<uint32_t> LoadsOf(const std::vector<uint32_t>& owners, uint32_t memb
   return loads;
 }
 
-size_t MovesOf(const AssignmentQuestion& question, const std::vector<uint32_t>& owners) {
+size_t MovesOf(const AssignmentInput& input, const std::vector<uint32_t>& owners) {
   size_t moves = 0;
-  for (size_t i = 0; i < owners.size(); ++i) moves += owners[i] != question.partitions[i].holder ? 1 : 0;
+  for (size_t i = 0; i < owners.size(); ++i) moves += owners[i] != input.partitions[i].holder ? 1 : 0;
   return moves;
 }
 
 TEST(AssignmentTest, SharesAreEvenAndWhoeverStaysKeepsWhatHeHas) {
   const std::vector<uint32_t> all = Members(2);
-  AssignmentQuestion question{.members = 2, .partitions = {}};
-  for (int i = 0; i < 6; ++i) question.partitions.push_back({.holder = 0, .eligible = &all});
-  const std::vector<uint32_t> owners = Assign(question);
+  AssignmentInput input{.members = 2, .partitions = {}};
+  for (int i = 0; i < 6; ++i) input.partitions.push_back({.holder = 0, .eligible = &all});
+  const std::vector<uint32_t> owners = Assign(input);
   EXPECT_THAT(LoadsOf(owners, 2), ElementsAre(3, 3));
 
   // A third member takes one of each, and nothing moves between the two.
   const std::vector<uint32_t> three = Members(3);
-  AssignmentQuestion grown{.members = 3, .partitions = {}};
+  AssignmentInput grown{.members = 3, .partitions = {}};
   for (const uint32_t owner : owners) grown.partitions.push_back({.holder = owner, .eligible = &three});
   const std::vector<uint32_t> after = Assign(grown);
   EXPECT_THAT(LoadsOf(after, 3), ElementsAre(2, 2, 2));
@@ -50,36 +50,36 @@ TEST(AssignmentTest, SharesAreEvenAndWhoeverStaysKeepsWhatHeHas) {
 
 TEST(AssignmentTest, OnlyWhatANewcomerGetsChangesHands) {
   const std::vector<uint32_t> all = Members(4);
-  AssignmentQuestion question{.members = 4, .partitions = {}};
-  for (uint32_t i = 0; i < 60; ++i) question.partitions.push_back({.holder = i / 20, .eligible = &all});
-  const std::vector<uint32_t> owners = Assign(question);
+  AssignmentInput input{.members = 4, .partitions = {}};
+  for (uint32_t i = 0; i < 60; ++i) input.partitions.push_back({.holder = i / 20, .eligible = &all});
+  const std::vector<uint32_t> owners = Assign(input);
   EXPECT_THAT(LoadsOf(owners, 4), Each(15));
-  EXPECT_EQ(MovesOf(question, owners), 15U);
+  EXPECT_EQ(MovesOf(input, owners), 15U);
 }
 
 TEST(AssignmentTest, MembersThatComeOneByOneEndWithThePartitionsOfTheirRacks) {
   std::vector<uint32_t> all;
-  AssignmentQuestion question{.members = 0, .partitions = {}, .moves_for_racks = true};
-  for (uint32_t i = 0; i < 60; ++i) question.partitions.push_back({.eligible = &all, .rack = 1 + i % 3});
+  AssignmentInput input{.members = 0, .partitions = {}, .moves_for_racks = true};
+  for (uint32_t i = 0; i < 60; ++i) input.partitions.push_back({.eligible = &all, .rack = 1 + i % 3});
   for (const Rack rack : {1U, 1U, 2U, 3U, 2U, 3U}) {
-    all.push_back(question.members++);
-    question.member_racks.push_back(rack);
-    const std::vector<uint32_t> owners = Assign(question);
-    EXPECT_THAT(LoadsOf(owners, question.members), Each(60 / question.members)) << "even shares come first";
-    for (size_t i = 0; i < owners.size(); ++i) question.partitions[i].holder = owners[i];
-    EXPECT_EQ(Assign(question), owners);
+    all.push_back(input.members++);
+    input.member_racks.push_back(rack);
+    const std::vector<uint32_t> owners = Assign(input);
+    EXPECT_THAT(LoadsOf(owners, input.members), Each(60 / input.members)) << "even shares come first";
+    for (size_t i = 0; i < owners.size(); ++i) input.partitions[i].holder = owners[i];
+    EXPECT_EQ(Assign(input), owners);
   }
-  for (const AssignedPartition& partition : question.partitions) EXPECT_EQ(question.member_racks[partition.holder], partition.rack);
+  for (const AssignedPartition& partition : input.partitions) EXPECT_EQ(input.member_racks[partition.holder], partition.rack);
 }
 
 TEST(AssignmentTest, RacksAloneMovePartitionsOnlyWhenAskedTo) {
   const std::vector<uint32_t> all = Members(2);
-  AssignmentQuestion question{.members = 2,
-                              .partitions = {{.holder = 0, .eligible = &all, .rack = 2}, {.holder = 1, .eligible = &all, .rack = 1}},
-                              .member_racks = {1, 2}};
-  EXPECT_THAT(Assign(question), ElementsAre(0, 1));
-  question.moves_for_racks = true;
-  EXPECT_THAT(Assign(question), ElementsAre(1, 0));
+  AssignmentInput input{.members = 2,
+                        .partitions = {{.holder = 0, .eligible = &all, .rack = 2}, {.holder = 1, .eligible = &all, .rack = 1}},
+                        .member_racks = {1, 2}};
+  EXPECT_THAT(Assign(input), ElementsAre(0, 1));
+  input.moves_for_racks = true;
+  EXPECT_THAT(Assign(input), ElementsAre(1, 0));
 }
 
 TEST(AssignmentTest, TheOddPartitionGoesToItsRack) {
@@ -111,23 +111,23 @@ TEST(AssignmentTest, LargeGroupsWithUnequalTopicsAreEvenAndStable) {
         if (random.OneIn(3)) eligible.push_back(member);
       }
     }
-    AssignmentQuestion question{.members = members, .partitions = {}, .moves_for_racks = true};
-    for (uint32_t member = 0; round % 2 == 1 && member < members; ++member) question.member_racks.push_back(member % 4);
+    AssignmentInput input{.members = members, .partitions = {}, .moves_for_racks = true};
+    for (uint32_t member = 0; round % 2 == 1 && member < members; ++member) input.member_racks.push_back(member % 4);
     for (uint64_t i = random.Between(1, 5000); i > 0; --i) {
       const std::vector<uint32_t>& eligible = topics[random.Below(topics.size())];
       const uint32_t holder = random.OneIn(4) ? kNobody : static_cast<uint32_t>(random.Below(members));
-      question.partitions.push_back({.holder = holder, .eligible = &eligible, .rack = static_cast<Rack>(i % 4)});
+      input.partitions.push_back({.holder = holder, .eligible = &eligible, .rack = static_cast<Rack>(i % 4)});
     }
-    const std::vector<uint32_t> owners = Assign(question);
+    const std::vector<uint32_t> owners = Assign(input);
     for (size_t i = 0; i < owners.size(); ++i) {
-      const std::vector<uint32_t>& eligible = *question.partitions[i].eligible;
+      const std::vector<uint32_t>& eligible = *input.partitions[i].eligible;
       ASSERT_EQ(owners[i] == kNobody, eligible.empty());
       ASSERT_TRUE(eligible.empty() || std::binary_search(eligible.begin(), eligible.end(), owners[i]));
-      question.partitions[i].holder = owners[i];
+      input.partitions[i].holder = owners[i];
     }
     // The next coordinator moves nothing.
-    question.moves_for_racks = false;
-    EXPECT_EQ(MovesOf(question, Assign(question)), 0U) << "round " << round;
+    input.moves_for_racks = false;
+    EXPECT_EQ(MovesOf(input, Assign(input)), 0U) << "round " << round;
   }
 }
 

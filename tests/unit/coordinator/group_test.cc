@@ -19,7 +19,7 @@ class GroupTest : public testing::Test {
  protected:
   GroupTest() {
     shapes_["orders"] = {.id = topic_, .partitions = 4};
-    group_.See(Cluster(kRacksLevel));
+    group_.SetClusterView(Cluster(kRacksLevel));
   }
 
   ClusterView Cluster(uint32_t level) {
@@ -30,9 +30,9 @@ class GroupTest : public testing::Test {
     for (const std::string& member : {one, other, one, other}) Join(member, ReadableBy(member), "instance of " + member);
   }
 
-  PartitionId Place(uint32_t partition) const { return {topic_, partition}; }
+  PartitionId PartitionAt(uint32_t partition) const { return {topic_, partition}; }
 
-  Result<PollTurn> Call(const std::string& member, const PollToken& done = {}, const std::string& instance = "") {
+  Result<PollGrant> Call(const std::string& member, const PollToken& done = {}, const std::string& instance = "") {
     EXPECT_TRUE(group_.Follow(shapes_, now_).ok());
     return group_.Poll(
         {.from = {.member = member, .instance = instance, .address = "10.0.0.1", .topics = {"orders"}, .session = kSession}, .done = done},
@@ -40,15 +40,15 @@ class GroupTest : public testing::Test {
   }
   // Calls, begins where there is no place yet, and gets `records` of each partition.
   PollToken Poll(const std::string& member, const PollToken& done = {}, uint64_t records = 0, const std::string& instance = "") {
-    Result<PollTurn> turn = Call(member, done, instance);
+    Result<PollGrant> turn = Call(member, done, instance);
     EXPECT_TRUE(turn.ok()) << turn.status();
     if (!turn.ok()) return {};
     PollToken token = turn->token;
     for (const HeldPartition& held : turn->partitions) {
       group_.Begin(held.id, Offset{0}, now_);
-      if (records != 0) token.places[held.id] = {.next = *group_.partitions().at(held.id).next + records, .mark = held.mark};
+      if (records != 0) token.offsets[held.id] = {.next = *group_.partitions().at(held.id).next + records, .mark = held.mark};
     }
-    group_.HandOut(member, token, now_);
+    group_.MarkDelivered(member, token, now_);
     return token;
   }
   // Joins with what it reads, and returns what it has then.
@@ -76,9 +76,9 @@ class GroupTest : public testing::Test {
     return reads;
   }
   bool Commit(const std::string& member, uint32_t partition, uint64_t next, Epoch epoch) {
-    const std::map<PartitionId, ClaimedPlace> places = {{Place(partition), {.next = Offset{next}, .epoch = epoch}}};
-    if (group_.FirstFenced(member, places) != nullptr) return false;
-    group_.Commit(places, now_);
+    const std::map<PartitionId, OffsetCommit> offsets = {{PartitionAt(partition), {.next = Offset{next}, .epoch = epoch}}};
+    if (group_.FirstFenced(member, offsets) != nullptr) return false;
+    group_.Commit(offsets, now_);
     return true;
   }
   std::vector<uint32_t> HeldBy(const std::string& member) const {
@@ -88,7 +88,7 @@ class GroupTest : public testing::Test {
     }
     return held;
   }
-  uint64_t NextOf(uint32_t partition) const { return group_.partitions().at(Place(partition)).next->value(); }
+  uint64_t NextOf(uint32_t partition) const { return group_.partitions().at(PartitionAt(partition)).next->value(); }
   void Pass(Duration time) {
     now_.monotonic += time;
     now_.wall_ms += time / std::chrono::milliseconds(1);
@@ -114,7 +114,7 @@ TEST_F(GroupTest, ATokenCommitsWhatItsAnswerHeld) {
 TEST_F(GroupTest, TheSameCallAgainGetsTheSameRecords) {
   const PollToken first = Poll("a", {}, 10);
   Poll("a", first, 10);
-  const Result<PollTurn> again = Call("a", first);
+  const Result<PollGrant> again = Call("a", first);
   ASSERT_TRUE(again.ok());
   EXPECT_EQ(again->partitions.front().next, Offset{10});
   EXPECT_EQ(again->token.number, 2U);
@@ -125,17 +125,17 @@ TEST_F(GroupTest, PartitionsAreTakenOnlyFromWhoHasNothingInHand) {
   EXPECT_THAT(HeldBy("a"), ElementsAre(0, 1, 2, 3));
   const PollToken waiting = Poll("b");
   EXPECT_THAT(HeldBy("b"), IsEmpty());
-  EXPECT_TRUE(group_.IsUnsettled("a"));
+  EXPECT_TRUE(group_.NeedsRebalance("a"));
   // The same call once more, because its answer was lost: it still has the records.
   EXPECT_TRUE(Call("a", {}).ok());
   EXPECT_THAT(HeldBy("a"), SizeIs(4));
   Poll("a", first, 10);
   EXPECT_THAT(HeldBy("a"), SizeIs(2));
-  EXPECT_TRUE(group_.IsUnsettled("b"));
+  EXPECT_TRUE(group_.NeedsRebalance("b"));
   Poll("b", waiting);
   EXPECT_THAT(HeldBy("b"), SizeIs(2));
-  EXPECT_FALSE(group_.IsUnsettled("a"));
-  EXPECT_FALSE(group_.IsUnsettled("b"));
+  EXPECT_FALSE(group_.NeedsRebalance("a"));
+  EXPECT_FALSE(group_.NeedsRebalance("b"));
 }
 
 TEST_F(GroupTest, TwoProcessesWithOneIdAreNotBothServed) {
@@ -157,24 +157,24 @@ TEST_F(GroupTest, WhoWasSilentForASessionLosesItsPartitionsAndMayComeBack) {
 
 TEST_F(GroupTest, ARecordThatKillsItsWorkerIsFoundByItself) {
   Poll("a", {}, 10);
-  EXPECT_FALSE(Call("a")->partitions.front().careful);
+  EXPECT_FALSE(Call("a")->partitions.front().suspected_poison);
   Pass(kSession + std::chrono::seconds(1));
-  const Result<PollTurn> turn = Call("b");
+  const Result<PollGrant> turn = Call("b");
   ASSERT_TRUE(turn.ok());
-  EXPECT_TRUE(turn->partitions.front().careful);
+  EXPECT_TRUE(turn->partitions.front().suspected_poison);
   EXPECT_EQ(turn->partitions.front().lost_deliveries, 1U);
   PollToken token = turn->token;
-  token.places[Place(0)] = {.next = Offset{10}, .mark = turn->partitions.front().mark};
-  group_.HandOut("b", token, now_);
-  const Result<PollTurn> after = Call("b", token);
-  EXPECT_FALSE(after->partitions.front().careful) << "all that the dead one had was passed";
+  token.offsets[PartitionAt(0)] = {.next = Offset{10}, .mark = turn->partitions.front().mark};
+  group_.MarkDelivered("b", token, now_);
+  const Result<PollGrant> after = Call("b", token);
+  EXPECT_FALSE(after->partitions.front().suspected_poison) << "all that the dead one had was passed";
   EXPECT_EQ(after->partitions.front().lost_deliveries, 0U);
 }
 
 TEST_F(GroupTest, AProcessThatStartsAgainWithItsInstanceGetsItsPartitionsAtOnce) {
   Poll("old", {}, 3, "worker-1");
   const std::vector<uint32_t> held = HeldBy("old");
-  const Result<PollTurn> asked = Call("new", {}, "worker-1");
+  const Result<PollGrant> asked = Call("new", {}, "worker-1");
   ASSERT_TRUE(asked.ok());
   EXPECT_EQ(asked->taken_by, "old");
   EXPECT_THAT(asked->partitions, IsEmpty());
@@ -189,15 +189,15 @@ TEST_F(GroupTest, LeavingCommitsAndGivesPartitionsToOthersAtOnce) {
   const PollToken first = Poll("a", {}, 10);
   group_.Leave("a", first, now_);
   EXPECT_EQ(NextOf(2), 10U);
-  const Result<PollTurn> turn = Call("b");
+  const Result<PollGrant> turn = Call("b");
   EXPECT_THAT(turn->partitions, SizeIs(4));
-  EXPECT_FALSE(turn->partitions.front().careful);
+  EXPECT_FALSE(turn->partitions.front().suspected_poison);
   EXPECT_EQ(RefusalOf(Call("a", first).status()), Refusal::kMemberReplaced);
 }
 
 TEST_F(GroupTest, TokensFromBeforeAResetCommitNothing) {
   const PollToken first = Poll("a", {}, 10);
-  group_.ResetTo(Place(1), Offset{2}, now_);
+  group_.ResetTo(PartitionAt(1), Offset{2}, now_);
   Poll("a", first);
   EXPECT_EQ(NextOf(0), 10U);
   EXPECT_EQ(NextOf(1), 2U);
@@ -206,7 +206,7 @@ TEST_F(GroupTest, TokensFromBeforeAResetCommitNothing) {
 TEST_F(GroupTest, PartitionsThatComeLaterAreReadFromTheirBeginning) {
   Poll("a");
   shapes_["orders"].partitions = 6;
-  const Result<PollTurn> turn = Call("a");
+  const Result<PollGrant> turn = Call("a");
   ASSERT_THAT(turn->partitions, SizeIs(6));
   EXPECT_FALSE(turn->partitions[3].later);
   EXPECT_TRUE(turn->partitions[4].later);
@@ -217,7 +217,7 @@ TEST_F(GroupTest, ATopicThatWasMadeAgainBeginsAnew) {
   const PollToken first = Poll("a", {}, 10);
   group_.ForgetTopic(topic_);
   shapes_["orders"] = {.id = Uuid::Random(random_), .partitions = 1};
-  const Result<PollTurn> turn = Call("a", first);
+  const Result<PollGrant> turn = Call("a", first);
   ASSERT_THAT(turn->partitions, SizeIs(1));
   EXPECT_EQ(turn->partitions.front().next, Offset{0}) << "also for a group that begins at the end";
 }
@@ -238,13 +238,13 @@ TEST_F(GroupTest, ATopicThatIsMadeAfterTheGroupAskedForItIsReadFromItsBeginning)
 
 TEST_F(GroupTest, WhereItsPlacesWereForgottenAGroupBeginsAsTheNextMemberSays) {
   group_.Leave("a", Poll("a", {}, 10), now_);
-  group_.ForgetPlaces("orders", {Place(1)}, now_);
-  const Result<PollTurn> turn = Call("b");
+  group_.DeleteOffsets("orders", {PartitionAt(1)}, now_);
+  const Result<PollGrant> turn = Call("b");
   ASSERT_THAT(turn->partitions, SizeIs(4));
   EXPECT_EQ(turn->partitions[0].next, Offset{10});
   EXPECT_EQ(turn->partitions[1].next, std::nullopt);
   group_.Leave("b", {}, now_);
-  group_.ForgetPlaces("orders", {Place(0), Place(1), Place(2), Place(3)}, now_);
+  group_.DeleteOffsets("orders", {PartitionAt(0), PartitionAt(1), PartitionAt(2), PartitionAt(3)}, now_);
   EXPECT_EQ(Call("c")->partitions.at(0).next, std::nullopt);
 }
 
@@ -270,13 +270,13 @@ TEST_F(GroupTest, MembersMayAskForNoMoreThanCanBeWritten) {
 }
 
 TEST_F(GroupTest, PlacesAreKeptForThirtyDaysAfterTheLastCommit) {
-  group_.ResetTo(Place(0), Offset{5}, now_);
+  group_.ResetTo(PartitionAt(0), Offset{5}, now_);
   Pass(std::chrono::hours(24 * 20));
-  group_.ResetTo(Place(0), Offset{6}, now_);
+  group_.ResetTo(PartitionAt(0), Offset{6}, now_);
   Pass(std::chrono::hours(24 * 29));
-  EXPECT_FALSE(group_.IsForgotten(now_.wall_ms));
+  EXPECT_FALSE(group_.IsExpired(now_.wall_ms));
   Pass(std::chrono::hours(24 * 2));
-  EXPECT_TRUE(group_.IsForgotten(now_.wall_ms));
+  EXPECT_TRUE(group_.IsExpired(now_.wall_ms));
 }
 
 TEST_F(GroupTest, MorePartitionsThanAGroupMayHaveAreRefused) {
@@ -317,12 +317,12 @@ TEST_F(GroupTest, MembersOfBothKindsShareOneGroup) {
 TEST_F(GroupTest, AnAnswerThatWasLostCostsNothing) {
   const Reads lost = Join("a");
   EXPECT_EQ(Join("a"), lost);
-  EXPECT_TRUE(Commit("a", 0, 5, lost.at(Place(0))));
+  EXPECT_TRUE(Commit("a", 0, 5, lost.at(PartitionAt(0))));
 }
 
 TEST_F(GroupTest, OnlyTheHolderCommitsAndOnlyForward) {
   const Reads a = Join("a");
-  const Epoch epoch = a.at(Place(0));
+  const Epoch epoch = a.at(PartitionAt(0));
   EXPECT_TRUE(Commit("a", 0, 7, epoch));
   EXPECT_TRUE(Commit("a", 0, 3, epoch)) << "a late call";
   EXPECT_EQ(NextOf(0), 7U);
@@ -331,22 +331,22 @@ TEST_F(GroupTest, OnlyTheHolderCommitsAndOnlyForward) {
   Pass(kSession + std::chrono::seconds(1));
   const Reads b = Join("b");
   EXPECT_FALSE(Commit("a", 0, 9, epoch)) << "its session ended";
-  EXPECT_TRUE(Commit("b", 0, 8, b.at(Place(0))));
+  EXPECT_TRUE(Commit("b", 0, 8, b.at(PartitionAt(0))));
   EXPECT_EQ(NextOf(0), 8U);
 }
 
 TEST_F(GroupTest, AResetFencesWhatWasReadBefore) {
   const Reads before = Join("a");
-  group_.ResetTo(Place(1), Offset{2}, now_);
-  EXPECT_FALSE(Commit("a", 1, 9, before.at(Place(1))));
+  group_.ResetTo(PartitionAt(1), Offset{2}, now_);
+  EXPECT_FALSE(Commit("a", 1, 9, before.at(PartitionAt(1))));
   const Reads after = Join("a", before);
-  EXPECT_GT(after.at(Place(1)), before.at(Place(1)));
-  EXPECT_EQ(after.at(Place(0)), before.at(Place(0)));
-  EXPECT_TRUE(Commit("a", 1, 9, after.at(Place(1))));
+  EXPECT_GT(after.at(PartitionAt(1)), before.at(PartitionAt(1)));
+  EXPECT_EQ(after.at(PartitionAt(0)), before.at(PartitionAt(0)));
+  EXPECT_TRUE(Commit("a", 1, 9, after.at(PartitionAt(1))));
 }
 
 TEST_F(GroupTest, AnEpochDoesNotComeAgainWhenTheGroupIsMadeAnew) {
-  const Epoch before = Join("a").at(Place(0));
+  const Epoch before = Join("a").at(PartitionAt(0));
   Pass(std::chrono::milliseconds(1));
   Group anew("billing", Random(3));
   ASSERT_TRUE(anew.Follow(shapes_, now_).ok());
@@ -358,26 +358,26 @@ TEST_F(GroupTest, ANewReaderWithAnInstanceTakesItsPlaceAtOnce) {
   const Reads old = Join("old", {}, "worker-1");
   const Reads fresh = Join("new", {}, "worker-1");
   EXPECT_THAT(fresh, SizeIs(4));
-  EXPECT_GT(fresh.at(Place(0)), old.at(Place(0)));
-  EXPECT_EQ(RefusalOf(group_.CheckNotGone("old")), Refusal::kMemberReplaced);
+  EXPECT_GT(fresh.at(PartitionAt(0)), old.at(PartitionAt(0)));
+  EXPECT_EQ(RefusalOf(group_.CheckNotDeparted("old")), Refusal::kMemberReplaced);
 }
 
 // Nodes that do not know epochs would lose them.
 TEST_F(GroupTest, BelowTheirFeatureLevelThereAreNoEpochs) {
   now_.epochs = false;
   Poll("a", {}, 10);
-  group_.ResetTo(Place(1), Offset{2}, now_);
+  group_.ResetTo(PartitionAt(1), Offset{2}, now_);
   const internal::v1::GroupChange written = group_.TakeChange(true);
   for (const internal::v1::GroupPartitionRow& row : written.partitions()) EXPECT_EQ(row.epoch(), 0U);
   // Raised, what somebody has already gets one when it is needed.
   now_.epochs = true;
   const Reads reads = Join("a");
-  EXPECT_TRUE(Commit("a", 1, 5, reads.at(Place(1))));
-  EXPECT_GT(reads.at(Place(1)), 0U);
+  EXPECT_TRUE(Commit("a", 1, 5, reads.at(PartitionAt(1))));
+  EXPECT_GT(reads.at(PartitionAt(1)), 0U);
   // A coordinator that has not heard of the new level yet resets all the same.
   now_.epochs = false;
-  group_.ResetTo(Place(1), Offset{2}, now_);
-  EXPECT_FALSE(Commit("a", 1, 9, reads.at(Place(1))));
+  group_.ResetTo(PartitionAt(1), Offset{2}, now_);
+  EXPECT_FALSE(Commit("a", 1, 9, reads.at(PartitionAt(1))));
 }
 
 // --- Changes of hands
@@ -387,7 +387,7 @@ TEST_F(GroupTest, AChangeLastsUntilTheLastPartitionHasArrived) {
   Join("b");
   Pass(std::chrono::milliseconds(300));
   Join("a", ReadableBy("a"));
-  EXPECT_EQ(group_.ChangingHands(), 2U);
+  EXPECT_EQ(group_.PartitionsRebalancing(), 2U);
   EXPECT_EQ(group_.row().settled_at_ms(), 0);
   Pass(std::chrono::milliseconds(20));
   Join("b");
@@ -404,16 +404,16 @@ TEST_F(GroupTest, MembersGetWhatIsLedInTheirRacksAndKeepItWhenLeadersMove) {
   EXPECT_THAT(HeldBy("b"), ElementsAre(1, 3));
   led_in_ = {"west", "east", "west", "east"};
   Join("b-again", {}, "instance of b");
-  EXPECT_EQ(group_.ChangingHands(), 0U) << "an instance started again";
+  EXPECT_EQ(group_.PartitionsRebalancing(), 0U) << "an instance started again";
   Group elsewhere("billing", Random(3));
   ASSERT_TRUE(elsewhere.Apply(group_.TakeChange(true)).ok());
-  elsewhere.See(Cluster(kRacksLevel));
+  elsewhere.SetClusterView(Cluster(kRacksLevel));
   ASSERT_TRUE(elsewhere.Follow(shapes_, now_).ok());
-  EXPECT_EQ(elsewhere.ChangingHands(), 0U) << "the coordinator moved";
+  EXPECT_EQ(elsewhere.PartitionsRebalancing(), 0U) << "the coordinator moved";
 }
 
 TEST_F(GroupTest, BelowTheirFeatureLevelRacksAndDurationsAreNotWritten) {
-  group_.See(Cluster(kRacksLevel - 1));
+  group_.SetClusterView(Cluster(kRacksLevel - 1));
   rack_of_ = {{"a", "east"}};
   Settle("a", "b");
   const internal::v1::GroupChange written = group_.TakeChange(true);
@@ -422,12 +422,12 @@ TEST_F(GroupTest, BelowTheirFeatureLevelRacksAndDurationsAreNotWritten) {
   EXPECT_THAT(written.row().last_asked(), IsEmpty());
 }
 
-TEST(WantsTest, NamesAndBeginnings) {
-  EXPECT_TRUE(Wants("orders", "orders"));
-  EXPECT_FALSE(Wants("orders", "orders2"));
-  EXPECT_TRUE(Wants("orders*", "orders2"));
-  EXPECT_TRUE(Wants("*", "anything"));
-  EXPECT_FALSE(Wants("orders*", "order"));
+TEST(MatchesTopicTest, NamesAndBeginnings) {
+  EXPECT_TRUE(MatchesTopic("orders", "orders"));
+  EXPECT_FALSE(MatchesTopic("orders", "orders2"));
+  EXPECT_TRUE(MatchesTopic("orders*", "orders2"));
+  EXPECT_TRUE(MatchesTopic("*", "anything"));
+  EXPECT_FALSE(MatchesTopic("orders*", "order"));
 }
 
 }  // namespace

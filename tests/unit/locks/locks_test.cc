@@ -16,7 +16,7 @@ class LocksTest : public PathScene {
   }
   int64_t Ask(const std::string& session, const std::string& how = "", uint64_t call = 0) {
     const AcquireRequest request = Request(session, how, call);
-    return TakeTurn(store_, request, *Enqueue(store_, request))->value_or(kWaits);
+    return TryGrant(store_, request, *Enqueue(store_, request))->value_or(kWaits);
   }
   bool Release(const std::string& session, int64_t token = 0) {
     return Unlock(store_, Parsed<v1::UnlockRequest>("name: '/a/l' session: '" + session + "' token: " + std::to_string(token)))->released();

@@ -11,16 +11,16 @@
 #include "server/broker/locks/fence_calls.h"
 #include "server/broker/locks/key_watches.h"
 #include "server/broker/locks/local_copies.h"
+#include "server/broker/locks/lock_handler.h"
 #include "server/broker/locks/lock_waits.h"
-#include "server/broker/locks/path_desk.h"
 #include "server/broker/options.h"
 
 namespace flotilla::broker {
 
-class PathCalls final : public CallService {
+class LockCalls final : public CallService {
  public:
   // References outlive this.
-  PathCalls(const MemberContext& member, CoordinatorRegistry& coordinators, const BrokerOptions& options, const BrokerSurroundings& around,
+  LockCalls(const MemberContext& member, CoordinatorRegistry& coordinators, const BrokerOptions& options, const BrokerSurroundings& around,
             Random random);
 
   // See ClientApi::OpenStream.
@@ -28,7 +28,7 @@ class PathCalls final : public CallService {
   void Tick() override;
   // The node stops: streams and calls that wait go to other nodes.
   void EndAll(const Status& why);
-  PathCounters counters() const;
+  LockCounters counters() const;
 
  private:
   struct Listing {
@@ -56,12 +56,12 @@ class PathCalls final : public CallService {
   const CoordinatorRegistry& coordinators_;
   Random random_;
   Relay relay_;
-  LeadProofs proofs_;
-  PathDesk desk_;
+  LeadershipChecks leadership_;
+  LockHandler handler_;
   LockWaits waits_;
   FenceCalls fences_;
   LocalCopies copies_;
-  PathStream::Roll streams_;
+  LockStream::Registry streams_;
   KeyWatches watches_;
   std::map<uint64_t, Listing> listings_;  // by call
 };

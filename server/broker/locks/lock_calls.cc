@@ -1,4 +1,4 @@
-#include "server/broker/locks/path_calls.h"
+#include "server/broker/locks/lock_calls.h"
 
 #include <algorithm>
 #include <utility>
@@ -29,9 +29,9 @@ v1::LockRequest AsLock(const v1::CampaignRequest& campaign) {
   return lock;
 }
 
-void Tell(const v1::TransactResponse& done, v1::TransactResponse* response) { *response = done; }
-void Tell(const v1::TransactResponse& done, v1::PutResponse* response) { response->set_revision(done.revision()); }
-void Tell(const v1::TransactResponse& done, v1::DeleteResponse* response) {
+void FillResponse(const v1::TransactResponse& done, v1::TransactResponse* response) { *response = done; }
+void FillResponse(const v1::TransactResponse& done, v1::PutResponse* response) { response->set_revision(done.revision()); }
+void FillResponse(const v1::TransactResponse& done, v1::DeleteResponse* response) {
   response->set_revision(done.revision());
   response->set_deleted(done.deleted_count() != 0);
 }
@@ -39,12 +39,12 @@ void Tell(const v1::TransactResponse& done, v1::DeleteResponse* response) {
 }  // namespace
 
 template <typename Request>
-void PathCalls::Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve) {
+void LockCalls::Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve) {
   member_.board.Register<Request>(method, {.serve = std::move(serve)});
 }
 
 template <typename Request>
-void PathCalls::RegisterPassing(std::string_view method, std::string_view inner) {
+void LockCalls::RegisterPassing(std::string_view method, std::string_view inner) {
   Register<Request>(method, [this, inner](uint64_t call, const Request& request) {
     if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
     relay_.PassOn(call, {.method = inner, .request = request.SerializeAsString(), .repeatable = IsRepeatable(request)});
@@ -52,7 +52,7 @@ void PathCalls::RegisterPassing(std::string_view method, std::string_view inner)
 }
 
 template <typename Request, typename Response>
-void PathCalls::Read(uint64_t call, const Request& request, std::string_view path, std::string_view inner,
+void LockCalls::Read(uint64_t call, const Request& request, std::string_view path, std::string_view inner,
                      Result<Response> (*rule)(const locks::Store&, const Request&)) {
   if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
   const auto answer_from = [this, call, request, inner, rule](const locks::Store* copy) {
@@ -64,10 +64,10 @@ void PathCalls::Read(uint64_t call, const Request& request, std::string_view pat
 }
 
 template <typename Response>
-void PathCalls::Write(uint64_t call, const v1::TransactRequest& request) {
+void LockCalls::Write(uint64_t call, const v1::TransactRequest& request) {
   if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
   const bool repeatable = !request.request_id().empty();
-  const auto tell = [this, call, repeatable](const Result<std::string>& answer) {
+  const auto respond = [this, call, repeatable](const Result<std::string>& answer) {
     const Result<v1::TransactResponse> done = Decoded<v1::TransactResponse>(answer);
     if (repeatable && IsUnanswered(done.status())) {
       // NO_LEADER would promise that no attempt was applied.
@@ -78,43 +78,44 @@ void PathCalls::Write(uint64_t call, const v1::TransactRequest& request) {
     }
     if (!done.ok()) return member_.board.Fail(call, done.status());
     Response response;
-    Tell(*done, &response);
+    FillResponse(*done, &response);
     member_.board.Answer(call, response);
   };
-  relay_.AskFor(call, {.method = path_methods::kTransact, .request = request.SerializeAsString(), .repeatable = repeatable}, tell);
+  relay_.AskFor(call, {.method = lock_methods::kTransact, .request = request.SerializeAsString(), .repeatable = repeatable}, respond);
 }
 
-PathCalls::PathCalls(const MemberContext& member, CoordinatorRegistry& coordinators, const BrokerOptions& options,
+LockCalls::LockCalls(const MemberContext& member, CoordinatorRegistry& coordinators, const BrokerOptions& options,
                      const BrokerSurroundings& around, Random random)
     : member_(member),
       coordinators_(coordinators),
       random_(random),
       relay_(member, coordinators),
-      proofs_(member),
-      desk_(member, coordinators, proofs_, [this, &options] { return options.secret_number ? options.secret_number() : random_.Next(); }),
+      leadership_(member),
+      handler_(member, coordinators, leadership_,
+               [this, &options] { return options.secret_number ? options.secret_number() : random_.Next(); }),
       waits_(member, relay_, random_.Fork()),
-      fences_(member, relay_, proofs_),
+      fences_(member, relay_, leadership_),
       copies_(member, around.store, around.readers),
       streams_{.time = member.time, .relay = relay_, .options = options.streams},
       watches_(streams_) {
-  coordinators.set_slack(options.path_log);
-  RegisterPassing<v1::OpenSessionRequest>("/flotilla.v1.CoordinationService/OpenSession", path_methods::kOpenSession);
-  RegisterPassing<v1::KeepAliveRequest>("/flotilla.v1.CoordinationService/KeepAlive", path_methods::kKeepAlive);
-  RegisterPassing<v1::CloseSessionRequest>("/flotilla.v1.CoordinationService/CloseSession", path_methods::kCloseSession);
-  RegisterPassing<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Unlock", path_methods::kUnlock);
-  RegisterPassing<v1::ForceUnlockRequest>("/flotilla.v1.CoordinationService/ForceUnlock", path_methods::kForceUnlock);
-  RegisterPassing<v1::DescribeLockRequest>("/flotilla.v1.CoordinationService/DescribeLock", path_methods::kDescribeLock);
-  Register<v1::ListLocksRequest>("/flotilla.v1.CoordinationService/ListLocks", std::bind_front(&PathCalls::ListLocks, this));
+  coordinators.set_slack(options.lock_log);
+  RegisterPassing<v1::OpenSessionRequest>("/flotilla.v1.CoordinationService/OpenSession", lock_methods::kOpenSession);
+  RegisterPassing<v1::KeepAliveRequest>("/flotilla.v1.CoordinationService/KeepAlive", lock_methods::kKeepAlive);
+  RegisterPassing<v1::CloseSessionRequest>("/flotilla.v1.CoordinationService/CloseSession", lock_methods::kCloseSession);
+  RegisterPassing<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Unlock", lock_methods::kUnlock);
+  RegisterPassing<v1::ForceUnlockRequest>("/flotilla.v1.CoordinationService/ForceUnlock", lock_methods::kForceUnlock);
+  RegisterPassing<v1::DescribeLockRequest>("/flotilla.v1.CoordinationService/DescribeLock", lock_methods::kDescribeLock);
+  Register<v1::ListLocksRequest>("/flotilla.v1.CoordinationService/ListLocks", std::bind_front(&LockCalls::ListLocks, this));
   Register<v1::LockRequest>("/flotilla.v1.CoordinationService/Lock",
                             [this](uint64_t call, const auto& lock) { waits_.Begin(call, lock, ""); });
   // The messages of Resign have the fields of Unlock's, and the answer of Campaign those of Lock's.
-  RegisterPassing<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Resign", path_methods::kUnlock);
+  RegisterPassing<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Resign", lock_methods::kUnlock);
   Register<v1::CampaignRequest>("/flotilla.v1.CoordinationService/Campaign",
                                 [this](uint64_t call, const auto& campaign) { waits_.Begin(call, AsLock(campaign), campaign.value()); });
   Register<v1::GetRequest>("/flotilla.v1.CoordinationService/Get",
-                           [this](uint64_t call, const auto& get) { Read(call, get, get.key(), path_methods::kGet, locks::Get); });
+                           [this](uint64_t call, const auto& get) { Read(call, get, get.key(), lock_methods::kGet, locks::Get); });
   Register<v1::RangeRequest>("/flotilla.v1.CoordinationService/Range", [this](uint64_t call, const auto& range) {
-    Read(call, range, range.prefix(), path_methods::kRange, locks::Range);
+    Read(call, range, range.prefix(), lock_methods::kRange, locks::Range);
   });
   Register<v1::PutRequest>("/flotilla.v1.CoordinationService/Put",
                            [this](uint64_t call, const auto& put) { Write<v1::PutResponse>(call, locks::AsTransaction(put)); });
@@ -125,7 +126,7 @@ PathCalls::PathCalls(const MemberContext& member, CoordinatorRegistry& coordinat
                                 [this](uint64_t call, const auto& transaction) { Write<v1::TransactResponse>(call, transaction); });
 }
 
-void PathCalls::ListLocks(uint64_t call, const v1::ListLocksRequest& request) {
+void LockCalls::ListLocks(uint64_t call, const v1::ListLocksRequest& request) {
   if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
   const uint32_t asked = locks::IsEveryRoot(request.prefix()) ? metadata::kCoordinatorPartitions : 1;
   listings_[call] = {.page = {}, .page_size = locks::PageSizeOf(request), .unanswered = asked};
@@ -133,12 +134,12 @@ void PathCalls::ListLocks(uint64_t call, const v1::ListLocksRequest& request) {
   *own.mutable_list() = request;
   for (uint32_t partition = 0; partition < asked; ++partition) {
     own.set_partition(partition);
-    relay_.AskFor(call, {.method = path_methods::kListOwnLocks, .request = own.SerializeAsString()},
-                  std::bind_front(&PathCalls::OnListed, this, call));
+    relay_.AskFor(call, {.method = lock_methods::kListOwnLocks, .request = own.SerializeAsString()},
+                  std::bind_front(&LockCalls::OnListed, this, call));
   }
 }
 
-void PathCalls::OnListed(uint64_t call, const Result<std::string>& answer) {
+void LockCalls::OnListed(uint64_t call, const Result<std::string>& answer) {
   Listing& listing = listings_.at(call);
   const Result<v1::ListLocksResponse> part = Decoded<v1::ListLocksResponse>(answer);
   part.ok() ? listing.page.MergeFrom(*part) : member_.board.Fail(call, part.status());
@@ -153,9 +154,9 @@ void PathCalls::OnListed(uint64_t call, const Result<std::string>& answer) {
   listings_.erase(call);
 }
 
-std::unique_ptr<ByteStream> PathCalls::OpenStream(std::string_view method, const std::string& request, const Caller& caller,
+std::unique_ptr<ByteStream> LockCalls::OpenStream(std::string_view method, const std::string& request, const Caller& caller,
                                                   ByteSink& sink) {
-  std::unique_ptr<PathStream> stream;
+  std::unique_ptr<LockStream> stream;
   if (method == "/flotilla.v1.CoordinationService/Watch") stream = watches_.NewWatch(sink);
   if (method == "/flotilla.v1.CoordinationService/ObserveLeader") stream = NewLeaderStream(streams_, sink);
   if (method == "/flotilla.v1.CoordinationService/KeepAliveStream") stream = NewKeepAliveStream(streams_, sink, caller.principal);
@@ -167,23 +168,23 @@ std::unique_ptr<ByteStream> PathCalls::OpenStream(std::string_view method, const
   return stream;
 }
 
-void PathCalls::Tick() {
+void LockCalls::Tick() {
   relay_.Tick();
   waits_.Tick();
-  desk_.Tick();
+  handler_.Tick();
   fences_.Tick();
   copies_.Tick();
   if (member_.time.now() % kStreamTicks != 0) return;
   for (const auto& [number, stream] : streams_.open) stream->Tick();
 }
 
-void PathCalls::EndAll(const Status& why) {
+void LockCalls::EndAll(const Status& why) {
   waits_.EndAll(why);
   for (const auto& [number, stream] : streams_.open) stream->End(why);
 }
 
-PathCounters PathCalls::counters() const {
-  PathCounters all = desk_.counters();
+LockCounters LockCalls::counters() const {
+  LockCounters all = handler_.counters();
   all.watches = watches_.size();
   return all;
 }

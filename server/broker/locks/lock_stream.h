@@ -14,20 +14,20 @@ namespace flotilla::broker {
 // A node that gets no answer from a coordinator for so long sends its streams elsewhere. An election takes less.
 inline constexpr Duration kCoordinatorSilenceMax = std::chrono::seconds(6);
 
-class PathStream : public ByteStream {
+class LockStream : public ByteStream {
  public:
   // The open streams of a node. It outlives them.
-  struct Roll {
+  struct Registry {
     const TickClock& time;
     Relay& relay;
     const StreamOptions& options;
     uint64_t next_number = 1;
-    std::map<uint64_t, PathStream*> open = {};
+    std::map<uint64_t, LockStream*> open = {};
   };
 
   // The coordinator authorizes the stream's requests as `principal`. Empty: they are the node's own.
-  PathStream(Roll& roll, ByteSink& sink, std::string principal = {});
-  ~PathStream() override { roll_.open.erase(number_); }
+  LockStream(Registry& registry, ByteSink& sink, std::string principal = {});
+  ~LockStream() override { registry_.open.erase(number_); }
 
   // Takes the client's first message.
   virtual Status Start(const std::string& request) = 0;
@@ -38,7 +38,7 @@ class PathStream : public ByteStream {
 
  protected:
   // The last message was written.
-  virtual void GoOn() = 0;
+  virtual void Continue() = 0;
   // Nothing was sent for `heartbeat_`.
   virtual void OnSilence() {}
 
@@ -49,7 +49,7 @@ class PathStream : public ByteStream {
   uint64_t number() const { return number_; }
   bool ended() const { return ended_; }
 
-  Roll& roll_;
+  Registry& registry_;
   Duration heartbeat_;
 
  private:
@@ -61,21 +61,21 @@ class PathStream : public ByteStream {
   raft::Tick sent_at_;
 };
 
-std::unique_ptr<PathStream> NewKeepAliveStream(PathStream::Roll& roll, ByteSink& sink, const std::string& principal);
-std::unique_ptr<PathStream> NewLeaderStream(PathStream::Roll& roll, ByteSink& sink);
+std::unique_ptr<LockStream> NewKeepAliveStream(LockStream::Registry& registry, ByteSink& sink, const std::string& principal);
+std::unique_ptr<LockStream> NewLeaderStream(LockStream::Registry& registry, ByteSink& sink);
 
 // CORRUPT_MESSAGE.
 Status ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
 
 template <typename Response>
-void PathStream::Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
-  roll_.relay.AskWithin(kCoordinatorSilenceMax, {.method = method, .request = request.SerializeAsString(), .principal = principal_},
-                        [&open = roll_.open, own = number_, then](const Result<std::string>& answer) {
-                          const auto stream = open.find(own);
-                          if (stream == open.end() || stream->second->ended_) return;
-                          Result<Response> response = Decoded<Response>(answer);
-                          response.ok() ? then(*std::move(response)) : stream->second->End(response.status());
-                        });
+void LockStream::Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
+  registry_.relay.AskWithin(kCoordinatorSilenceMax, {.method = method, .request = request.SerializeAsString(), .principal = principal_},
+                            [&open = registry_.open, own = number_, then](const Result<std::string>& answer) {
+                              const auto stream = open.find(own);
+                              if (stream == open.end() || stream->second->ended_) return;
+                              Result<Response> response = Decoded<Response>(answer);
+                              response.ok() ? then(*std::move(response)) : stream->second->End(response.status());
+                            });
 }
 
 }  // namespace flotilla::broker

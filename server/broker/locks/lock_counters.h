@@ -5,7 +5,7 @@
 
 namespace flotilla::broker {
 
-struct PathCounters {
+struct LockCounters {
   uint64_t sessions = 0;
   uint64_t sessions_lost = 0;  // since the start: ended without being closed
   uint64_t locks_held = 0;

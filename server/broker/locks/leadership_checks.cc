@@ -1,31 +1,31 @@
-#include "server/broker/locks/lead_proofs.h"
+#include "server/broker/locks/leadership_checks.h"
 
 #include <utility>
 
 namespace flotilla::broker {
 
-void LeadProofs::Prove(GroupId group, Term term, Then then) {
+void LeadershipChecks::Confirm(GroupId group, Term term, Then then) {
   const auto [rounds, idle] = rounds_.try_emplace(group);
   rounds->second.next.push_back({.term = term, .then = std::move(then)});
   if (idle) member_.executor.Post([this, group] { BeginRound(group); });
 }
 
-void LeadProofs::BeginRound(GroupId group) {
+void LeadershipChecks::BeginRound(GroupId group) {
   Rounds& rounds = rounds_.at(group);
   rounds.present = std::exchange(rounds.next, {});
   if (const Status asked = member_.host.ReadIndex(group, group.value(), *this); !asked.ok()) OnRead(group.value(), asked, {});
 }
 
 // Inside of the group, so the rest is posted.
-void LeadProofs::OnRead(uint64_t token, const Status& status, LogIndex /*index*/) {
+void LeadershipChecks::OnRead(uint64_t token, const Status& status, LogIndex /*index*/) {
   member_.executor.Post([this, token, confirmed = status.ok()] { EndRound(GroupId{token}, confirmed); });
 }
 
-void LeadProofs::EndRound(GroupId group, bool confirmed) {
+void LeadershipChecks::EndRound(GroupId group, bool confirmed) {
   // A read is also released when another node leads by then.
   const std::optional<Term> term = confirmed ? TermLed(member_.replicas, group) : std::nullopt;
   const Status lost(Reason::kNoLeader, "this node lost the leadership while it made sure of it; ask again shortly");
-  for (const Asker& asker : std::exchange(rounds_.at(group).present, {})) asker.then(term == asker.term ? Status() : lost);
+  for (const Waiter& waiter : std::exchange(rounds_.at(group).present, {})) waiter.then(term == waiter.term ? Status() : lost);
   if (!rounds_.at(group).next.empty()) return BeginRound(group);
   rounds_.erase(group);
 }

@@ -23,12 +23,12 @@ v1::PollNotice& AddNotice(const metadata::Image& image, v1::PollNoticeKind kind,
 void AddMissing(const std::string& topic, PollNotices* notices);
 void AddNothingAssigned(const std::string& holders, PollNotices* notices);
 
-class GroupPlaces final : private ReadSink {
+class OffsetResolver final : private ReadSink {
  public:
-  GroupPlaces(const MemberContext& member, CoordinatorRegistry& coordinators) : member_(member), coordinators_(coordinators) {}
+  OffsetResolver(const MemberContext& member, CoordinatorRegistry& coordinators) : member_(member), coordinators_(coordinators) {}
 
   struct Search {
-    GroupId keeper;
+    GroupId coordinator;
     std::string group;
     v1::StartPosition start;
     Caller caller;
@@ -44,17 +44,17 @@ class GroupPlaces final : private ReadSink {
 
   // Calls `then` in a later turn: with OK if what the keeper has is what the log says, as of this call. A leader that was deposed and has
   // not heard of it knows less than the next one may have told.
-  void WhenSure(GroupId keeper, const Caller& caller, std::function<void(const Status&)> then);
+  void WhenLeaderConfirmed(GroupId coordinator, const Caller& caller, std::function<void(const Status&)> then);
 
  private:
   struct Finding {
-    GroupId keeper;
+    GroupId coordinator;
     std::string group;
     size_t open = 0;
     std::function<void()> then;
   };
   struct Proof {
-    GroupId keeper;
+    GroupId coordinator;
     std::function<void(const Status&)> then;
   };
   struct Lookup {

@@ -1,4 +1,4 @@
-#include "server/broker/groups/group_places.h"
+#include "server/broker/groups/offset_resolver.h"
 
 #include <algorithm>
 #include <utility>
@@ -38,13 +38,13 @@ void AddNothingAssigned(const std::string& holders, PollNotices* notices) {
   notice.set_message("all partitions are with other members: " + holders);
 }
 
-void GroupPlaces::Find(const Search& search, const std::vector<HeldPartition>& partitions, std::function<void()> then) {
+void OffsetResolver::Find(const Search& search, const std::vector<HeldPartition>& partitions, std::function<void()> then) {
   const Result<partition::StartPosition> start = StartOf(search.start);
-  const auto placeless = [](const HeldPartition& held) { return !held.next; };
-  const auto open = static_cast<size_t>(std::count_if(partitions.begin(), partitions.end(), placeless));
+  const auto lacks_offset = [](const HeldPartition& held) { return !held.next; };
+  const auto open = static_cast<size_t>(std::count_if(partitions.begin(), partitions.end(), lacks_offset));
   if (open == 0) return then();
   const auto finding =
-      std::make_shared<Finding>(Finding{.keeper = search.keeper, .group = search.group, .open = open, .then = std::move(then)});
+      std::make_shared<Finding>(Finding{.coordinator = search.coordinator, .group = search.group, .open = open, .then = std::move(then)});
   for (const HeldPartition& held : partitions) {
     if (held.next) continue;
     const uint64_t token = next_token_++;
@@ -56,43 +56,43 @@ void GroupPlaces::Find(const Search& search, const std::vector<HeldPartition>& p
   }
 }
 
-void GroupPlaces::WhenSure(GroupId keeper, const Caller& caller, std::function<void(const Status&)> then) {
-  coordinators_.KeeperOf(keeper).WhenWritten([this, keeper, caller, then = std::move(then)](const Status& written) {
+void OffsetResolver::WhenLeaderConfirmed(GroupId coordinator, const Caller& caller, std::function<void(const Status&)> then) {
+  coordinators_.CoordinatorOf(coordinator).WhenWritten([this, coordinator, caller, then = std::move(then)](const Status& written) {
     if (!written.ok()) return then(written);
-    const metadata::PartitionKey* own = member_.image().groups.Find(keeper);
+    const metadata::PartitionKey* own = member_.image().groups.Find(coordinator);
     if (own == nullptr) return then(Status(Reason::kNoLeader, "the coordinator has begun anew; ask again shortly"));
     const uint64_t token = next_token_++;
-    proofs_[token] = {.keeper = keeper, .then = then};
+    proofs_[token] = {.coordinator = coordinator, .then = then};
     // The end of its log is told by a leader that is sure to be one.
     member_.reads.Locate({.partition = *own, .start = partition::Latest{}, .deadline = member_.time.In(kProofTimeout)}, caller, token,
                          *this);
   });
 }
 
-void GroupPlaces::OnRead(uint64_t token, ReadAnswer answer) {
+void OffsetResolver::OnRead(uint64_t token, ReadAnswer answer) {
   if (const auto proof = proofs_.find(token); proof != proofs_.end()) {
     const Proof proven = std::move(proof->second);
     proofs_.erase(proof);
     if (!answer.status.ok()) return proven.then(answer.status);
-    const bool here = answer.remote.value() == 0 && coordinators_.KeeperOf(proven.keeper).current();
+    const bool here = answer.remote.value() == 0 && coordinators_.CoordinatorOf(proven.coordinator).current();
     return proven.then(here ? Status() : Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
   }
   const auto at = lookups_.find(token);
   const Lookup lookup = std::move(at->second);
   lookups_.erase(at);
   Finding& finding = *lookup.finding;
-  Coordinator& keeper = coordinators_.KeeperOf(finding.keeper);
-  groups::Group* group = keeper.ready() ? keeper.groups().Find(finding.group) : nullptr;
+  Coordinator& coordinator = coordinators_.CoordinatorOf(finding.coordinator);
+  groups::Group* group = coordinator.ready() ? coordinator.groups().Find(finding.group) : nullptr;
   // One without a leader has to wait for the next call.
   if (group != nullptr && answer.status.ok()) {
-    group->Begin(lookup.partition, answer.result.start_offset, keeper.now());
-    keeper.WhenWritten([](const Status&) {});
+    group->Begin(lookup.partition, answer.result.start_offset, coordinator.now());
+    coordinator.WhenWritten([](const Status&) {});
   }
   if (--finding.open == 0) finding.then();
 }
 
-void GroupPlaces::FollowRecoveries(const std::vector<HeldPartition>& partitions, groups::Group* group, groups::Now now,
-                                   PollNotices* notices) {
+void OffsetResolver::FollowRecoveries(const std::vector<HeldPartition>& partitions, groups::Group* group, groups::Now now,
+                                      PollNotices* notices) {
   const metadata::Image& image = member_.image();
   for (const HeldPartition& held : partitions) {
     const metadata::Topic* topic = TopicInUse(image, held.id.topic);

@@ -10,23 +10,23 @@
 
 namespace flotilla::broker {
 
-class LeadProofs final : private raft::ReadSink {
+class LeadershipChecks final : private raft::ReadSink {
  public:
   using Then = std::function<void(const Status&)>;
 
-  explicit LeadProofs(const MemberContext& member) : member_(member) {}
+  explicit LeadershipChecks(const MemberContext& member) : member_(member) {}
 
   // Calls `then` in a later turn: OK when this node led in `term` at some moment after this call, else NO_LEADER.
-  void Prove(GroupId group, Term term, Then then);
+  void Confirm(GroupId group, Term term, Then then);
 
  private:
-  struct Asker {
+  struct Waiter {
     Term term;
     Then then;
   };
   struct Rounds {
-    std::vector<Asker> present;
-    std::vector<Asker> next;
+    std::vector<Waiter> present;
+    std::vector<Waiter> next;
   };
 
   void BeginRound(GroupId group);

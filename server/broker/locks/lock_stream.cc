@@ -1,4 +1,4 @@
-#include "server/broker/locks/path_stream.h"
+#include "server/broker/locks/lock_stream.h"
 
 #include <utility>
 
@@ -7,9 +7,9 @@
 namespace flotilla::broker {
 namespace {
 
-class KeepAliveStream final : public PathStream {
+class KeepAliveStream final : public LockStream {
  public:
-  using PathStream::PathStream;
+  using LockStream::LockStream;
 
   Status Start(const std::string& request) override {
     FLOTILLA_RETURN_IF_ERROR(ParseRequest(request, &renewal_));
@@ -26,88 +26,90 @@ class KeepAliveStream final : public PathStream {
 
  private:
   void Renew() {
-    Ask<v1::KeepAliveStreamResponse>(path_methods::kKeepAlive, renewal_, [this](const auto& renewed) { Send(renewed); });
+    Ask<v1::KeepAliveStreamResponse>(lock_methods::kKeepAlive, renewal_, [this](const auto& renewed) { Send(renewed); });
   }
-  void GoOn() override {}
+  void Continue() override {}
 
   v1::KeepAliveRequest renewal_;  // has the fields of KeepAliveStreamRequest
 };
 
-class LeaderStream final : public PathStream {
+class LeaderStream final : public LockStream {
  public:
-  using PathStream::PathStream;
+  using LockStream::LockStream;
 
   Status Start(const std::string& request) override {
     v1::ObserveLeaderRequest observe;
     FLOTILLA_RETURN_IF_ERROR(ParseRequest(request, &observe));
     FLOTILLA_RETURN_IF_ERROR(locks::CheckPath("name", observe.name()));
-    question_.set_name(observe.name());
-    GoOn();
+    request_.set_name(observe.name());
+    Continue();
     return {};
   }
 
  private:
-  void GoOn() override {
-    Ask<v1::ObserveLeaderResponse>(path_methods::kReadLeader, question_, std::bind_front(&LeaderStream::OnLeader, this));
+  void Continue() override {
+    Ask<v1::ObserveLeaderResponse>(lock_methods::kReadLeader, request_, std::bind_front(&LeaderStream::OnLeader, this));
   }
   void OnSilence() override { heartbeat_due_ = true; }
   void OnLeader(v1::ObserveLeaderResponse response) {
-    const bool same = question_.has_known_token() && question_.known_token() == response.leader().token();
-    if (same && !heartbeat_due_) return GoOn();
-    if (same) response.mutable_heartbeat()->set_time_ms(roll_.time.clock().WallMillis());
+    const bool same = request_.has_known_token() && request_.known_token() == response.leader().token();
+    if (same && !heartbeat_due_) return Continue();
+    if (same) response.mutable_heartbeat()->set_time_ms(registry_.time.clock().WallMillis());
     heartbeat_due_ = false;
-    question_.set_known_token(response.leader().token());
+    request_.set_known_token(response.leader().token());
     Send(response);
   }
 
-  internal::v1::ReadLeaderRequest question_;
+  internal::v1::ReadLeaderRequest request_;
   bool heartbeat_due_ = false;
 };
 
 }  // namespace
 
-PathStream::PathStream(Roll& roll, ByteSink& sink, std::string principal)
-    : roll_(roll),
-      heartbeat_(roll.options.heartbeat),
-      number_(roll.next_number++),
+LockStream::LockStream(Registry& registry, ByteSink& sink, std::string principal)
+    : registry_(registry),
+      heartbeat_(registry.options.heartbeat),
+      number_(registry.next_number++),
       sink_(sink),
       principal_(std::move(principal)),
-      sent_at_(roll.time.now()) {
-  roll_.open.emplace(number_, this);
+      sent_at_(registry.time.now()) {
+  registry_.open.emplace(number_, this);
 }
 
-void PathStream::Send(const google::protobuf::MessageLite& message) {
+void LockStream::Send(const google::protobuf::MessageLite& message) {
   CHECK(!writing_);
   if (ended_) return;
   writing_ = true;
-  sent_at_ = roll_.time.now();
+  sent_at_ = registry_.time.now();
   sink_.OnEvent(message.SerializeAsString());
 }
 
-void PathStream::Ready() {
-  if (std::exchange(writing_, false) && !ended_) GoOn();
+void LockStream::Ready() {
+  if (std::exchange(writing_, false) && !ended_) Continue();
 }
 
-void PathStream::Tick() {
+void LockStream::Tick() {
   if (ended_) return;
-  const raft::Tick silent = roll_.time.now() - sent_at_;
-  if (!writing_ && silent >= roll_.time.Ticks(heartbeat_)) return OnSilence();
-  const raft::Tick stall = roll_.time.Ticks(roll_.options.stall);
+  const raft::Tick silent = registry_.time.now() - sent_at_;
+  if (!writing_ && silent >= registry_.time.Ticks(heartbeat_)) return OnSilence();
+  const raft::Tick stall = registry_.time.Ticks(registry_.options.stall);
   if (!writing_ || silent < stall) return;
-  const std::string limit_ms = std::to_string(roll_.time.Millis(stall));
+  const std::string limit_ms = std::to_string(registry_.time.Millis(stall));
   End(Refuse(Refusal::kSlowConsumer, "the stream was not read for " + limit_ms + " ms; open it again").With("limit_ms", limit_ms));
 }
 
-void PathStream::End(const Status& status) {
+void LockStream::End(const Status& status) {
   if (std::exchange(ended_, true)) return;
   sink_.OnEnd(IsUnanswered(status) ? Status(Reason::kNoLeader, "this node cannot reach the coordinator; ask another one") : status);
 }
 
-std::unique_ptr<PathStream> NewKeepAliveStream(PathStream::Roll& roll, ByteSink& sink, const std::string& principal) {
-  return std::make_unique<KeepAliveStream>(roll, sink, principal);
+std::unique_ptr<LockStream> NewKeepAliveStream(LockStream::Registry& registry, ByteSink& sink, const std::string& principal) {
+  return std::make_unique<KeepAliveStream>(registry, sink, principal);
 }
 
-std::unique_ptr<PathStream> NewLeaderStream(PathStream::Roll& roll, ByteSink& sink) { return std::make_unique<LeaderStream>(roll, sink); }
+std::unique_ptr<LockStream> NewLeaderStream(LockStream::Registry& registry, ByteSink& sink) {
+  return std::make_unique<LeaderStream>(registry, sink);
+}
 
 Status ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request) {
   if (request->ParseFromString(bytes)) return {};

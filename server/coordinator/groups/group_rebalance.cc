@@ -16,7 +16,7 @@ uint32_t NumberOf(const Numbers& numbers, const std::string& name, uint32_t none
 
 }  // namespace
 
-void Group::Plan(const std::string& why, Now now) {
+void Group::Rebalance(const std::string& why, Now now) {
   std::vector<const internal::v1::MemberRow*> members;
   Numbers numbers;
   Numbers racks;
@@ -29,19 +29,19 @@ void Group::Plan(const std::string& why, Now now) {
   for (const auto& [name, shape] : shapes_) {
     std::vector<uint32_t>& list = eligible[shape.id];
     for (uint32_t i = 0; i < members.size(); ++i) {
-      if (AsksFor(members[i]->topics(), name)) list.push_back(i);
+      if (SubscribesTo(members[i]->topics(), name)) list.push_back(i);
     }
   }
-  AssignmentQuestion question{.members = static_cast<uint32_t>(members.size()), .partitions = {}, .moves_for_racks = regrouping_};
+  AssignmentInput input{.members = static_cast<uint32_t>(members.size()), .partitions = {}, .moves_for_racks = membership_changed_};
   if (!racks.empty()) {
-    for (const internal::v1::MemberRow* member : members) question.member_racks.push_back(NumberOf(racks, member->rack(), kNoRack));
+    for (const internal::v1::MemberRow* member : members) input.member_racks.push_back(NumberOf(racks, member->rack(), kNoRack));
   }
   for (const auto& [id, partition] : partitions_) {
-    question.partitions.push_back({.holder = NumberOf(numbers, partition.holder.empty() ? partition.target : partition.holder, kNobody),
-                                   .eligible = &eligible[id.topic],
-                                   .rack = racks.empty() ? kNoRack : NumberOf(racks, cluster_.rack_of(id), kNoRack)});
+    input.partitions.push_back({.holder = NumberOf(numbers, partition.holder.empty() ? partition.target : partition.holder, kNobody),
+                                .eligible = &eligible[id.topic],
+                                .rack = racks.empty() ? kNoRack : NumberOf(racks, cluster_.rack_of(id), kNoRack)});
   }
-  const std::vector<uint32_t> owners = Assign(question);
+  const std::vector<uint32_t> owners = Assign(input);
   size_t i = 0;
   bool changes = false;
   for (auto& [id, partition] : partitions_) {
@@ -49,7 +49,7 @@ void Group::Plan(const std::string& why, Now now) {
     partition.target = owner == kNobody ? std::string() : members[owner]->member();
     changes |= partition.target != partition.holder;
   }
-  if (!changes) return NoteSettled(now);
+  if (!changes) return NoteRebalanceDone(now);
   if (why.empty()) return;
   row_.set_changed_at_ms(now.wall_ms);
   row_.set_change(why);
@@ -57,15 +57,15 @@ void Group::Plan(const std::string& why, Now now) {
   row_changed_ = true;
 }
 
-size_t Group::ChangingHands() const {
-  const auto on_its_way = [](const auto& entry) { return !entry.second.target.empty() && entry.second.target != entry.second.holder; };
-  return static_cast<size_t>(std::count_if(partitions_.begin(), partitions_.end(), on_its_way));
+size_t Group::PartitionsRebalancing() const {
+  const auto is_moving = [](const auto& entry) { return !entry.second.target.empty() && entry.second.target != entry.second.holder; };
+  return static_cast<size_t>(std::count_if(partitions_.begin(), partitions_.end(), is_moving));
 }
 
-void Group::NoteSettled(Now now) {
+void Group::NoteRebalanceDone(Now now) {
   const bool timed = row_.has_settled_at_ms() && row_.settled_at_ms() == 0;
-  if ((!timed && !regrouping_) || ChangingHands() != 0) return;
-  regrouping_ = false;
+  if ((!timed && !membership_changed_) || PartitionsRebalancing() != 0) return;
+  membership_changed_ = false;
   if (!timed) return;
   row_.set_settled_at_ms(std::max(now.wall_ms, row_.changed_at_ms()));
   row_changed_ = true;

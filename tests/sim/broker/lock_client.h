@@ -10,7 +10,7 @@
 
 namespace flotilla::sim::broker {
 
-class PathClient : public Client {
+class LockClient : public Client {
  public:
   using Client::Client;
 

@@ -1,0 +1,309 @@
+#include "server/broker/locks/lock_handler.h"
+
+#include <algorithm>
+#include <iomanip>
+#include <set>
+#include <sstream>
+
+#include "server/broker/locks/relay.h"
+#include "server/coordinator/locks/checks.h"
+#include "server/coordinator/locks/keys.h"
+#include "server/coordinator/locks/locks.h"
+#include "server/coordinator/locks/sessions.h"
+#include "server/security/permission.h"
+
+namespace flotilla::broker {
+namespace {
+
+using internal::v1::AcquireRequest;
+using internal::v1::ListOwnLocksRequest;
+using internal::v1::ReadChangesRequest;
+using internal::v1::ReadLeaderRequest;
+
+constexpr Duration kSweepInterval = std::chrono::seconds(1);
+
+std::string_view PathOf(const AcquireRequest& request) { return request.lock().name(); }
+std::string_view PathOf(const ReadChangesRequest& request) { return locks::WatchedBy(request.watch()); }
+std::string_view PathOf(const v1::GetRequest& request) { return request.key(); }
+std::string_view PathOf(const v1::RangeRequest& request) { return request.prefix(); }
+std::string_view PathOf(const v1::TransactRequest& request) {
+  return request.writes().empty() ? std::string_view() : request.writes(0).key();
+}
+template <typename Request>
+std::string_view PathOf(const Request& request) {
+  if constexpr (requires { request.path(); }) {
+    return request.path();
+  } else {
+    return request.name();
+  }
+}
+
+Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const ListOwnLocksRequest& request) {
+  const std::string& prefix = request.list().prefix();
+  return locks::IsEveryRoot(prefix) ? coordinators.GroupFor(request.partition()) : coordinators.GroupForPath(prefix);
+}
+template <typename Request>
+Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const Request& request) {
+  if (PathOf(request).empty()) return Status(Reason::kInvalidArgument, "the request names no path");
+  return coordinators.GroupForPath(PathOf(request));
+}
+
+template <typename Response>
+Result<std::string> Encoded(const Result<Response>& response) {
+  if (!response.ok()) return response.status();
+  return response->SerializeAsString();
+}
+
+Status NotLedHere() { return Status(Reason::kNoLeader, "this node does not lead the coordinator any more; ask again shortly"); }
+
+void Count(const locks::Store& store, LockCounters* counters) {
+  counters->sessions += store.rows().sessions.size();
+  counters->keys += store.rows().keys.size();
+  counters->key_bytes += store.rows().key_bytes;
+  for (const auto& [name, queue] : store.rows().locks) {
+    size_t waiters = 0;
+    for (const auto& [position, claim] : queue) {
+      if (claim->held()) continue;
+      ++waiters;
+      counters->longest_wait_ms = std::max(counters->longest_wait_ms, store.clock_ms() - claim->since_ms());
+    }
+    counters->waiters += waiters;
+    if (waiters < queue.size()) ++counters->locks_held;
+  }
+}
+
+}  // namespace
+
+template <typename Request>
+void LockHandler::Register(std::string_view method, Serve<Request> serve) {
+  member_.board.Register<Request>(method, {.place = Place::kGroupLeader,
+                                           .serve = [this, serve](uint64_t call, const Request& request) { Receive(call, request, serve); },
+                                           .group = [this](const Request& request) { return RaftGroupOf(coordinators_, request); }});
+}
+
+template <typename Request, typename Response, typename State>
+void LockHandler::RegisterRule(std::string_view method, Result<Response> (*rule)(State&, const Request&)) {
+  Register<Request>(method, [this, rule](const CallContext& context, const Request& request) {
+    Reply(context, Encoded(rule(context.coordinator.store(), request)));
+  });
+}
+
+template <typename Request>
+void LockHandler::Receive(uint64_t call, const Request& request, const Serve<Request>& serve) {
+  const Result<GroupId> group = RaftGroupOf(coordinators_, request);
+  if (!group.ok()) return member_.board.Fail(call, group.status());
+  Coordinator& coordinator = coordinators_.CoordinatorOf(*group);
+  if (!coordinator.current()) {
+    return coordinator.WhenReady([this, call, request, &serve](const Status& ready) {
+      if (!ready.ok()) return member_.board.Fail(call, ready);
+      if (member_.board.CallerOf(call) != nullptr) Receive(call, request, serve);
+    });
+  }
+  Advance(coordinator);
+  serve({.call = call, .coordinator = coordinator, .decided_before = coordinator.store().log().decided()}, request);
+  Settle(coordinator);
+}
+
+template <typename Query>
+void LockHandler::Await(const CallContext& context, std::string_view subject, const Query& query, Duration wait) {
+  if (TryAnswer(context, query, wait <= Duration::zero())) return;
+  parked_[{context.coordinator.group(), std::string(subject)}].insert_or_assign(
+      context.call,
+      Parked{.query = query, .until = member_.time.In(std::min(wait, kLongPollTimeout)), .generation = context.coordinator.generation()});
+}
+
+LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, LeadershipChecks& leadership,
+                         std::function<uint64_t()> secret)
+    : member_(member), coordinators_(coordinators), leadership_(leadership), secret_(std::move(secret)) {
+  RegisterRule(lock_methods::kCloseSession, locks::CloseSession);
+  RegisterRule(lock_methods::kUnlock, locks::Unlock);
+  RegisterRule(lock_methods::kForceUnlock, locks::ForceUnlock);
+  RegisterRule(lock_methods::kDescribeLock, locks::DescribeLock);
+  RegisterRule(lock_methods::kTransact, locks::Transact);
+  RegisterRule(lock_methods::kGet, locks::Get);
+  RegisterRule(lock_methods::kRange, locks::Range);
+  Register<v1::OpenSessionRequest>(lock_methods::kOpenSession, std::bind_front(&LockHandler::OpenSession, this));
+  Register<v1::KeepAliveRequest>(lock_methods::kKeepAlive, std::bind_front(&LockHandler::KeepAlive, this));
+  Register<AcquireRequest>(lock_methods::kAcquire, std::bind_front(&LockHandler::Acquire, this));
+  Register<ListOwnLocksRequest>(lock_methods::kListOwnLocks, [this](const CallContext& context, const ListOwnLocksRequest& request) {
+    Reply(context, locks::ListLocks(context.coordinator.store(), request.list()).SerializeAsString());
+  });
+  Register<v1::Fence>(lock_methods::kCheckFence, [this](const CallContext& context, const v1::Fence& fence) {
+    const Status holds = locks::CheckHolds(context.coordinator.store(), fence);
+    Reply(context, holds.ok() ? Result<std::string>(std::string()) : holds);
+  });
+  Register<ReadLeaderRequest>(lock_methods::kReadLeader, [this](const CallContext& context, const ReadLeaderRequest& request) {
+    Await(context, request.name(), request, request.has_known_token() ? kLongPollTimeout : Duration::zero());
+  });
+  Register<ReadChangesRequest>(lock_methods::kReadChanges, [this](const CallContext& context, const ReadChangesRequest& request) {
+    Await(context, locks::RootOf(PathOf(request)), request, request.wait() ? kLongPollTimeout : Duration::zero());
+  });
+}
+
+// --- Questions
+
+void LockHandler::OpenSession(const CallContext& context, v1::OpenSessionRequest request) {
+  if (request.owner().empty()) request.set_owner(member_.board.CallerOf(context.call)->address);
+  std::ostringstream id;
+  id << std::hex << std::setfill('0') << std::setw(16) << secret_() << std::setw(16) << secret_();
+  Reply(context, Encoded(locks::OpenSession(context.coordinator.store(), request, id.str())));
+}
+
+void LockHandler::KeepAlive(const CallContext& context, const v1::KeepAliveRequest& request) {
+  // The session is not ended here: its holder counts on the lock until the TTL is over.
+  if (Status allowed = AuthorizeRenewal(context, request); !allowed.ok()) return Reply(context, std::move(allowed));
+  Reply(context, Encoded(locks::KeepAlive(context.coordinator.store(), request)));
+}
+
+Status LockHandler::AuthorizeRenewal(const CallContext& context, const v1::KeepAliveRequest& request) const {
+  const std::string principal = member_.board.PrincipalOf(context.call);
+  const locks::Store& store = context.coordinator.store();
+  if (!member_.authorizer.Enforces(principal) || !locks::FindSession(store, {.path = request.path(), .id = request.session()}).ok())
+    return {};
+  const auto may_write = [&](const std::string& path) {
+    return member_.authorizer.Check(principal, {.action = security::Action::kWrite, .kind = security::Kind::kPath, .name = path});
+  };
+  const locks::SessionResources& resources = store.rows().ResourcesOf(request.session());
+  for (const auto& [name, claim] : resources.claims) {
+    // A waiter is authorized with each of its turns.
+    if (claim->held()) FLOTILLA_RETURN_IF_ERROR(may_write(claim->name()));
+  }
+  for (const std::string& key : resources.keys) FLOTILLA_RETURN_IF_ERROR(may_write(key));
+  return {};
+}
+
+void LockHandler::Acquire(const CallContext& context, const AcquireRequest& request) {
+  if (request.withdraw()) return Withdraw(context, request);
+  const Result<int64_t> position = locks::Enqueue(context.coordinator.store(), request);
+  if (!position.ok()) return Reply(context, position.status());
+  Await(context, PathOf(request), Claimant{.request = request, .position = *position},
+        std::chrono::milliseconds(request.lock().max_wait_ms()));
+}
+
+void LockHandler::Withdraw(const CallContext& context, const AcquireRequest& request) {
+  const Status held = locks::HeldByOthers(context.coordinator.store(), PathOf(request));
+  const std::optional<int64_t> freed = locks::Withdraw(context.coordinator.store(), request);
+  // The turn of this call ends, and so do those of other calls at its place: if their clients are still there, they queue again.
+  std::erase_if(parked_[{context.coordinator.group(), request.lock().name()}], [&](const auto& entry) {
+    const auto* claimant = std::get_if<Claimant>(&entry.second.query);
+    if (claimant == nullptr || (claimant->request.call() != request.call() && claimant->position != freed)) return false;
+    Reply({.call = entry.first, .coordinator = context.coordinator, .decided_before = context.decided_before}, held);
+    return true;
+  });
+  Reply(context, std::string());
+}
+
+bool LockHandler::TryAnswer(const CallContext& context, const Claimant& claimant, bool last) {
+  const Result<std::optional<int64_t>> token = locks::TryGrant(context.coordinator.store(), claimant.request, claimant.position);
+  if (token.ok() && token->has_value()) {
+    v1::LockResponse granted;
+    granted.set_token(**token);
+    Reply(context, granted.SerializeAsString());
+    return true;
+  }
+  if (token.ok() && !last) return false;
+  Reply(context, token.ok() ? locks::HeldByOthers(context.coordinator.store(), PathOf(claimant.request)) : token.status());
+  return true;
+}
+
+bool LockHandler::TryAnswer(const CallContext& context, const ReadLeaderRequest& request, bool last) {
+  const v1::ObserveLeaderResponse response = locks::LeaderOf(context.coordinator.store(), request.name());
+  if (!last && response.leader().token() == request.known_token()) return false;
+  Reply(context, response.SerializeAsString());
+  return true;
+}
+
+bool LockHandler::TryAnswer(const CallContext& context, const ReadChangesRequest& request, bool last) {
+  const internal::v1::ReadChangesResponse response = locks::ReadChanges(context.coordinator.store(), request);
+  if (!response.message().changes().empty()) {
+    // Committed changes are true whoever leads.
+    ReplyWhenWritten(context, response.SerializeAsString());
+    return true;
+  }
+  if (!last && !response.message().starts_over()) return false;
+  Reply(context, response.SerializeAsString());
+  return true;
+}
+
+bool LockHandler::RetryParked(Coordinator& coordinator, uint64_t call, const Parked& parked) {
+  if (member_.board.CallerOf(call) == nullptr) return true;
+  if (parked.generation != coordinator.generation()) {
+    member_.executor.Post([this, call] { member_.board.Fail(call, NotLedHere()); });
+    return true;
+  }
+  const CallContext context{.call = call, .coordinator = coordinator, .decided_before = coordinator.store().log().decided()};
+  const bool last = parked.until <= member_.time.now();
+  return std::visit([&](const auto& query) { return TryAnswer(context, query, last); }, parked.query);
+}
+
+// --- Answers: always in a later turn, so that nobody calls back into a look at what is parked.
+
+Coordinator::Then LockHandler::Responder(uint64_t call, Result<std::string> answer) {
+  return [this, call, result = std::move(answer)](const Status& sure) mutable {
+    if (!sure.ok() || !result.ok()) return member_.board.Fail(call, sure.ok() ? result.status() : sure);
+    member_.board.AnswerBytes(call, *std::move(result));
+  };
+}
+
+void LockHandler::ReplyWhenWritten(const CallContext& context, Result<std::string> answer) {
+  context.coordinator.WhenWritten(Responder(context.call, std::move(answer)));
+}
+
+void LockHandler::Reply(const CallContext& context, Result<std::string> answer) {
+  if (context.coordinator.store().log().decided() != context.decided_before) return ReplyWhenWritten(context, std::move(answer));
+  context.coordinator.WhenWritten([this, group = context.coordinator.group(), term = context.coordinator.term(),
+                                   respond = Responder(context.call, std::move(answer))](const Status& written) mutable {
+    written.ok() ? leadership_.Confirm(group, term, std::move(respond)) : tell(written);
+  });
+}
+
+// --- Time
+
+void LockHandler::Advance(Coordinator& coordinator) {
+  const auto* survival = member_.image().survivals.Find(coordinator.group());
+  const metadata::Partition* partition = member_.image().FindPartition(coordinator.group());
+  // A partition that began anew has counted an incarnation; so has one whose replicas were moved, which does no harm.
+  sessions_lost_ += locks::Advance(coordinator.store(), {.monotonic = member_.time.clock().Now(),
+                                                         .wall_ms = member_.time.clock().WallMillis(),
+                                                         .recovery = survival == nullptr ? 0 : (*survival)->next_life.incarnation,
+                                                         .first_log = partition != nullptr && partition->next_incarnation == 1});
+}
+
+void LockHandler::Settle(Coordinator& coordinator) {
+  for (std::set<std::string> touched = coordinator.store().TakeTouched(); !touched.empty(); touched = coordinator.store().TakeTouched()) {
+    for (const std::string& subject : touched) {
+      const auto waiting = parked_.find({coordinator.group(), subject});
+      if (waiting == parked_.end()) continue;
+      std::erase_if(waiting->second, [&](const auto& entry) { return RetryParked(coordinator, entry.first, entry.second); });
+    }
+  }
+  if (coordinator.store().changed()) coordinator.WriteSoon();
+}
+
+void LockHandler::Tick() {
+  if (member_.image().feature_level() < kLocksLevel) return;
+  for (auto& [subject, waiting] : parked_) {
+    Coordinator& coordinator = coordinators_.CoordinatorOf(subject.first);
+    std::erase_if(waiting, [&](const auto& entry) {
+      const bool due = entry.second.until <= member_.time.now() || entry.second.generation != coordinator.generation();
+      return due && RetryParked(coordinator, entry.first, entry.second);
+    });
+  }
+  std::erase_if(parked_, [](const auto& entry) { return entry.second.empty(); });
+  const bool sweep = sweep_at_ <= member_.time.now();
+  if (sweep) sweep_at_ = member_.time.In(kSweepInterval);
+  for (Coordinator* coordinator : coordinators_.Ready()) {
+    if (coordinator->store().rows().sessions.empty()) continue;
+    Advance(*coordinator);
+    if (sweep) locks::DropAbsentWaiters(coordinator->store());
+    Settle(*coordinator);
+  }
+}
+
+LockCounters LockHandler::counters() const {
+  LockCounters all{.sessions_lost = sessions_lost_};
+  for (Coordinator* coordinator : coordinators_.Ready()) Count(coordinator->store(), &all);
+  return all;
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,89 @@
+// Answers questions about paths on the node that leads their coordinator, by the rules of server/coordinator/locks.
+//
+// Every answer, also a refusal, leaves only when all that was decided before it is committed, and when it is sure that this node led after
+// the question came. A question that wrote a record has that proof with the record. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "server/broker/groups/coordinator_registry.h"
+#include "server/broker/locks/leadership_checks.h"
+#include "server/broker/locks/lock_counters.h"
+
+namespace flotilla::broker {
+
+class LockHandler {
+ public:
+  // `secret` draws numbers that nobody can guess.
+  LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, LeadershipChecks& leadership,
+              std::function<uint64_t()> secret);
+
+  void Tick();
+  LockCounters counters() const;
+
+ private:
+  // One question at a keeper that is ready.
+  struct CallContext {
+    uint64_t call;
+    Coordinator& coordinator;
+    uint64_t decided_before;  // records
+  };
+  struct Claimant {
+    internal::v1::AcquireRequest request;
+    int64_t position;
+  };
+  // A question that waits for a lock or a root to be touched.
+  struct Parked {
+    std::variant<Claimant, internal::v1::ReadLeaderRequest, internal::v1::ReadChangesRequest> query;
+    raft::Tick until;
+    uint64_t generation;  // of the keeper
+  };
+  using Subject = std::pair<GroupId, std::string>;
+
+  template <typename Request>
+  using Serve = std::function<void(const CallContext&, const Request&)>;
+  template <typename Request>
+  void Register(std::string_view method, Serve<Request> serve);
+  template <typename Request, typename Response, typename State>
+  void RegisterRule(std::string_view method, Result<Response> (*rule)(State&, const Request&));
+  template <typename Request>
+  void Receive(uint64_t call, const Request& request, const Serve<Request>& serve);
+
+  void OpenSession(const CallContext& context, v1::OpenSessionRequest request);
+  void KeepAlive(const CallContext& context, const v1::KeepAliveRequest& request);
+  // PERMISSION_DENIED: the caller may no longer write a lock that the session holds, or a key that ends with it.
+  Status AuthorizeRenewal(const CallContext& context, const v1::KeepAliveRequest& request) const;
+  void Acquire(const CallContext& context, const internal::v1::AcquireRequest& request);
+  void Withdraw(const CallContext& context, const internal::v1::AcquireRequest& request);
+
+  // Answers the question, or parks it for at most `wait`.
+  template <typename Query>
+  void Await(const CallContext& context, std::string_view subject, const Query& query, Duration wait);
+  // Each answers and returns true, if there is news or this is the `last` look.
+  bool TryAnswer(const CallContext& context, const Claimant& claimant, bool last);
+  bool TryAnswer(const CallContext& context, const internal::v1::ReadLeaderRequest& request, bool last);
+  bool TryAnswer(const CallContext& context, const internal::v1::ReadChangesRequest& request, bool last);
+  bool RetryParked(Coordinator& coordinator, uint64_t call, const Parked& parked);
+
+  void Advance(Coordinator& coordinator);
+  // Looks at the questions whose subject was touched, and has the changes written.
+  void Settle(Coordinator& coordinator);
+  void Reply(const CallContext& context, Result<std::string> answer);
+  void ReplyWhenWritten(const CallContext& context, Result<std::string> answer);
+  Coordinator::Then Responder(uint64_t call, Result<std::string> answer);
+
+  const MemberContext member_;
+  CoordinatorRegistry& coordinators_;
+  LeadershipChecks& leadership_;
+  const std::function<uint64_t()> secret_;
+  std::map<Subject, std::map<uint64_t, Parked>> parked_;  // by call
+  raft::Tick sweep_at_ = 0;
+  uint64_t sessions_lost_ = 0;
+};
+
+}  // namespace flotilla::broker
