@@ -31,8 +31,8 @@ http::HistogramData Doubling(const Counts& counts, uint64_t sum_micros) {
   return data;
 }
 
-void CollectCleaning(const partition::CleanCounters& cleaning, const http::Labels& labels, http::MetricWriter& writer) {
-  writer.Counter("flotilla_cleanings_total", "Cleanings that this node has ended.", labels, Number(cleaning.cleanings));
+void CollectCleaning(const partition::CompactionCounters& cleaning, const http::Labels& labels, http::MetricWriter& writer) {
+  writer.Counter("flotilla_cleanings_total", "Cleanings that this node has ended.", labels, Number(cleaning.compactions));
   writer.Counter("flotilla_cleaning_records_total", "Records that cleanings have looked at.", labels, Number(cleaning.records));
   writer.Counter("flotilla_cleaning_seconds_total", "How long cleanings took, with the indexing before a first one.", labels,
                  std::chrono::duration<double>(cleaning.time).count());
@@ -58,7 +58,7 @@ void CollectLogs(const broker::LogStats& logs, http::MetricWriter& writer) {
     }
     if (!row.cleaning) continue;
     writer.Gauge("flotilla_partition_uncleaned_bytes", "What was written since the last cleaning began.", labels,
-                 Number(row.uncleaned_bytes));
+                 Number(row.uncompacted_bytes));
     CollectCleaning(*row.cleaning, labels, writer);
   }
   writer.Gauge("flotilla_cleaning_stalled_partitions", "Partitions led by this node whose cleaning fails; cluster health says why.", {},

@@ -16,7 +16,7 @@
 #include "server/metadata/records.h"
 #include "server/partition/batch.h"
 #include "server/partition/codec.h"
-#include "server/partition/kept_records.h"
+#include "server/partition/compacted_records.h"
 #include "server/partition/partition_machine.h"
 #include "storage/rocks/stopped_store.h"
 
@@ -86,13 +86,13 @@ void ListGroups(const storage::StoppedStore& store, const Talk& talk) {
 
 // What a cleaning has kept.
 void ShowKept(const storage::Entry& entry, const Talk& talk) {
-  const Result<partition::KeptBatch> kept = partition::DecodeKept(entry.payload);
+  const Result<partition::CompactedBatch> kept = partition::DecodeCompacted(entry.payload);
   if (!kept.ok()) {
     talk.out << "    " << kept.status() << '\n';
     return;
   }
   talk.out << "    kept of offsets " << kept->header.from << ".." << kept->header.to << " cleaning=" << kept->header.pass << '\n';
-  for (const partition::KeptRun& run : kept->runs) {
+  for (const partition::CompactedRun& run : kept->runs) {
     Offset offset = run.base_offset;
     for (partition::RecordWalk walk(run.records.view()); walk.Next(); ++offset) {
       talk.out << "    offset=" << offset << " key=" << Shown(walk.record().key.value_or("")) << (walk.record().has_value ? "" : " deleted")
@@ -102,7 +102,7 @@ void ShowKept(const storage::Entry& entry, const Talk& talk) {
 }
 
 void ShowRecords(const storage::Entry& entry, partition::Decompressor& decompressor, const Talk& talk) {
-  if (partition::IsKept(entry.header)) return ShowKept(entry, talk);
+  if (partition::IsCompactedEntry(entry.header)) return ShowKept(entry, talk);
   const Result<partition::BatchHeader> header = partition::DecodeBatchHeader(entry.payload.view());
   if (!header.ok()) {
     talk.out << "    " << header.status() << '\n';

@@ -44,7 +44,7 @@ Topic WithSettings(Topic topic, const std::map<std::string, std::string>& set, c
   return topic;
 }
 
-std::vector<std::string> WhenKeysAreKept(const Topic& topic) {
+std::vector<std::string> WhenCompactionIsEnabled(const Topic& topic) {
   std::vector<std::string> sentences = {
       "Only the newest record of each key stays. Older ones go for good, and a record without a value deletes its key.",
       "New records without a key are refused. Those that are there stay until they are trimmed or expire.",
@@ -57,18 +57,18 @@ std::vector<std::string> WhenKeysAreKept(const Topic& topic) {
   return sentences;
 }
 
-std::vector<std::string> WhenKeysAreNotKept() {
+std::vector<std::string> WhenCompactionIsDisabled() {
   return {"Every record stays from now on, whatever its key. Those that were replaced do not come back.",
           "Reading by key and conditions on keys are refused."};
 }
 
 }  // namespace
 
-bool KeepsKeys(const Topic& topic) { return CleanupOf(topic) != kDelete; }
+bool IsCompacted(const Topic& topic) { return CleanupOf(topic) != kDelete; }
 
 bool Inherits(const Topic& topic, std::string_view name, const Image& image) {
   if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
-  if (name == "compression") return !KeepsKeys(topic) || image.feature_level() >= kChangingKeysLevel;
+  if (name == "compression") return !IsCompacted(topic) || image.feature_level() >= kChangingKeysLevel;
   return name != kCleanup;
 }
 
@@ -100,7 +100,7 @@ Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const
 Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic,
                           const Image& image) {
   const Topic after = WithSettings(topic, set, reset);
-  if (KeepsKeys(after) != KeepsKeys(topic)) {
+  if (IsCompacted(after) != IsCompacted(topic)) {
     if (topic.topic_namespace != kDefaultNamespace)
       return Refused(kCleanup, "the cluster's own topics do not keep keys; leave cleanup as it is");
     FLOTILLA_RETURN_IF_ERROR(CheckLevel("changing whether a topic keeps keys", kChangingKeysLevel, image));
@@ -111,8 +111,8 @@ Status CheckCleanupChange(const std::map<std::string, std::string>& set, const s
 std::vector<std::string> CleanupConsequences(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset,
                                              const Topic& topic, const Image& image) {
   const Topic after = WithSettings(topic, set, reset);
-  if (KeepsKeys(after) == KeepsKeys(topic)) return {};
-  std::vector<std::string> sentences = KeepsKeys(after) ? WhenKeysAreKept(after) : WhenKeysAreNotKept();
+  if (IsCompacted(after) == IsCompacted(topic)) return {};
+  std::vector<std::string> sentences = IsCompacted(after) ? WhenCompactionIsEnabled(after) : WhenCompactionIsDisabled();
   for (const char* name : {"retention_ms", "retention_bytes"}) {
     const std::string value = EffectiveSetting(image, after, name).value;
     if (value != "-1") {
@@ -125,7 +125,7 @@ std::vector<std::string> CleanupConsequences(const std::map<std::string, std::st
 }
 
 Status CheckMayGrow(const Topic& topic) {
-  if (!KeepsKeys(topic)) return {};
+  if (!IsCompacted(topic)) return {};
   return Status(Reason::kInvalidArgument,
                 "topic " + Quoted(topic.name) +
                     " keeps the newest record of each key, and keys would move to other partitions; create another "

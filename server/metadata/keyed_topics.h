@@ -21,7 +21,7 @@ inline constexpr uint32_t kExpiringKeysLevel = 4;
 // And from which on a topic may begin or cease to keep keys, may compress while it does, and is cleaned in segments.
 inline constexpr uint32_t kChangingKeysLevel = 5;
 
-bool KeepsKeys(const Topic& topic);
+bool IsCompacted(const Topic& topic);
 // Whether the cluster's value of the setting `name` holds where the topic has none of its own.
 bool Inherits(const Topic& topic, std::string_view name, const Image& image);
 // The settings of a new topic with the cluster's `cleanup` among them: a later change of that must not reach the topic.

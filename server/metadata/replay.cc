@@ -395,9 +395,9 @@ Status ImageBuilder::Add(const record::ConfigChanged& record) {
   if (source_ == RecordSource::kLog && record.config_version() != *version + 1) {
     return DoesNotFit("version " + Number(record.config_version()) + " of the settings does not follow " + Number(*version));
   }
-  const bool kept_keys = topic != nullptr && KeepsKeys(*topic);
+  const bool kept_keys = topic != nullptr && IsCompacted(*topic);
   ChangeConfigs(record, configs);
-  if (topic != nullptr && KeepsKeys(*topic) != kept_keys) ++topic->key_epoch;
+  if (topic != nullptr && IsCompacted(*topic) != kept_keys) ++topic->key_epoch;
   *version = record.config_version();
   return {};
 }

@@ -7,26 +7,25 @@ flotilla_library(
   SOURCES
     append_chains.cc
     batch.cc
-    clean_codec.cc
-    clean_entries.cc
-    clean_state.cc
-    cleaner.cc
     codec.cc
+    compacted_positions.cc
+    compacted_records.cc
+    compacted_segments.cc
+    compaction_codec.cc
+    compaction_entries.cc
+    compaction_state.cc
+    compactor.cc
     context.cc
     fetch.cc
     fetch_parts.cc
     gather.cc
     joined_batches.cc
-    kept_places.cc
-    kept_records.cc
-    kept_segments.cc
-    key_census.cc
     key_index.cc
+    key_maintenance.cc
     key_mode.cc
     key_reads.cc
-    key_upkeep.cc
-    landmarks.cc
     log_front.cc
+    offset_map.cc
     partition.cc
     partition_machine.cc
     pending_batches.cc
@@ -36,6 +35,7 @@ flotilla_library(
     record_walk.cc
     repeated_batch.cc
     retention.cc
+    time_index.cc
     unapplied_keys.cc
   PUBLIC flotilla_raft flotilla_refusal
   PRIVATE ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

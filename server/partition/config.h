@@ -24,10 +24,10 @@ struct PartitionConfig {
   bool keeps_keys = false;
   // How often that has changed since the topic was made. The leader writes each change into the log (key_mode.h).
   uint32_t key_epoch = 0;
-  // How cleanings write: see KeptHeader and CleanStep. Older programs read none of the three.
+  // How cleanings write: see CompactedHeader and CompactionStep. Older programs read none of the three.
   bool rows_stay = false;
   Codec compression = Codec::kNone;
-  bool cleans_in_segments = false;
+  bool compacts_in_segments = false;
   // A deletion stays so long behind the clean point.
   int64_t tombstone_retention_ms = 24 * 60 * 60 * 1000;
   // Records go when they are so old, and the oldest ones while the log takes more than so much. Negative: for ever, without a limit.
@@ -55,13 +55,13 @@ struct PartitionOptions {
   raft::Tick outcome_ticks = 40;
   // A cut of the log that could not be made is tried again after so long.
   raft::Tick cut_retry_ticks = 100;
-  size_t clean_bytes = limits::kCleanBytes;
-  size_t clean_step_records = limits::kCleanStepRecords;
-  size_t kept_entry_bytes = limits::kKeptEntryBytes;
+  size_t compaction_bytes = limits::kCompactionBytes;
+  size_t compaction_step_records = limits::kCompactionStepRecords;
+  size_t compacted_entry_bytes = limits::kCompactedEntryBytes;
   uint64_t segment_bytes = limits::kSegmentBytes;
-  size_t census_offsets_max = limits::kCensusOffsetsMax;
-  // Where little is written, time lets cleanings begin: see cleaner.h.
-  int64_t clean_pause_ms = 60 * 1000;
+  size_t offset_map_offsets_max = limits::kOffsetMapOffsetsMax;
+  // Where little is written, time lets cleanings begin: see compactor.h.
+  int64_t compaction_pause_ms = 60 * 1000;
 };
 
 }  // namespace flotilla::partition

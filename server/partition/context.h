@@ -32,7 +32,7 @@ class ClockWitness {
 // What an entry needs room on the disks for.
 enum class Need : uint8_t {
   kRecords,
-  kUpkeep,  // deletions of keys, cleaning, the cluster's own topics: these may use half of the reserve
+  kMaintenance,  // deletions of keys, cleaning, the cluster's own topics: these may use half of the reserve
 };
 
 // Asked before an entry is proposed. An entry that the disks refuse later has an unknown outcome, and blocks the trims behind it.
@@ -45,7 +45,7 @@ class DiskGate {
   virtual std::optional<uint64_t> SpareBytes() const = 0;
 };
 
-class CleaningTurns;
+class CompactionSlots;
 class KeyReads;
 class UnappliedKeys;
 
@@ -58,9 +58,9 @@ struct Surroundings {
   raft::BlockingExecutor& readers;  // for reads that go to the disk; may be the same
   const Clock& clock;               // for append times
   LeadershipListener* leadership = nullptr;
-  const ClockWitness* witness = nullptr;  // null: all append times are believed
-  CleaningTurns* cleaning = nullptr;      // of all partitions of a node; null: each cleans when it likes
-  DiskGate* disks = nullptr;              // null: only the store refuses
+  const ClockWitness* witness = nullptr;        // null: all append times are believed
+  CompactionSlots* compaction_slots = nullptr;  // of all partitions of a node; null: each cleans when it likes
+  DiskGate* disks = nullptr;                    // null: only the store refuses
 };
 
 struct Context {

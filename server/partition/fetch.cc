@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "server/errors/refusal.h"
-#include "server/partition/kept_records.h"
+#include "server/partition/compacted_records.h"
 #include "storage/base/crc32c.h"
 
 namespace flotilla::partition {
@@ -36,7 +36,7 @@ Result<FetchedBatch> BatchOf(const storage::Entry& entry) {
                       .records = RecordsOf(entry.payload)};
 }
 
-FetchedBatch BatchOf(const KeptRun& run) {
+FetchedBatch BatchOf(const CompactedRun& run) {
   return {.base_offset = run.base_offset,
           .record_count = run.record_count,
           .leader_epoch = run.leader_epoch,
@@ -52,8 +52,8 @@ Status BrokenKept(const storage::Entry& entry, const Status& why) {
 }
 
 // Whether all that it keeps is before `offset`. Nothing is decompressed for that.
-bool EndsBy(const storage::Entry& kept, Offset offset) {
-  const Result<KeptHeader> header = DecodeKeptHeader(kept.payload.view());
+bool EndsBy(const storage::Entry& compacted, Offset offset) {
+  const Result<CompactedHeader> header = DecodeCompactedHeader(compacted.payload.view());
   return header.ok() && header->to <= offset;
 }
 
@@ -99,15 +99,15 @@ Result<std::optional<Offset>> FindTimeIn(const Segment& segment, const storage::
     if (!entries.ok()) return entries.status();
     for (const storage::Entry& entry : *entries) {
       at = entry.index() + 1;
-      if (!IsKept(entry.header)) continue;
-      const Result<KeptBatch> kept = DecodeKept(entry.payload);
-      if (!kept.ok()) return BrokenKept(entry, kept.status());
-      if (kept->header.pass != segment.begin) continue;
-      for (const KeptRun& run : kept->runs) {
+      if (!IsCompactedEntry(entry.header)) continue;
+      const Result<CompactedBatch> compacted = DecodeCompacted(entry.payload);
+      if (!compacted.ok()) return BrokenKept(entry, compacted.status());
+      if (compacted->header.pass != segment.begin) continue;
+      for (const CompactedRun& run : compacted->runs) {
         if (run.end_offset() <= segment.from || run.max_timestamp_ms < timestamp_ms) continue;
         return std::optional(std::max(segment.from, FindInBatch(BatchOf(run), timestamp_ms)));
       }
-      if (kept->header.to == segment.end) return std::optional<Offset>();
+      if (compacted->header.to == segment.end) return std::optional<Offset>();
     }
   }
   return std::optional<Offset>();
@@ -149,7 +149,8 @@ Result<uint64_t> FetchPath::Admit(const FetchCall& call, uint64_t token, FetchSi
   Row& row = rows_.emplace_hint(rows_.end(), number, Row{.sink = &sink, .token = token, .call = call})->second;
   row.prove_end = call.min_bytes != 0;
   row.began = context_.handle.moment();
-  if (context_.machine.has_clean_state()) row.since_ms = call.read_since_ms != 0 ? call.read_since_ms : context_.machine.clean().time_ms();
+  if (context_.machine.has_compaction_state())
+    row.since_ms = call.read_since_ms != 0 ? call.read_since_ms : context_.machine.compaction().time_ms();
   row.call.max_bytes = std::clamp<size_t>(row.call.max_bytes, 1, limits::kFetchBytesMax);
   row.call.min_bytes = std::clamp<size_t>(row.call.min_bytes, 1, row.call.max_bytes);
   counters_.waiting = rows_.size();
@@ -232,9 +233,9 @@ bool FetchPath::Start(Row* row, uint64_t number) {
   const Offset end = context_.machine.high_watermark();
   const Offset came_to = row->offset;
   if (const auto* time = std::get_if<AtTime>(&row->call.start)) {
-    const KeptSegments& kept = context_.machine.clean().kept();
-    const KeptTime among_kept{.timestamp_ms = time->timestamp_ms, .kept = kept, .last = context_.machine.applied() + 1};
-    Ask(row, number, kept.empty() ? Wanted(*time) : Wanted(among_kept));
+    const CompactedSegments& compacted = context_.machine.compaction().compacted();
+    const KeptTime among_kept{.timestamp_ms = time->timestamp_ms, .compacted = compacted, .last = context_.machine.applied() + 1};
+    Ask(row, number, compacted.empty() ? Wanted(*time) : Wanted(among_kept));
     return false;
   }
   row->offset = log_start;
@@ -290,11 +291,11 @@ void FetchPath::Read(Row* row, uint64_t number) {
 
 // --- Where keys are kept
 
-bool FetchPath::AmongKept(const Row& row) const { return row.offset < context_.machine.clean().clean_point(); }
+bool FetchPath::AmongKept(const Row& row) const { return row.offset < context_.machine.compaction().compaction_point(); }
 
 Status FetchPath::CheckMissed(const Row& row) const {
   if (row.call.read_since_ms == 0) return {};
-  if (!context_.machine.clean().HasMissed(row.call.read_since_ms, row.offset)) return {};
+  if (!context_.machine.compaction().HasMissed(row.call.read_since_ms, row.offset)) return {};
   return Refuse(Refusal::kReadTooLong, "it has been read for longer than deletions are kept (" +
                                            std::to_string(context_.config.tombstone_retention_ms) +
                                            " ms), and some went before they were read; begin anew with an empty table")
@@ -303,20 +304,20 @@ Status FetchPath::CheckMissed(const Row& row) const {
 }
 
 void FetchPath::PlaceAmongKept(Row* row) {
-  const KeptSegments& kept = context_.machine.clean().kept();
-  if (places_of_ != kept.revision()) {
-    places_of_ = kept.revision();
+  const CompactedSegments& compacted = context_.machine.compaction().compacted();
+  if (places_of_ != compacted.revision()) {
+    places_of_ = compacted.revision();
     places_.clear();
     places_order_.clear();
   }
-  if (row->revision == kept.revision() && row->place != LogIndex{}) return;
-  row->revision = kept.revision();
+  if (row->revision == compacted.revision() && row->place != LogIndex{}) return;
+  row->revision = compacted.revision();
   const auto known = places_.find(row->offset);
-  row->place = known != places_.end() ? known->second : kept.PlaceOf(row->offset);
+  row->place = known != places_.end() ? known->second : compacted.PositionOf(row->offset);
 }
 
 bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::Entry>& entries) {
-  const KeptSegments& segments = context_.machine.clean().kept();
+  const CompactedSegments& segments = context_.machine.compaction().compacted();
   const Segment& segment = *segments.Find(row->offset);
   if (entries.empty()) {
     Fail(number, Status(Reason::kDataLoss, "nothing in the log of group " + std::to_string(context_.around.group.value()) +
@@ -327,16 +328,16 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
   size_t bytes = 0;
   for (const storage::Entry& entry : entries) {
     row->place = entry.index() + 1;
-    if (!IsKept(entry.header) || EndsBy(entry, row->offset)) continue;
-    const Result<KeptBatch> kept = DecodeKept(entry.payload);
-    if (!kept.ok()) {
-      Fail(number, BrokenKept(entry, kept.status()));
+    if (!IsCompactedEntry(entry.header) || EndsBy(entry, row->offset)) continue;
+    const Result<CompactedBatch> compacted = DecodeCompacted(entry.payload);
+    if (!compacted.ok()) {
+      Fail(number, BrokenKept(entry, compacted.status()));
       return true;
     }
-    if (kept->header.pass != segment.begin) continue;
-    for (const KeptRun& run : kept->runs) {
+    if (compacted->header.pass != segment.begin) continue;
+    for (const CompactedRun& run : compacted->runs) {
       if (run.end_offset() <= row->offset || run.end_offset() <= context_.machine.log_start()) continue;
-      const size_t takes = kKeptRunBytes + run.records.size();
+      const size_t takes = kCompactedRunBytes + run.records.size();
       if (!result.batches.empty() && bytes + takes > row->call.max_bytes) {
         row->place = entry.index();
         break;
@@ -346,9 +347,9 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
       result.batches.push_back(BatchOf(run));
     }
     if (row->place == entry.index()) break;
-    row->offset = kept->header.to;
+    row->offset = compacted->header.to;
     if (row->offset == segment.end) {
-      row->place = segments.PlaceOf(row->offset);
+      row->place = segments.PositionOf(row->offset);
       break;
     }
   }
@@ -363,7 +364,7 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
 }
 
 Result<std::optional<Offset>> FetchPath::FindKeptTime(const storage::LogReader& log, GroupId group, const KeptTime& wanted) {
-  for (const Segment& segment : wanted.kept.all()) {
+  for (const Segment& segment : wanted.compacted.all()) {
     if (segment.max_timestamp_ms < wanted.timestamp_ms) continue;
     Result<std::optional<Offset>> found = FindTimeIn(segment, log, group, wanted.timestamp_ms, wanted.last);
     if (!found.ok() || found->has_value()) return found;
@@ -371,7 +372,7 @@ Result<std::optional<Offset>> FetchPath::FindKeptTime(const storage::LogReader& 
   const Result<std::optional<Offset>> found = FindTime(log, group, wanted.timestamp_ms);
   // Old entries may still be there whose records nobody is given any more.
   if (!found.ok() || !found->has_value()) return found;
-  return std::optional(std::max(**found, wanted.kept.end()));
+  return std::optional(std::max(**found, wanted.compacted.end()));
 }
 
 // A leader that was deposed and has not heard of it would show the past: a process that was frozen, say.
@@ -544,7 +545,7 @@ void FetchPath::OnTime(Row* row, uint64_t number, const Result<std::optional<Off
   const Offset log_start = std::min(context_.machine.log_start(), end);
   if (offset.ok()) {
     row->offset = std::clamp(offset->value_or(end), log_start, end);
-  } else if (offset.status().reason() == Reason::kTrimmed && !context_.machine.clean().kept().empty()) {
+  } else if (offset.status().reason() == Reason::kTrimmed && !context_.machine.compaction().compacted().empty()) {
     row->stage = Stage::kStarting;  // the records stand in another segment by now
     return Run(number);
   } else if (offset.status().reason() == Reason::kTrimmed) {
@@ -571,7 +572,7 @@ void FetchPath::OnEntries(Row* row, uint64_t number, const Result<std::vector<st
   if (!status.ok()) return Fail(number, status);
   // A segment came to its end meanwhile, and what was read counts no longer.
   const bool among_kept = AmongKept(*row);
-  if (among_kept && row->revision != context_.machine.clean().kept().revision()) {
+  if (among_kept && row->revision != context_.machine.compaction().compacted().revision()) {
     row->place = {};
     return Run(number);
   }
@@ -603,7 +604,7 @@ FetchResult FetchPath::Empty(const Row& row) const {
           .caught_up = false,
           .batches = {},
           .read_since_ms = row.since_ms,
-          .compaction_revision = context_.machine.clean().kept().revision()};
+          .compaction_revision = context_.machine.compaction().compacted().revision()};
 }
 
 void FetchPath::Fail(uint64_t number, const Status& status) {

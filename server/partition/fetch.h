@@ -159,7 +159,7 @@ class FetchPath final : public raft::ReadSink {
   // A time among the records that a cleaning has kept, or behind them.
   struct KeptTime {
     int64_t timestamp_ms;
-    KeptSegments kept;
+    CompactedSegments compacted;
     LogIndex last;
   };
   using Wanted = std::variant<AtTime, KeptTime, Offset, EntriesWanted>;

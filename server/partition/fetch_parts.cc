@@ -60,10 +60,10 @@ Result<OpenBatch> OpenBatches::Open(const std::string& partition, const FetchedB
   FetchedBatch plain = batch;
   FLOTILLA_RETURN_IF_ERROR(DecompressBatch(&plain, decompressor));
   const OpenBatch opened(plain.records, compressed);
-  OpenBatch kept = opened;
-  if (!compressed) kept.records_ = {};
-  const size_t bytes = kept.records_.size() + kept.marks_->bytes();
-  Keep({.name = name, .batch = std::move(kept), .bytes = bytes, .used = now});
+  OpenBatch compacted = opened;
+  if (!compressed) compacted.records_ = {};
+  const size_t bytes = compacted.records_.size() + compacted.marks_->bytes();
+  Keep({.name = name, .batch = std::move(compacted), .bytes = bytes, .used = now});
   return opened;
 }
 

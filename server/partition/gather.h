@@ -7,8 +7,8 @@
 #include <optional>
 #include <vector>
 
-#include "server/partition/kept_records.h"
-#include "server/partition/key_census.h"
+#include "server/partition/compacted_records.h"
+#include "server/partition/offset_map.h"
 #include "storage/log/log_store.h"
 
 namespace flotilla::partition {
@@ -16,15 +16,15 @@ namespace flotilla::partition {
 // Where one step ends and the next one begins.
 struct GatherCursor {
   Offset next;
-  LogIndex place = {};                         // of the entry with that record; 0: not known
-  std::shared_ptr<const KeptBatch> open = {};  // that entry, if the step ended inside of it
+  LogIndex position = {};                           // of the entry with that record; 0: not known
+  std::shared_ptr<const CompactedBatch> open = {};  // that entry, if the step ended inside of it
 };
 
 struct GatherCall {
   // The segment that holds the records.
   struct Source {
     LogIndex begin;
-    LogIndex place;  // of an entry at or before the first of them
+    LogIndex position;  // of an entry at or before the first of them
     int64_t ended_ms = 0;
   };
 
@@ -33,7 +33,7 @@ struct GatherCall {
   Offset end;     // records before this one
   LogIndex last;  // all of them stand before this entry
   Offset log_start;
-  size_t records_max = limits::kCleanStepRecords;
+  size_t records_max = limits::kCompactionStepRecords;
   bool rows_void = false;
   std::optional<Source> source = {};  // nothing: they stand as they were written
 };
@@ -48,13 +48,13 @@ struct Gathered {
   };
   Offset from;  // [from, to.next) was looked at
   GatherCursor to;
-  std::vector<Record> records = {};                           // that may be the newest of their keys
-  std::vector<std::shared_ptr<const KeptBatch>> memory = {};  // what they stand in
-  bool trimmed = false;                                       // some are before the log's start
-  size_t looked = 0;                                          // records
+  std::vector<Record> records = {};                                // that may be the newest of their keys
+  std::vector<std::shared_ptr<const CompactedBatch>> memory = {};  // what they stand in
+  bool trimmed = false;                                            // some are before the log's start
+  size_t scanned = 0;                                              // records
 };
 
 // While `census` is not complete, a step goes on with that and gathers nothing. DATA_LOSS.
-Result<Gathered> Gather(const GatherCall& call, KeyCensus& census, const storage::LogReader& log);
+Result<Gathered> Gather(const GatherCall& call, OffsetMap& offset_map, const storage::LogReader& log);
 
 }  // namespace flotilla::partition

@@ -19,13 +19,13 @@ class KeyFilter {
   explicit KeyFilter(uint64_t keys) : words_(std::bit_ceil(std::clamp(keys / kKeysPerWord, kWordsMin, kWordsMax))) {}
 
   void Add(std::string_view key) {
-    const Place place = PlaceOf(key);
-    std::atomic<uint64_t>& word = words_[place.word];
-    word.store(word.load(std::memory_order_relaxed) | place.bits, std::memory_order_relaxed);
+    const Position position = PositionOf(key);
+    std::atomic<uint64_t>& word = words_[position.word];
+    word.store(word.load(std::memory_order_relaxed) | position.bits, std::memory_order_relaxed);
   }
   bool MayHave(std::string_view key) const {
-    const Place place = PlaceOf(key);
-    return (words_[place.word].load(std::memory_order_relaxed) & place.bits) == place.bits;
+    const Position position = PositionOf(key);
+    return (words_[position.word].load(std::memory_order_relaxed) & position.bits) == position.bits;
   }
 
  private:
@@ -33,11 +33,11 @@ class KeyFilter {
   static constexpr uint64_t kWordsMin = 64;
   static constexpr uint64_t kWordsMax = uint64_t{512} * 1024;  // 4 MiB
 
-  struct Place {
+  struct Position {
     size_t word;
     uint64_t bits;
   };
-  Place PlaceOf(std::string_view key) const {
+  Position PositionOf(std::string_view key) const {
     const uint64_t hash = std::hash<std::string_view>()(key);
     const auto bit = [hash](int shift) { return uint64_t{1} << ((hash >> shift) % 64); };
     return {.word = (hash >> 18) & (words_.size() - 1), .bits = bit(0) | bit(6) | bit(12)};

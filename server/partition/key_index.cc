@@ -26,22 +26,22 @@ std::string KeyRowName(std::string_view key) {
   return name;
 }
 
-Bytes EncodeKeyPlace(const KeyPlace& place) {
+Bytes EncodeKeyPosition(const KeyPosition& position) {
   std::string out;
-  out.reserve(kKeyPlaceBytes);
-  AppendLittle<uint64_t>(place.index.value(), &out);
-  AppendLittle<uint64_t>(place.offset.value(), &out);
-  AppendLittle<uint8_t>(place.deleted ? 1 : 0, &out);
+  out.reserve(kKeyPositionBytes);
+  AppendLittle<uint64_t>(position.index.value(), &out);
+  AppendLittle<uint64_t>(position.offset.value(), &out);
+  AppendLittle<uint8_t>(position.deleted ? 1 : 0, &out);
   return Bytes(std::move(out));
 }
 
-Result<KeyPlace> DecodeKeyPlace(std::string_view row) {
+Result<KeyPosition> DecodeKeyPosition(std::string_view row) {
   ByteReader in(row);
-  KeyPlace place;
-  place.index = LogIndex{in.Little<uint64_t>()};
-  place.offset = Offset{in.Little<uint64_t>()};
-  place.deleted = in.Little<uint8_t>() != 0;
-  if (in.ok() && in.AtEnd()) return place;
+  KeyPosition position;
+  position.index = LogIndex{in.Little<uint64_t>()};
+  position.offset = Offset{in.Little<uint64_t>()};
+  position.deleted = in.Little<uint8_t>() != 0;
+  if (in.ok() && in.AtEnd()) return position;
   return Status(Reason::kCorruptMessage, "the row of a key has " + std::to_string(row.size()) + " bytes, not 17");
 }
 
@@ -70,18 +70,18 @@ void KeyIndex::Forget() {
   // Looks under way find nothing in rows that are void, and end by themselves.
 }
 
-void KeyIndex::NoteNew(std::string_view key, const KeyPlace& place) {
+void KeyIndex::NoteNew(std::string_view key, const KeyPosition& position) {
   if (const std::shared_ptr<KeyFilter> changes = changes_.lock()) changes->Add(key);
-  Note(key, place, place.index);
+  Note(key, position, position.index);
 }
 
-void KeyIndex::Note(std::string_view key, const KeyPlace& place, LogIndex applied) {
+void KeyIndex::Note(std::string_view key, const KeyPosition& position, LogIndex applied) {
   const auto [found, fresh] = recent_.try_emplace(std::string(key));
   if (fresh || found->second.written) {
     unwritten_.push_back(found);
     unwritten_bytes_ += key.size() + kRowBytes;
   }
-  found->second = {.place = place, .noted_at = applied, .written = false};
+  found->second = {.position = position, .noted_at = applied, .written = false};
 }
 
 bool KeyIndex::due() const { return unwritten_bytes_ >= limits::kKeyRowsBytes || drops(); }
@@ -104,7 +104,7 @@ bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* row
     std::string name = KeyRowName(key);
     bytes += name.size() + kRowBytes;
     unwritten_bytes_ -= key.size() + kRowBytes;
-    rows->push_back({.kind = Kind::kPut, .key = std::move(name), .value = EncodeKeyPlace(recent.place)});
+    rows->push_back({.kind = Kind::kPut, .key = std::move(name), .value = EncodeKeyPosition(recent.position)});
     recent.written = true;
   }
   marked_ = applied;
@@ -112,17 +112,17 @@ bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* row
   return true;
 }
 
-const KeyPlace* KeyIndex::Find(std::string_view key) const {
+const KeyPosition* KeyIndex::Find(std::string_view key) const {
   const auto found = recent_.find(key);
-  return found == recent_.end() ? nullptr : &found->second.place;
+  return found == recent_.end() ? nullptr : &found->second.position;
 }
 
-std::vector<std::pair<std::string, KeyPlace>> KeyIndex::From(std::string_view prefix, const std::optional<std::string>& after,
-                                                             size_t count) const {
-  std::vector<std::pair<std::string, KeyPlace>> out;
+std::vector<std::pair<std::string, KeyPosition>> KeyIndex::From(std::string_view prefix, const std::optional<std::string>& after,
+                                                                size_t count) const {
+  std::vector<std::pair<std::string, KeyPosition>> out;
   const bool resumes = after && *after >= prefix;
   auto at = resumes ? recent_.upper_bound(*after) : recent_.lower_bound(prefix);
-  for (; at != recent_.end() && at->first.starts_with(prefix) && out.size() < count; ++at) out.emplace_back(at->first, at->second.place);
+  for (; at != recent_.end() && at->first.starts_with(prefix) && out.size() < count; ++at) out.emplace_back(at->first, at->second.position);
   return out;
 }
 
@@ -133,7 +133,7 @@ void KeyIndex::Confirm(std::string_view mark) {
   if (!in.ok() || opening != opening_ || applied <= written_) return;
   if (void_ && voided_ && applied >= void_until_) void_ = voided_ = false;
   written_ = applied;
-  const LogIndex spare = looks_.empty() ? written_ : std::min(written_, *looks_.begin());
+  const LogIndex spare = pins_.empty() ? written_ : std::min(written_, *pins_.begin());
   std::erase_if(recent_, [spare](const auto& row) { return row.second.written && row.second.noted_at <= spare; });
 }
 

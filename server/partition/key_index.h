@@ -1,14 +1,14 @@
 // The newest record of each key of a partition: where in the log it stands.
 //
-// The log decides. In its order the last entry with a key has the key's newest record, be it new or kept (kept_records.h), so an entry is
-// applied by noting its keys, without a look at what was there. What was noted lately is in memory; the rest are rows of the group in
+// The log decides. In its order the last entry with a key has the key's newest record, be it new or kept (compacted_records.h), so an entry
+// is applied by noting its keys, without a look at what was there. What was noted lately is in memory; the rest are rows of the group in
 // the store, which reader threads look at. Rows are written a little later, and a restart applies again what was not written.
 //
 // A cleaning moves records and leaves their rows alone. So a row's index counts only while that entry has to be in the log; other
-// records are found by their offsets (kept_places.h).
+// records are found by their offsets (compacted_positions.h).
 //
 // A row can be of a record that is gone: who finds one compares it with the partition's clean state (KeyBounds). Such rows are deleted when
-// somebody comes by (key_upkeep.h).
+// somebody comes by (key_maintenance.h).
 //
 // The group's executor, but for the functions about rows.
 #pragma once
@@ -31,11 +31,11 @@
 
 namespace flotilla::partition {
 
-struct KeyPlace {
+struct KeyPosition {
   LogIndex index;  // of the entry
   Offset offset;
   bool deleted = false;  // the record deletes the key
-  bool operator==(const KeyPlace&) const = default;
+  bool operator==(const KeyPosition&) const = default;
 };
 
 // What a place has to be compared with.
@@ -43,23 +43,25 @@ struct KeyBounds {
   Offset log_start;      // trimmed up to here
   Offset forgotten_end;  // deletions before it have had their time
 
-  bool HasValue(const KeyPlace& place) const { return !place.deleted && place.offset >= log_start; }
+  bool HasValue(const KeyPosition& position) const { return !position.deleted && position.offset >= log_start; }
   // Nothing older of the key is left either: its row may go.
-  bool IsGone(const KeyPlace& place) const { return place.offset < log_start || (place.deleted && place.offset < forgotten_end); }
+  bool IsObsolete(const KeyPosition& position) const {
+    return position.offset < log_start || (position.deleted && position.offset < forgotten_end);
+  }
 };
 
 // --- rows; any thread
 inline constexpr std::string_view kKeyRows = "k:";
-inline constexpr size_t kKeyPlaceBytes = 17;
+inline constexpr size_t kKeyPositionBytes = 17;
 std::string KeyRowName(std::string_view key);
-Bytes EncodeKeyPlace(const KeyPlace& place);
+Bytes EncodeKeyPosition(const KeyPosition& position);
 // CORRUPT_MESSAGE.
-Result<KeyPlace> DecodeKeyPlace(std::string_view row);
+Result<KeyPosition> DecodeKeyPosition(std::string_view row);
 
 class KeyIndex {
  public:
   // A look at the rows that is under way: what was in memory when it began stays there, so that together they miss nothing.
-  using Look = std::multiset<LogIndex>::iterator;
+  using ReadPin = std::multiset<LogIndex>::iterator;
 
   // When the group opens: rows of this opening and of earlier ones are told apart by what was last written.
   void Open(const storage::LogReader& store, GroupId group);
@@ -67,11 +69,11 @@ class KeyIndex {
   void Void();
 
   // --- entries, as they are applied
-  void NoteNew(std::string_view key, const KeyPlace& place);
+  void NoteNew(std::string_view key, const KeyPosition& position);
   // The entry at `applied` tells where an old record stands.
-  void Note(std::string_view key, const KeyPlace& place, LogIndex applied);
+  void Note(std::string_view key, const KeyPosition& position, LogIndex applied);
   // Keys of new records are added to `filter` while it lives.
-  void TellChangesTo(const std::shared_ptr<KeyFilter>& filter) { changes_ = filter; }
+  void ReportChangesTo(const std::shared_ptr<KeyFilter>& filter) { changes_ = filter; }
   // Rows should be written.
   bool due() const;
   // Appends rows; how far they reach with those before: false when there are too many for one time.
@@ -79,17 +81,18 @@ class KeyIndex {
 
   // --- looking
   // Only in memory.
-  const KeyPlace* Find(std::string_view key) const;
+  const KeyPosition* Find(std::string_view key) const;
   // Keys of memory behind `after` that begin with `prefix`, at most `count` of them.
-  std::vector<std::pair<std::string, KeyPlace>> From(std::string_view prefix, const std::optional<std::string>& after, size_t count) const;
+  std::vector<std::pair<std::string, KeyPosition>> From(std::string_view prefix, const std::optional<std::string>& after,
+                                                        size_t count) const;
   template <typename Visit>
   void ForEachInMemory(Visit visit) const {
-    for (const auto& [key, recent] : recent_) visit(key, recent.place);
+    for (const auto& [key, recent] : recent_) visit(key, recent.position);
   }
   // The store has no rows that count.
   bool is_void() const { return void_; }
-  Look BeginLook() { return looks_.insert(written_); }
-  void EndLook(Look look) { looks_.erase(look); }
+  ReadPin BeginRead() { return pins_.insert(written_); }
+  void EndRead(ReadPin pin) { pins_.erase(pin); }
 
   // --- upkeep
   // Rows were written that nobody has confirmed yet.
@@ -105,7 +108,7 @@ class KeyIndex {
 
  private:
   struct Recent {
-    KeyPlace place;
+    KeyPosition position;
     LogIndex noted_at;
     bool written = false;  // given out, if not confirmed
   };
@@ -121,7 +124,7 @@ class KeyIndex {
   uint64_t opening_ = 0;
   LogIndex marked_;   // rows up to here were given out
   LogIndex written_;  // and up to here they are in the store
-  std::multiset<LogIndex> looks_;
+  std::multiset<LogIndex> pins_;
   std::weak_ptr<KeyFilter> changes_;
 };
 

@@ -3,7 +3,7 @@
 namespace flotilla::partition {
 namespace {
 
-// The first byte of a payload. A CleanStep has 1 there.
+// The first byte of a payload. A CompactionStep has 1 there.
 constexpr char kKeyChangeTag = 2;
 constexpr char kFoundKeysTag = 3;
 
@@ -53,9 +53,9 @@ Bytes EncodeFoundKeys(const FoundKeys& found) {
   AppendLittle<uint64_t>(found.from.value(), &out);
   AppendLittle<uint64_t>(found.to.value(), &out);
   AppendLittle<int64_t>(found.time_ms, &out);
-  for (const auto& [key, place] : found.keys) {
+  for (const auto& [key, position] : found.keys) {
     AppendSized(key, &out);
-    out.append(EncodeKeyPlace(place).view());
+    out.append(EncodeKeyPosition(position).view());
   }
   return Bytes(std::move(out));
 }
@@ -66,9 +66,9 @@ Result<FoundKeys> DecodeFoundKeys(std::string_view payload) {
   FoundKeys found{.from = Offset{in.Little<uint64_t>()}, .to = Offset{in.Little<uint64_t>()}, .time_ms = in.Little<int64_t>()};
   while (!in.AtEnd()) {
     const std::string_view key = in.TakeSized();
-    const Result<KeyPlace> place = DecodeKeyPlace(in.Take(kKeyPlaceBytes));
-    if (!place.ok()) return place.status();
-    found.keys.emplace_back(key, *place);
+    const Result<KeyPosition> position = DecodeKeyPosition(in.Take(kKeyPositionBytes));
+    if (!position.ok()) return position.status();
+    found.keys.emplace_back(key, *position);
   }
   if (!in.ok() || found.to < found.from) return Unreadable("a list of keys in " + std::to_string(payload.size()) + " bytes");
   return found;

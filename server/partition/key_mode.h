@@ -37,7 +37,7 @@ void AppendKeyMode(const KeyMode& mode, std::string* out);
 // CORRUPT_MESSAGE, as the two decoders below.
 Result<KeyMode> TakeKeyMode(ByteReader* in);
 
-// Payloads of kControl entries, beside CleanStep.
+// Payloads of kControl entries, beside CompactionStep.
 struct KeyChange {
   uint32_t epoch = 0;
   bool keeps_keys = false;
@@ -49,8 +49,8 @@ Result<KeyChange> DecodeKeyChange(std::string_view payload);
 struct FoundKeys {
   Offset from;  // these offsets were looked at: [from, to)
   Offset to;
-  int64_t time_ms = 0;                                           // by the leader's clock
-  std::vector<std::pair<std::string_view, KeyPlace>> keys = {};  // each once; decoded, they point into the payload
+  int64_t time_ms = 0;                                              // by the leader's clock
+  std::vector<std::pair<std::string_view, KeyPosition>> keys = {};  // each once; decoded, they point into the payload
 };
 bool IsFoundKeys(std::string_view payload);
 Bytes EncodeFoundKeys(const FoundKeys& found);

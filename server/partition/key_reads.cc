@@ -4,9 +4,9 @@
 #include <numeric>
 #include <utility>
 
+#include "server/partition/compacted_positions.h"
+#include "server/partition/compacted_records.h"
 #include "server/partition/context.h"
-#include "server/partition/kept_places.h"
-#include "server/partition/kept_records.h"
 #include "server/partition/record_set.h"
 
 namespace flotilla::partition {
@@ -26,43 +26,44 @@ Bytes RecordIn(std::string_view set, uint64_t number) {
 }
 
 // Reads the records that rows point to. TRIMMED: one stands somewhere else by now.
-class RecordsByPlace {
+class RecordsByPosition {
  public:
-  RecordsByPlace(const storage::LogReader& log, GroupId group, const KeptSegments& kept) : log_(log), group_(group), kept_(kept) {}
+  RecordsByPosition(const storage::LogReader& log, GroupId group, const CompactedSegments& compacted)
+      : log_(log), group_(group), compacted_(compacted) {}
 
-  Result<KeyedRecord> Read(const KeyPlace& place) {
-    const KeptRun* run = RunWith(place.offset);
+  Result<KeyedRecord> Read(const KeyPosition& position) {
+    const CompactedRun* run = RunWith(position.offset);
     if (run == nullptr) {
-      FLOTILLA_RETURN_IF_ERROR(Open(place));
-      run = RunWith(place.offset);
+      FLOTILLA_RETURN_IF_ERROR(Open(position));
+      run = RunWith(position.offset);
     }
     if (run == nullptr) {
       return Status(Reason::kDataLoss, "the log of group " + std::to_string(group_.value()) + " does not hold the record at offset " +
-                                           std::to_string(place.offset.value()) + ", as its key says");
+                                           std::to_string(position.offset.value()) + ", as its key says");
     }
-    return KeyedRecord{.offset = place.offset,
+    return KeyedRecord{.offset = position.offset,
                        .append_timestamp_ms = run->header.append_timestamp_ms,
-                       .record = RecordIn(run->records.view(), place.offset - run->base_offset)};
+                       .record = RecordIn(run->records.view(), position.offset - run->base_offset)};
   }
 
  private:
-  const KeptRun* RunWith(Offset offset) const {
+  const CompactedRun* RunWith(Offset offset) const {
     const auto run =
-        std::partition_point(runs_.begin(), runs_.end(), [offset](const KeptRun& each) { return each.end_offset() <= offset; });
+        std::partition_point(runs_.begin(), runs_.end(), [offset](const CompactedRun& each) { return each.end_offset() <= offset; });
     return run != runs_.end() && run->base_offset <= offset ? &*run : nullptr;
   }
 
-  Result<storage::Entry> EntryOf(const KeyPlace& place) const {
-    if (place.index <= kept_.front()) return ReadKept(log_, group_, kept_, place.offset);
-    const Result<std::vector<storage::Entry>> read = log_.Read(group_, place.index, place.index + 1, {.bytes = 1, .entries = 1});
+  Result<storage::Entry> EntryOf(const KeyPosition& position) const {
+    if (position.index <= compacted_.front()) return ReadCompacted(log_, group_, compacted_, position.offset);
+    const Result<std::vector<storage::Entry>> read = log_.Read(group_, position.index, position.index + 1, {.bytes = 1, .entries = 1});
     if (!read.ok()) return read.status();
     return read->front();
   }
 
-  Status Open(const KeyPlace& place) {
-    const Result<storage::Entry> entry = EntryOf(place);
+  Status Open(const KeyPosition& position) {
+    const Result<storage::Entry> entry = EntryOf(position);
     if (!entry.ok()) return entry.status();
-    Result<KeptBatch> batch = OpenEntry(*entry);
+    Result<CompactedBatch> batch = OpenEntry(*entry);
     if (!batch.ok()) return batch.status();
     runs_ = std::move(batch->runs);
     return {};
@@ -70,42 +71,42 @@ class RecordsByPlace {
 
   const storage::LogReader& log_;
   const GroupId group_;
-  const KeptSegments& kept_;
-  std::vector<KeptRun> runs_;  // of the entry that was read last: neighbours are often asked for one after the other
+  const CompactedSegments& compacted_;
+  std::vector<CompactedRun> runs_;  // of the entry that was read last: neighbours are often asked for one after the other
 };
 
 // Where the keys of a call stand as far as memory knows.
 struct Memory {
   KeyBounds bounds;
-  KeptSegments kept;
+  CompactedSegments compacted;
   bool rows_void = false;
-  std::vector<std::optional<KeyPlace>> places;           // of a lookup: one per key
-  std::vector<std::pair<std::string, KeyPlace>> recent;  // of a scan
-  bool more_recent = false;                              // than these
+  std::vector<std::optional<KeyPosition>> positions;        // of a lookup: one per key
+  std::vector<std::pair<std::string, KeyPosition>> recent;  // of a scan
+  bool more_recent = false;                                 // than these
 };
 
-class Looker {
+class KeyResolver {
  public:
-  Looker(const storage::LogReader& log, GroupId group, const Memory& memory)
-      : log_(log), group_(group), memory_(memory), records_(log, group, memory.kept) {}
+  KeyResolver(const storage::LogReader& log, GroupId group, const Memory& memory)
+      : log_(log), group_(group), memory_(memory), records_(log, group, memory.compacted) {}
 
   Result<KeyAnswer> operator()(const KeyLookup& call) {
     KeyAnswer answer;
     for (size_t i = 0; i < call.keys.size() && bytes_ < call.bytes_max; ++i) {
-      std::optional<KeyPlace> place = memory_.places[i];
-      if (!place && !memory_.rows_void) {
-        Result<std::optional<KeyPlace>> stored = StoredPlace(log_, group_, call.keys[i]);
+      std::optional<KeyPosition> position = memory_.positions[i];
+      if (!position && !memory_.rows_void) {
+        Result<std::optional<KeyPosition>> stored = StoredPosition(log_, group_, call.keys[i]);
         if (!stored.ok()) return stored.status();
-        place = *stored;
+        position = *stored;
       }
       answer.records.emplace_back();
-      if (place) FLOTILLA_RETURN_IF_ERROR(Take(*place, &answer.records.back()));
+      if (position) FLOTILLA_RETURN_IF_ERROR(Take(*position, &answer.records.back()));
     }
     return answer;
   }
 
   Result<KeyAnswer> operator()(const KeyScan& call) {
-    std::vector<std::pair<std::string, KeyPlace>> found;
+    std::vector<std::pair<std::string, KeyPosition>> found;
     std::optional<std::string> upto;
     FLOTILLA_RETURN_IF_ERROR(FindKeys(call, &found, &upto));
     return ReadAll(found, std::move(upto), call.bytes_max);
@@ -115,12 +116,13 @@ class Looker {
   // Rows of keys in order, a page at a time.
   class Rows {
    public:
-    Rows(const KeyScan& call, const Looker& looker) : looker_(looker), prefix_(KeyRowName(call.prefix)), ended_(looker.memory_.rows_void) {
+    Rows(const KeyScan& call, const KeyResolver& resolver)
+        : resolver_(resolver), prefix_(KeyRowName(call.prefix)), ended_(resolver.memory_.rows_void) {
       if (call.after) after_ = KeyRowName(*call.after);
     }
     Status Fill() {
       while (at_ == page_.size() && !ended_) {
-        Result<std::vector<storage::LogReader::StateRow>> page = looker_.log_.ScanState(looker_.group_, prefix_, after_, kPageBytes);
+        Result<std::vector<storage::LogReader::StateRow>> page = resolver_.log_.ScanState(resolver_.group_, prefix_, after_, kPageBytes);
         if (!page.ok()) return page.status();
         page_ = *std::move(page);
         at_ = 0;
@@ -131,11 +133,11 @@ class Looker {
     }
     bool empty() const { return at_ == page_.size(); }
     std::string_view key() const { return std::string_view(page_[at_].key).substr(kKeyRows.size()); }
-    Result<KeyPlace> place() const { return DecodeKeyPlace(page_[at_].value.view()); }
+    Result<KeyPosition> position() const { return DecodeKeyPosition(page_[at_].value.view()); }
     void Next() { ++at_; }
 
    private:
-    const Looker& looker_;
+    const KeyResolver& resolver_;
     const std::string prefix_;
     std::string after_;
     std::vector<storage::LogReader::StateRow> page_;
@@ -143,33 +145,34 @@ class Looker {
     bool ended_;
   };
 
-  bool HasRecord(const KeyPlace& place) const { return memory_.bounds.HasValue(place); }
+  bool HasRecord(const KeyPosition& position) const { return memory_.bounds.HasValue(position); }
 
   // Rows and memory side by side, as one list; of a key in both, memory has the newer place. `upto` stays absent when that were all keys.
-  Status FindKeys(const KeyScan& call, std::vector<std::pair<std::string, KeyPlace>>* found, std::optional<std::string>* upto) const {
+  Status FindKeys(const KeyScan& call, std::vector<std::pair<std::string, KeyPosition>>* found, std::optional<std::string>* upto) const {
     std::string last;
     auto recent = memory_.recent.begin();
     Rows rows(call, *this);
-    for (size_t looked = 0;; ++looked) {
+    for (size_t scanned = 0;; ++scanned) {
       FLOTILLA_RETURN_IF_ERROR(rows.Fill());
       const bool has_recent = recent != memory_.recent.end();
       if (!has_recent && memory_.more_recent) break;
       if (!has_recent && rows.empty()) return {};
-      if (found->size() == call.count || looked == kRowsMax) break;
+      if (found->size() == call.count || scanned == kRowsMax) break;
       const bool from_memory = has_recent && (rows.empty() || recent->first <= rows.key());
       last = from_memory ? recent->first : std::string(rows.key());
-      const Result<KeyPlace> place = from_memory ? Result<KeyPlace>(recent->second) : rows.place();
-      if (!place.ok()) return place.status();
+      const Result<KeyPosition> position = from_memory ? Result<KeyPosition>(recent->second) : rows.position();
+      if (!position.ok()) return position.status();
       if (!rows.empty() && rows.key() == last) rows.Next();
       if (from_memory) ++recent;
-      if (HasRecord(*place)) found->emplace_back(last, *place);
+      if (HasRecord(*position)) found->emplace_back(last, *position);
     }
     *upto = std::move(last);
     return {};
   }
 
   // By offset, so that an entry with many of them is read once. The first keys are answered, as many as there is room for.
-  Result<KeyAnswer> ReadAll(const std::vector<std::pair<std::string, KeyPlace>>& found, std::optional<std::string> upto, size_t bytes_max) {
+  Result<KeyAnswer> ReadAll(const std::vector<std::pair<std::string, KeyPosition>>& found, std::optional<std::string> upto,
+                            size_t bytes_max) {
     std::vector<size_t> order(found.size());
     std::iota(order.begin(), order.end(), size_t{0});
     std::sort(order.begin(), order.end(), [&found](size_t a, size_t b) { return found[a].second.offset < found[b].second.offset; });
@@ -194,9 +197,9 @@ class Looker {
     return answer;
   }
 
-  Status Take(const KeyPlace& place, std::optional<KeyedRecord>* out) {
-    if (!HasRecord(place)) return {};
-    Result<KeyedRecord> record = records_.Read(place);
+  Status Take(const KeyPosition& position, std::optional<KeyedRecord>* out) {
+    if (!HasRecord(position)) return {};
+    Result<KeyedRecord> record = records_.Read(position);
     if (!record.ok()) return record.status();
     bytes_ += record->record.size();
     *out = *std::move(record);
@@ -206,19 +209,19 @@ class Looker {
   const storage::LogReader& log_;
   const GroupId group_;
   const Memory& memory_;
-  RecordsByPlace records_;
+  RecordsByPosition records_;
   size_t bytes_ = 0;
 };
 
 }  // namespace
 
-Result<std::optional<KeyPlace>> StoredPlace(const storage::LogReader& log, GroupId group, std::string_view key) {
+Result<std::optional<KeyPosition>> StoredPosition(const storage::LogReader& log, GroupId group, std::string_view key) {
   const Result<std::optional<Bytes>> row = log.GetState(group, KeyRowName(key));
   if (!row.ok()) return row.status();
-  if (!row->has_value()) return std::optional<KeyPlace>();
-  const Result<KeyPlace> place = DecodeKeyPlace((*row)->view());
-  if (!place.ok()) return Status(Reason::kDataLoss, std::string(place.status().message()));
-  return std::optional(*place);
+  if (!row->has_value()) return std::optional<KeyPosition>();
+  const Result<KeyPosition> position = DecodeKeyPosition((*row)->view());
+  if (!position.ok()) return Status(Reason::kDataLoss, std::string(position.status().message()));
+  return std::optional(*position);
 }
 
 // --- Calls
@@ -245,7 +248,7 @@ struct KeyReads::Job {
   raft::Executor* executor;
 
   void operator()() const {
-    Result<KeyAnswer> answer = std::visit(Looker(*log, group, memory), call);
+    Result<KeyAnswer> answer = std::visit(KeyResolver(*log, group, memory), call);
     if (!answer.ok()) answer = KeyAnswer{.status = answer.status(), .records = {}, .upto = {}};
     executor->Post(Done{.reads = reads, .alive = alive, .number = number, .answer = std::make_shared<KeyAnswer>(*std::move(answer))});
   }
@@ -289,25 +292,26 @@ void KeyReads::Run(uint64_t number) {
   if (!status.ok()) return Answer(number, {.status = status, .records = {}, .upto = {}});
   KeyIndex& keys = context_.machine.keys();
   Memory memory{.bounds = context_.machine.key_bounds(),
-                .kept = context_.machine.clean().kept(),
+                .compacted = context_.machine.compaction().compacted(),
                 .rows_void = keys.is_void(),
-                .places = {},
+                .positions = {},
                 .recent = {}};
   if (const auto* lookup = std::get_if<KeyLookup>(&row.call)) {
     if (context_.machine.applied() < lookup->applied) return;  // Advance looks again
     for (const std::string& key : lookup->keys) {
-      const KeyPlace* place = keys.Find(key);
-      memory.places.push_back(place == nullptr ? std::nullopt : std::optional(*place));
+      const KeyPosition* position = keys.Find(key);
+      memory.positions.push_back(position == nullptr ? std::nullopt : std::optional(*position));
     }
-    if (lookup->checked && lookup->checked->compaction_revision == memory.kept.revision()) memory.places = {lookup->checked->place};
+    if (lookup->checked && lookup->checked->compaction_revision == memory.compacted.revision())
+      memory.positions = {lookup->checked->position};
   } else {
     const auto& scan = std::get<KeyScan>(row.call);
     const size_t most = scan.count + 1000;
     memory.recent = keys.From(scan.prefix, scan.after, most);
     memory.more_recent = memory.recent.size() == most;
   }
-  row.stage = Stage::kAway;
-  row.look = keys.BeginLook();
+  row.stage = Stage::kReading;
+  row.pin = keys.BeginRead();
   row.keys_since = context_.machine.key_mode().since;
   const Surroundings& around = context_.around;
   around.readers.Post(Job{.reads = this,
@@ -324,7 +328,7 @@ void KeyReads::OnDone(uint64_t number, KeyAnswer answer) {
   const auto found = rows_.find(number);
   if (found == rows_.end()) return;
   Row& row = found->second;
-  context_.machine.keys().EndLook(*std::exchange(row.look, std::nullopt));
+  context_.machine.keys().EndRead(*std::exchange(row.pin, std::nullopt));
   // A segment came to its end, and the log was cut where the reader looked: the records stand in that segment now.
   const bool moved = answer.status.reason() == Reason::kTrimmed && ++row.times < kTimesMax;
   // Or the rows were deleted under the reader: the topic ceased to keep keys, or this replica was deposed and filled anew.
@@ -345,7 +349,7 @@ void KeyReads::Answer(uint64_t number, KeyAnswer answer) {
   const auto found = rows_.find(number);
   const Row row = std::move(found->second);
   rows_.erase(found);
-  if (row.look) context_.machine.keys().EndLook(*row.look);
+  if (row.pin) context_.machine.keys().EndRead(*row.pin);
   row.sink->OnKeys(row.token, std::move(answer));
 }
 
@@ -365,7 +369,7 @@ void KeyReads::Forget(KeySink& sink) {
       ++row;
       continue;
     }
-    if (row->second.look) context_.machine.keys().EndLook(*row->second.look);
+    if (row->second.pin) context_.machine.keys().EndRead(*row->second.pin);
     row = rows_.erase(row);
   }
 }

@@ -34,7 +34,7 @@ struct KeyedRecord {
 
 // The record that a condition on a key was checked against.
 struct CheckedRecord {
-  KeyPlace place;
+  KeyPosition position;
   LogIndex compaction_revision;  // while this holds, the log has the record
 };
 
@@ -85,7 +85,7 @@ class KeyReads final : private raft::ReadSink {
 
  private:
   using Call = std::variant<KeyLookup, KeyScan>;
-  enum class Stage : uint8_t { kConfirming, kApplying, kAway };
+  enum class Stage : uint8_t { kConfirming, kApplying, kReading };
   struct Row {
     KeySink* sink;
     uint64_t token;
@@ -93,7 +93,7 @@ class KeyReads final : private raft::ReadSink {
     Stage stage = Stage::kConfirming;
     Term term;           // in which it was taken
     uint32_t times = 0;  // that a cleaning was faster than the reader
-    std::optional<KeyIndex::Look> look = {};
+    std::optional<KeyIndex::ReadPin> pin = {};
     LogIndex keys_since = {};  // KeyMode::since when the look began
     raft::Tick came_at = 0;
   };
@@ -116,6 +116,6 @@ class KeyReads final : private raft::ReadSink {
 // --- What reader threads do
 
 // The row of a key. Nothing: there is none.
-Result<std::optional<KeyPlace>> StoredPlace(const storage::LogReader& log, GroupId group, std::string_view key);
+Result<std::optional<KeyPosition>> StoredPosition(const storage::LogReader& log, GroupId group, std::string_view key);
 
 }  // namespace flotilla::partition

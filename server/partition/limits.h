@@ -68,21 +68,21 @@ inline constexpr size_t kKeyRowsBytes = 64 * kKiB;
 // Of one time: what is applied at a time may have a million records.
 inline constexpr size_t kKeyRowsBytesMax = 2 * kMiB;
 // Bytes of new records from which on a partition is cleaned, if it does not keep more than that.
-inline constexpr size_t kCleanBytes = kMiB;
+inline constexpr size_t kCompactionBytes = kMiB;
 // One step of a cleaning: what it writes, reads and looks up at most. Small enough that producers do not wait for it.
-inline constexpr size_t kCleanStepBytes = 512 * kKiB;
-inline constexpr size_t kCleanReadBytes = 4 * kMiB;
-inline constexpr size_t kCleanStepRecords = 8 * 1024;
+inline constexpr size_t kCompactionStepBytes = 512 * kKiB;
+inline constexpr size_t kCompactionReadBytes = 4 * kMiB;
+inline constexpr size_t kCompactionStepRecords = 8 * 1024;
 // A step is written as entries of this size: a lookup reads one of them whole.
-inline constexpr size_t kKeptEntryBytes = 32 * kKiB;
+inline constexpr size_t kCompactedEntryBytes = 32 * kKiB;
 // A cleaning gives room back after each segment of this size. On a disk that is nearly full they are smaller.
 inline constexpr uint64_t kSegmentBytes = 256 * kMiB;
-// Offsets of newest records that a cleaning has in memory, 4 bytes each (key_census.h).
-inline constexpr size_t kCensusOffsetsMax = 8 * 1024 * 1024;
+// Offsets of newest records that a cleaning has in memory, 4 bytes each (offset_map.h).
+inline constexpr size_t kOffsetMapOffsetsMax = 8 * 1024 * 1024;
 // Records in one answer to who reads by key: every stub receives it.
 inline constexpr size_t kKeyAnswerBytesMax = 2 * kMiB + 512 * kKiB;
 // Partitions of a node that are cleaned at a time: each has up to 40 MiB in memory.
-inline constexpr size_t kCleaningsMax = 2;
+inline constexpr size_t kCompactionsMax = 2;
 
 // --- Calls
 

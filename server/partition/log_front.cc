@@ -15,43 +15,43 @@ struct MetBatch {
   int64_t appended_ms = 0;
 };
 
-bool Goes(const MetBatch& batch, const LogFront& front, const FrontRule& rule) {
+bool Expires(const MetBatch& batch, const LogFront& front, const FrontRule& rule) {
   if (batch.end <= rule.log_start) return true;
   if (batch.appended_ms > rule.doubtful_until_ms && batch.appended_ms <= rule.old_until_ms) return true;
-  const uint64_t all_bytes = front.kept.bytes() + rule.plain_bytes.value_or(0);
-  return rule.retention_bytes >= 0 && front.gone_bytes + batch.bytes + static_cast<uint64_t>(rule.retention_bytes) <= all_bytes;
+  const uint64_t all_bytes = front.compacted.bytes() + rule.plain_bytes.value_or(0);
+  return rule.retention_bytes >= 0 && front.expired_bytes + batch.bytes + static_cast<uint64_t>(rule.retention_bytes) <= all_bytes;
 }
 
 // False: the batch stays.
 bool Pass(const MetBatch& batch, const FrontRule& rule, LogFront* front) {
   if (batch.end <= front->next) return true;
-  if (!Goes(batch, *front, rule)) {
+  if (!Expires(batch, *front, rule)) {
     front->oldest_append_ms = batch.appended_ms;
     return false;
   }
-  front->next = front->gone_end = batch.end;
-  front->gone_bytes += batch.bytes;
+  front->next = front->expired_end = batch.end;
+  front->expired_bytes += batch.bytes;
   return true;
 }
 
-Status PassKept(const storage::Entry& entry, const Segment& segment, const FrontRule& rule, LogFront* front) {
-  if (!IsKept(entry.header)) return {};
-  const Result<KeptBatch> kept = DecodeKept(entry.payload);
-  if (!kept.ok()) return kept.status();
-  if (kept->header.pass != segment.begin) return {};
+Status PassCompacted(const storage::Entry& entry, const Segment& segment, const FrontRule& rule, LogFront* front) {
+  if (!IsCompactedEntry(entry.header)) return {};
+  const Result<CompactedBatch> compacted = DecodeCompacted(entry.payload);
+  if (!compacted.ok()) return compacted.status();
+  if (compacted->header.pass != segment.begin) return {};
   // Runs are compressed together: each counts with its share of the entry.
   uint64_t stored_left = entry.payload.size();
   uint64_t plain_left = 0;
-  for (const KeptRun& run : kept->runs) plain_left += kKeptRunBytes + run.records.size();
-  for (const KeptRun& run : kept->runs) {
-    const uint64_t plain = kKeptRunBytes + run.records.size();
+  for (const CompactedRun& run : compacted->runs) plain_left += kCompactedRunBytes + run.records.size();
+  for (const CompactedRun& run : compacted->runs) {
+    const uint64_t plain = kCompactedRunBytes + run.records.size();
     const MetBatch batch{
         .end = run.end_offset(), .bytes = stored_left * plain / std::max(plain_left, plain), .appended_ms = run.header.append_timestamp_ms};
     stored_left -= batch.bytes;
     plain_left -= plain;
     if (!Pass(batch, rule, front)) return {};
   }
-  front->next = std::max(front->next, kept->header.to);
+  front->next = std::max(front->next, compacted->header.to);
   return {};
 }
 
@@ -67,23 +67,23 @@ Status PassNew(const storage::Entry& entry, const FrontRule& rule, LogFront* fro
 
 }  // namespace
 
-LogFront FrontOf(const KeptSegments& kept) { return {.kept = kept, .place = kept.PlaceOf(Offset{})}; }
+LogFront FrontOf(const CompactedSegments& compacted) { return {.compacted = compacted, .position = compacted.PositionOf(Offset{})}; }
 
 Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const storage::LogReader& log) {
   front.oldest_append_ms.reset();
-  for (size_t read_bytes = 0; front.place <= rule.last && read_bytes < limits::kCleanReadBytes;) {
-    const Result<std::vector<storage::Entry>> entries = log.Read(rule.group, front.place, rule.last + 1, {.bytes = kReadBytes});
+  for (size_t read_bytes = 0; front.position <= rule.last && read_bytes < limits::kCompactionReadBytes;) {
+    const Result<std::vector<storage::Entry>> entries = log.Read(rule.group, front.position, rule.last + 1, {.bytes = kReadBytes});
     if (!entries.ok()) return entries.status();
-    const Segment* segment = front.kept.Find(front.next);
+    const Segment* segment = front.compacted.Find(front.next);
     for (const storage::Entry& entry : *entries) {
       read_bytes += entry.bytes();
-      FLOTILLA_RETURN_IF_ERROR(segment != nullptr ? PassKept(entry, *segment, rule, &front) : PassNew(entry, rule, &front));
+      FLOTILLA_RETURN_IF_ERROR(segment != nullptr ? PassCompacted(entry, *segment, rule, &front) : PassNew(entry, rule, &front));
       if (front.oldest_append_ms) return front;
-      front.place = entry.index() + 1;
+      front.position = entry.index() + 1;
       if (segment == nullptr || front.next < segment->end) continue;
-      front.place = front.kept.PlaceOf(front.next);
-      if (rule.plain_bytes && front.next == front.kept.end()) {
-        front.gone_end = front.next;
+      front.position = front.compacted.PositionOf(front.next);
+      if (rule.plain_bytes && front.next == front.compacted.end()) {
+        front.expired_end = front.next;
         return front;
       }
       break;

@@ -1,7 +1,7 @@
 // The oldest records of a partition that keeps keys, walked by offset for as long as they may go.
 //
 //   Result<LogFront> front = AdvanceFront(FrontOf(machine.clean().kept()), rule, log);      // on a reader
-//   if (front->gone_end > log_start) ... trim ...
+//   if (front->expired_end > log_start) ... trim ...
 //
 // In such a log old records stand behind new ones, so landmarks cannot be looked between. The walk reads what cleanings have kept, and
 // then what came since. It stops at the first batch that stays: its cost is that of what goes.
@@ -10,19 +10,19 @@
 #include <cstdint>
 #include <optional>
 
-#include "server/partition/kept_records.h"
-#include "server/partition/kept_segments.h"
+#include "server/partition/compacted_records.h"
+#include "server/partition/compacted_segments.h"
 #include "storage/log/log_store.h"
 
 namespace flotilla::partition {
 
 struct LogFront {
-  KeptSegments kept = {};  // with another revision the walk begins anew
+  CompactedSegments compacted = {};  // with another revision the walk begins anew
 
-  Offset next = {};         // everything before it was passed
-  LogIndex place = {};      // the entry where the walk goes on
-  Offset gone_end = {};     // one past the last record that was passed
-  uint64_t gone_bytes = 0;  // what the passed records take in the log
+  Offset next = {};            // everything before it was passed
+  LogIndex position = {};      // the entry where the walk goes on
+  Offset expired_end = {};     // one past the last record that was passed
+  uint64_t expired_bytes = 0;  // what the passed records take in the log
   // The append time of the first batch that stays. Nothing: the walk has not met one.
   std::optional<int64_t> oldest_append_ms = {};
 };
@@ -41,8 +41,8 @@ struct FrontRule {
 };
 
 // Before the oldest record.
-LogFront FrontOf(const KeptSegments& kept);
-// Reads about limits::kCleanReadBytes at most. TRIMMED: another segment has ended meanwhile. DATA_LOSS.
+LogFront FrontOf(const CompactedSegments& compacted);
+// Reads about limits::kCompactionReadBytes at most. TRIMMED: another segment has ended meanwhile. DATA_LOSS.
 Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const storage::LogReader& log);
 
 }  // namespace flotilla::partition

@@ -16,10 +16,10 @@ struct Partition::KeyFound {
   Partition* partition;
   std::weak_ptr<bool> alive;
   uint64_t number;
-  Result<std::optional<KeyPlace>> place;
+  Result<std::optional<KeyPosition>> position;
 
   void operator()() const {
-    if (!alive.expired()) partition->OnKeyFound(number, place);
+    if (!alive.expired()) partition->OnKeyFound(number, position);
   }
 };
 
@@ -33,7 +33,7 @@ struct Partition::KeyLook {
   raft::Executor* executor;
 
   void operator()() const {
-    executor->Post(KeyFound{.partition = partition, .alive = alive, .number = number, .place = StoredPlace(*log, group, key)});
+    executor->Post(KeyFound{.partition = partition, .alive = alive, .number = number, .position = StoredPosition(*log, group, key)});
   }
 };
 
@@ -81,7 +81,7 @@ Partition::Partition(const Surroundings& surroundings, const PartitionOptions& o
       fetch_(context_),
       retention_(context_),
       key_reads_(context_),
-      cleaner_(context_, unapplied_keys_, retention_),
+      compactor_(context_, unapplied_keys_, retention_),
       key_upkeep_(context_),
       alive_(std::make_shared<bool>(true)) {
   context_.key_reads = &key_reads_;
@@ -133,7 +133,7 @@ void Partition::LookAround() {
   if (leadership_moved) produce_.OnLeadership();
   fetch_.Advance();
   key_reads_.Advance();
-  cleaner_.Advance();
+  compactor_.Advance();
   retention_.Advance();
   PlaceCut();
   if (leadership_moved && context_.around.leadership != nullptr) {
@@ -146,7 +146,7 @@ void Partition::Tick(raft::Tick now) {
   produce_.OnTick();
   fetch_.OnTick();
   key_reads_.Advance();
-  cleaner_.OnTick();
+  compactor_.OnTick();
   key_upkeep_.OnTick();
   retention_.OnTick();
   if (cut_retry_at_ <= now) {
@@ -179,27 +179,27 @@ Status Partition::Produce(ProduceCall call, uint64_t token, ProduceSink& sink) {
   conditional_.emplace(
       number,
       ConditionalCall{
-          .call = std::move(call), .token = token, .sink = &sink, .look = keys.BeginLook(), .keys_since = machine_.key_mode().since});
+          .call = std::move(call), .token = token, .sink = &sink, .pin = keys.BeginRead(), .keys_since = machine_.key_mode().since});
   return {};
 }
 
-void Partition::OnKeyFound(uint64_t number, const Result<std::optional<KeyPlace>>& place) {
+void Partition::OnKeyFound(uint64_t number, const Result<std::optional<KeyPosition>>& position) {
   const auto found = conditional_.find(number);
   if (found == conditional_.end()) return;
   ConditionalCall waiting = std::move(found->second);
   conditional_.erase(found);
-  Status status = place.status();
+  Status status = position.status();
   if (waiting.keys_since != machine_.key_mode().since) {  // the row is of an index that is gone
     status = Produce(std::move(waiting.call), waiting.token, *waiting.sink);
-  } else if (place.ok()) {
-    waiting.call.key_condition->stored = *place;
+  } else if (position.ok()) {
+    waiting.call.key_condition->stored = *position;
     status = produce_.Produce(std::move(waiting.call), waiting.token, *waiting.sink);
   } else if (GroupHandle::IsFault(status)) {
     if (!context_.handle.alone()) context_.handle.Fail(status);
     status = context_.handle.Stopped(status);
   }
   // What was applied while the store was asked is in memory until here.
-  machine_.keys().EndLook(waiting.look);
+  machine_.keys().EndRead(waiting.pin);
   if (!status.ok()) waiting.sink->OnProduced(waiting.token, {.status = status});
 }
 
@@ -210,7 +210,7 @@ void Partition::Forget(ProduceSink& sink) {
       ++waiting;
       continue;
     }
-    machine_.keys().EndLook(waiting->second.look);
+    machine_.keys().EndRead(waiting->second.pin);
     waiting = conditional_.erase(waiting);
   }
 }
@@ -266,7 +266,7 @@ void Partition::Forget(TrimSink& sink) {
 // The logical start has moved; the entries before it may go, on every replica for itself. Which ones: a
 // reader finds it out.
 void Partition::PlaceCut() {
-  if (machine_.has_clean_state()) {
+  if (machine_.has_compaction_state()) {
     // A cleaning has placed it. What is trimmed goes with the next one: the log holds old records behind new ones.
     if (machine_.anchor() <= cut_at_) return;
     cut_at_ = machine_.anchor();
@@ -282,7 +282,7 @@ void Partition::PlaceCut() {
 
 void Partition::OnCutPlace(Offset log_start, const Result<storage::EntryHeader>& header) {
   cut_placing_ = false;
-  if (machine_.has_clean_state()) return;  // since a moment ago: cleanings place the cuts now
+  if (machine_.has_compaction_state()) return;  // since a moment ago: cleanings place the cuts now
   // At the very end there is no such record yet: all that is applied may go.
   LogIndex anchor = machine_.applied();
   if (header.ok()) {
@@ -319,11 +319,11 @@ PartitionStatus Partition::status() const {
           .anchor = machine_.anchor(),
           .producers = machine_.producers().producers(),
           .checkpoints = machine_.checkpoints(),
-          .clean_point = machine_.clean().clean_point(),
-          .uncleaned_bytes = machine_.clean().new_bytes(),
-          .kept_bytes = machine_.clean().kept().bytes(),
-          .cleaning = machine_.clean().running().has_value(),
-          .segments = machine_.clean().kept().all().size(),
+          .compaction_point = machine_.compaction().compaction_point(),
+          .uncompacted_bytes = machine_.compaction().new_bytes(),
+          .compacted_bytes = machine_.compaction().compacted().bytes(),
+          .compacting = machine_.compaction().running().has_value(),
+          .segments = machine_.compaction().compacted().all().size(),
           .produce = produce_.counters(),
           .fetch = fetch_.counters(),
           .fault = machine_.fault()};

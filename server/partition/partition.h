@@ -18,11 +18,11 @@
 #include <memory>
 #include <utility>
 
-#include "server/partition/cleaner.h"
+#include "server/partition/compactor.h"
 #include "server/partition/context.h"
 #include "server/partition/fetch.h"
+#include "server/partition/key_maintenance.h"
 #include "server/partition/key_reads.h"
-#include "server/partition/key_upkeep.h"
 #include "server/partition/partition_machine.h"
 #include "server/partition/produce.h"
 #include "server/partition/retention.h"
@@ -45,11 +45,11 @@ struct PartitionStatus {
   LogIndex anchor;  // up to here the log may be cut
   uint64_t producers = 0;
   uint64_t checkpoints = 0;
-  Offset clean_point;            // of a partition with keys: before it only the newest records are left
-  uint64_t uncleaned_bytes = 0;  // of records that no cleaning is about yet
-  uint64_t kept_bytes = 0;       // of what cleanings have kept
-  bool cleaning = false;         // one has begun and not ended
-  size_t segments = 0;           // of kept records
+  Offset compaction_point;         // of a partition with keys: before it only the newest records are left
+  uint64_t uncompacted_bytes = 0;  // of records that no cleaning is about yet
+  uint64_t compacted_bytes = 0;    // of what cleanings have kept
+  bool compacting = false;         // one has begun and not ended
+  size_t segments = 0;             // of kept records
   ProduceCounters produce;
   FetchCounters fetch;
   Status fault;
@@ -94,7 +94,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // The disk is about to be full: what the topic's settings let go goes at once.
   void HurryRetention() {
     retention_.Hurry();
-    cleaner_.Hurry();
+    compactor_.Hurry();
   }
 
   // --- views
@@ -110,7 +110,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // What is old here, and what goes next.
   const Retention& retention() const { return retention_; }
   // Null: the partition does not keep keys.
-  const Cleaner* cleaner() const { return machine_.key_mode().off() ? nullptr : &cleaner_; }
+  const Compactor* compactor() const { return machine_.key_mode().off() ? nullptr : &compactor_; }
   // Not OK: this replica has stopped, and why.
   const Status& fault() const { return machine_.fault(); }
 
@@ -126,7 +126,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
     ProduceCall call;
     uint64_t token;
     ProduceSink* sink;
-    KeyIndex::Look look;
+    KeyIndex::ReadPin pin;
     LogIndex keys_since;  // KeyMode::since when the look began
   };
   struct KeyLook;  // of a conditional call: asked on a reader, answered here
@@ -148,7 +148,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
 
   void PostWake();
   void LookAround();
-  void OnKeyFound(uint64_t number, const Result<std::optional<KeyPlace>>& place);
+  void OnKeyFound(uint64_t number, const Result<std::optional<KeyPosition>>& position);
   void PlaceCut();
   void Cut();
   void OnCutPlace(Offset log_start, const Result<storage::EntryHeader>& header);
@@ -160,8 +160,8 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   Retention retention_;
   UnappliedKeys unapplied_keys_;
   KeyReads key_reads_;
-  Cleaner cleaner_;
-  KeyUpkeep key_upkeep_;
+  Compactor compactor_;
+  KeyMaintenance key_upkeep_;
   uint64_t next_conditional_ = 1;
   std::map<uint64_t, ConditionalCall> conditional_;
   std::shared_ptr<bool> alive_;

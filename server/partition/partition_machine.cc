@@ -21,10 +21,10 @@ Status Corrupt(const std::string& what) { return Status(Reason::kCorruptMessage,
 // The oldest that can say it: older programs read what they could have written.
 uint8_t VersionOf(const Checkpoint& checkpoint) {
   if (checkpoint.key_mode.epoch != 0) return kCheckpointWithKeyModeVersion;
-  return checkpoint.clean ? kCheckpointWithKeysVersion : kCheckpointVersion;
+  return checkpoint.compaction ? kCheckpointWithKeysVersion : kCheckpointVersion;
 }
 
-KeyPlace PlaceOfRecord(const storage::Entry& entry, const RecordView& record, Offset offset) {
+KeyPosition PlaceOfRecord(const storage::Entry& entry, const RecordView& record, Offset offset) {
   return {.index = entry.index(), .offset = offset, .deleted = !record.has_value};
 }
 
@@ -55,9 +55,9 @@ Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
   AppendLittle<uint64_t>(checkpoint.log_start.value(), &out);
   if (version == kCheckpointWithKeyModeVersion) AppendKeyMode(checkpoint.key_mode, &out);
   if (version != kCheckpointVersion) {
-    std::string clean;
-    if (checkpoint.clean) checkpoint.clean->EncodeTo(&clean);
-    AppendSized(clean, &out);
+    std::string compaction;
+    if (checkpoint.compaction) checkpoint.compaction->EncodeTo(&compaction);
+    AppendSized(compaction, &out);
   }
   checkpoint.producers.EncodeTo(&out);
   return Bytes(std::move(out));
@@ -75,12 +75,12 @@ Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits
   Result<KeyMode> key_mode = KeyMode{.stage = version == kCheckpointVersion ? KeyMode::Stage::kOff : KeyMode::Stage::kOn};
   if (version == kCheckpointWithKeyModeVersion) key_mode = TakeKeyMode(&in);
   if (!key_mode.ok()) return key_mode.status();
-  const std::string_view clean_bytes = version == kCheckpointVersion ? std::string_view() : in.TakeSized();
-  std::optional<CleanState> clean;
-  if (!clean_bytes.empty() || !key_mode->off()) {
-    Result<CleanState> decoded = CleanState::Decode(clean_bytes);
+  const std::string_view compaction_bytes = version == kCheckpointVersion ? std::string_view() : in.TakeSized();
+  std::optional<CompactionState> compaction;
+  if (!compaction_bytes.empty() || !key_mode->off()) {
+    Result<CompactionState> decoded = CompactionState::Decode(compaction_bytes);
     if (!decoded.ok()) return decoded.status();
-    clean = *std::move(decoded);
+    compaction = *std::move(decoded);
   }
   Result<ProducerState> producers = ProducerState::Decode(in.Take(in.remaining()), limits);
   if (!in.ok()) return Corrupt("checkpoint: " + std::to_string(bytes.size()) + " bytes");
@@ -89,16 +89,16 @@ Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits
                     .end_offset = end_offset,
                     .log_start = log_start,
                     .producers = *std::move(producers),
-                    .clean = std::move(clean),
+                    .compaction = std::move(compaction),
                     .key_mode = *key_mode};
 }
 
-const CleanState& PartitionMachine::clean() const {
-  static const CleanState kNeverCleaned;
-  return state_.clean ? *state_.clean : kNeverCleaned;
+const CompactionState& PartitionMachine::compaction() const {
+  static const CompactionState kNeverCompacted;
+  return state_.compaction ? *state_.compaction : kNeverCompacted;
 }
 
-KeyBounds PartitionMachine::key_bounds() const { return {.log_start = log_start(), .forgotten_end = clean().forgotten_end()}; }
+KeyBounds PartitionMachine::key_bounds() const { return {.log_start = log_start(), .forgotten_end = compaction().forgotten_end()}; }
 
 // --- Opening
 
@@ -113,11 +113,11 @@ void PartitionMachine::StartAt(const storage::LogAnchor& anchor) {
   keys_.Void();
   kept_places_.Void();
   if (!began_with_keys_) return;
-  state_.clean.emplace();
+  state_.compaction.emplace();
   state_.key_mode.stage = KeyMode::Stage::kOn;
 }
 
-void PartitionMachine::PlaceAnchor() { anchor_ = std::max(anchor_, std::min(applied_, clean().kept().front())); }
+void PartitionMachine::PlaceAnchor() { anchor_ = std::max(anchor_, std::min(applied_, compaction().compacted().front())); }
 
 LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const storage::LogReader& reader) {
   keys_.Open(reader, state.group);
@@ -139,7 +139,7 @@ LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const
     keys_.Open(reader, state.group);
     kept_places_ = {};
   }
-  if (state_.clean) {
+  if (state_.compaction) {
     PlaceAnchor();
     return applied_;
   }
@@ -167,9 +167,9 @@ Status PartitionMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsh
   StartAt(meta.anchor);
   state_.applied = checkpoint->applied;
   // Where keys are kept, the log begins behind records that are still there.
-  state_.log_start = checkpoint->clean ? checkpoint->log_start : std::max(checkpoint->log_start, meta.anchor.end_offset);
+  state_.log_start = checkpoint->compaction ? checkpoint->log_start : std::max(checkpoint->log_start, meta.anchor.end_offset);
   state_.producers = std::move(checkpoint->producers);
-  state_.clean = std::move(checkpoint->clean);
+  state_.compaction = std::move(checkpoint->compaction);
   state_.key_mode = checkpoint->key_mode;
   observer_.OnAdvanced();
   return {};
@@ -211,7 +211,7 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
       const Result<Offset> log_start = DecodeTrim(entry.payload.view());
       if (!log_start.ok()) return log_start.status();
       if (entry.index() > state_.applied) state_.log_start = std::max(state_.log_start, std::min(*log_start, state_.end_offset));
-      DropSpentCleanState();
+      DropSpentCompactionState();
       break;
     }
     case storage::EntryKind::kControl: FLOTILLA_RETURN_IF_ERROR(ApplyControl(entry)); break;
@@ -225,7 +225,7 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
 
 Status PartitionMachine::ApplyControl(const storage::Entry& entry) {
   if (IsKeyChange(entry.payload.view())) return ApplyKeyChange(entry);
-  return IsFoundKeys(entry.payload.view()) ? ApplyFoundKeys(entry) : ApplyCleanStep(entry);
+  return IsFoundKeys(entry.payload.view()) ? ApplyFoundKeys(entry) : ApplyCompactionStep(entry);
 }
 
 Status PartitionMachine::ApplyKeyChange(const storage::Entry& entry) {
@@ -241,26 +241,26 @@ Status PartitionMachine::ApplyKeyChange(const storage::Entry& entry) {
   mode.since = entry.index();
   if (!change->keeps_keys) {
     mode.stage = KeyMode::Stage::kOff;
-    state_.clean->Abandon();
-    DropSpentCleanState();
+    state_.compaction->Abandon();
+    DropSpentCompactionState();
     return {};
   }
   mode.stage = KeyMode::Stage::kIndexing;
   mode.end = entry.header.base_offset;
   mode.next = std::min(state_.log_start, mode.end);
-  if (!state_.clean) state_.clean.emplace().Append(0, 0, state_.producers.time_ms());
+  if (!state_.compaction) state_.compaction.emplace().Append(0, 0, state_.producers.time_ms());
   return {};
 }
 
-void PartitionMachine::DropSpentCleanState() {
-  if (key_mode().off() && log_start() >= clean().clean_point()) state_.clean.reset();
+void PartitionMachine::DropSpentCompactionState() {
+  if (key_mode().off() && log_start() >= compaction().compaction_point()) state_.compaction.reset();
 }
 
 Status PartitionMachine::ApplyFoundKeys(const storage::Entry& entry) {
   const Result<FoundKeys> found = DecodeFoundKeys(entry.payload.view());
   if (!found.ok()) return found.status();
   if (NotesKeysOf(entry)) {
-    for (const auto& [key, place] : found->keys) keys_.Note(key, place, entry.index());
+    for (const auto& [key, position] : found->keys) keys_.Note(key, position, entry.index());
   }
   if (IsReplayed(entry)) return {};
   KeyMode& mode = state_.key_mode;
@@ -269,59 +269,59 @@ Status PartitionMachine::ApplyFoundKeys(const storage::Entry& entry) {
   mode.next = found->to;
   if (mode.next != mode.end) return {};
   mode.stage = KeyMode::Stage::kOn;
-  state_.clean->Begin(entry.index(), entry.header.base_offset, found->time_ms);
+  state_.compaction->Begin(entry.index(), entry.header.base_offset, found->time_ms);
   return {};
 }
 
-Status PartitionMachine::ApplyCleanStep(const storage::Entry& entry) {
-  const Result<CleanStep> step = DecodeCleanStep(entry.payload.view());
+Status PartitionMachine::ApplyCompactionStep(const storage::Entry& entry) {
+  const Result<CompactionStep> step = DecodeCompactionStep(entry.payload.view());
   if (!step.ok()) return step.status();
-  if (step->kind != CleanStep::Kind::kBegin) kept_places_.EndList();
+  if (step->kind != CompactionStep::Kind::kBegin) kept_places_.EndList();
   if (IsReplayed(entry)) return {};
   if (!key_mode().on()) return Corrupt("a cleaning in a partition that does not keep keys");
   std::vector<LogIndex> spent;
-  FLOTILLA_RETURN_IF_ERROR(state_.clean->Step(*step, entry.index(), entry.header.base_offset, &spent));
+  FLOTILLA_RETURN_IF_ERROR(state_.compaction->Step(*step, entry.index(), entry.header.base_offset, &spent));
   kept_places_.Forget(spent);
   PlaceAnchor();
   return {};
 }
 
-Status PartitionMachine::ApplyKept(const storage::Entry& entry) {
-  const Result<KeptBatch> kept = DecodeKept(entry.payload);
-  if (!kept.ok()) return kept.status();
+Status PartitionMachine::ApplyCompacted(const storage::Entry& entry) {
+  const Result<CompactedBatch> compacted = DecodeCompacted(entry.payload);
+  if (!compacted.ok()) return compacted.status();
   if (!IsReplayed(entry)) {
     if (!key_mode().on()) return Corrupt("kept records in a partition that does not keep keys");
-    FLOTILLA_RETURN_IF_ERROR(state_.clean->Keep(entry.index(), *kept, entry.payload.size()));
+    FLOTILLA_RETURN_IF_ERROR(state_.compaction->Keep(entry.index(), *compacted, entry.payload.size()));
   }
   if (!NotesKeysOf(entry)) return {};
   // A replica that began with a snapshot has not seen these records before.
-  if (IsReplayed(entry) || !kept->header.rows_stay) {
-    ForEachKeyOf(*kept, [&](const RecordView& record, Offset offset) {
+  if (IsReplayed(entry) || !compacted->header.rows_stay) {
+    ForEachKeyOf(*compacted, [&](const RecordView& record, Offset offset) {
       keys_.Note(*record.key, PlaceOfRecord(entry, record, offset), entry.index());
     });
   }
-  if (const Segment* segment = clean().SegmentOf(kept->header)) kept_places_.Note(*segment, entry.index(), *kept);
+  if (const Segment* segment = compaction().SegmentOf(compacted->header)) kept_places_.Note(*segment, entry.index(), *compacted);
   return {};
 }
 
 Status PartitionMachine::ApplyData(const storage::Entry& entry) {
-  if (IsKept(entry.header)) return ApplyKept(entry);
+  if (IsCompactedEntry(entry.header)) return ApplyCompacted(entry);
   const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
   if (!header.ok()) return header.status();
   state_.end_offset = entry.header.end_offset();
   applied_bytes_ += entry.payload.size();
   last_append_ms_ = header->append_timestamp_ms;
-  uint32_t deletions = 0;
+  uint32_t tombstones = 0;
   if (NotesKeysOf(entry)) {
-    const Result<KeptBatch> batch = OpenEntry(entry);
+    const Result<CompactedBatch> batch = OpenEntry(entry);
     if (!batch.ok()) return batch.status();
     ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {
       keys_.NoteNew(*record.key, PlaceOfRecord(entry, record, offset));
-      deletions += record.has_value ? 0 : 1;
+      tombstones += record.has_value ? 0 : 1;
     });
   }
   if (IsReplayed(entry)) return {};
-  if (state_.clean) state_.clean->Append(entry.payload.size(), deletions, header->append_timestamp_ms);
+  if (state_.compaction) state_.compaction->Append(entry.payload.size(), tombstones, header->append_timestamp_ms);
   state_.producers.AdvanceTo(header->append_timestamp_ms);
   if (header->producer.producer_id == 0) return {};
   state_.producers.Apply({.producer = header->producer, .count = entry.header.record_count}, entry.header.base_offset);
@@ -332,7 +332,7 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
 bool PartitionMachine::CheckpointDue() const {
   if (applied_ < state_.applied) return false;
   if (key_mode_changed_) return true;  // the old rows of keys go with it
-  const size_t share = limits::kCheckpointShare * (state_.producers.encoded_bytes() + clean().marks() * sizeof(Segment::Mark));
+  const size_t share = limits::kCheckpointShare * (state_.producers.encoded_bytes() + compaction().marks() * sizeof(Segment::Mark));
   return bytes_since_checkpoint_ >= std::max(options_.checkpoint_bytes, share) ||
          (entries_since_checkpoint_ >= options_.checkpoint_entries && bytes_since_checkpoint_ >= share);
 }

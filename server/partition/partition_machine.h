@@ -6,7 +6,7 @@
 // snapshot, whose anchor is the start of the log. A snapshot's checkpoint is newer than its anchor: entries
 // up to checkpoint.applied are applied again for the watermark, and change nothing else.
 //
-// A partition that keeps the newest record of each key has more that is derived: how far it is cleaned (clean_state.h), and where the
+// A partition that keeps the newest record of each key has more that is derived: how far it is cleaned (compaction_state.h), and where the
 // newest record of each key stands (key_index.h). Entries let it begin and cease to be such a partition (key_mode.h).
 //
 // Apply is deterministic: no clock, no configuration, only entries.
@@ -19,9 +19,9 @@
 #include <vector>
 
 #include "raft/node/state_machine.h"
-#include "server/partition/clean_state.h"
+#include "server/partition/compacted_positions.h"
+#include "server/partition/compaction_state.h"
 #include "server/partition/config.h"
-#include "server/partition/kept_places.h"
 #include "server/partition/key_index.h"
 #include "server/partition/key_mode.h"
 #include "server/partition/producer_state.h"
@@ -41,7 +41,7 @@ struct Checkpoint {
   Offset log_start;
   ProducerState producers;
   // While keys are kept, and afterwards until all that was cleaned is trimmed.
-  std::optional<CleanState> clean = {};
+  std::optional<CompactionState> compaction = {};
   KeyMode key_mode = {};
 };
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint);
@@ -87,8 +87,8 @@ class PartitionMachine final : public raft::StateMachine {
   // Complete while key_mode() is on, empty while it is off.
   KeyIndex& keys() { return keys_; }
   // Whether old records may stand behind new ones in the log. If not, clean() is that of a partition that was never cleaned.
-  bool has_clean_state() const { return state_.clean.has_value(); }
-  const CleanState& clean() const;
+  bool has_compaction_state() const { return state_.compaction.has_value(); }
+  const CompactionState& compaction() const;
   KeyBounds key_bounds() const;
 
   // --- the cut
@@ -110,9 +110,9 @@ class PartitionMachine final : public raft::StateMachine {
   void StartAt(const storage::LogAnchor& anchor);
   Status ApplyOne(const storage::Entry& entry);
   Status ApplyData(const storage::Entry& entry);
-  Status ApplyKept(const storage::Entry& entry);
+  Status ApplyCompacted(const storage::Entry& entry);
   Status ApplyControl(const storage::Entry& entry);
-  Status ApplyCleanStep(const storage::Entry& entry);
+  Status ApplyCompactionStep(const storage::Entry& entry);
   Status ApplyKeyChange(const storage::Entry& entry);
   Status ApplyFoundKeys(const storage::Entry& entry);
   // A snapshot's state holds the entry already: it is applied for the watermark, and for the rows of keys.
@@ -121,7 +121,7 @@ class PartitionMachine final : public raft::StateMachine {
   bool ever_kept_keys() const { return began_with_keys_ || key_mode().epoch != 0; }
   bool Fits(const Checkpoint& checkpoint) const { return checkpoint.key_mode.epoch != 0 || checkpoint.key_mode.on() == began_with_keys_; }
   // Without keys, and with nothing left of what was cleaned, the log is a plain one again.
-  void DropSpentCleanState();
+  void DropSpentCompactionState();
   // The log may begin behind what segments have replaced.
   void PlaceAnchor();
   bool CheckpointDue() const;
@@ -143,7 +143,7 @@ class PartitionMachine final : public raft::StateMachine {
   Status fault_;
   bool key_mode_changed_ = false;  // since the last checkpoint
   KeyIndex keys_;
-  KeptPlaces kept_places_;
+  CompactedPositions kept_places_;
 };
 
 }  // namespace flotilla::partition

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/errors/refusal.h"
-#include "server/partition/kept_records.h"
+#include "server/partition/compacted_records.h"
 #include "server/partition/record_walk.h"
 #include "server/partition/unapplied_keys.h"
 
@@ -46,7 +46,7 @@ Status KeyChanged(const KeyOffsets& offsets) {
 }
 
 Need NeedOf(const PreparedBatch& batch, const PartitionConfig& config) {
-  return config.vital || (config.keeps_keys && batch.codec == Codec::kNone && OnlyDeletes(batch.records.view())) ? Need::kUpkeep
+  return config.vital || (config.keeps_keys && batch.codec == Codec::kNone && OnlyDeletes(batch.records.view())) ? Need::kMaintenance
                                                                                                                  : Need::kRecords;
 }
 
@@ -94,7 +94,7 @@ Status ProducePath::CheckLimits(const ProduceCall& call) const {
         .With("value", largest.bytes)
         .With("limit", config.record_bytes_max);
   }
-  const size_t batch_bytes_max = config.keeps_keys ? std::min(config.batch_bytes_max, kKeptRecordsBytesMax) : config.batch_bytes_max;
+  const size_t batch_bytes_max = config.keeps_keys ? std::min(config.batch_bytes_max, kCompactedRecordsBytesMax) : config.batch_bytes_max;
   if (call.batch.records.size() > batch_bytes_max) {
     return Status(Reason::kLimitExceeded, "a batch of " + std::to_string(call.batch.records.size()) + " bytes; the limit of the topic is " +
                                               std::to_string(batch_bytes_max) + "; send fewer records at a time")
@@ -116,12 +116,12 @@ Status ProducePath::CheckTimes(const RecordSetSummary& summary, int64_t now_ms) 
       .With("record", summary.latest.record);
 }
 
-KeyPlace ProducePath::NewestOfKey(const ProduceCall& call) const {
+KeyPosition ProducePath::NewestOfKey(const ProduceCall& call) const {
   const std::string_view key = OnlyKeyOf(call);
-  const KeyPlace* newest = context_.unapplied_keys->Find(key);
+  const KeyPosition* newest = context_.unapplied_keys->Find(key);
   if (newest == nullptr) newest = context_.machine.keys().Find(key);
   if (newest != nullptr) return *newest;
-  return call.key_condition->stored.value_or(KeyPlace{.index = {}, .offset = {}, .deleted = true});
+  return call.key_condition->stored.value_or(KeyPosition{.index = {}, .offset = {}, .deleted = true});
 }
 
 Status ProducePath::CheckKey(const ProduceCall& call) const {
@@ -133,7 +133,7 @@ Status ProducePath::CheckKey(const ProduceCall& call) const {
   if (!context_.unapplied_keys->Read(context_)) {
     return Status(Reason::kNoLeader, "the leader is still reading its log; try again shortly");
   }
-  const KeyPlace newest = NewestOfKey(call);
+  const KeyPosition newest = NewestOfKey(call);
   const std::optional<Offset> actual = context_.machine.key_bounds().HasValue(newest) ? std::optional(newest.offset) : std::nullopt;
   return actual == call.key_condition->offset ? Status() : KeyChanged({.expected = call.key_condition->offset, .actual = actual});
 }
@@ -336,7 +336,7 @@ void ProducePath::TakeRepeated(Calls::iterator call, const ProduceCall& repeated
   call->second.answer = {.status = {}, .base_offset = offset, .record_count = count, .deduplicated = true};
   call->second.term = context_.machine.leadership().term;
   // Nobody can tell any more: it is believed. Of what was cleaned only the newest records are there.
-  const Offset told = context_.machine.clean().clean_point();
+  const Offset told = context_.machine.compaction().compaction_point();
   if (offset < std::max(context_.machine.log_start(), told)) return AwaitFirstAttempt(call);
   const RepeatedBatch batch{
       .base_offset = offset, .count = count, .crc32c = repeated.batch.crc32c, .plain_crc32c = repeated.batch.plain_crc32c};
@@ -495,7 +495,8 @@ void ProducePath::OnRead(uint64_t token, const Status& status, LogIndex /*index*
 
 void ProducePath::RefuseChangedKey(Calls::iterator call, const ProduceCall& refused) {
   call->second.expected_key_offset = refused.key_condition->offset;
-  const CheckedRecord checked{.place = NewestOfKey(refused), .compaction_revision = context_.machine.clean().kept().revision()};
+  const CheckedRecord checked{.position = NewestOfKey(refused),
+                              .compaction_revision = context_.machine.compaction().compacted().revision()};
   context_.key_reads->Lookup({.keys = {std::string(OnlyKeyOf(refused))}, .applied = context_.handle.end().last.index, .checked = checked},
                              call->first, *this);
 }

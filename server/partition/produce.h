@@ -40,7 +40,7 @@ enum class Acks : uint8_t {
 struct KeyCondition {
   std::optional<Offset> offset = {};
   // Where the store says that the newest record stands; only the partition fills it in.
-  std::optional<KeyPlace> stored = {};
+  std::optional<KeyPosition> stored = {};
 };
 
 struct ProduceCall {
@@ -135,7 +135,7 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   Status CheckLimits(const ProduceCall& call) const;
   Status CheckTimes(const RecordSetSummary& summary, int64_t now_ms) const;
   // The newest record of the key that the call's condition is about; a tombstone when there is none.
-  KeyPlace NewestOfKey(const ProduceCall& call) const;
+  KeyPosition NewestOfKey(const ProduceCall& call) const;
   // KEY_CHANGED (expected, actual).
   Status CheckKey(const ProduceCall& call) const;
   // What to do with the call; the offset of a duplicate.

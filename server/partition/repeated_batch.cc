@@ -64,7 +64,7 @@ std::optional<storage::Entry> InMemory(const Context& context, LogIndex index) {
 }
 
 // The entry that holds the record. Memory has the end of the log, so what is not there is older than what is.
-std::optional<LogIndex> PlaceInMemory(const Context& context, Offset offset) {
+std::optional<LogIndex> PositionInMemory(const Context& context, Offset offset) {
   LogIndex first = context.handle.start() + 1;
   LogIndex last = context.handle.end().last.index + 1;
   while (first < last) {
@@ -84,10 +84,10 @@ std::optional<LogIndex> PlaceInMemory(const Context& context, Offset offset) {
 }  // namespace
 
 Sameness CompareInMemory(const RepeatedBatch& repeated, const Context& context) {
-  const std::optional<LogIndex> place = PlaceInMemory(context, repeated.base_offset);
-  if (!place) return Sameness::kNotInMemory;
+  const std::optional<LogIndex> position = PositionInMemory(context, repeated.base_offset);
+  if (!position) return Sameness::kNotInMemory;
   Comparison comparison(repeated);
-  for (LogIndex index = *place;; ++index) {
+  for (LogIndex index = *position;; ++index) {
     const std::optional<storage::Entry> entry = InMemory(context, index);
     if (!entry) return Sameness::kNotInMemory;
     if (const std::optional<bool> same = comparison.Add(*entry)) return *same ? Sameness::kSame : Sameness::kOther;
@@ -95,10 +95,10 @@ Sameness CompareInMemory(const RepeatedBatch& repeated, const Context& context) 
 }
 
 Result<bool> CompareInLog(const RepeatedBatch& repeated, const storage::LogReader& log, GroupId group) {
-  const Result<storage::EntryHeader> place = log.FindOffset(group, repeated.base_offset);
-  if (!place.ok()) return place.status();
+  const Result<storage::EntryHeader> position = log.FindOffset(group, repeated.base_offset);
+  if (!position.ok()) return position.status();
   Comparison comparison(repeated);
-  for (LogIndex index = place->index;; ++index) {
+  for (LogIndex index = position->index;; ++index) {
     const Result<std::vector<storage::Entry>> entries = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
     if (!entries.ok()) return entries.status();
     if (const std::optional<bool> same = comparison.Add(entries->front())) return *same;

@@ -15,51 +15,52 @@ using std::chrono::seconds;
 constexpr int64_t kClockToleranceMillis = 2000;
 // Landmarks are so close to each other that between two of them is this part of what is kept. When their time comes it is looked between
 // them, until they are so close:
-constexpr int64_t kLandmarksPerLog = 64;
+constexpr int64_t kTimeIndexEntriesPerLog = 64;
 constexpr int64_t kCloseMillis = 40'000;
 // What may go goes this often: each time costs an entry, and a cut of the log on every replica.
 constexpr Duration kEvery = seconds(15);
 constexpr Duration kEveryMin = milliseconds(500);
 // Entries that are looked at between two landmarks. After two looks a week's landmarks are close.
-constexpr uint64_t kLooks = 16;
+constexpr uint64_t kSamples = 16;
 constexpr int64_t kHourMillis = int64_t{60} * 60 * 1000;
 
-bool IsToldOld(int64_t appended_ms, int64_t retention_ms, const RetentionTime& now) {
+bool IsOldByAppendTime(int64_t appended_ms, int64_t retention_ms, const RetentionTime& now) {
   return appended_ms > now.doubtful_until_ms && now.wall_ms - appended_ms - kClockToleranceMillis >= retention_ms;
 }
 
 // Of everything before the landmark.
-bool IsOld(const Landmark& mark, int64_t retention_ms, const RetentionTime& now) {
+bool IsOld(const TimeIndexEntry& mark, int64_t retention_ms, const RetentionTime& now) {
   if (retention_ms < 0) return false;
-  return (now.monotonic - mark.seen) / milliseconds(1) >= retention_ms || IsToldOld(mark.appended_ms, retention_ms, now);
+  return (now.monotonic - mark.seen) / milliseconds(1) >= retention_ms || IsOldByAppendTime(mark.appended_ms, retention_ms, now);
 }
 
 // The order of the log is the order of time: who claims to be older than those before it had a clock that was behind. Unless they had one
 // that was ahead.
-int64_t AppendedBehind(const Landmark& before, int64_t appended_ms, int64_t now_ms) {
+int64_t AppendedBehind(const TimeIndexEntry& before, int64_t appended_ms, int64_t now_ms) {
   return appended_ms < before.appended_ms && before.appended_ms <= now_ms ? before.appended_ms : appended_ms;
 }
 
 }  // namespace
 
-RetentionVerdict JudgeRetention(const Landmarks& marks, const PartitionConfig& config, const RetentionTime& now) {
+RetentionVerdict JudgeRetention(const TimeIndex& marks, const PartitionConfig& config, const RetentionTime& now) {
   const int64_t retention_ms = config.retention_ms;
   const uint64_t limit = config.retention_bytes < 0 ? std::numeric_limits<uint64_t>::max() : static_cast<uint64_t>(config.retention_bytes);
   const uint64_t above = marks.bytes() - std::min(marks.bytes(), limit);
-  Landmark before = marks.start();
-  for (size_t place = 0; place < marks.marks().size(); ++place) {
-    const Landmark& mark = marks.marks()[place];
+  TimeIndexEntry before = marks.start();
+  for (size_t position = 0; position < marks.marks().size(); ++position) {
+    const TimeIndexEntry& mark = marks.marks()[position];
     const uint64_t with_it = mark.bytes - marks.start().bytes;
     if (IsOld(mark, retention_ms, now) || (with_it <= above && above != 0)) {
       before = mark;
       continue;
     }
-    const bool holds_old = retention_ms >= 0 && IsToldOld(before.appended_ms, retention_ms, now) &&
-                           mark.appended_ms - before.appended_ms > std::clamp<int64_t>(retention_ms / kLandmarksPerLog, 1, kCloseMillis);
-    const uint64_t little = limit / kLandmarksPerLog + 1;
+    const bool holds_old =
+        retention_ms >= 0 && IsOldByAppendTime(before.appended_ms, retention_ms, now) &&
+        mark.appended_ms - before.appended_ms > std::clamp<int64_t>(retention_ms / kTimeIndexEntriesPerLog, 1, kCloseMillis);
+    const uint64_t little = limit / kTimeIndexEntriesPerLog + 1;
     const uint64_t without_it = before.bytes - marks.start().bytes;
     const bool holds_too_much = above > without_it + little && mark.bytes - before.bytes > little;
-    return {.log_start = before.end, .look = holds_old || holds_too_much ? std::optional(place) : std::nullopt};
+    return {.log_start = before.end, .sample_at = holds_old || holds_too_much ? std::optional(position) : std::nullopt};
   }
   return {.log_start = before.end};
 }
@@ -70,11 +71,11 @@ void Retention::Begin() {
   begun_ = true;
   const PartitionMachine& machine = context_.machine;
   const MonotonicTime now = context_.around.clock.Now();
-  marks_ = Landmarks({.end = machine.log_start(), .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
+  marks_ = TimeIndex({.end = machine.log_start(), .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
   // What was here before has no landmarks yet, and nobody has counted it.
   measured_ = machine.counted_from() <= machine.log_start();
-  if (machine.has_clean_state()) {
-    const uint64_t bytes = machine.clean().kept().bytes() + machine.clean().new_bytes();
+  if (machine.has_compaction_state()) {
+    const uint64_t bytes = machine.compaction().compacted().bytes() + machine.compaction().new_bytes();
     bytes_before_ = bytes - std::min(bytes, machine.applied_bytes());
     return;
   }
@@ -82,27 +83,28 @@ void Retention::Begin() {
 }
 
 // When the log is a plain one again, landmarks begin anew: the sizes of the old ones count records that were replaced.
-void Retention::FollowCleanState() {
+void Retention::FollowCompactionState() {
   const PartitionMachine& machine = context_.machine;
-  if (!machine.clean().kept().empty()) {
+  if (!machine.compaction().compacted().empty()) {
     // May wrap around: applied_bytes() is added again.
-    uncleaned_ = {.from = machine.clean().clean_point(), .bytes_before = machine.clean().new_bytes() - machine.applied_bytes()};
+    uncompacted_ = {.from = machine.compaction().compaction_point(),
+                    .bytes_before = machine.compaction().new_bytes() - machine.applied_bytes()};
     return;
   }
-  if (!uncleaned_) return;
+  if (!uncompacted_) return;
   const MonotonicTime now = context_.around.clock.Now();
-  marks_ = Landmarks({.end = uncleaned_->from, .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
-  bytes_before_ = uncleaned_->bytes_before;
+  marks_ = TimeIndex({.end = uncompacted_->from, .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
+  bytes_before_ = uncompacted_->bytes_before;
   marks_.Reach({machine.high_watermark(), bytes_before_ + machine.applied_bytes(), machine.producers().time_ms(), now}, spacing());
   measured_ = true;
   oldest_seen_of_.reset();
-  uncleaned_.reset();
+  uncompacted_.reset();
 }
 
 void Retention::Advance() {
   const PartitionMachine& machine = context_.machine;
   if (!begun_) Begin();
-  FollowCleanState();
+  FollowCompactionState();
   marks_.Trim(machine.log_start());
   if (front_ && !IsCurrent(*front_)) {
     front_.reset();
@@ -112,16 +114,16 @@ void Retention::Advance() {
   if (marks_.empty()) Hurry();  // somebody has to look at the oldest record
   const Clock& clock = context_.around.clock;
   // Where keys are kept, a snapshot moves the end over records that stay, and that were never applied here as new ones.
-  const int64_t newest_ms = machine.has_clean_state() ? machine.clean().time_ms() : machine.last_append_ms();
+  const int64_t newest_ms = machine.has_compaction_state() ? machine.compaction().time_ms() : machine.last_append_ms();
   const int64_t appended_ms = AppendedBehind(marks_.end(), newest_ms, clock.WallMillis());
   marks_.Reach({machine.high_watermark(), bytes_before_ + machine.applied_bytes(), appended_ms, clock.Now()}, spacing());
 }
 
-Landmarks::Spacing Retention::spacing() const {
+TimeIndex::Spacing Retention::spacing() const {
   const PartitionConfig& config = context_.config;
-  Landmarks::Spacing spacing{.time = std::chrono::hours(1), .bytes = std::numeric_limits<uint64_t>::max()};
-  if (config.retention_ms >= 0) spacing.time = milliseconds(std::min(config.retention_ms / kLandmarksPerLog, kHourMillis));
-  if (config.retention_bytes >= 0) spacing.bytes = static_cast<uint64_t>(config.retention_bytes / kLandmarksPerLog);
+  TimeIndex::Spacing spacing{.time = std::chrono::hours(1), .bytes = std::numeric_limits<uint64_t>::max()};
+  if (config.retention_ms >= 0) spacing.time = milliseconds(std::min(config.retention_ms / kTimeIndexEntriesPerLog, kHourMillis));
+  if (config.retention_bytes >= 0) spacing.bytes = static_cast<uint64_t>(config.retention_bytes / kTimeIndexEntriesPerLog);
   return spacing;
 }
 
@@ -142,24 +144,25 @@ RetentionTime Retention::now() const {
 
 void Retention::OnTick() {
   const MonotonicTime time = context_.around.clock.Now();
-  if (busy_ || time < look_at_ || !begun_) return;
+  if (busy_ || time < check_at_ || !begun_) return;
   // The settings are meant for the log as it will be: a limit of size counts other records where keys are kept.
   if (context_.KeyChangeDue()) return;
-  if (uncleaned_) Advance();
-  look_at_ = time + interval();
+  if (uncompacted_) Advance();
+  check_at_ = time + interval();
   const raft::StateMachine::Leadership& leadership = context_.machine.leadership();
   const bool leads = leadership.role == raft::Role::kLeader && leadership.surely && context_.machine.fault().ok();
   if (!leads || context_.config.shelved) return;
-  if (context_.machine.has_clean_state()) return LookAtFront();
+  if (context_.machine.has_compaction_state()) return CheckFront();
   if (marks_.empty()) return;
   if (oldest_seen_of_ != marks_.start().end || !measured_) {
-    return Ask({.first = marks_.start().end, .end = marks_.marks().front().end, .entries = measured_ ? 1 : kLooks, .measure = !measured_});
+    return Ask(
+        {.first = marks_.start().end, .end = marks_.marks().front().end, .entries = measured_ ? 1 : kSamples, .measure = !measured_});
   }
   if (context_.config.retention_ms < 0 && context_.config.retention_bytes < 0) return;
   const RetentionVerdict verdict = JudgeRetention(marks_, context_.config, now());
   if (verdict.log_start > context_.machine.log_start()) return MoveStart(verdict.log_start);
-  if (!verdict.look || marks_.marks()[*verdict.look].end == whole_) return;
-  Ask({.first = verdict.log_start, .end = marks_.marks()[*verdict.look].end, .entries = kLooks, .measure = false});
+  if (!verdict.sample_at || marks_.marks()[*verdict.sample_at].end == whole_) return;
+  Ask({.first = verdict.log_start, .end = marks_.marks()[*verdict.sample_at].end, .entries = kSamples, .measure = false});
 }
 
 void Retention::MoveStart(Offset log_start) {
@@ -179,91 +182,91 @@ void Retention::OnProposal(uint64_t /*token*/, const Status& status, const stora
 struct Retention::Seen {
   Retention* retention;
   std::weak_ptr<bool> alive;
-  Look look;
-  Sights sights;
+  SampleRange range;
+  EntrySamples samples;
 
   void operator()() const {
-    if (!alive.expired()) retention->OnSeen(look, sights);
+    if (!alive.expired()) retention->OnSeen(range, samples);
   }
 };
 
 struct Retention::Job {
   Retention* retention;  // not touched here
   std::weak_ptr<bool> alive;
-  Look look;
+  SampleRange range;
   GroupId group;
   const storage::LogReader* log;
   raft::Executor* executor;
 
   void operator()() const {
-    executor->Post(Seen{.retention = retention, .alive = alive, .look = look, .sights = LookAt(*log, group, look)});
+    executor->Post(Seen{.retention = retention, .alive = alive, .range = range, .samples = Sample(*log, group, range)});
   }
 };
 
-void Retention::Ask(const Look& look) {
+void Retention::Ask(const SampleRange& range) {
   busy_ = true;
   const Surroundings& around = context_.around;
   around.readers.Post(
-      Job{.retention = this, .alive = alive_, .look = look, .group = around.group, .log = &around.log, .executor = &around.executor});
+      Job{.retention = this, .alive = alive_, .range = range, .group = around.group, .log = &around.log, .executor = &around.executor});
 }
 
 // What cannot be read is left out: it is looked at again when it matters, and by those who read it.
-Retention::Sights Retention::LookAt(const storage::LogReader& log, GroupId group, const Look& look) {
-  Sights sights;
-  if (look.measure) {
+Retention::EntrySamples Retention::Sample(const storage::LogReader& log, GroupId group, const SampleRange& range) {
+  EntrySamples samples;
+  if (range.measure) {
     const Result<uint64_t> bytes = log.ApproximateBytes(group);
-    if (bytes.ok()) sights.log_bytes = *bytes;
+    if (bytes.ok()) samples.log_bytes = *bytes;
   }
-  const Result<storage::EntryHeader> first = log.FindOffset(group, look.first);
-  const Result<storage::EntryHeader> last = log.FindOffset(group, look.end - 1);
-  if (!first.ok() || !last.ok()) return sights;
+  const Result<storage::EntryHeader> first = log.FindOffset(group, range.first);
+  const Result<storage::EntryHeader> last = log.FindOffset(group, range.end - 1);
+  if (!first.ok() || !last.ok()) return samples;
   const uint64_t entries = last->index - first->index + 1;
-  const uint64_t looks = std::min(look.entries, entries);
+  const uint64_t sample_count = std::min(range.entries, entries);
   double bytes = 0;
-  for (uint64_t i = 0; i < looks; ++i) {
-    const LogIndex index = first->index + entries * i / looks;
+  for (uint64_t i = 0; i < sample_count; ++i) {
+    const LogIndex index = first->index + entries * i / sample_count;
     const auto read = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
     if (!read.ok() || read->empty() || read->front().header.kind != storage::EntryKind::kData) continue;
     const storage::Entry& entry = read->front();
     const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
     if (!header.ok()) continue;
-    const double own = static_cast<double>(entry.payload.size() * looks) / static_cast<double>(entries);
-    sights.entries.push_back({.end = entry.header.end_offset(), .appended_ms = header->append_timestamp_ms, .share = bytes + own});
+    const double own = static_cast<double>(entry.payload.size() * sample_count) / static_cast<double>(entries);
+    samples.entries.push_back({.end = entry.header.end_offset(), .appended_ms = header->append_timestamp_ms, .share = bytes + own});
     bytes += static_cast<double>(entry.payload.size());  // stands for those up to the next one
   }
-  for (Sight& sight : sights.entries) sight.share /= std::max(bytes, 1.0);
-  return sights;
+  for (EntrySample& sample : samples.entries) sample.share /= std::max(bytes, 1.0);
+  return samples;
 }
 
-void Retention::OnSeen(const Look& look, const Sights& sights) {
+void Retention::OnSeen(const SampleRange& range, const EntrySamples& samples) {
   busy_ = false;
-  if (look.measure && !measured_) {
+  if (range.measure && !measured_) {
     measured_ = true;
     const uint64_t counted = marks_.bytes();
-    const uint64_t uncounted = sights.log_bytes - std::min(sights.log_bytes, counted);
+    const uint64_t uncounted = samples.log_bytes - std::min(samples.log_bytes, counted);
     bytes_before_ += uncounted;
     marks_.AddBefore(uncounted);
   }
-  const std::vector<Landmark>& marks = marks_.marks();
-  const auto at = std::find_if(marks.begin(), marks.end(), [&look](const Landmark& mark) { return mark.end == look.end; });
+  const std::vector<TimeIndexEntry>& marks = marks_.marks();
+  const auto at = std::find_if(marks.begin(), marks.end(), [&range](const TimeIndexEntry& mark) { return mark.end == range.end; });
   // The log has moved on since, or these entries are gone.
-  if (at == marks.end() || sights.entries.empty()) return;
-  const auto place = static_cast<size_t>(at - marks.begin());
-  if (place == 0 && look.first == marks_.start().end) {
-    marks_.BeginAt(sights.entries.front().appended_ms);
-    oldest_seen_of_ = look.first;
+  if (at == marks.end() || samples.entries.empty()) return;
+  const auto position = static_cast<size_t>(at - marks.begin());
+  if (position == 0 && range.first == marks_.start().end) {
+    marks_.BeginAt(samples.entries.front().appended_ms);
+    oldest_seen_of_ = range.first;
   }
-  const uint64_t from = place == 0 ? marks_.start().bytes : marks[place - 1].bytes;
+  const uint64_t from = position == 0 ? marks_.start().bytes : marks[position - 1].bytes;
   const auto bytes = static_cast<double>(at->bytes - from);
-  std::vector<Landmark> between;
-  Landmark before = place == 0 ? marks_.start() : marks[place - 1];
-  for (const Sight& sight : sights.entries) {
-    const int64_t appended_ms = AppendedBehind(before, sight.appended_ms, context_.around.clock.WallMillis());
-    before = {sight.end, from + static_cast<uint64_t>(sight.share * bytes), appended_ms, at->seen};
+  std::vector<TimeIndexEntry> between;
+  TimeIndexEntry before = position == 0 ? marks_.start() : marks[position - 1];
+  for (const EntrySample& sample : samples.entries) {
+    const int64_t appended_ms = AppendedBehind(before, sample.appended_ms, context_.around.clock.WallMillis());
+    before = {sample.end, from + static_cast<uint64_t>(sample.share * bytes), appended_ms, at->seen};
     between.push_back(before);
   }
-  const bool split = look.entries > 1 && marks_.Split(place, between);
-  if (look.entries > 1 && !split) whole_ = look.end;
+  const bool split = range.entries > 1 && marks_.Split(position, between);
+  if (range.entries > 1 && !split) whole_ = range.end;
   Hurry();
 }
 
@@ -293,28 +296,28 @@ struct Retention::FrontJob {
   }
 };
 
-void Retention::LookAtFront() {
+void Retention::CheckFront() {
   const PartitionMachine& machine = context_.machine;
   const PartitionConfig& config = context_.config;
   if (config.retention_ms < 0 && config.retention_bytes < 0 && machine.log_start() == Offset{}) return;
   // A trim that failed is decided anew.
   const bool plain = machine.key_mode().off();
-  const KeptSegments& kept = machine.clean().kept();
-  if (!front_ || front_->gone_end > machine.log_start() || (plain && front_->next >= kept.end())) front_ = FrontOf(kept);
-  front_->place = std::max(front_->place, machine.anchor() + 1);  // the log may have been cut before keys were kept
+  const CompactedSegments& compacted = machine.compaction().compacted();
+  if (!front_ || front_->expired_end > machine.log_start() || (plain && front_->next >= compacted.end())) front_ = FrontOf(compacted);
+  front_->position = std::max(front_->position, machine.anchor() + 1);  // the log may have been cut before keys were kept
   const RetentionTime time = now();
   // Landmarks know what this replica has had for long enough. Their sizes count replaced records, and are of no use here.
   const Offset old_end = JudgeRetention(marks_, {.retention_ms = config.retention_ms}, time).log_start;
   const Surroundings& around = context_.around;
   // In the middle of a cleaning a key may stand in two segments, and must not count twice.
-  const int64_t retention_bytes = plain || kept.settled() ? config.retention_bytes : -1;
+  const int64_t retention_bytes = plain || compacted.settled() ? config.retention_bytes : -1;
   const FrontRule rule{.group = around.group,
                        .last = std::min(machine.applied(), context_.handle.stable()),
                        .log_start = std::max(machine.log_start(), old_end),
                        .doubtful_until_ms = time.doubtful_until_ms,
                        .old_until_ms = config.retention_ms < 0 ? kNoTimestamp : time.wall_ms - kClockToleranceMillis - config.retention_ms,
                        .retention_bytes = retention_bytes,
-                       .plain_bytes = plain ? std::optional(machine.clean().new_bytes()) : std::nullopt};
+                       .plain_bytes = plain ? std::optional(machine.compaction().new_bytes()) : std::nullopt};
   busy_ = true;
   around.readers.Post(FrontJob{.seen = {.retention = this, .alive = alive_, .config = config, .last = rule.last, .front = *front_},
                                .rule = rule,
@@ -330,23 +333,23 @@ void Retention::OnFront(const FrontSeen& seen) {
   if (!seen.front.ok() || !same_rule || !context_.MayServe().ok()) return;
   const LogFront& front = *seen.front;
   if (IsCurrent(front)) front_ = front;
-  if (front.gone_end > context_.machine.log_start()) return MoveStart(front.gone_end);
+  if (front.expired_end > context_.machine.log_start()) return MoveStart(front.expired_end);
   if (front.oldest_append_ms) {
     marks_.BeginAt(*front.oldest_append_ms);
     oldest_seen_of_ = marks_.start().end;
-  } else if (front.place <= seen.last) {
+  } else if (front.position <= seen.last) {
     Hurry();
   }
 }
 
 bool Retention::IsCurrent(const LogFront& front) const {
-  const KeptSegments& kept = context_.machine.clean().kept();
-  return front.kept.revision() == kept.revision() && front.kept.settled() == kept.settled();
+  const CompactedSegments& compacted = context_.machine.compaction().compacted();
+  return front.compacted.revision() == compacted.revision() && front.compacted.settled() == compacted.settled();
 }
 
 uint64_t Retention::trimmed_bytes() const {
   const PartitionMachine& machine = context_.machine;
-  return front_ && IsCurrent(*front_) && front_->gone_end <= machine.log_start() ? front_->gone_bytes : 0;
+  return front_ && IsCurrent(*front_) && front_->expired_end <= machine.log_start() ? front_->expired_bytes : 0;
 }
 
 // --- What is to come
@@ -359,11 +362,12 @@ Retention::Outlook Retention::outlook() const {
   if (retention_ms < 0 || retention_ms > std::numeric_limits<int64_t>::max() - outlook.oldest_append_ms) return outlook;
   outlook.next_expiry_ms = outlook.oldest_append_ms + retention_ms;
   outlook.next_expiry_bytes = marks_.BytesUntil(outlook.oldest_append_ms + kHourMillis);
-  if (front_) outlook.next_expiry_bytes = std::min(outlook.next_expiry_bytes, front_->kept.bytes() + context_.machine.clean().new_bytes());
+  if (front_)
+    outlook.next_expiry_bytes = std::min(outlook.next_expiry_bytes, front_->compacted.bytes() + context_.machine.compaction().new_bytes());
   return outlook;
 }
 
-uint64_t Retention::BytesGoingWithin(int64_t within_ms) const {
+uint64_t Retention::BytesExpiringWithin(int64_t within_ms) const {
   const int64_t retention_ms = context_.config.retention_ms;
   if (retention_ms < 0 || marks_.empty() || oldest_seen_of_ != marks_.start().end) return 0;
   return marks_.BytesUntil(context_.around.clock.WallMillis() + within_ms - retention_ms);

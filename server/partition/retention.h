@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "server/partition/context.h"
-#include "server/partition/landmarks.h"
 #include "server/partition/log_front.h"
+#include "server/partition/time_index.h"
 
 namespace flotilla::partition {
 
@@ -28,20 +28,20 @@ struct RetentionVerdict {
   // The log may begin here.
   Offset log_start;
   // Between this landmark and the one before it is more that may go: somebody has to look there.
-  std::optional<size_t> look = {};
+  std::optional<size_t> sample_at = {};
 };
 // What may go by now. Pure.
-RetentionVerdict JudgeRetention(const Landmarks& marks, const PartitionConfig& config, const RetentionTime& now);
+RetentionVerdict JudgeRetention(const TimeIndex& marks, const PartitionConfig& config, const RetentionTime& now);
 
 class Retention final : private raft::ProposalSink {
  public:
-  explicit Retention(Context& context) : context_(context), marks_(Landmark{}), alive_(std::make_shared<bool>(true)) {}
+  explicit Retention(Context& context) : context_(context), marks_(TimeIndexEntry{}), alive_(std::make_shared<bool>(true)) {}
 
   // The log may have grown, or begin elsewhere.
   void Advance();
   void OnTick();
   // With the next tick: the topic's settings changed, or the disk is about to be full.
-  void Hurry() { look_at_ = {}; }
+  void Hurry() { check_at_ = {}; }
 
   struct Outlook {
     int64_t oldest_append_ms = 0;    // 0: no record, or not known yet
@@ -51,22 +51,22 @@ class Retention final : private raft::ProposalSink {
   // As the replica that leads knows it.
   Outlook outlook() const;
   // What goes within so long by its age, of what is there now, about.
-  uint64_t BytesGoingWithin(int64_t within_ms) const;
+  uint64_t BytesExpiringWithin(int64_t within_ms) const;
   // Where keys are kept: what trimmed records take until the next cleaning, as far as the leader has counted.
   uint64_t trimmed_bytes() const;
 
  private:
   // What a reader saw of an entry.
-  struct Sight {
+  struct EntrySample {
     Offset end;
     int64_t appended_ms = 0;
     double share = 0;  // of the bytes that were looked at, up to here
   };
-  struct Sights {
-    std::vector<Sight> entries;
+  struct EntrySamples {
+    std::vector<EntrySample> entries;
     uint64_t log_bytes = 0;
   };
-  struct Look {
+  struct SampleRange {
     Offset first;
     Offset end;
     uint64_t entries = 0;
@@ -76,24 +76,24 @@ class Retention final : private raft::ProposalSink {
   struct Seen;
   struct FrontJob;
   struct FrontSeen;
-  static Sights LookAt(const storage::LogReader& log, GroupId group, const Look& look);
+  static EntrySamples Sample(const storage::LogReader& log, GroupId group, const SampleRange& range);
 
   void Begin();
-  void FollowCleanState();
+  void FollowCompactionState();
   // Whether it walks the segments as they are now.
   bool IsCurrent(const LogFront& front) const;
-  Landmarks::Spacing spacing() const;
+  TimeIndex::Spacing spacing() const;
   Duration interval() const;
   RetentionTime now() const;
-  void Ask(const Look& look);
-  void OnSeen(const Look& look, const Sights& sights);
-  void LookAtFront();
+  void Ask(const SampleRange& range);
+  void OnSeen(const SampleRange& range, const EntrySamples& samples);
+  void CheckFront();
   void OnFront(const FrontSeen& seen);
   void MoveStart(Offset log_start);
   void OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) override;
 
   Context& context_;
-  Landmarks marks_;
+  TimeIndex marks_;
   std::shared_ptr<bool> alive_;
   bool begun_ = false;
   uint64_t bytes_before_ = 0;             // of what was here when this object was made
@@ -101,14 +101,14 @@ class Retention final : private raft::ProposalSink {
   std::optional<Offset> oldest_seen_of_;  // the log's start when its first record was looked at
   Offset whole_;                          // the end of a stretch that is one batch: there is nothing to see inside
   bool busy_ = false;                     // a reader looks, or a trim is on its way
-  MonotonicTime look_at_;
+  MonotonicTime check_at_;
   std::optional<LogFront> front_;  // where keys are kept
   // While there is a clean point: where it is, and `bytes_before_` for landmarks that would begin there.
-  struct Uncleaned {
+  struct Uncompacted {
     Offset from;
     uint64_t bytes_before = 0;
   };
-  std::optional<Uncleaned> uncleaned_;
+  std::optional<Uncompacted> uncompacted_;
 };
 
 }  // namespace flotilla::partition

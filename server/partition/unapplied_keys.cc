@@ -24,7 +24,7 @@ bool UnappliedKeys::Read(const Context& context) {
     if (!entries || entries->empty()) return false;
     for (const storage::Entry& entry : *entries) {
       // Kept records change nothing about which one is the newest.
-      const Result<KeptBatch> batch = entry.header.record_count == 0 ? Result<KeptBatch>(KeptBatch()) : OpenEntry(entry);
+      const Result<CompactedBatch> batch = entry.header.record_count == 0 ? Result<CompactedBatch>(CompactedBatch()) : OpenEntry(entry);
       if (!batch.ok()) return false;
       ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {
         keys_[std::string(*record.key)] = {.index = entry.index(), .offset = offset, .deleted = !record.has_value};
@@ -35,7 +35,7 @@ bool UnappliedKeys::Read(const Context& context) {
   return true;
 }
 
-const KeyPlace* UnappliedKeys::Find(std::string_view key) const {
+const KeyPosition* UnappliedKeys::Find(std::string_view key) const {
   if (keys_.empty()) return nullptr;
   const auto found = keys_.find(std::string(key));
   return found == keys_.end() ? nullptr : &found->second;

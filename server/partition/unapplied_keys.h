@@ -2,7 +2,7 @@
 // Nothing is noted when they are proposed; the log's end is read when somebody asks, each entry once.
 //
 //   if (!unapplied.Read(context)) return ...;              // a part of it is not in memory: try again shortly
-//   const KeyPlace* newest = unapplied.Find("user-7");     // null: look at what is applied
+//   const KeyPosition* newest = unapplied.Find("user-7");     // null: look at what is applied
 #pragma once
 
 #include <string>
@@ -17,14 +17,14 @@ namespace flotilla::partition {
 class UnappliedKeys {
  public:
   bool Read(const Context& context);
-  const KeyPlace* Find(std::string_view key) const;
+  const KeyPosition* Find(std::string_view key) const;
 
  private:
   static constexpr size_t kPruneKeysMin = 1024;
 
   Term term_;
   LogIndex read_;  // up to here
-  std::unordered_map<std::string, KeyPlace> keys_;
+  std::unordered_map<std::string, KeyPosition> keys_;
   size_t prune_at_ = kPruneKeysMin;
 };
 

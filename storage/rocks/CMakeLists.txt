@@ -1,7 +1,7 @@
 flotilla_library(
   flotilla_rocks
   SOURCES ballast.cc
-          batch_places.cc
+          batch_positions.cc
           compaction_brake.cc
           compaction_guard.cc
           crc_interposition.cc

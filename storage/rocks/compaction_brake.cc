@@ -12,7 +12,7 @@ CompactionBrake::CompactionBrake(Engine& engine) : engine_(engine) {
   }
 }
 
-void CompactionBrake::Look() {
+void CompactionBrake::Update() {
   const uint64_t free_bytes = engine_.FreeBytes();
   const uint64_t budget = CompactionBudget(free_bytes);
   for (Family family = 0; family < engine_.pins().size(); ++family) {

@@ -15,7 +15,7 @@ class CompactionBrake {
   explicit CompactionBrake(Engine& engine);
 
   // Holds and releases families by what is free now.
-  void Look();
+  void Update();
 
  private:
   Engine& engine_;

@@ -202,7 +202,7 @@ Status Engine::OpenDatabase(const RocksStoreOptions& options, const EngineFiles&
 
 rocksdb::ColumnFamilyDescriptor Engine::DescribeFamily(const std::string& name, rocksdb::ColumnFamilyOptions common) {
   if (IsLogFamily(name)) {
-    FilterLogRows(deleted_, LogFamilyOf(name), *files_.places, kept_, &common);
+    FilterLogRows(deleted_, LogFamilyOf(name), *files_.positions, kept_, &common);
     ListPointers(&common);
   }
   if (name == kFixedFamilies[kStateFamily]) TuneForLookups(&common);

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "storage/base/status.h"
-#include "storage/rocks/batch_places.h"
+#include "storage/rocks/batch_positions.h"
 #include "storage/rocks/deleted_rows.h"
 #include "storage/rocks/engine_observers.h"
 #include "storage/rocks/kept_files.h"
@@ -38,9 +38,9 @@ inline bool IsScarce(uint64_t free_bytes, uint64_t reserve_bytes) { return free_
 struct EngineFiles {
   std::string path;
   rocksdb::Env* env = nullptr;
-  bool direct_io = false;           // past the page cache, where that helps
-  BatchPlaces* places = nullptr;    // what `env` reports to; only for writing
-  FreeSpace* free_space = nullptr;  // only for writing
+  bool direct_io = false;               // past the page cache, where that helps
+  BatchPositions* positions = nullptr;  // what `env` reports to; only for writing
+  FreeSpace* free_space = nullptr;      // only for writing
 };
 
 // Settings of the database as a whole and of a family.
@@ -65,7 +65,7 @@ class Engine {
   rocksdb::ColumnFamilyHandle* log(uint32_t number) { return handles_[kFirstLogFamily + number]; }
   uint32_t log_families() const { return static_cast<uint32_t>(handles_.size() - kFirstLogFamily); }
   std::span<rocksdb::ColumnFamilyHandle* const> logs() const { return std::span(handles_).subspan(kFirstLogFamily); }
-  BatchPlaces& places() const { return *files_.places; }
+  BatchPositions& positions() const { return *files_.positions; }
   KeptFiles& kept() { return kept_; }
   DeletedRows& deleted() { return deleted_; }
 

@@ -140,7 +140,7 @@ void Janitor::CheckFreeSpace() {
   // The memtables count as written: they are flushed while that still fits.
   const uint64_t free_bytes = engine_.FreeBytes();
   scarce_ = IsScarce(free_bytes - std::min(free_bytes, engine_.UnflushedBytes()), reserve_bytes_);
-  brake_.Look();
+  brake_.Update();
   stuck_in_wal_ = {};
   if (scarce_) ReleaseWal();
   ballast_.Adjust(scarce_);

@@ -125,27 +125,27 @@ Result<std::set<uint64_t>> KeptFiles::List(const std::string& path, std::string_
   return numbers;
 }
 
-void PayloadReader::Prefetch(const WalPlace& place, size_t bytes) {
-  if (!Open(place.file).ok()) return;
-  const uint64_t length = WalEnd(place.offset, bytes) - place.offset;
-  ::posix_fadvise(file_.get(), static_cast<off_t>(place.offset), static_cast<off_t>(length), POSIX_FADV_WILLNEED);
+void PayloadReader::Prefetch(const WalPosition& position, size_t bytes) {
+  if (!Open(position.file).ok()) return;
+  const uint64_t length = WalEnd(position.offset, bytes) - position.offset;
+  ::posix_fadvise(file_.get(), static_cast<off_t>(position.offset), static_cast<off_t>(length), POSIX_FADV_WILLNEED);
 }
 
-Status PayloadReader::Read(const WalPlace& place, size_t bytes, char* out) {
-  FLOTILLA_RETURN_IF_ERROR(Open(place.file));
+Status PayloadReader::Read(const WalPosition& position, size_t bytes, char* out) {
+  FLOTILLA_RETURN_IF_ERROR(Open(position.file));
   std::array<char, kWalHeaderBytes> skipped{};
   std::vector<iovec> pieces;
   for (size_t done = 0; done < bytes; done += pieces.back().iov_len) {
     if (done != 0) pieces.push_back({skipped.data(), skipped.size()});
     char* const to = out + done;
-    pieces.push_back({to, std::min<size_t>(bytes - done, LeftInWalBlock(WalAdvance(place.offset, done)))});
+    pieces.push_back({to, std::min<size_t>(bytes - done, LeftInWalBlock(WalAdvance(position.offset, done)))});
   }
   ssize_t got = 0;
   do {
-    got = ::preadv(file_.get(), pieces.data(), static_cast<int>(pieces.size()), static_cast<off_t>(place.offset));
+    got = ::preadv(file_.get(), pieces.data(), static_cast<int>(pieces.size()), static_cast<off_t>(position.offset));
   } while (got < 0 && errno == EINTR);
   if (got < 0) return Unreadable(errno);
-  return place.offset + static_cast<uint64_t>(got) == WalEnd(place.offset, bytes) ? Status() : Unreadable(ENODATA);
+  return position.offset + static_cast<uint64_t>(got) == WalEnd(position.offset, bytes) ? Status() : Unreadable(ENODATA);
 }
 
 Status PayloadReader::Open(uint64_t file) {

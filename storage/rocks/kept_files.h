@@ -70,9 +70,9 @@ class PayloadReader {
   explicit PayloadReader(const KeptFiles& files) : files_(files) {}
 
   // Lets the kernel begin to read.
-  void Prefetch(const WalPlace& place, size_t bytes);
+  void Prefetch(const WalPosition& position, size_t bytes);
   // DATA_LOSS names the file. OVERLOADED: the process is out of descriptors or memory, which says nothing about the data.
-  Status Read(const WalPlace& place, size_t bytes, char* out);
+  Status Read(const WalPosition& position, size_t bytes, char* out);
 
  private:
   Status Open(uint64_t file);

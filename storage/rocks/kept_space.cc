@@ -31,11 +31,11 @@ void ForEachLive(const TablePointers& pointers, const std::vector<DeletedRanges>
 
 bool KeptSpace::Due() const {
   const Time::time_point now = Time::now();
-  return !deletions_ || now >= retry_at_ || ((rows_deleted_ || deletions_ != engine_.places().deletions()) && now >= rest_until_);
+  return !deletions_ || now >= retry_at_ || ((rows_deleted_ || deletions_ != engine_.positions().deletions()) && now >= rest_until_);
 }
 
 void KeptSpace::Round() {
-  deletions_ = engine_.places().deletions();
+  deletions_ = engine_.positions().deletions();
   rows_deleted_ = false;
   if (Time::now() >= retry_at_) {
     for (const auto& [file, bytes] : std::exchange(put_off_, {})) judged_at_.erase(file);
@@ -59,11 +59,11 @@ void KeptSpace::Release(const std::vector<uint64_t>& retired, const TablePointer
   std::vector<DeletedRanges> deleted;
   deleted.reserve(pointers.lists.size());
   for (size_t log = 0; log < pointers.lists.size(); ++log) deleted.push_back(engine_.deleted().Copy(kFirstLogFamily + log));
-  pointers.ForEach([&uses](const PointerList::Item& item) { uses[item.place.file].named = true; });
+  pointers.ForEach([&uses](const PointerList::Item& item) { uses[item.position.file].named = true; });
   ForEachLive(pointers, deleted, [&](const PointerList::Item& item) {
-    Use& use = uses[item.place.file];
+    Use& use = uses[item.position.file];
     use.bytes += item.bytes;
-    if (use.stretches == 0 || item.place.offset - use.end >= KeptFiles::kPageBytes) ++use.stretches;
+    if (use.stretches == 0 || item.position.offset - use.end >= KeptFiles::kPageBytes) ++use.stretches;
     use.end = item.end();
     pointed_bytes_ += item.bytes;
   });
@@ -82,8 +82,8 @@ void KeptSpace::Release(const std::vector<uint64_t>& retired, const TablePointer
   }
   if (needed.empty()) return;
   ForEachLive(pointers, deleted, [&needed](const PointerList::Item& item) {
-    const auto file = needed.find(item.place.file);
-    if (file != needed.end()) file->second.push_back({.begin = item.place.offset, .end = item.end()});
+    const auto file = needed.find(item.position.file);
+    if (file != needed.end()) file->second.push_back({.begin = item.position.offset, .end = item.end()});
   });
   for (const auto& [file, extents] : needed) {
     const Use& use = uses[file];

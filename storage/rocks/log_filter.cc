@@ -15,8 +15,8 @@ namespace {
 
 class LogFilter final : public rocksdb::CompactionFilter {
  public:
-  LogFilter(DeletedRanges deleted, bool makes_pointers, const BatchPlaces& places, KeptFiles& kept)
-      : deleted_(std::move(deleted)), makes_pointers_(makes_pointers), places_(places), kept_(kept) {}
+  LogFilter(DeletedRanges deleted, bool makes_pointers, const BatchPositions& positions, KeptFiles& kept)
+      : deleted_(std::move(deleted)), makes_pointers_(makes_pointers), positions_(positions), kept_(kept) {}
 
   const char* Name() const override { return "flotilla.LogFilter"; }
 
@@ -31,24 +31,24 @@ class LogFilter final : public rocksdb::CompactionFilter {
 
  private:
   bool MakePointer(const LogRow& row, std::string* pointer) const {
-    const std::optional<WalPlace> place = row.mark ? places_.Find(*row.mark) : std::nullopt;
-    if (!place || !kept_.Keep(place->file)) return false;
+    const std::optional<WalPosition> position = row.mark ? positions_.Find(*row.mark) : std::nullopt;
+    if (!position || !kept_.Keep(position->file)) return false;
     pointer->clear();
-    AppendRowPrefix(*place, pointer);
+    AppendRowPrefix(*position, pointer);
     pointer->append(row.entry.substr(0, kEncodedHeaderBytes));
     return true;
   }
 
   const DeletedRanges deleted_;
   const bool makes_pointers_;
-  const BatchPlaces& places_;
+  const BatchPositions& positions_;
   KeptFiles& kept_;
 };
 
 class LogFilters final : public rocksdb::CompactionFilterFactory {
  public:
-  LogFilters(const DeletedRows& deleted, Family family, const BatchPlaces& places, KeptFiles& kept)
-      : deleted_(deleted), family_(family), places_(places), kept_(kept) {}
+  LogFilters(const DeletedRows& deleted, Family family, const BatchPositions& positions, KeptFiles& kept)
+      : deleted_(deleted), family_(family), positions_(positions), kept_(kept) {}
 
   const char* Name() const override { return "flotilla.LogFilters"; }
   bool ShouldFilterTableFileCreation(rocksdb::TableFileCreationReason reason) const override {
@@ -57,13 +57,13 @@ class LogFilters final : public rocksdb::CompactionFilterFactory {
   std::unique_ptr<rocksdb::CompactionFilter> CreateCompactionFilter(const rocksdb::CompactionFilter::Context& context) override {
     // Only a flush holds the WAL's file until its table is installed.
     const bool makes_pointers = context.reason == rocksdb::TableFileCreationReason::kFlush;
-    return std::make_unique<LogFilter>(deleted_.Copy(family_), makes_pointers, places_, kept_);
+    return std::make_unique<LogFilter>(deleted_.Copy(family_), makes_pointers, positions_, kept_);
   }
 
  private:
   const DeletedRows& deleted_;
   const Family family_;
-  const BatchPlaces& places_;
+  const BatchPositions& positions_;
   KeptFiles& kept_;
 };
 
@@ -104,9 +104,9 @@ class DestroyedFilters final : public rocksdb::CompactionFilterFactory {
 
 }  // namespace
 
-void FilterLogRows(const DeletedRows& deleted, Family family, const BatchPlaces& places, KeptFiles& kept,
+void FilterLogRows(const DeletedRows& deleted, Family family, const BatchPositions& positions, KeptFiles& kept,
                    rocksdb::ColumnFamilyOptions* options) {
-  options->compaction_filter_factory = std::make_shared<LogFilters>(deleted, family, places, kept);
+  options->compaction_filter_factory = std::make_shared<LogFilters>(deleted, family, positions, kept);
 }
 
 void FilterDestroyedRows(const DeletedRows& deleted, Family family, rocksdb::ColumnFamilyOptions* options) {

@@ -6,14 +6,14 @@
 
 #include <rocksdb/options.h>
 
-#include "storage/rocks/batch_places.h"
+#include "storage/rocks/batch_positions.h"
 #include "storage/rocks/deleted_rows.h"
 #include "storage/rocks/kept_files.h"
 
 namespace flotilla::storage {
 
 // For a family of logs. `deleted`, `places` and `kept` outlive the database.
-void FilterLogRows(const DeletedRows& deleted, Family family, const BatchPlaces& places, KeptFiles& kept,
+void FilterLogRows(const DeletedRows& deleted, Family family, const BatchPositions& positions, KeptFiles& kept,
                    rocksdb::ColumnFamilyOptions* options);
 // For the families of state and snapshots: compactions drop the rows of destroyed groups. `deleted` outlives the database.
 void FilterDestroyedRows(const DeletedRows& deleted, Family family, rocksdb::ColumnFamilyOptions* options);

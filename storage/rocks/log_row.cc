@@ -18,7 +18,7 @@ void AppendRowPrefix(const BatchMark& mark, std::string* row) {
   AppendLittle<uint64_t>(mark.offset, row);
 }
 
-void AppendRowPrefix(const WalPlace& pointer, std::string* row) {
+void AppendRowPrefix(const WalPosition& pointer, std::string* row) {
   AppendLittle<uint8_t>(kPointerRow, row);
   AppendLittle<uint64_t>(pointer.file, row);
   AppendLittle<uint64_t>(pointer.offset, row);
@@ -31,7 +31,7 @@ LogRow ParseLogRow(std::string_view row) {
   const auto offset = in.Little<uint64_t>();
   const std::string_view entry = in.Take(in.remaining());
   if (form == kMarkedRow && entry.size() > kEncodedHeaderBytes) return {.mark = BatchMark{within, offset}, .entry = entry};
-  if (form == kPointerRow && entry.size() == kEncodedHeaderBytes) return {.pointer = WalPlace{within, offset}, .entry = entry};
+  if (form == kPointerRow && entry.size() == kEncodedHeaderBytes) return {.pointer = WalPosition{within, offset}, .entry = entry};
   return {.entry = row};
 }
 

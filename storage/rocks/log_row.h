@@ -22,7 +22,7 @@ struct BatchMark {
 
 struct LogRow {
   std::optional<BatchMark> mark;
-  std::optional<WalPlace> pointer;
+  std::optional<WalPosition> pointer;
   std::string_view entry;  // the header, and the payload unless there is a pointer
 };
 
@@ -30,7 +30,7 @@ inline constexpr size_t kRowPrefixBytes = 17;
 
 // What stands before the header.
 void AppendRowPrefix(const BatchMark& mark, std::string* row);
-void AppendRowPrefix(const WalPlace& pointer, std::string* row);
+void AppendRowPrefix(const WalPosition& pointer, std::string* row);
 // Bytes of no known form count as plain: the entry's decoder refuses them.
 LogRow ParseLogRow(std::string_view row);
 

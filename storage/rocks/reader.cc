@@ -74,7 +74,7 @@ void ReadAhead(rocksdb::Iterator& iterator, size_t bytes, PayloadReader& payload
   }
 }
 
-Result<Entry> FollowPointer(const EntryHeader& header, const WalPlace& pointer, PayloadReader& payloads) {
+Result<Entry> FollowPointer(const EntryHeader& header, const WalPosition& pointer, PayloadReader& payloads) {
   if (header.payload_bytes > limits::kEntryPayloadBytesMax) return Status(Reason::kDataLoss, "its payload is larger than any can be");
   const std::shared_ptr<char[]> payload(new char[header.payload_bytes]);
   FLOTILLA_RETURN_IF_ERROR(payloads.Read(pointer, header.payload_bytes, payload.get()));
@@ -227,7 +227,7 @@ Result<std::vector<Entry>> Reader::ReadFromDisk(const Scene& scene, LogIndex fir
     if (!header.ok()) return header.status();
     bytes += Entry::kEntryOverheadBytes + header->payload_bytes;
     if (buffer.rows() != 0 && bytes > limits.bytes) break;
-    const std::optional<WalPlace> pointer = ParseLogRow(*row).pointer;
+    const std::optional<WalPosition> pointer = ParseLogRow(*row).pointer;
     buffer.Add(*row, pointer ? 1 : count, limits.bytes);
     if (!pointer) continue;
     payloads.Prefetch(*pointer, header->payload_bytes);

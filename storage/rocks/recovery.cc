@@ -167,7 +167,7 @@ rocksdb::Status SyncManifests(const EngineFiles& files, const std::vector<std::s
 Status CheckKeptFiles(const TablePointers& pointers, const EngineFiles& files) {
   std::map<uint64_t, uint64_t> ends;
   pointers.ForEach([&ends](const PointerList::Item& item) {
-    uint64_t& end = ends[item.place.file];
+    uint64_t& end = ends[item.position.file];
     end = std::max(end, item.end());
   });
   const KeptFiles kept(*files.env, files.path);

@@ -77,11 +77,12 @@ bool HolesWork(const std::string& directory, const StoreHooks& hooks) {
   return works;
 }
 
-std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io, BatchPlaces& places, FreeSpace& free_space,
+std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io, BatchPositions& positions, FreeSpace& free_space,
                                       uint64_t reserve_bytes) {
   std::shared_ptr<rocksdb::FileSystem> files = hooks.file_system != nullptr ? hooks.file_system : rocksdb::FileSystem::Default();
   if (direct_io) files = std::make_shared<WalFileSystem>(files);
-  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(ReportingTo(places, GuardingCompactions(free_space, reserve_bytes, files)));
+  std::unique_ptr<rocksdb::Env> env =
+      rocksdb::NewCompositeEnv(ReportingTo(positions, GuardingCompactions(free_space, reserve_bytes, files)));
   if (hooks.rocks_clock != nullptr) (*env).*ClockOf::kMember = hooks.rocks_clock;
   return env;
 }
@@ -92,7 +93,7 @@ struct Foundation {
   std::unique_ptr<FreeSpace> real_free_space;
   FreeSpace* free_space = nullptr;  // the real one, or that of the hooks
   uint64_t released_ballast_bytes = 0;
-  BatchPlaces places;
+  BatchPositions positions;
   std::unique_ptr<rocksdb::Env> env;
   FailureLatch latch;
   std::unique_ptr<Engine> engine;
@@ -315,11 +316,11 @@ Status OpenFoundation(const RocksStoreOptions& options, const StoreHooks& hooks,
   foundation->free_space = hooks.free_space != nullptr ? hooks.free_space : foundation->real_free_space.get();
   const bool short_of_space = ReleaseBallastIfNeeded(options, foundation);
   const bool direct_io = options.direct_io && DirectIoWorks(options.directory);
-  foundation->env = MakeEnv(hooks, direct_io, foundation->places, *foundation->free_space, options.disk_reserve_bytes);
+  foundation->env = MakeEnv(hooks, direct_io, foundation->positions, *foundation->free_space, options.disk_reserve_bytes);
   const EngineFiles files{.path = data.database_path(),
                           .env = foundation->env.get(),
                           .direct_io = direct_io,
-                          .places = &foundation->places,
+                          .positions = &foundation->positions,
                           .free_space = foundation->free_space};
 
   const Result<uint64_t> evidence = ReadEvidence(data, *files.env);

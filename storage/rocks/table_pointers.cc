@@ -74,7 +74,7 @@ size_t PointerList::size() const { return items_.size() / kItemBytes; }
 PointerList::Item PointerList::operator[](size_t at) const {
   const char* item = &items_[at * kItemBytes];
   return {.key = {item, kLogKeyBytes},
-          .place = {.file = GetLittle<uint64_t>(item + kItemFileAt), .offset = GetLittle<uint64_t>(item + kItemOffsetAt)},
+          .position = {.file = GetLittle<uint64_t>(item + kItemFileAt), .offset = GetLittle<uint64_t>(item + kItemOffsetAt)},
           .bytes = BytesOfFirst(at + 1) - BytesOfFirst(at)};
 }
 

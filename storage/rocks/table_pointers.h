@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "storage/base/status.h"
-#include "storage/rocks/batch_places.h"
+#include "storage/rocks/batch_positions.h"
 #include "storage/rocks/kept_files.h"
 
 namespace flotilla::storage {
@@ -28,9 +28,9 @@ class PointerList {
  public:
   struct Item {
     std::string_view key;
-    WalPlace place;
+    WalPosition position;
     uint64_t bytes = 0;
-    uint64_t end() const { return WalEnd(place.offset, bytes); }
+    uint64_t end() const { return WalEnd(position.offset, bytes); }
   };
 
   // Nothing: the table has no list.

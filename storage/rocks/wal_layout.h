@@ -32,10 +32,10 @@ constexpr uint64_t WalAdvance(uint64_t offset, uint64_t bytes) {
 constexpr uint64_t WalEnd(uint64_t offset, uint64_t bytes) { return WalAdvance(offset, bytes - 1) + 1; }
 
 // A byte of the WAL.
-struct WalPlace {
+struct WalPosition {
   uint64_t file = 0;
   uint64_t offset = 0;
-  bool operator==(const WalPlace&) const = default;
+  bool operator==(const WalPosition&) const = default;
 };
 
 }  // namespace flotilla::storage

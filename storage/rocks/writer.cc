@@ -138,7 +138,7 @@ void Writer::Write(Lane& lane) {
 
 rocksdb::Status Writer::WriteAndPassOnceSynced(Lane& lane) {
   const WalSyncWatch watch([&] { PassSync(lane); });
-  if (lane.batch.has_marks()) parts_.engine.places().Announce({.number = lane.batch_number, .bytes = lane.batch.rows().GetDataSize()});
+  if (lane.batch.has_marks()) parts_.engine.positions().Announce({.number = lane.batch_number, .bytes = lane.batch.rows().GetDataSize()});
   rocksdb::Status status = parts_.engine.WriteSynced(&lane.batch.rows());
   if (status.ok() && !lane.passed_sync) PassSync(lane);  // files of the WAL that are not ours
   return status;

@@ -70,7 +70,7 @@ std::string TextOf(const DiskForecast& forecast, const metadata::Image& image) {
     if (topic == nullptr) continue;
     topics += (topics.empty() ? "" : ", ") + metadata::NameFor(*topic) + " (" + Size(filler.bytes_per_day) + " a day)";
     if (first.empty() && topic->topic_namespace == metadata::kDefaultNamespace) {
-      first = topic->name + (metadata::KeepsKeys(*topic) ? " --set cleanup=delete,compact" : "");
+      first = topic->name + (metadata::IsCompacted(*topic) ? " --set cleanup=delete,compact" : "");
     }
   }
   return "node " + std::to_string(forecast.node.value()) + "'s disk is full in " + HoursOrDays(forecast.full_in_ms) +

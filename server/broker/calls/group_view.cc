@@ -72,7 +72,8 @@ std::optional<internal::v1::GroupDescription> DescribeGroup(const MemberContext&
     described.set_next_expiry_time_ms(outlook.next_expiry_ms);
     described.set_next_expiry_bytes(outlook.next_expiry_bytes);
     // The store's estimate comes late, and knows little of what is still in memory. What was neither trimmed nor cleaned away is there.
-    const uint64_t there = offsets.clean_point == Offset{} ? partition->applied_bytes() : offsets.kept_bytes + offsets.uncleaned_bytes;
+    const uint64_t there =
+        offsets.compaction_point == Offset{} ? partition->applied_bytes() : offsets.compacted_bytes + offsets.uncompacted_bytes;
     if (offsets.log_start_offset == Offset{}) described.set_log_bytes(std::max(described.log_bytes(), there));
   }
   return described;

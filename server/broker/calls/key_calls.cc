@@ -124,7 +124,7 @@ KeyCalls::~KeyCalls() {
 Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref) {
   const Result<const metadata::Topic*> topic = FindTopic(ref, member_.image());
   if (!topic.ok()) return topic.status();
-  if (!metadata::KeepsKeys(**topic)) {
+  if (!metadata::IsCompacted(**topic)) {
     return Refuse(Refusal::kUnsupported,
                   "topic " + Quoted((*topic)->name) +
                       " does not keep the newest record of each key; to change that: flotilla topic alter NAME --set cleanup=compact")

@@ -56,7 +56,7 @@ void LogSizes::BeginRound() {
     const Duration passed = time_.tick() * static_cast<int64_t>(kRoundTicks);
     if (partition.config().keeps_keys) {
       const partition::PartitionStatus status = partition.status();
-      pace.SampleCompacted(status.kept_bytes + status.uncleaned_bytes, passed);
+      pace.SampleCompacted(status.compacted_bytes + status.uncompacted_bytes, passed);
     } else {
       pace.Sample(partition.applied_bytes(), passed);
     }
@@ -86,7 +86,7 @@ metadata::GroupGrowth LogSizes::GrowthOf(GroupId group, uint64_t bytes) const {
   const partition::PartitionConfig& config = partition->config();
   const uint64_t then = bytes + 7 * growth.bytes_per_day;
   if (config.retention_ms >= 0) {
-    growth.expiring_bytes = partition->retention().BytesGoingWithin(kWeekMillis);
+    growth.expiring_bytes = partition->retention().BytesExpiringWithin(kWeekMillis);
     const int64_t rest_ms = kWeekMillis - std::min(config.retention_ms, kWeekMillis);
     growth.expiring_bytes += static_cast<uint64_t>(static_cast<double>(growth.bytes_per_day) * static_cast<double>(rest_ms) / kDayMillis);
   }

@@ -35,9 +35,9 @@ void LogWatch::Add(GroupId group, const partition::Partition& replica, LogStats*
   if (topic == nullptr || topic->shelved || topic->topic_namespace != metadata::kDefaultNamespace) return;
   LogStats::Partition row{
       .topic = topic->name, .number = key->partition, .bytes = member_.sizes.Of(group), .outlook = replica.retention().outlook()};
-  if (const partition::Cleaner* cleaner = replica.cleaner()) {
+  if (const partition::Compactor* cleaner = replica.compactor()) {
     row.cleaning = cleaner->counters();
-    row.uncleaned_bytes = replica.status().uncleaned_bytes;
+    row.uncompacted_bytes = replica.status().uncompacted_bytes;
     if (!cleaner->obstacle().ok()) gathered->stalled[row.topic + "/" + std::to_string(row.number)] = cleaner->obstacle().ToString();
   }
   gathered->topic_bytes[row.topic] += row.bytes;

@@ -24,8 +24,8 @@ struct LogStats {
     uint64_t bytes = 0;
     partition::Retention::Outlook outlook;
     // Where keys are kept.
-    std::optional<partition::CleanCounters> cleaning = {};
-    uint64_t uncleaned_bytes = 0;
+    std::optional<partition::CompactionCounters> cleaning = {};
+    uint64_t uncompacted_bytes = 0;
   };
   std::vector<Partition> partitions;  // the largest ones
   std::map<std::string, uint64_t> topic_bytes;

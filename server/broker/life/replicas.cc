@@ -51,9 +51,9 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.timestamp_ahead_ms_max = number("timestamp_ahead_ms_max");
   config.timestamp_type = EffectiveSetting(image, topic, "timestamp_type").value == "append" ? partition::TimestampType::kAppendTime
                                                                                              : partition::TimestampType::kCreateTime;
-  config.keeps_keys = metadata::KeepsKeys(topic);
+  config.keeps_keys = metadata::IsCompacted(topic);
   config.key_epoch = topic.key_epoch;
-  config.rows_stay = config.cleans_in_segments = image.feature_level() >= metadata::kChangingKeysLevel;
+  config.rows_stay = config.compacts_in_segments = image.feature_level() >= metadata::kChangingKeysLevel;
   config.compression = partition::CodecNamed(EffectiveSetting(image, topic, "compression").value);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.shelved = topic.shelved.has_value();
@@ -334,7 +334,7 @@ Replicas::Replica& Replicas::Make(GroupId group, ReplicaId self, const metadata:
                                                                                      .clock = clock,
                                                                                      .leadership = this,
                                                                                      .witness = around_.witness,
-                                                                                     .cleaning = &cleaning_,
+                                                                                     .compaction_slots = &cleaning_,
                                                                                      .disks = around_.disks},
                                                              options_, ConfigOf(key));
   return replica;

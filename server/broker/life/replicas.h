@@ -137,7 +137,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   std::vector<ReplicaListener*> listeners_;
   metadata::Shared<metadata::Image> image_;
   bool confirmed_ = false;
-  partition::CleaningTurns cleaning_;  // outlives the partitions
+  partition::CompactionSlots cleaning_;  // outlives the partitions
   std::unordered_map<GroupId, Replica> replicas_;
   std::set<GroupId> going_;  // being deleted
   std::map<GroupId, Retry> retries_;

@@ -214,7 +214,7 @@ broker::ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& targe
   for (ProducePart& part : split.parts) {
     if (part.batch.records.size() > target.compression.batch_bytes_max) continue;
     // The leader looks into these before it takes them: for the condition, and because deletions may use a full disk's reserve.
-    if (part.key_condition || (metadata::KeepsKeys(target.topic) && partition::OnlyDeletes(part.batch.records.view()))) continue;
+    if (part.key_condition || (metadata::IsCompacted(target.topic) && partition::OnlyDeletes(part.batch.records.view()))) continue;
     part.batch = partition::CompressBatch(std::move(part.batch), target.compression.codec, compressor_);
   }
   return split;
@@ -255,7 +255,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
     return Invalid("batch.records", "a condition on a key with " + std::to_string(batch->summary.records) +
                                         " records; it is for one, send the others as items of their own");
   }
-  const bool keyed = metadata::KeepsKeys(target.topic);
+  const bool keyed = metadata::IsCompacted(target.topic);
   if (condition && !keyed) {
     return Refuse(Refusal::kUnsupported, "topic " + Quoted(target.topic.name) +
                                              " does not keep the newest record of each key, and so knows no condition on a key; use "

@@ -22,7 +22,7 @@ flotilla_library(flotilla_broker_sim
     rescuers.cc
     simulation.cc
     swarm.cc
-    tables.cc
+    compacted_topic_client.cc
     upgraders.cc
     wires.cc
     witness.cc

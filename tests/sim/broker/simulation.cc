@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "tests/sim/broker/access_clients.h"
+#include "tests/sim/broker/compacted_topic_client.h"
 #include "tests/sim/broker/end_check.h"
 #include "tests/sim/broker/group_workers.h"
 #include "tests/sim/broker/key_users.h"
@@ -18,7 +19,6 @@
 #include "tests/sim/broker/operators.h"
 #include "tests/sim/broker/readers.h"
 #include "tests/sim/broker/rescuers.h"
-#include "tests/sim/broker/tables.h"
 #include "tests/sim/broker/upgraders.h"
 #include "tests/sim/broker/world.h"
 
@@ -63,7 +63,7 @@ class Simulation {
     add(swarm.operations.look_often == 0 ? 0 : 1, [this] { return std::make_unique<Onlookers>(world_); });
     add(swarm.permissions ? 1 : 0, [this] { return std::make_unique<AccessClients>(world_); });
     // A majority that is lost for good takes places with it.
-    add(swarm.lost_disks != 0 ? 0 : swarm.table_keepers, [this] { return std::make_unique<TableKeeper>(world_); });
+    add(swarm.lost_disks != 0 ? 0 : swarm.compacted_topic_clients, [this] { return std::make_unique<CompactedTopicClient>(world_); });
     add(swarm.lost_disks != 0 ? 0 : swarm.group_workers, [this]() -> std::unique_ptr<Client> {
       switch (clients_.size() % 3) {
         case 0: return std::make_unique<GroupReader>(world_, group_);

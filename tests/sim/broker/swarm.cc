@@ -122,12 +122,12 @@ void MakeDisaster(Random& random, Swarm* swarm) {
 // Cleaned again and again, in steps that many things can come between. Draws nothing, so that the rest of a run stays what it is.
 void MakeTables(uint64_t seed, Swarm* swarm) {
   swarm->group_workers = 0;
-  swarm->table_keepers = static_cast<uint32_t>(1 + seed % 2);
-  swarm->partition.clean_bytes = seed % 3 == 0 ? 1 : seed % 3 == 1 ? 500 : 5000;
-  swarm->partition.clean_step_records = 1 + seed % 7;
-  swarm->partition.clean_pause_ms = seed % 5 == 0 ? 60'000 : 1000;
-  swarm->partition.kept_entry_bytes = 1 + seed % 11 * 100;
-  swarm->partition.census_offsets_max = 2 + seed % 13;
+  swarm->compacted_topic_clients = static_cast<uint32_t>(1 + seed % 2);
+  swarm->partition.compaction_bytes = seed % 3 == 0 ? 1 : seed % 3 == 1 ? 500 : 5000;
+  swarm->partition.compaction_step_records = 1 + seed % 7;
+  swarm->partition.compaction_pause_ms = seed % 5 == 0 ? 60'000 : 1000;
+  swarm->partition.compacted_entry_bytes = 1 + seed % 11 * 100;
+  swarm->partition.offset_map_offsets_max = 2 + seed % 13;
   if (seed % 4 != 0) swarm->partition.segment_bytes = 1 + seed % 17 * 200;
 }
 

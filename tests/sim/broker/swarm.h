@@ -104,7 +104,7 @@ struct Swarm {
   // Seeds from here on have workers of a consumer group, too. Below, runs are what they were before there were groups.
   static constexpr uint64_t kSeedsWithGroups = 10'000'000;
   // From here on there are none of these, but clients that keep tables in topics that keep the newest record of each key.
-  uint32_t table_keepers = 0;
+  uint32_t compacted_topic_clients = 0;
   static constexpr uint64_t kSeedsWithTables = 20'000'000;
   // Seeds from here on have topics whose records go when they are so old, and deleted topics that come back. They have no workers of
   // groups.

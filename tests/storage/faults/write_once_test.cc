@@ -6,7 +6,7 @@
 #include <filesystem>
 
 #include "storage/base/random.h"
-#include "storage/rocks/batch_places.h"
+#include "storage/rocks/batch_positions.h"
 #include "storage/rocks/stopped_store.h"
 #include "tests/storage/faults/disk_test.h"
 
@@ -22,7 +22,7 @@ constexpr GroupId kNeighbour{8};
 TEST(LogRowTest, GoldenBytes) {
   std::string row;
   AppendRowPrefix(BatchMark{.batch = 1, .offset = 0x302}, &row);
-  AppendRowPrefix(WalPlace{.file = 4, .offset = 0x605}, &row);
+  AppendRowPrefix(WalPosition{.file = 4, .offset = 0x605}, &row);
   EXPECT_EQ(row, std::string("\x81\1\0\0\0\0\0\0\0\2\3\0\0\0\0\0\0\x82\4\0\0\0\0\0\0\0\5\6\0\0\0\0\0\0", 2 * kRowPrefixBytes));
 }
 
@@ -36,16 +36,16 @@ TEST(WalLayoutTest, HeadersAreSkippedAtTheEdgesOfBlocks) {
   EXPECT_EQ(WalAdvance(7, 65522), 65543U);
 }
 
-TEST(BatchPlacesTest, AFileThatGrowsInAnUnknownWayGivesNoPlace) {
-  BatchPlaces places;
-  places.Announce({.number = 1, .bytes = 100});
-  places.Grown({.file = 5, .offset = 0}, 107);
-  places.Announce({.number = 2, .bytes = 100});
-  places.Grown({.file = 5, .offset = 107}, 218);
-  EXPECT_EQ(places.Find({.batch = 1, .offset = 30}), (WalPlace{.file = 5, .offset = 37}));
-  EXPECT_EQ(places.Find({.batch = 2, .offset = 30}), std::nullopt);
-  places.WalDeleted(5);
-  EXPECT_EQ(places.Find({.batch = 1, .offset = 30}), std::nullopt);
+TEST(BatchPositionsTest, AFileThatGrowsInAnUnknownWayGivesNoPlace) {
+  BatchPositions positions;
+  positions.Announce({.number = 1, .bytes = 100});
+  positions.Grown({.file = 5, .offset = 0}, 107);
+  positions.Announce({.number = 2, .bytes = 100});
+  positions.Grown({.file = 5, .offset = 107}, 218);
+  EXPECT_EQ(positions.Find({.batch = 1, .offset = 30}), (WalPosition{.file = 5, .offset = 37}));
+  EXPECT_EQ(positions.Find({.batch = 2, .offset = 30}), std::nullopt);
+  positions.WalDeleted(5);
+  EXPECT_EQ(positions.Find({.batch = 1, .offset = 30}), std::nullopt);
 }
 
 class WriteOnceTest : public DiskTest {

@@ -49,7 +49,7 @@ const char* __tsan_default_suppressions() {
          "race:rocksdb::FSWritableFile\n"
          "race:rocksdb::FileSystemWrapper\n"
          "race:flotilla::storage::EngineListener\n"
-         "race:storage/rocks/batch_places.cc\n"
+         "race:storage/rocks/batch_positions.cc\n"
          "race:storage/rocks/compaction_guard.cc\n"
          "race:storage/rocks/log_filter.cc\n"
          "race:libcrypto.so\n"

@@ -308,7 +308,7 @@ TEST_F(TopicsTest, EachTimeThatATopicBeginsOrCeasesToKeepKeysIsCounted) {
   EXPECT_EQ(epoch_with("compact"), 1u);
   EXPECT_EQ(epoch_with("delete,compact"), 1u);
   ASSERT_TRUE(Change({.topic = TopicSelector{.name = "prices"}, .reset = {"cleanup"}}).ok());
-  EXPECT_FALSE(KeepsKeys(scene_.topic("prices")));
+  EXPECT_FALSE(IsCompacted(scene_.topic("prices")));
   EXPECT_EQ(scene_.topic("prices").key_epoch, 2u);
 }
 
@@ -335,7 +335,7 @@ TEST_F(TopicsTest, TheClustersCleanupIsForNewTopics) {
   scene_.Create("after", {.partitions = 1});
   EXPECT_EQ(EffectiveSetting(scene_.image(), scene_.topic("before"), "cleanup").value, "delete");
   ASSERT_TRUE(Change({.reset = {"topic.cleanup"}}).ok());
-  EXPECT_TRUE(KeepsKeys(scene_.topic("after")));
+  EXPECT_TRUE(IsCompacted(scene_.topic("after")));
 }
 
 TEST_F(TopicsTest, TheClustersRetentionReachesKeysOnlyWhileTheTopicSaysDelete) {

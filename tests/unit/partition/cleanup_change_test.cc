@@ -15,8 +15,8 @@ namespace {
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-PartitionCluster::Options NotKeeping() {
-  PartitionCluster::Options options = Keeping();
+PartitionCluster::Options NotCompacting() {
+  PartitionCluster::Options options = Compacting();
   options.config.keeps_keys = false;
   options.config.record_bytes_max = limits::kRecordBytesMax;
   options.keep_entries_for_followers = 0;
@@ -31,7 +31,7 @@ void SetRetention(Scene& scene, const PartitionConfig& retention) {
 }
 
 TEST(CleanupChangeTest, OldRecordsAreFoundByKeyAndCleaned) {
-  Scene scene(3, NotKeeping());
+  Scene scene(3, NotCompacting());
   scene.Put("a", "1");
   scene.Append(PreparedCompressed(Codec::kZstd, EncodeSet({{.key = "a", .value = "2"}, {.key = "b", .value = "1"}}), 2));
   scene.Delete("b");
@@ -44,7 +44,7 @@ TEST(CleanupChangeTest, OldRecordsAreFoundByKeyAndCleaned) {
 }
 
 TEST(CleanupChangeTest, AnEmptyPartitionChangesBothWays) {
-  Scene scene(1, NotKeeping());
+  Scene scene(1, NotCompacting());
   scene.ChangeCleanup();
   EXPECT_EQ(scene.Lookup("a"), "none");
   scene.ChangeCleanup();
@@ -53,7 +53,7 @@ TEST(CleanupChangeTest, AnEmptyPartitionChangesBothWays) {
 }
 
 TEST(CleanupChangeTest, RecordsThatNoKeyFindsStay) {
-  Scene scene(1, NotKeeping());
+  Scene scene(1, NotCompacting());
   const std::string long_key(limits::kKeyBytesMax + 1, 'k');
   scene.Append(EncodeSet({{.value = "1"}, {}, {.key = long_key}, {.key = "deleted"}}));
   scene.ChangeCleanup();
@@ -62,15 +62,15 @@ TEST(CleanupChangeTest, RecordsThatNoKeyFindsStay) {
 }
 
 TEST(CleanupChangeTest, ARecordThatIsLargerThanAnEntryStaysCompressed) {
-  Scene scene(1, NotKeeping());
+  Scene scene(1, NotCompacting());
   scene.Append(PreparedCompressed(Codec::kLz4, EncodeSet({{.key = "a", .value = std::string(9 * limits::kMiB, 'x')}}), 1));
   scene.ChangeCleanup();
-  scene.Clean();
+  scene.Compact();
   EXPECT_GT(scene.Lookup("a").size(), 9 * limits::kMiB);
 }
 
 TEST(CleanupChangeTest, NoAnswerComesFromHalfAnIndex) {
-  Scene scene(1, NotKeeping());
+  Scene scene(1, NotCompacting());
   scene.Put("a", "1");
   scene.cluster.disks.refused = {Need::kRecords};
   scene.ChangeCleanup();
@@ -78,7 +78,7 @@ TEST(CleanupChangeTest, NoAnswerComesFromHalfAnIndex) {
   scene.cluster.disks.refused = {};
   EXPECT_EQ(scene.PutIf("a", "2", {}), "NOT_CAUGHT_UP");
   scene.Put("a", "3");
-  scene.Clean();
+  scene.Compact();
   EXPECT_EQ(scene.Lookup("a"), "1:a=3");
 }
 
@@ -87,7 +87,7 @@ TEST(CleanupChangeTest, AfterwardsEverythingStaysAndALeaderWithOldMetadataTakesN
   const PartitionConfig old = scene.cluster.config();
   scene.Put("a", "1");
   scene.Put("a", "2");
-  scene.Clean();
+  scene.Compact();
   scene.ChangeCleanup();
   scene.cluster.Ticks(1);
   scene.cluster.partition(2).Configure(old);
@@ -106,7 +106,7 @@ TEST(CleanupChangeTest, ASizeLimitTakesWhatWasCleanedFirstAndThenGoesOn) {
     scene.Put("k" + std::to_string(i % 10), value);
     ++scene.cluster.clock.wall_ms;  // records of one millisecond are kept as one batch
   }
-  scene.Clean();
+  scene.Compact();
   scene.ChangeCleanup();
   SetRetention(scene, {.retention_bytes = 20'000});
   for (int round = 0; round < 4; ++round) {
@@ -134,7 +134,7 @@ TEST(CleanupChangeTest, WhatWasCleanedExpiresAndItsRoomIsFree) {
 }
 
 TEST(CleanupChangeTest, ASizeLimitThatComesWithTheChangeCountsOnlyTheNewestRecords) {
-  Scene scene(1, NotKeeping());
+  Scene scene(1, NotCompacting());
   scene.Put("quiet", "1");
   for (int i = 0; i < 50; ++i) scene.Put("busy", std::string(1000, 'x'));
   scene.ChangeCleanup();
@@ -169,7 +169,7 @@ class ChangingLife {
       scene_.HandOverTo(to);
       ASSERT_EQ(scene_.leader(), to);
       Write();
-      scene_.Clean();
+      scene_.Compact();
       Check();
     }
     EXPECT_LE(scene_.ReadFrom(start_).size(), kKeys);
@@ -179,13 +179,13 @@ class ChangingLife {
   static constexpr uint64_t kKeys = 25;
 
   PartitionCluster::Options DrawOptions() {
-    PartitionCluster::Options options = NotKeeping();
+    PartitionCluster::Options options = NotCompacting();
     options.config.keeps_keys = random_.OneIn(2);
     options.config.compression = random_.OneIn(2) ? Codec::kLz4 : Codec::kNone;
     options.config.tombstone_retention_ms = 1000;
-    options.partition.clean_step_records = 1 + random_.Below(6);
-    options.partition.kept_entry_bytes = 1 + random_.Below(400);
-    options.partition.census_offsets_max = 4 + random_.Below(60);
+    options.partition.compaction_step_records = 1 + random_.Below(6);
+    options.partition.compacted_entry_bytes = 1 + random_.Below(400);
+    options.partition.offset_map_offsets_max = 4 + random_.Below(60);
     options.partition.checkpoint_entries = random_.OneIn(2) ? 3 : 1000;
     options.partition.cut_retry_ticks = 10;
     if (!random_.OneIn(4)) options.partition.segment_bytes = 1 + random_.Below(2000);

@@ -28,24 +28,24 @@ class Keys final : public KeySink {
   void OnKeys(uint64_t token, KeyAnswer answer) override { CHECK(answers.emplace(token, std::move(answer)).second); }
 };
 
-inline PartitionOptions CleaningOften() {
+inline PartitionOptions CompactingOften() {
   PartitionOptions partition;
-  partition.clean_bytes = 1;
-  partition.clean_pause_ms = 100;
+  partition.compaction_bytes = 1;
+  partition.compaction_pause_ms = 100;
   return partition;
 }
 
-inline PartitionCluster::Options Keeping(const PartitionOptions& partition = CleaningOften()) {
+inline PartitionCluster::Options Compacting(const PartitionOptions& partition = CompactingOften()) {
   PartitionCluster::Options options{.partition = partition};
   options.config.keeps_keys = true;
-  options.config.rows_stay = options.config.cleans_in_segments = true;
+  options.config.rows_stay = options.config.compacts_in_segments = true;
   options.config.tombstone_retention_ms = 10'000;
   return options;
 }
 
 class Scene {
  public:
-  explicit Scene(uint64_t nodes, const PartitionCluster::Options& options = Keeping()) : cluster(nodes, options) {
+  explicit Scene(uint64_t nodes, const PartitionCluster::Options& options = Compacting()) : cluster(nodes, options) {
     cluster.WaitForLeader();
   }
 
@@ -165,10 +165,10 @@ class Scene {
   }
 
   // Until the leader has cleaned all there is.
-  void Clean() {
+  void Compact() {
     for (int tick = 0; tick < 1000; ++tick) {
       Partition& partition = cluster.partition(leader());
-      if (partition.status().clean_point == partition.high_watermark() && !partition.status().cleaning) return;
+      if (partition.status().compaction_point == partition.high_watermark() && !partition.status().compacting) return;
       cluster.Ticks(5);
     }
     CHECK(false) << "nobody cleans";

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "server/errors/refusal.h"
-#include "server/partition/cleaner.h"
+#include "server/partition/compactor.h"
 #include "server/partition/record_walk.h"
 #include "storage/base/random.h"
 #include "tests/unit/partition/keys_scene.h"
@@ -27,18 +27,18 @@ TEST(KeysTest, OnlyTheNewestRecordOfEachKeyStaysAndKeepsItsOffset) {
   scene.Put("b", "1");
   scene.Put("a", "2");
   scene.cluster.Append(1, EncodeSet({{.key = "c", .value = "1"}, {.key = "c", .value = "2"}, {.key = "d", .value = "1"}}));
-  scene.Clean();
+  scene.Compact();
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("1:b=1", "2:a=2", "4:c=2", "5:d=1"));
   EXPECT_EQ(scene.Put("b", "2"), 6u);
   EXPECT_THAT(scene.ReadFrom(2), ElementsAre("2:a=2", "4:c=2", "5:d=1", "6:b=2"));
-  scene.Clean();
+  scene.Compact();
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("2:a=2", "4:c=2", "5:d=1", "6:b=2"));
 }
 
 TEST(KeysTest, TheLogIsCutBehindACleaning) {
   Scene scene(1);
   for (int i = 0; i < 50; ++i) scene.Put("a", std::to_string(i));
-  scene.Clean();
+  scene.Compact();
   scene.cluster.Ticks(5);
   EXPECT_LT(scene.cluster.node(1).disk.Find(kGroup)->entries.size(), 10u);
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("49:a=49"));
@@ -49,7 +49,7 @@ TEST(KeysTest, GapsAreBetweenBatches) {
   scene.cluster.Append(
       1, EncodeSet({{.key = "a", .value = "1"}, {.key = "b", .value = "1"}, {.key = "x", .value = "1"}, {.key = "c", .value = "1"}}));
   scene.Put("x", "2");
-  scene.Clean();
+  scene.Compact();
   const FetchResult result = scene.Fetch(0, 0, 10'000);
   ASSERT_EQ(result.batches.size(), 2u);
   EXPECT_EQ(result.batches[0].base_offset, Offset{0});
@@ -64,7 +64,7 @@ TEST(KeysTest, ADeletedKeyGoesAfterItsTimeAndTheEndIsReachedAllTheSame) {
   scene.Put("b", "1");
   scene.Delete("b");
   EXPECT_EQ(scene.Lookup("b"), "none");
-  scene.Clean();
+  scene.Compact();
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a=1", "2:b"));
   scene.cluster.Ticks(80 * kSecond);  // its 10 s, and the pause of a minute between cleanings
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a=1"));
@@ -95,7 +95,7 @@ TEST(KeysTest, KeysAreFoundInTheOrderOfTheirBytesInPages) {
   Scene scene(3);
   for (const char* key : {"user-2", "user-10", "user-1", "other", "user-3"}) scene.Put(key, "1");
   scene.Delete("user-3");
-  scene.Clean();
+  scene.Compact();
   scene.Put("user-2", "2");
   EXPECT_THAT(scene.Scan("user-", 1), ElementsAre("2:user-1=1", "1:user-10=1", "6:user-2=2"));
   EXPECT_THAT(scene.Scan("x"), IsEmpty());
@@ -111,7 +111,7 @@ TEST(KeysTest, ARecordIsWrittenOnlyIfItsKeyIsAsItWasSeen) {
   EXPECT_EQ(scene.PutIf("a", "2", {}), "KEY_CHANGED 0:a=1");
   EXPECT_EQ(scene.PutIf("a", "2", Offset{0}), "OK at 1");
   EXPECT_EQ(scene.PutIf("a", "3", Offset{0}), "KEY_CHANGED 1:a=2");
-  scene.Clean();
+  scene.Compact();
   scene.cluster.Ticks(30);
   EXPECT_EQ(scene.PutIf("a", "3", Offset{1}), "OK at 2");
   scene.Delete("a");
@@ -156,7 +156,7 @@ TEST(KeysTest, TimesAreFoundAmongWhatWasKept) {
   for (int i = 0; i < 6; ++i) {
     scene.cluster.Append(1, EncodeSet({{.key = "k" + std::to_string(i % 4), .value = "v", .timestamp_ms = begin + int64_t{i} * 10}}));
   }
-  scene.Clean();
+  scene.Compact();
   const auto at = [&](int64_t time_ms) {
     const uint64_t token = scene.cluster.Locate(1, AtTime{time_ms});
     scene.cluster.Settle();
@@ -169,7 +169,7 @@ TEST(KeysTest, TimesAreFoundAmongWhatWasKept) {
 }
 
 TEST(KeysTest, AReplicaThatWasAwayForSeveralCleaningsHasTheSame) {
-  PartitionCluster::Options options = Keeping();
+  PartitionCluster::Options options = Compacting();
   options.keep_entries_for_followers = 0;
   Scene scene(3, options);
   ASSERT_EQ(scene.leader(), 1u);
@@ -181,7 +181,7 @@ TEST(KeysTest, AReplicaThatWasAwayForSeveralCleaningsHasTheSame) {
     for (int i = 0; i < 20; ++i) scene.Put("a", std::to_string(i));
     scene.cluster.Ticks(70 * kSecond);
   }
-  scene.Clean();
+  scene.Compact();
   const std::vector<std::string> all = scene.ReadFrom(0);
   scene.cluster.Boot(3);
   scene.HandOverTo(3);
@@ -212,13 +212,13 @@ std::vector<storage::LogReader::StateRow> RowsOf(Scene& scene, std::string_view 
 
 TEST(ManyKeysTest, ACleaningWritesRowsAgainOnlyForOlderPrograms) {
   for (const bool rows_stay : {true, false}) {
-    PartitionCluster::Options options = Keeping();
+    PartitionCluster::Options options = Compacting();
     options.config.rows_stay = rows_stay;
     Scene scene(1, options);
     PutNumbered(scene, 20'000, std::string(100, 'v'));
-    scene.Clean();
-    const KeyPlace place = *DecodeKeyPlace(RowsOf(scene, "k:k10007").at(0).value.view());
-    EXPECT_EQ(place.index < scene.cluster.partition(1).status().anchor, rows_stay);
+    scene.Compact();
+    const KeyPosition position = *DecodeKeyPosition(RowsOf(scene, "k:k10007").at(0).value.view());
+    EXPECT_EQ(position.index < scene.cluster.partition(1).status().anchor, rows_stay);
     scene.cluster.Restart(1);
     EXPECT_EQ(scene.Scan("", 5000).size(), 20'000u);
     EXPECT_EQ(scene.Lookup("k29999"), "19999:k29999=" + std::string(100, 'v'));
@@ -229,20 +229,20 @@ TEST(ManyKeysTest, RowsOfPlacesGoWithTheirCleaning) {
   Scene scene(1);
   for (int round = 0; round < 3; ++round) {
     PutNumbered(scene, 500, std::string(5000, 'v'));
-    scene.Clean();
+    scene.Compact();
     EXPECT_EQ(RowsOf(scene, "p:").size(), 3u) << "one for each MiB";
   }
 }
 
 TEST(ManyKeysTest, WhatIsKeptIsCompressedAndCountsAsItIsStored) {
   for (const Codec codec : {Codec::kLz4, Codec::kZstd}) {
-    PartitionCluster::Options options = Keeping();
+    PartitionCluster::Options options = Compacting();
     options.config.compression = codec;
     Scene scene(1, options);
     PutNumbered(scene, 2000, std::string(100, 'v'));
     const std::vector<std::string> all = scene.Scan("");
     ASSERT_EQ(all.size(), 2000u);
-    scene.Clean();
+    scene.Compact();
     EXPECT_LT(LogBytes(scene), 30'000u);
     EXPECT_EQ(scene.Scan(""), all);
     EXPECT_EQ(scene.ReadFrom(0), all);
@@ -255,31 +255,31 @@ TEST(ManyKeysTest, WhatIsKeptIsCompressedAndCountsAsItIsStored) {
 }
 
 TEST(ManyKeysTest, ARecordOfTheLargestSizeIsKeptBehindSmallOnes) {
-  PartitionCluster::Options options = Keeping();
+  PartitionCluster::Options options = Compacting();
   options.config.rows_stay = false;
   options.config.record_bytes_max = limits::kRecordBytesMax;
   Scene scene(1, options);
   scene.Put("small", std::string(1000, 'x'));
-  scene.Put("large", std::string(kKeptRecordsBytesMax - 20, 'x'));
-  scene.Clean();
+  scene.Put("large", std::string(kCompactedRecordsBytesMax - 20, 'x'));
+  scene.Compact();
   EXPECT_EQ(scene.ReadFrom(0).size(), 2u);
 }
 
 TEST(ManyKeysTest, DeletionsThatAreKeptForEverStay) {
-  PartitionCluster::Options options = Keeping();
+  PartitionCluster::Options options = Compacting();
   options.config.tombstone_retention_ms = std::numeric_limits<int64_t>::max();
   Scene scene(1, options);
   scene.Delete("a");
-  scene.Clean();
+  scene.Compact();
   scene.Put("b", "1");
-  scene.Clean();
+  scene.Compact();
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a", "1:b=1"));
 }
 
 // --- Keys that expire
 
 PartitionCluster::Options Expiring(int64_t retention_ms, int64_t retention_bytes = -1) {
-  PartitionCluster::Options options = Keeping();
+  PartitionCluster::Options options = Compacting();
   options.config.retention_ms = retention_ms;
   options.config.retention_bytes = retention_bytes;
   options.keep_entries_for_followers = 0;
@@ -302,9 +302,9 @@ TEST(ExpiringKeysTest, AKeyGoesWhenItsNewestRecordIsOldAndItsRoomIsFree) {
 }
 
 TEST(ExpiringKeysTest, AppendTimesCountAfterARestartWhetherRecordsWereCleanedOrNot) {
-  for (const size_t clean_bytes : {size_t{1}, limits::kMiB}) {
+  for (const size_t compaction_bytes : {size_t{1}, limits::kMiB}) {
     PartitionCluster::Options options = Expiring(20'000);
-    options.partition = {.clean_bytes = clean_bytes};
+    options.partition = {.compaction_bytes = compaction_bytes};
     Scene scene(1, options);
     for (const char* key : {"a", "b", "c"}) {
       scene.Put(key, "1");
@@ -335,7 +335,7 @@ TEST(ExpiringKeysTest, AReplicaThatWasFilledAnewTakesNoYoungKeyForOld) {
   scene.cluster.Isolate(3);
   scene.cluster.Ticks(50 * kSecond);
   scene.Put("young", "1");
-  scene.Clean();
+  scene.Compact();
   scene.cluster.Ticks(kSecond);
   scene.cluster.Heal();
   scene.HandOverTo(3);
@@ -370,34 +370,34 @@ TEST(KeysOnAFullDiskTest, DeletionsAndCleaningGoOn) {
   const std::string mixed = EncodeSet({{.key = "a"}, {.key = "b", .value = "1"}});
   EXPECT_EQ(scene.Answered(1, scene.cluster.Produce(1, mixed)), "DISK_FULL");
   EXPECT_EQ(scene.Delete("a"), 1u);
-  scene.Clean();
+  scene.Compact();
   scene.cluster.Ticks(5);
   EXPECT_LT(LogBytes(scene), 5000u);
 }
 
 TEST(KeysOnAFullDiskTest, ACleaningWithoutRoomSaysSoAndIsTriedAgain) {
   Scene scene(1);
-  scene.cluster.disks.refused = {Need::kUpkeep};
+  scene.cluster.disks.refused = {Need::kMaintenance};
   scene.Put("a", "1");
   scene.cluster.Ticks(kSecond);
-  const Cleaner& cleaner = *scene.cluster.partition(1).cleaner();
-  EXPECT_EQ(cleaner.obstacle().reason(), Reason::kDiskFull);
+  const Compactor& compactor = *scene.cluster.partition(1).compactor();
+  EXPECT_EQ(compactor.obstacle().reason(), Reason::kDiskFull);
   scene.cluster.disks.refused = {};
-  scene.Clean();
-  EXPECT_TRUE(cleaner.obstacle().ok());
-  EXPECT_EQ(cleaner.counters().cleanings, 1u);
+  scene.Compact();
+  EXPECT_TRUE(compactor.obstacle().ok());
+  EXPECT_EQ(compactor.counters().compactions, 1u);
 }
 
 TEST(KeysOnAFullDiskTest, WithoutSegmentsACleaningWritesNothingUntilEnoughIsDeletedThatItFits) {
-  PartitionCluster::Options options = Keeping();
-  options.config.cleans_in_segments = false;
+  PartitionCluster::Options options = Compacting();
+  options.config.compacts_in_segments = false;
   Scene scene(1, options);
   scene.cluster.disks.spare_bytes = 1'000'000;  // more than a step takes
   for (const char* key : {"a", "b", "c", "d", "e", "f"}) scene.Put(key, std::string(200'000, 'x'));
   scene.cluster.Ticks(10 * kSecond);
-  const Cleaner& cleaner = *scene.cluster.partition(1).cleaner();
-  EXPECT_EQ(cleaner.obstacle().reason(), Reason::kDiskFull);
-  EXPECT_LT(cleaner.counters().written_bytes, 100u);
+  const Compactor& compactor = *scene.cluster.partition(1).compactor();
+  EXPECT_EQ(compactor.obstacle().reason(), Reason::kDiskFull);
+  EXPECT_LT(compactor.counters().written_bytes, 100u);
   for (const char* key : {"a", "b", "d", "e", "f"}) scene.Delete(key);
   scene.cluster.Ticks(10 * kSecond);
   EXPECT_LT(LogBytes(scene), 210'000u);
@@ -443,19 +443,19 @@ std::vector<std::string> ValuesOf(const std::map<std::string, std::string>& tabl
 void LiveThrough(uint64_t seed) {
   Random random(seed);
   PartitionOptions partition;
-  partition.clean_step_records = 1 + random.Below(5);
+  partition.compaction_step_records = 1 + random.Below(5);
   partition.checkpoint_entries = random.OneIn(2) ? 3 : 1000;
-  partition.clean_pause_ms = 500;
-  PartitionCluster::Options options = Keeping(partition);
-  options.partition.clean_bytes = 1 + random.Below(600);
+  partition.compaction_pause_ms = 500;
+  PartitionCluster::Options options = Compacting(partition);
+  options.partition.compaction_bytes = 1 + random.Below(600);
   options.config.tombstone_retention_ms = 1000;
   options.keep_entries_for_followers = random.OneIn(2) ? 0 : 1000;
   options.raft_tail_bytes = random.OneIn(2) ? 0 : 100'000;
   options.store.tail_bytes = random.OneIn(2) ? 0 : 100'000;
-  options.config.rows_stay = options.config.cleans_in_segments = seed % 3 != 0;
+  options.config.rows_stay = options.config.compacts_in_segments = seed % 3 != 0;
   if (seed % 5 != 0) options.partition.segment_bytes = 1 + random.Below(1000);
-  options.partition.kept_entry_bytes = 1 + random.Below(400);
-  options.partition.census_offsets_max = 2 + random.Below(20);
+  options.partition.compacted_entry_bytes = 1 + random.Below(400);
+  options.partition.offset_map_offsets_max = 2 + random.Below(20);
   Scene scene(3, options);
   if (seed % 2 == 0) scene.cluster.disks.spare_bytes = limits::kMiB;  // cleanings begin with a survey, or pause between segments
   std::map<std::string, std::string> truth;

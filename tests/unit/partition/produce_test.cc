@@ -365,10 +365,10 @@ TEST(SharedProducerTest, WhatWasTrimmedAwayIsBelieved) {
   cluster.Trim(1, 2);
   cluster.Settle();
   const uint64_t trimmed = cluster.Produce(1, Numbered(SetOf(1, "other"), 1));
-  const uint64_t kept = cluster.Produce(1, Numbered(SetOf(1, "other"), 2));
+  const uint64_t compacted = cluster.Produce(1, Numbered(SetOf(1, "other"), 2));
   cluster.Settle();
   EXPECT_EQ(cluster.Produced(1, trimmed), "duplicate at 1");
-  EXPECT_EQ(cluster.Produced(1, kept), "SEQUENCE_REUSED");
+  EXPECT_EQ(cluster.Produced(1, compacted), "SEQUENCE_REUSED");
 }
 
 TEST(SharedProducerTest, TheSameRecordsInOtherBatchesAreTheSame) {

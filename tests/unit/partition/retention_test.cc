@@ -14,7 +14,7 @@ namespace {
 constexpr uint64_t kSecond = 20;  // ticks
 constexpr int64_t kYearMillis = int64_t{365} * 24 * 60 * 60 * 1000;
 
-PartitionCluster::Options Keeping(int64_t retention_ms, int64_t retention_bytes = -1) {
+PartitionCluster::Options WithRetention(int64_t retention_ms, int64_t retention_bytes = -1) {
   PartitionCluster::Options options;
   options.config.retention_ms = retention_ms;
   options.config.retention_bytes = retention_bytes;
@@ -24,7 +24,7 @@ PartitionCluster::Options Keeping(int64_t retention_ms, int64_t retention_bytes 
 uint64_t StartOf(PartitionCluster& cluster, uint64_t id = 1) { return cluster.partition(id).log_start().value(); }
 
 TEST(RetentionTest, RecordsGoWhenTheyAreOldAndAllReplicasBeginAtTheSameOffset) {
-  PartitionCluster cluster(3, Keeping(10'000));
+  PartitionCluster cluster(3, WithRetention(10'000));
   ASSERT_EQ(cluster.WaitForLeader(), 1u);
   cluster.Append(1, SetOf(2));
   cluster.Ticks(5 * kSecond);
@@ -59,7 +59,7 @@ TEST(RetentionTest, NothingGoesUnlessSomebodyAskedForIt) {
 }
 
 TEST(RetentionTest, TheTimeThatARecordBearsDoesNotCount) {
-  PartitionCluster cluster(1, Keeping(10'000));
+  PartitionCluster cluster(1, WithRetention(10'000));
   cluster.WaitForLeader();
   cluster.Append(1, EncodeSet({{.value = "old", .timestamp_ms = cluster.clock.wall_ms - kYearMillis}}));
   cluster.Append(1, EncodeSet({{.value = "new", .timestamp_ms = cluster.clock.wall_ms + 60'000}}));
@@ -70,7 +70,7 @@ TEST(RetentionTest, TheTimeThatARecordBearsDoesNotCount) {
 }
 
 // A batch a second for 100 seconds, and then the process ends: it has to find out what is old.
-void LookBackAfterARestart(uint64_t checkpoint_entries) {
+void ExpireAfterARestart(uint64_t checkpoint_entries) {
   PartitionCluster::Options options;
   options.partition.checkpoint_entries = checkpoint_entries;
   PartitionCluster cluster(1, options);
@@ -90,11 +90,11 @@ void LookBackAfterARestart(uint64_t checkpoint_entries) {
   EXPECT_LE(static_cast<int64_t>(StartOf(cluster)), old);
   EXPECT_GE(static_cast<int64_t>(StartOf(cluster)), old - 6);
 }
-TEST(RetentionTest, AfterARestartAppendTimesCountAndNothingYoungerGoes) { LookBackAfterARestart(4096); }
-TEST(RetentionTest, AlsoWhenNobodyAppliesWhatWasThere) { LookBackAfterARestart(10); }
+TEST(RetentionTest, AfterARestartAppendTimesCountAndNothingYoungerGoes) { ExpireAfterARestart(4096); }
+TEST(RetentionTest, AlsoWhenNobodyAppliesWhatWasThere) { ExpireAfterARestart(10); }
 
 TEST(RetentionTest, WhereClocksAreInDoubtOnlyTheTimeThatWentByHereCounts) {
-  PartitionCluster cluster(1, Keeping(10'000));
+  PartitionCluster cluster(1, WithRetention(10'000));
   cluster.WaitForLeader();
   cluster.witness.doubtful_until_ms = std::numeric_limits<int64_t>::max();
   cluster.Append(1, SetOf(2));
@@ -111,7 +111,7 @@ TEST(RetentionTest, WhereClocksAreInDoubtOnlyTheTimeThatWentByHereCounts) {
 }
 
 TEST(RetentionTest, TheOldestGoWhileTheLogIsTooLarge) {
-  PartitionCluster cluster(1, Keeping(-1, 10'000));
+  PartitionCluster cluster(1, WithRetention(-1, 10'000));
   cluster.WaitForLeader();
   const std::string set = SetOf(1, std::string(90, 'x'));
   uint64_t taken = 0;
@@ -121,9 +121,9 @@ TEST(RetentionTest, TheOldestGoWhileTheLogIsTooLarge) {
     taken = cluster.partition(1).applied_bytes() / (static_cast<uint64_t>(i) + 1);
   }
   cluster.Ticks(20 * kSecond);
-  const uint64_t kept = (300 - StartOf(cluster)) * taken;
-  EXPECT_GE(kept, 10'000u);
-  EXPECT_LE(kept, 13'000u);
+  const uint64_t compacted = (300 - StartOf(cluster)) * taken;
+  EXPECT_GE(compacted, 10'000u);
+  EXPECT_LE(compacted, 13'000u);
 }
 
 TEST(RetentionTest, ALargeLogThatWasThereBeforeIsCutToItsLimit) {
@@ -144,7 +144,7 @@ TEST(RetentionTest, ALargeLogThatWasThereBeforeIsCutToItsLimit) {
 }
 
 TEST(RetentionTest, TheLeaderTellsWhatGoesNext) {
-  PartitionCluster cluster(1, Keeping(100'000));
+  PartitionCluster cluster(1, WithRetention(100'000));
   cluster.WaitForLeader();
   EXPECT_EQ(cluster.partition(1).retention().outlook().oldest_append_ms, 0);
   const int64_t first_ms = cluster.clock.wall_ms;
@@ -164,7 +164,7 @@ TEST(RetentionTest, TheLeaderTellsWhatGoesNext) {
 }
 
 TEST(RetentionTest, ADeletedTopicThatMayComeBackKeepsItsRecordsAndIsNotServed) {
-  PartitionCluster cluster(1, Keeping(10'000));
+  PartitionCluster cluster(1, WithRetention(10'000));
   cluster.WaitForLeader();
   cluster.Append(1, SetOf(2));
   const uint64_t waiting = cluster.Fetch(1, {.start = Offset{2}, .min_bytes = 1, .deadline = cluster.now(1) + 1000});

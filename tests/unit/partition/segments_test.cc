@@ -15,9 +15,9 @@ using testing::ElementsAre;
 
 // A record a step, and a segment a record or so. The test says when a cleaning may get on.
 PartitionCluster::Options InSmallSegments(uint64_t segment_bytes = 1) {
-  PartitionCluster::Options options = Keeping();
-  options.partition.clean_step_records = 1;
-  options.partition.kept_entry_bytes = 1;
+  PartitionCluster::Options options = Compacting();
+  options.partition.compaction_step_records = 1;
+  options.partition.compacted_entry_bytes = 1;
   options.partition.segment_bytes = segment_bytes;
   options.partition.cut_retry_ticks = 10;
   return options;
@@ -26,9 +26,9 @@ PartitionCluster::Options InSmallSegments(uint64_t segment_bytes = 1) {
 PartitionStatus StatusOf(Scene& scene) { return scene.cluster.partition(scene.leader()).status(); }
 
 // On a disk that is nearly full a cleaning pauses between its segments.
-void CleanUntil(Scene& scene, Offset clean_point) {
+void CompactUntil(Scene& scene, Offset compaction_point) {
   scene.cluster.disks.spare_bytes = limits::kMiB;
-  for (int ticks = 0; ticks < 10'000 && StatusOf(scene).clean_point < clean_point; ++ticks) scene.cluster.Ticks(1);
+  for (int ticks = 0; ticks < 10'000 && StatusOf(scene).compaction_point < compaction_point; ++ticks) scene.cluster.Ticks(1);
 }
 
 TEST(SegmentsTest, ACleaningNeedsNoRoomForACopyOfWhatStays) {
@@ -43,10 +43,10 @@ TEST(SegmentsTest, ACleaningNeedsNoRoomForACopyOfWhatStays) {
   }
   scene.cluster.disks.spare_bytes.reset();
   scene.cluster.Ticks(200 * kSecond);
-  scene.Clean();
+  scene.Compact();
   scene.cluster.Ticks(kSecond);
   const uint64_t live_bytes = LogBytes(scene);
-  scene.cluster.disks.refused = {Need::kUpkeep};
+  scene.cluster.disks.refused = {Need::kMaintenance};
   for (int i = 0; i < 3 * kKeys; ++i) scene.Put("k" + std::to_string(kKeys + i % kKeys), value);
 
   const uint64_t disk_bytes = LogBytes(scene) + live_bytes / 20;
@@ -66,9 +66,9 @@ TEST(SegmentsTest, ADeletionStaysWhileAnySegmentHasAValueOfItsKey) {
   options.config.tombstone_retention_ms = 0;
   Scene scene(1, options);
   for (const char* key : {"a", "b", "c"}) scene.Put(key, "1");
-  scene.Clean();
+  scene.Compact();
   scene.Delete("c");
-  CleanUntil(scene, Offset{4});
+  CompactUntil(scene, Offset{4});
   int64_t since_ms = 0;
   const FetchResult first = scene.Fetch(2, since_ms, 1);
   ASSERT_EQ(first.next_offset, Offset{3}) << "the deletion was cleaned before the value";
@@ -84,23 +84,23 @@ TEST(SegmentsTest, AReplicaThatIsFilledInTheMiddleOfACleaningEndsIt) {
   Scene scene(3, InSmallSegments());
   ASSERT_EQ(scene.leader(), 1U);
   scene.cluster.Kill(3);
-  scene.cluster.disks.refused = {Need::kUpkeep};
+  scene.cluster.disks.refused = {Need::kMaintenance};
   std::vector<std::string> newest;
   for (int i = 10; i < 50; ++i) {
     const std::string key = "k" + std::to_string(i);
     newest.push_back(std::to_string(scene.Put(key, "1")) + ":" + key + "=1");
   }
   scene.cluster.disks.refused = {};
-  CleanUntil(scene, Offset{20});
-  scene.cluster.disks.refused = {Need::kUpkeep};
+  CompactUntil(scene, Offset{20});
+  scene.cluster.disks.refused = {Need::kMaintenance};
   scene.cluster.Ticks(15 * kSecond);
-  ASSERT_TRUE(StatusOf(scene).cleaning);
+  ASSERT_TRUE(StatusOf(scene).compacting);
   scene.cluster.Boot(3);
   scene.HandOverTo(3);
   ASSERT_GT(scene.cluster.host(1).Counters(kGroup)->snapshot_sends, 0U);
   EXPECT_EQ(scene.Scan(""), newest);
   scene.cluster.disks = {};
-  scene.Clean();
+  scene.Compact();
   EXPECT_EQ(scene.ReadFrom(0), newest);
   EXPECT_EQ(scene.Scan(""), newest);
 }
@@ -110,7 +110,7 @@ TEST(SegmentsTest, TimesAreFoundInTheOrderOfOffsets) {
   const int64_t begin = scene.cluster.clock.wall_ms;
   for (int i = 0; i < 9; ++i) {
     scene.Append(EncodeSet({{.key = "k" + std::to_string(i), .value = "v", .timestamp_ms = begin + int64_t{i} * 10}}));
-    if (i % 3 == 2) scene.Clean();
+    if (i % 3 == 2) scene.Compact();
   }
   for (int64_t i = 0; i <= 9; ++i) {
     const uint64_t token = scene.cluster.Locate(1, AtTime{begin + i * 10 - 5});
@@ -124,7 +124,7 @@ TEST(SegmentsTest, SmallOnesAreJoined) {
   for (int i = 0; i < 8; ++i) scene.Put("large" + std::to_string(i), std::string(1000, 'x'));
   for (int i = 0; i < 60; ++i) {
     scene.Put("k" + std::to_string(i), "1");
-    scene.Clean();
+    scene.Compact();
   }
   EXPECT_LE(StatusOf(scene).segments, 15U);
   EXPECT_EQ(scene.ReadFrom(0).size(), 68U);
@@ -136,7 +136,7 @@ TEST(SegmentsTest, ASizeLimitCountsNoKeyTwiceInTheMiddleOfACleaning) {
   Scene scene(1, options);
   const std::string value(1000, 'x');
   for (int i = 0; i < 10; ++i) scene.Put("k" + std::to_string(i), value);
-  scene.Clean();
+  scene.Compact();
   scene.cluster.disks.spare_bytes = limits::kMiB;
   std::vector<TestRecord> again;
   for (int i = 1; i < 10; ++i) again.push_back({.key = "k" + std::to_string(i), .value = value});

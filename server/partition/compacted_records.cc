@@ -1,4 +1,4 @@
-#include "server/partition/kept_records.h"
+#include "server/partition/compacted_records.h"
 
 #include <algorithm>
 #include <utility>
@@ -18,8 +18,8 @@ Status Corrupt(const std::string& what) {
 }
 
 // Where the records of a run stand in the payload.
-Result<KeptRun> ReadRun(const Bytes& payload, ByteReader* in) {
-  KeptRun run;
+Result<CompactedRun> ReadRun(const Bytes& payload, ByteReader* in) {
+  CompactedRun run;
   run.base_offset = Offset{in->Little<uint64_t>()};
   run.record_count = in->Little<uint32_t>();
   const auto bytes = in->Little<uint32_t>();
@@ -39,7 +39,7 @@ Result<KeptRun> ReadRun(const Bytes& payload, ByteReader* in) {
 }
 
 struct Front {
-  KeptHeader header;
+  CompactedHeader header;
   uint32_t runs = 0;
   uint32_t uncompressed_bytes = 0;
 };
@@ -49,7 +49,7 @@ Result<Front> ReadFront(std::string_view payload) {
   const auto version = in.Little<uint8_t>();
   if (version != kVersion && version != kVersionWhereRowsStay) return Corrupt("version " + std::to_string(version) + ", not 2 or 3");
   Front front;
-  KeptHeader& header = front.header;
+  CompactedHeader& header = front.header;
   header.rows_stay = version == kVersionWhereRowsStay;
   const auto codec = in.Little<uint8_t>();
   if (header.rows_stay && !IsCodec(codec)) return Corrupt("unknown codec " + std::to_string(codec));
@@ -69,19 +69,19 @@ Result<Front> ReadFront(std::string_view payload) {
 
 Result<Bytes> Plain(const Bytes& stored, Codec codec, size_t bytes) {
   if (codec == Codec::kNone) return stored;
-  if (bytes > limits::kUncompressedBytesMax + kKeptRunBytes) return Corrupt("they would grow to " + std::to_string(bytes) + " bytes");
+  if (bytes > limits::kUncompressedBytesMax + kCompactedRunBytes) return Corrupt("they would grow to " + std::to_string(bytes) + " bytes");
   RecordBuffer plain(bytes);
   const Status status = Decompressor().Decompress(codec, stored.view(), plain.data(), plain.size());
   if (!status.ok()) return Corrupt(std::string(status.message()));
   return plain.AsBytes();
 }
 
-Result<KeptBatch> OpenNew(const storage::Entry& entry) {
+Result<CompactedBatch> OpenNew(const storage::Entry& entry) {
   const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
   if (!header.ok()) return header.status();
   const Result<Bytes> records = Plain(RecordsOf(entry.payload), header->codec, header->uncompressed_bytes);
   if (!records.ok()) return records.status();
-  KeptBatch batch;
+  CompactedBatch batch;
   batch.header.from = entry.header.base_offset;
   batch.header.to = entry.header.end_offset();
   batch.runs.push_back({.base_offset = entry.header.base_offset,
@@ -95,31 +95,31 @@ Result<KeptBatch> OpenNew(const storage::Entry& entry) {
 
 }  // namespace
 
-Result<KeptBatch> OpenEntry(const storage::Entry& entry) {
-  Result<KeptBatch> batch = IsKept(entry.header) ? DecodeKept(entry.payload) : OpenNew(entry);
+Result<CompactedBatch> OpenEntry(const storage::Entry& entry) {
+  Result<CompactedBatch> batch = IsCompactedEntry(entry.header) ? DecodeCompacted(entry.payload) : OpenNew(entry);
   if (batch.ok()) return batch;
   return Status(Reason::kDataLoss, "entry " + std::to_string(entry.index().value()) + " of group " +
                                        std::to_string(entry.header.group.value()) + ": " + std::string(batch.status().message()));
 }
 
-Result<KeptHeader> DecodeKeptHeader(std::string_view payload) {
+Result<CompactedHeader> DecodeCompactedHeader(std::string_view payload) {
   const Result<Front> front = ReadFront(payload);
   if (!front.ok()) return front.status();
   return front->header;
 }
 
-Result<KeptBatch> DecodeKept(const Bytes& payload) {
+Result<CompactedBatch> DecodeCompacted(const Bytes& payload) {
   const Result<Front> front = ReadFront(payload.view());
   if (!front.ok()) return front.status();
   const Result<Bytes> runs =
-      Plain(payload.Slice(kKeptHeaderBytes, payload.size() - kKeptHeaderBytes), front->header.codec, front->uncompressed_bytes);
+      Plain(payload.Slice(kCompactedHeaderBytes, payload.size() - kCompactedHeaderBytes), front->header.codec, front->uncompressed_bytes);
   if (!runs.ok()) return runs.status();
   ByteReader in(runs->view());
-  KeptBatch batch{.header = front->header, .runs = {}};
-  batch.runs.reserve(std::min<size_t>(front->runs, runs->size() / kKeptRunBytes));
+  CompactedBatch batch{.header = front->header, .runs = {}};
+  batch.runs.reserve(std::min<size_t>(front->runs, runs->size() / kCompactedRunBytes));
   Offset next = batch.header.from;
   for (uint32_t i = 0; i < front->runs; ++i) {
-    Result<KeptRun> run = ReadRun(*runs, &in);
+    Result<CompactedRun> run = ReadRun(*runs, &in);
     if (!run.ok()) return run.status();
     if (run->base_offset < next || run->end_offset() > batch.header.to) return Corrupt("runs out of order");
     next = run->end_offset();
@@ -129,7 +129,7 @@ Result<KeptBatch> DecodeKept(const Bytes& payload) {
   return batch;
 }
 
-void KeptWriter::Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms) {
+void CompactedWriter::Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms) {
   const bool deletes = record.deletes();
   const bool follows = records_ != 0 && offset == base_offset_ + records_ && origin == origin_ &&
                        !(deletes && deletes_ && deleted_since_ms != deleted_since_ms_);
@@ -150,7 +150,7 @@ void KeptWriter::Add(const RecordView& record, const Origin& origin, Offset offs
   bytes_.append(record.framed);
 }
 
-void KeptWriter::EndRun() {
+void CompactedWriter::EndRun() {
   if (records_ == 0) return;
   AppendLittle<uint64_t>(base_offset_.value(), &runs_);
   AppendLittle<uint32_t>(records_, &runs_);
@@ -174,13 +174,13 @@ void KeptWriter::EndRun() {
   deleted_since_ms_ = 0;
 }
 
-Bytes KeptWriter::Finish(const KeptHeader& header) && {
+Bytes CompactedWriter::Finish(const CompactedHeader& header) && {
   EndRun();
   const std::string frame = header.rows_stay && header.codec != Codec::kNone ? Compressor().Compress(header.codec, runs_) : "";
   const bool compressed = !frame.empty() && frame.size() < runs_.size();
   const std::string& stored = compressed ? frame : runs_;
   std::string out;
-  out.reserve(kKeptHeaderBytes + stored.size());
+  out.reserve(kCompactedHeaderBytes + stored.size());
   AppendLittle<uint8_t>(header.rows_stay ? kVersionWhereRowsStay : kVersion, &out);
   AppendLittle<uint8_t>(header.rows_stay ? static_cast<uint8_t>(compressed ? header.codec : Codec::kNone) : 0, &out);
   out.append(2, '\0');

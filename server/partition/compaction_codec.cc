@@ -1,7 +1,7 @@
-// The bytes of what clean_state.h declares. Grammar: KEYS.md.
+// The bytes of what compaction_state.h declares. Grammar: KEYS.md.
 #include <utility>
 
-#include "server/partition/clean_state.h"
+#include "server/partition/compaction_state.h"
 #include "storage/base/coding.h"
 
 namespace flotilla::partition {
@@ -9,7 +9,7 @@ namespace {
 
 constexpr uint8_t kStepVersion = 1;
 
-// What follows the numbers of a CleanState. Older programs know the first two, which say that each cleaning is one segment.
+// What follows the numbers of a CompactionState. Older programs know the first two, which say that each cleaning is one segment.
 constexpr uint8_t kHasLast = 1;
 constexpr uint8_t kHasRunning = 2;
 constexpr uint8_t kHasList = 4;
@@ -31,7 +31,7 @@ void PutSegment(const Segment& segment, Offset line, std::string* out) {
   AppendLittle<uint64_t>(segment.end.value(), out);
   AppendLittle<uint64_t>(segment.bytes, out);
   AppendLittle<uint64_t>(segment.forgotten, out);
-  AppendLittle<int64_t>(segment.oldest_deletion_ms, out);
+  AppendLittle<int64_t>(segment.oldest_tombstone_ms, out);
   AppendLittle<int64_t>(segment.max_timestamp_ms, out);
   AppendLittle<uint64_t>(segment.forgotten_end.value(), out);
   AppendLittle<int64_t>(segment.forgotten_since_ms, out);
@@ -51,7 +51,7 @@ Written TakeSegment(ByteReader* in) {
   segment.end = Offset{in->Little<uint64_t>()};
   segment.bytes = in->Little<uint64_t>();
   segment.forgotten = in->Little<uint64_t>();
-  segment.oldest_deletion_ms = in->Little<int64_t>();
+  segment.oldest_tombstone_ms = in->Little<int64_t>();
   segment.max_timestamp_ms = in->Little<int64_t>();
   segment.forgotten_end = Offset{in->Little<uint64_t>()};
   segment.forgotten_since_ms = in->Little<int64_t>();
@@ -77,27 +77,27 @@ Segment TakeListed(ByteReader* in) {
   return segment;
 }
 
-struct Cleanings {
-  KeptSegments kept;
-  std::optional<Cleaning> running;
+struct Compactions {
+  CompactedSegments compacted;
+  std::optional<Compaction> running;
 };
 
-bool AreWhole(const KeptSegments& kept, const std::optional<Cleaning>& running) {
+bool AreWhole(const CompactedSegments& compacted, const std::optional<Compaction>& running) {
   if (running && !(running->open && running->open->begin == running->begin)) return false;
-  return kept.empty() || (kept.all().size() == 1 && kept.settled() && kept.front() == kept.revision());
+  return compacted.empty() || (compacted.all().size() == 1 && compacted.settled() && compacted.front() == compacted.revision());
 }
 
-void PutWhole(const KeptSegments& kept, const std::optional<Cleaning>& running, std::string* out) {
-  AppendLittle<uint8_t>(static_cast<uint8_t>((kept.empty() ? 0 : kHasLast) | (running ? kHasRunning : 0)), out);
-  if (!kept.empty()) PutSegment(kept.all().front(), kept.end(), out);
+void PutWhole(const CompactedSegments& compacted, const std::optional<Compaction>& running, std::string* out) {
+  AppendLittle<uint8_t>(static_cast<uint8_t>((compacted.empty() ? 0 : kHasLast) | (running ? kHasRunning : 0)), out);
+  if (!compacted.empty()) PutSegment(compacted.all().front(), compacted.end(), out);
   if (running) PutSegment(*running->open, running->end, out);
 }
 
-Cleanings TakeWhole(uint8_t parts, ByteReader* in) {
-  Cleanings taken;
+Compactions TakeWhole(uint8_t parts, ByteReader* in) {
+  Compactions taken;
   if ((parts & kHasLast) != 0) {
     const Segment last = TakeSegment(in).segment;
-    taken.kept = KeptSegments({last}, last.begin);
+    taken.compacted = CompactedSegments({last}, last.begin);
   }
   if ((parts & kHasRunning) != 0) {
     const Written open = TakeSegment(in);
@@ -106,31 +106,31 @@ Cleanings TakeWhole(uint8_t parts, ByteReader* in) {
   return taken;
 }
 
-void PutList(const KeptSegments& kept, const std::optional<Cleaning>& running, std::string* out) {
+void PutList(const CompactedSegments& compacted, const std::optional<Compaction>& running, std::string* out) {
   AppendLittle<uint8_t>(static_cast<uint8_t>(kHasList | (running ? kHasRunning : 0) | (running && running->open ? kHasOpen : 0)), out);
-  AppendLittle<uint64_t>(kept.plain_front().value(), out);
-  AppendLittle<uint32_t>(static_cast<uint32_t>(kept.all().size()), out);
-  for (const Segment& segment : kept.all()) PutListed(segment, out);
+  AppendLittle<uint64_t>(compacted.plain_front().value(), out);
+  AppendLittle<uint32_t>(static_cast<uint32_t>(compacted.all().size()), out);
+  for (const Segment& segment : compacted.all()) PutListed(segment, out);
   if (!running) return;
   AppendLittle<uint64_t>(running->begin.value(), out);
   AppendLittle<uint64_t>(running->end.value(), out);
   if (running->open) PutListed(*running->open, out);
 }
 
-Cleanings TakeList(uint8_t parts, ByteReader* in) {
+Compactions TakeList(uint8_t parts, ByteReader* in) {
   const LogIndex plain_front{in->Little<uint64_t>()};
   std::vector<Segment> segments;
   for (auto left = in->Little<uint32_t>(); left != 0 && in->ok(); --left) segments.push_back(TakeListed(in));
-  Cleanings taken{.kept = KeptSegments(std::move(segments), plain_front), .running = {}};
+  Compactions taken{.compacted = CompactedSegments(std::move(segments), plain_front), .running = {}};
   if ((parts & kHasRunning) == 0) return taken;
   taken.running = {.begin = LogIndex{in->Little<uint64_t>()}, .end = Offset{in->Little<uint64_t>()}};
   if ((parts & kHasOpen) != 0) taken.running->open = TakeListed(in);
   return taken;
 }
 
-bool HasNoGap(const KeptSegments& kept) {
+bool HasNoGap(const CompactedSegments& compacted) {
   Offset next;
-  for (const Segment& segment : kept.all()) {
+  for (const Segment& segment : compacted.all()) {
     if (segment.from != next || segment.end < segment.from) return false;
     next = segment.end;
   }
@@ -139,59 +139,59 @@ bool HasNoGap(const KeptSegments& kept) {
 
 }  // namespace
 
-Bytes EncodeCleanStep(const CleanStep& step) {
+Bytes EncodeCompactionStep(const CompactionStep& step) {
   std::string out;
   AppendLittle<uint8_t>(kStepVersion, &out);
   AppendLittle<uint8_t>(static_cast<uint8_t>(step.kind), &out);
   AppendLittle<int64_t>(step.time_ms, &out);
-  if (step.kind == CleanStep::Kind::kEndSegment) AppendLittle<uint64_t>(step.rest.value(), &out);
-  if (step.kind == CleanStep::Kind::kBeginSegment) AppendLittle<uint64_t>(step.from.value(), &out);
+  if (step.kind == CompactionStep::Kind::kEndSegment) AppendLittle<uint64_t>(step.rest.value(), &out);
+  if (step.kind == CompactionStep::Kind::kBeginSegment) AppendLittle<uint64_t>(step.from.value(), &out);
   return Bytes(std::move(out));
 }
 
-Result<CleanStep> DecodeCleanStep(std::string_view payload) {
+Result<CompactionStep> DecodeCompactionStep(std::string_view payload) {
   ByteReader in(payload);
   const auto version = in.Little<uint8_t>();
-  CleanStep step{.kind = static_cast<CleanStep::Kind>(in.Little<uint8_t>()), .time_ms = in.Little<int64_t>()};
-  if (step.kind == CleanStep::Kind::kEndSegment) step.rest = LogIndex{in.Little<uint64_t>()};
-  if (step.kind == CleanStep::Kind::kBeginSegment) step.from = Offset{in.Little<uint64_t>()};
+  CompactionStep step{.kind = static_cast<CompactionStep::Kind>(in.Little<uint8_t>()), .time_ms = in.Little<int64_t>()};
+  if (step.kind == CompactionStep::Kind::kEndSegment) step.rest = LogIndex{in.Little<uint64_t>()};
+  if (step.kind == CompactionStep::Kind::kBeginSegment) step.from = Offset{in.Little<uint64_t>()};
   if (!in.ok() || !in.AtEnd() || version != kStepVersion) return Unknown("an entry of " + std::to_string(payload.size()) + " bytes");
-  if (step.kind < CleanStep::Kind::kBegin || step.kind > CleanStep::Kind::kBeginSegment) {
+  if (step.kind < CompactionStep::Kind::kBegin || step.kind > CompactionStep::Kind::kBeginSegment) {
     return Unknown("step " + std::to_string(static_cast<int>(step.kind)));
   }
   return step;
 }
 
-void CleanState::EncodeTo(std::string* out) const {
+void CompactionState::EncodeTo(std::string* out) const {
   AppendLittle<int64_t>(begun_ms_, out);
   AppendLittle<uint64_t>(new_bytes_, out);
-  AppendLittle<uint64_t>(new_deletions_, out);
+  AppendLittle<uint64_t>(new_tombstones_, out);
   AppendLittle<int64_t>(time_ms_, out);
   AppendLittle<uint64_t>(forgotten_end_.value(), out);
   AppendLittle<int64_t>(forgotten_since_ms_, out);
   // The oldest form that can say it: older programs read what they could have written.
-  if (AreWhole(kept_, running_)) return PutWhole(kept_, running_, out);
-  PutList(kept_, running_, out);
+  if (AreWhole(compacted_, running_)) return PutWhole(compacted_, running_, out);
+  PutList(compacted_, running_, out);
 }
 
-Result<CleanState> CleanState::Decode(std::string_view bytes) {
+Result<CompactionState> CompactionState::Decode(std::string_view bytes) {
   ByteReader in(bytes);
-  CleanState state;
+  CompactionState state;
   state.begun_ms_ = in.Little<int64_t>();
   state.new_bytes_ = in.Little<uint64_t>();
-  state.new_deletions_ = in.Little<uint64_t>();
+  state.new_tombstones_ = in.Little<uint64_t>();
   state.time_ms_ = in.Little<int64_t>();
   state.forgotten_end_ = Offset{in.Little<uint64_t>()};
   state.forgotten_since_ms_ = in.Little<int64_t>();
   const auto parts = in.Little<uint8_t>();
   const bool listed = (parts & kHasList) != 0;
-  Cleanings cleanings = listed ? TakeList(parts, &in) : TakeWhole(parts, &in);
+  Compactions compactions = listed ? TakeList(parts, &in) : TakeWhole(parts, &in);
   const int known = listed ? kHasList | kHasRunning | kHasOpen : kHasLast | kHasRunning;
-  if (!in.ok() || !in.AtEnd() || (parts & ~known) != 0 || !HasNoGap(cleanings.kept)) {
+  if (!in.ok() || !in.AtEnd() || (parts & ~known) != 0 || !HasNoGap(compactions.compacted)) {
     return Unknown(std::to_string(bytes.size()) + " bytes");
   }
-  state.kept_ = std::move(cleanings.kept);
-  state.running_ = std::move(cleanings.running);
+  state.compacted_ = std::move(compactions.compacted);
+  state.running_ = std::move(compactions.running);
   return state;
 }
 

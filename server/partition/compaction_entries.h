@@ -9,14 +9,14 @@
 
 namespace flotilla::partition {
 
-struct KeepRule {
+struct CompactionRule {
   LogIndex segment;
   int64_t now_ms = 0;
-  size_t entry_bytes = limits::kKeptEntryBytes;
+  size_t entry_bytes = limits::kCompactedEntryBytes;
 };
 
 // Kept entries, at least one. Deletions that have had their time are left out. LIMIT_EXCEEDED: a record fits into no entry.
-Result<std::vector<Bytes>> MakeKeptEntries(const Gathered& gathered, const PartitionConfig& config, const KeepRule& rule);
+Result<std::vector<Bytes>> MakeCompactedEntries(const Gathered& gathered, const PartitionConfig& config, const CompactionRule& rule);
 
 // A FoundKeys with the last place of each key.
 Bytes MakeKeyList(const Gathered& gathered, int64_t now_ms);

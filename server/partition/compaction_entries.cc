@@ -1,4 +1,4 @@
-#include "server/partition/clean_entries.h"
+#include "server/partition/compaction_entries.h"
 
 #include <algorithm>
 #include <map>
@@ -11,22 +11,22 @@ namespace flotilla::partition {
 namespace {
 
 // Fills one entry after the other.
-class KeptEntries {
+class CompactedEntries {
  public:
-  KeptEntries(const KeptHeader& first, size_t entry_bytes) : entry_bytes_(entry_bytes), header_(first) {}
+  CompactedEntries(const CompactedHeader& first, size_t entry_bytes) : entry_bytes_(entry_bytes), header_(first) {}
 
-  void Forget(const Gathered::Record& deletion) {
+  void Forget(const Gathered::Record& tombstone) {
     ++header_.forgotten;
-    header_.forgotten_end = deletion.offset + 1;
-    header_.forgotten_since_ms = std::max(header_.forgotten_since_ms, deletion.deleted_since_ms);
+    header_.forgotten_end = tombstone.offset + 1;
+    header_.forgotten_since_ms = std::max(header_.forgotten_since_ms, tombstone.deleted_since_ms);
   }
 
-  Status Keep(const Gathered::Record& kept) {
+  Status Keep(const Gathered::Record& compacted) {
     // A large record may need all of an entry.
-    const bool full = std::max(writer_.bytes(), kept.record.framed.size()) >= entry_bytes_;
-    if (full && writer_.bytes() != 0) FLOTILLA_RETURN_IF_ERROR(EndEntry(kept.offset));
-    writer_.Add(kept.record, kept.origin, kept.offset, kept.deleted_since_ms);
-    last_ = kept.offset;
+    const bool full = std::max(writer_.bytes(), compacted.record.framed.size()) >= entry_bytes_;
+    if (full && writer_.bytes() != 0) FLOTILLA_RETURN_IF_ERROR(EndEntry(compacted.offset));
+    writer_.Add(compacted.record, compacted.origin, compacted.offset, compacted.deleted_since_ms);
+    last_ = compacted.offset;
     return {};
   }
 
@@ -37,10 +37,10 @@ class KeptEntries {
 
  private:
   Status EndEntry(Offset to) {
-    KeptHeader header = header_;
+    CompactedHeader header = header_;
     header.to = to;
     // Such a record came compressed, before the topic kept keys.
-    if (kKeptHeaderBytes + writer_.bytes() > limits::kEntryPayloadBytesMax) header.codec = Codec::kZstd;
+    if (kCompactedHeaderBytes + writer_.bytes() > limits::kEntryPayloadBytesMax) header.codec = Codec::kZstd;
     payloads_.push_back(std::exchange(writer_, {}).Finish(header));
     header_.from = to;
     header_.forgotten = 0;
@@ -51,25 +51,25 @@ class KeptEntries {
   }
 
   const size_t entry_bytes_;
-  KeptHeader header_;
-  KeptWriter writer_;
+  CompactedHeader header_;
+  CompactedWriter writer_;
   Offset last_;
   std::vector<Bytes> payloads_;
 };
 
 }  // namespace
 
-Result<std::vector<Bytes>> MakeKeptEntries(const Gathered& gathered, const PartitionConfig& config, const KeepRule& rule) {
-  KeptHeader first;
+Result<std::vector<Bytes>> MakeCompactedEntries(const Gathered& gathered, const PartitionConfig& config, const CompactionRule& rule) {
+  CompactedHeader first;
   first.pass = rule.segment;
   first.from = gathered.from;
   first.forgotten = gathered.trimmed ? 1 : 0;
   first.rows_stay = config.rows_stay;
   first.codec = config.compression;
-  KeptEntries entries(first, rule.entry_bytes);
+  CompactedEntries entries(first, rule.entry_bytes);
   for (const Gathered::Record& record : gathered.records) {
-    const bool was_clean = record.record.deletes() && record.deleted_since_ms != kDeletedNow;
-    if (was_clean && rule.now_ms - record.deleted_since_ms >= config.tombstone_retention_ms) {
+    const bool was_compacted = record.record.deletes() && record.deleted_since_ms != kDeletedNow;
+    if (was_compacted && rule.now_ms - record.deleted_since_ms >= config.tombstone_retention_ms) {
       entries.Forget(record);
     } else {
       FLOTILLA_RETURN_IF_ERROR(entries.Keep(record));
@@ -79,7 +79,7 @@ Result<std::vector<Bytes>> MakeKeptEntries(const Gathered& gathered, const Parti
 }
 
 Bytes MakeKeyList(const Gathered& gathered, int64_t now_ms) {
-  std::map<std::string_view, KeyPlace> last;
+  std::map<std::string_view, KeyPosition> last;
   for (const Gathered::Record& each : gathered.records) {
     if (each.record.indexable()) last[*each.record.key] = {.index = each.index, .offset = each.offset, .deleted = each.record.deletes()};
   }

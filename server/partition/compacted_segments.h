@@ -1,6 +1,6 @@
 // Where in the log the records before the clean point stand: a list of segments, by offset and without a gap from offset 0 on.
 //
-//   if (const Segment* segment = kept.Find(offset)) ... read kept entries of `segment->begin` from kept.PlaceOf(offset) on ...
+//   if (const Segment* segment = kept.Find(offset)) ... read kept entries of `segment->begin` from kept.PositionOf(offset) on ...
 //
 // In the log, segments stand in any order, and new records between their entries. A copy is cheap, and may go to another thread.
 #pragma once
@@ -40,7 +40,7 @@ struct Segment {
   uint64_t forgotten = 0;
   // Deletions that are kept: the earliest time since when one of them is behind the clean point, kNever before the cleaning's end if that
   // is the time. 0: there are none.
-  int64_t oldest_deletion_ms = 0;
+  int64_t oldest_tombstone_ms = 0;
   int64_t max_timestamp_ms = kNoTimestamp;  // of the records kept
   Offset forgotten_end = {};
   int64_t forgotten_since_ms = 0;
@@ -51,11 +51,11 @@ struct Segment {
   bool operator==(const Segment&) const = default;
 };
 
-class KeptSegments {
+class CompactedSegments {
  public:
-  KeptSegments() = default;
+  CompactedSegments() = default;
   // No entry up to `plain_front` holds a record behind the last segment.
-  KeptSegments(std::vector<Segment> segments, LogIndex plain_front);
+  CompactedSegments(std::vector<Segment> segments, LogIndex plain_front);
 
   std::span<const Segment> all() const { return segments_ == nullptr ? std::span<const Segment>() : *segments_; }
   bool empty() const { return all().empty(); }
@@ -65,7 +65,7 @@ class KeptSegments {
   // Null from the clean point on.
   const Segment* Find(Offset offset) const;
   // From which entry on to look for the record at `offset`, which is at most the clean point.
-  LogIndex PlaceOf(Offset offset) const;
+  LogIndex PositionOf(Offset offset) const;
 
   // The log may begin behind this entry.
   LogIndex front() const { return front_; }
@@ -77,11 +77,11 @@ class KeptSegments {
 
   // With `fresh` in the place of what stood for its offsets. It begins where a segment does, or at the clean point. `rest` is the first
   // entry that may hold the records behind it; 0: not known. Adds the marks that nobody needs any more to `spent`.
-  KeptSegments With(Segment fresh, LogIndex rest, std::vector<LogIndex>* spent) const;
+  CompactedSegments With(Segment fresh, LogIndex rest, std::vector<LogIndex>* spent) const;
   // After their cleaning's end.
-  KeptSegments Ended(int64_t ended_ms) const;
+  CompactedSegments Ended(int64_t ended_ms) const;
 
-  bool operator==(const KeptSegments& other) const;
+  bool operator==(const CompactedSegments& other) const;
 
  private:
   std::shared_ptr<const std::vector<Segment>> segments_;

@@ -1,4 +1,4 @@
-#include "server/partition/clean_state.h"
+#include "server/partition/compaction_state.h"
 
 #include <algorithm>
 #include <utility>
@@ -6,93 +6,93 @@
 namespace flotilla::partition {
 namespace {
 
-Status OutOfTurn(const std::string& what) { return Status(Reason::kDataLoss, what + " does not follow what the cleaning did before"); }
+Status Unexpected(const std::string& what) { return Status(Reason::kDataLoss, what + " does not follow what the cleaning did before"); }
 
 }  // namespace
 
 // --- Views
 
-const Segment* CleanState::SegmentOf(const KeptHeader& header) const {
+const Segment* CompactionState::SegmentOf(const CompactedHeader& header) const {
   if (running_ && running_->open && running_->open->begin == header.pass) return &*running_->open;
-  const Segment* segment = kept_.Find(header.from);
+  const Segment* segment = compacted_.Find(header.from);
   return segment != nullptr && segment->begin == header.pass ? segment : nullptr;
 }
 
-int64_t CleanState::oldest_deletion_ms() const {
+int64_t CompactionState::oldest_tombstone_ms() const {
   int64_t oldest_ms = 0;
-  for (const Segment& segment : kept_.all()) {
-    if (segment.oldest_deletion_ms != 0 && (oldest_ms == 0 || segment.oldest_deletion_ms < oldest_ms)) {
-      oldest_ms = segment.oldest_deletion_ms;
+  for (const Segment& segment : compacted_.all()) {
+    if (segment.oldest_tombstone_ms != 0 && (oldest_ms == 0 || segment.oldest_tombstone_ms < oldest_ms)) {
+      oldest_ms = segment.oldest_tombstone_ms;
     }
   }
   return oldest_ms;
 }
 
-std::optional<Offset> CleanState::FirstUnclean() const {
+std::optional<Offset> CompactionState::FirstUncompacted() const {
   const std::optional<Segment>& open = running_->open;
   for (Offset at; at < running_->end;) {
-    const Segment* segment = open && open->from <= at && at < open->end ? &*open : kept_.Find(at);
+    const Segment* segment = open && open->from <= at && at < open->end ? &*open : compacted_.Find(at);
     if (segment == nullptr || !running_->Wrote(*segment)) return at;
     at = segment->end;
   }
   return std::nullopt;
 }
 
-Offset CleanState::OldestUnclean() const {
+Offset CompactionState::OldestUncompacted() const {
   const Segment* oldest = nullptr;
-  for (const Segment& segment : kept_.all()) {
+  for (const Segment& segment : compacted_.all()) {
     if (!running_->Wrote(segment) && (oldest == nullptr || segment.front < oldest->front)) oldest = &segment;
   }
-  const bool plain_is_left = clean_point() < running_->end;
-  return oldest == nullptr || (plain_is_left && kept_.plain_front() < oldest->front) ? clean_point() : oldest->from;
+  const bool plain_is_left = compaction_point() < running_->end;
+  return oldest == nullptr || (plain_is_left && compacted_.plain_front() < oldest->front) ? compaction_point() : oldest->from;
 }
 
-size_t CleanState::marks() const {
+size_t CompactionState::marks() const {
   size_t marks = running_ && running_->open ? running_->open->marks.size() : 0;
-  for (const Segment& segment : kept_.all()) marks += segment.marks.size();
+  for (const Segment& segment : compacted_.all()) marks += segment.marks.size();
   return marks;
 }
 
 // --- Entries
 
-void CleanState::Append(size_t bytes, uint32_t deletions, int64_t append_timestamp_ms) {
+void CompactionState::Append(size_t bytes, uint32_t tombstones, int64_t append_timestamp_ms) {
   new_bytes_ += bytes;
-  new_deletions_ += deletions;
+  new_tombstones_ += tombstones;
   time_ms_ = std::max(time_ms_, append_timestamp_ms);
 }
 
-Status CleanState::Step(const CleanStep& step, LogIndex index, Offset end, std::vector<LogIndex>* spent) {
+Status CompactionState::Step(const CompactionStep& step, LogIndex index, Offset end, std::vector<LogIndex>* spent) {
   switch (step.kind) {
-    case CleanStep::Kind::kBegin: Begin(index, end, step.time_ms); break;
-    case CleanStep::Kind::kEndSegment: return EndSegment(step.rest, spent);
-    case CleanStep::Kind::kBeginSegment: return BeginSegment(index, step.from);
-    case CleanStep::Kind::kEnd: return End(step.time_ms, spent);
+    case CompactionStep::Kind::kBegin: Begin(index, end, step.time_ms); break;
+    case CompactionStep::Kind::kEndSegment: return EndSegment(step.rest, spent);
+    case CompactionStep::Kind::kBeginSegment: return BeginSegment(index, step.from);
+    case CompactionStep::Kind::kEnd: return End(step.time_ms, spent);
   }
   return {};
 }
 
-void CleanState::Begin(LogIndex index, Offset end, int64_t time_ms) {
+void CompactionState::Begin(LogIndex index, Offset end, int64_t time_ms) {
   if (running_) return;  // leaders go on with the one that runs
   running_ = {.begin = index, .end = end, .open = Segment{.begin = index, .front = index}};
   begun_ms_ = time_ms;
   new_bytes_ = 0;
-  new_deletions_ = 0;
+  new_tombstones_ = 0;
 }
 
-Status CleanState::BeginSegment(LogIndex index, Offset from) {
-  const Segment* old = kept_.Find(from);
-  if (!running_ || running_->open || from >= running_->end || from != (old == nullptr ? clean_point() : old->from)) {
-    return OutOfTurn("a segment from offset " + std::to_string(from.value()));
+Status CompactionState::BeginSegment(LogIndex index, Offset from) {
+  const Segment* old = compacted_.Find(from);
+  if (!running_ || running_->open || from >= running_->end || from != (old == nullptr ? compaction_point() : old->from)) {
+    return Unexpected("a segment from offset " + std::to_string(from.value()));
   }
   running_->open = {.begin = index, .from = from, .end = from, .front = index};
   return {};
 }
 
-Status CleanState::Keep(LogIndex index, const KeptBatch& kept, size_t bytes) {
-  const KeptHeader& header = kept.header;
+Status CompactionState::Keep(LogIndex index, const CompactedBatch& compacted, size_t bytes) {
+  const CompactedHeader& header = compacted.header;
   Segment* open = running_ && running_->open ? &*running_->open : nullptr;
   if (open == nullptr || open->begin != header.pass || open->end != header.from || header.to > running_->end) {
-    return OutOfTurn("what is kept of offsets " + std::to_string(header.from.value()) + " to " + std::to_string(header.to.value()));
+    return Unexpected("what is kept of offsets " + std::to_string(header.from.value()) + " to " + std::to_string(header.to.value()));
   }
   if (open->marks.empty() || open->bytes / Segment::kBytesPerMark != (open->bytes + bytes) / Segment::kBytesPerMark) {
     open->marks.push_back({.from = header.from, .index = index, .before_ms = open->max_timestamp_ms});
@@ -102,35 +102,35 @@ Status CleanState::Keep(LogIndex index, const KeptBatch& kept, size_t bytes) {
   open->forgotten += header.forgotten;
   open->forgotten_end = std::max(open->forgotten_end, header.forgotten_end);
   open->forgotten_since_ms = std::max(open->forgotten_since_ms, header.forgotten_since_ms);
-  for (const KeptRun& run : kept.runs) {
+  for (const CompactedRun& run : compacted.runs) {
     open->max_timestamp_ms = std::max(open->max_timestamp_ms, run.max_timestamp_ms);
     if (run.deleted_since_ms == 0) continue;
     const int64_t since_ms = run.deleted_since_ms == kDeletedNow ? Segment::kNever : run.deleted_since_ms;
-    open->oldest_deletion_ms = open->oldest_deletion_ms == 0 ? since_ms : std::min(open->oldest_deletion_ms, since_ms);
+    open->oldest_tombstone_ms = open->oldest_tombstone_ms == 0 ? since_ms : std::min(open->oldest_tombstone_ms, since_ms);
   }
   return {};
 }
 
-Status CleanState::EndSegment(LogIndex rest, std::vector<LogIndex>* spent) {
+Status CompactionState::EndSegment(LogIndex rest, std::vector<LogIndex>* spent) {
   Segment* open = running_ && running_->open ? &*running_->open : nullptr;
   // Only an empty log has an empty segment.
   if (open == nullptr || (open->from == open->end && open->end != running_->end) || rest > open->begin) {
-    return OutOfTurn("the end of a segment");
+    return Unexpected("the end of a segment");
   }
   forgotten_end_ = std::max(forgotten_end_, open->forgotten_end);
   forgotten_since_ms_ = std::max(forgotten_since_ms_, open->forgotten_since_ms);
   if (open->end == running_->end) rest = running_->begin + 1;
-  kept_ = kept_.With(std::move(*open), rest, spent);
+  compacted_ = compacted_.With(std::move(*open), rest, spent);
   running_->open.reset();
   return {};
 }
 
-Status CleanState::End(int64_t time_ms, std::vector<LogIndex>* spent) {
-  if (!running_ || FirstUnclean()) return OutOfTurn("the end");
+Status CompactionState::End(int64_t time_ms, std::vector<LogIndex>* spent) {
+  if (!running_ || FirstUncompacted()) return Unexpected("the end");
   if (running_->open) FLOTILLA_RETURN_IF_ERROR(EndSegment({}, spent));
   // Later than every time that a reader was given before. Only now is nothing older of a deleted key left in any segment.
   time_ms_ = std::max(time_ms, time_ms_ + 1);
-  kept_ = kept_.Ended(time_ms_);
+  compacted_ = compacted_.Ended(time_ms_);
   running_.reset();
   return {};
 }

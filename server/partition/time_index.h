@@ -17,7 +17,7 @@
 
 namespace flotilla::partition {
 
-struct Landmark {
+struct TimeIndexEntry {
   // Everything before it...
   Offset end;
   // ... takes so much, counted from some point that does not move,
@@ -26,10 +26,10 @@ struct Landmark {
   int64_t appended_ms = 0;
   // and was on this node by then.
   MonotonicTime seen;
-  bool operator==(const Landmark&) const = default;
+  bool operator==(const TimeIndexEntry&) const = default;
 };
 
-class Landmarks {
+class TimeIndex {
  public:
   // How far landmarks have to be apart, in time or in bytes, to be two.
   struct Spacing {
@@ -38,24 +38,24 @@ class Landmarks {
   };
 
   // `start`: the log begins here.
-  explicit Landmarks(const Landmark& start) : start_(start) {}
+  explicit TimeIndex(const TimeIndexEntry& start) : start_(start) {}
 
-  const Landmark& start() const { return start_; }
+  const TimeIndexEntry& start() const { return start_; }
   // Behind the start, in order; the last one is the end of the log.
-  const std::vector<Landmark>& marks() const { return marks_; }
+  const std::vector<TimeIndexEntry>& marks() const { return marks_; }
   bool empty() const { return marks_.empty(); }
-  const Landmark& end() const { return marks_.empty() ? start_ : marks_.back(); }
+  const TimeIndexEntry& end() const { return marks_.empty() ? start_ : marks_.back(); }
   uint64_t bytes() const { return end().bytes - start_.bytes; }
 
   // The log ends here now.
-  void Reach(const Landmark& reached, const Spacing& spacing);
+  void Reach(const TimeIndexEntry& reached, const Spacing& spacing);
   // The log begins here now. Between two landmarks the numbers are estimated.
   void Trim(Offset log_start);
   // What is before the first landmark takes so much more than was known, and the oldest of it was appended then.
   void AddBefore(uint64_t bytes);
   void BeginAt(int64_t appended_ms) { start_.appended_ms = appended_ms; }
   // Others between the one at `place` and the one before it; those that do not fit between them are left out. Whether any did.
-  bool Split(size_t place, const std::vector<Landmark>& between);
+  bool Split(size_t position, const std::vector<TimeIndexEntry>& between);
   // What was appended up to then takes, about.
   uint64_t BytesUntil(int64_t appended_ms) const;
 
@@ -65,8 +65,8 @@ class Landmarks {
  private:
   void Thin();
 
-  Landmark start_;
-  std::vector<Landmark> marks_;
+  TimeIndexEntry start_;
+  std::vector<TimeIndexEntry> marks_;
 };
 
 }  // namespace flotilla::partition

@@ -1,23 +1,23 @@
 // In which entry a kept record stands, by its offset.
 //
-// A segment's marks lead to within a MiB of it (kept_segments.h). For each mark a row lists the entries behind it, so that a lookup reads
-// one entry. The rows only save time: where one is missing or short, the log is walked from the mark on.
+// A segment's marks lead to within a MiB of it (compacted_segments.h). For each mark a row lists the entries behind it, so that a lookup
+// reads one entry. The rows only save time: where one is missing or short, the log is walked from the mark on.
 #pragma once
 
 #include <string>
 #include <vector>
 
-#include "server/partition/kept_records.h"
-#include "server/partition/kept_segments.h"
+#include "server/partition/compacted_records.h"
+#include "server/partition/compacted_segments.h"
 #include "storage/log/log_store.h"
 
 namespace flotilla::partition {
 
 // Makes the rows. The group's executor.
-class KeptPlaces {
+class CompactedPositions {
  public:
   // The entry at `index` is applied, and `segment` has its mark.
-  void Note(const Segment& segment, LogIndex index, const KeptBatch& kept);
+  void Note(const Segment& segment, LogIndex index, const CompactedBatch& compacted);
   // No more entries come behind the last mark.
   void EndList();
   // Nobody reads behind these marks any more.
@@ -34,6 +34,6 @@ class KeptPlaces {
 
 // The entry that is about `offset`, which is before the clean point. TRIMMED: another segment has replaced it since. DATA_LOSS. On a
 // reader.
-Result<storage::Entry> ReadKept(const storage::LogReader& log, GroupId group, const KeptSegments& kept, Offset offset);
+Result<storage::Entry> ReadCompacted(const storage::LogReader& log, GroupId group, const CompactedSegments& compacted, Offset offset);
 
 }  // namespace flotilla::partition

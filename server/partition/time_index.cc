@@ -1,4 +1,4 @@
-#include "server/partition/landmarks.h"
+#include "server/partition/time_index.h"
 
 #include <algorithm>
 
@@ -14,58 +14,58 @@ uint64_t Share(uint64_t whole, uint64_t from, uint64_t to, uint64_t at) {
 
 }  // namespace
 
-void Landmarks::Reach(const Landmark& reached, const Spacing& spacing) {
+void TimeIndex::Reach(const TimeIndexEntry& reached, const Spacing& spacing) {
   if (reached.end <= end().end) return;
   if (!marks_.empty()) {
     // The last one moves on as long as it is near the one before it.
-    const Landmark& before = marks_.size() > 1 ? marks_[marks_.size() - 2] : start_;
+    const TimeIndexEntry& before = marks_.size() > 1 ? marks_[marks_.size() - 2] : start_;
     if (reached.seen - before.seen < spacing.time && reached.bytes - before.bytes < spacing.bytes) marks_.pop_back();
   }
   marks_.push_back(reached);
   if (marks_.size() > kMarksMax) Thin();
 }
 
-void Landmarks::Thin() {
-  size_t kept = 0;
-  for (size_t i = marks_.size() % 2 == 0 ? 1 : 0; i < marks_.size(); i += 2) marks_[kept++] = marks_[i];
-  marks_.resize(kept);
+void TimeIndex::Thin() {
+  size_t compacted = 0;
+  for (size_t i = marks_.size() % 2 == 0 ? 1 : 0; i < marks_.size(); i += 2) marks_[compacted++] = marks_[i];
+  marks_.resize(compacted);
 }
 
-void Landmarks::Trim(Offset log_start) {
+void TimeIndex::Trim(Offset log_start) {
   if (log_start <= start_.end) return;
-  const auto next = std::find_if(marks_.begin(), marks_.end(), [log_start](const Landmark& mark) { return mark.end > log_start; });
+  const auto next = std::find_if(marks_.begin(), marks_.end(), [log_start](const TimeIndexEntry& mark) { return mark.end > log_start; });
   if (next != marks_.begin()) start_ = *std::prev(next);
   marks_.erase(marks_.begin(), next);
   if (start_.end == log_start) return;
   if (!marks_.empty()) {
-    const Landmark& after = marks_.front();
+    const TimeIndexEntry& after = marks_.front();
     start_.bytes += Share(after.bytes - start_.bytes, start_.end.value(), after.end.value(), log_start.value());
   }
   start_.end = log_start;
 }
 
-void Landmarks::AddBefore(uint64_t bytes) {
-  for (Landmark& mark : marks_) mark.bytes += bytes;
+void TimeIndex::AddBefore(uint64_t bytes) {
+  for (TimeIndexEntry& mark : marks_) mark.bytes += bytes;
 }
 
-bool Landmarks::Split(size_t place, const std::vector<Landmark>& between) {
-  if (place >= marks_.size()) return false;
-  std::vector<Landmark> fitting;
-  Landmark last = place == 0 ? start_ : marks_[place - 1];
-  const Landmark after = marks_[place];
-  for (Landmark mark : between) {
+bool TimeIndex::Split(size_t position, const std::vector<TimeIndexEntry>& between) {
+  if (position >= marks_.size()) return false;
+  std::vector<TimeIndexEntry> fitting;
+  TimeIndexEntry last = position == 0 ? start_ : marks_[position - 1];
+  const TimeIndexEntry after = marks_[position];
+  for (TimeIndexEntry mark : between) {
     if (mark.end <= last.end || mark.end >= after.end) continue;
     mark.bytes = std::clamp(mark.bytes, last.bytes, after.bytes);
     fitting.push_back(mark);
     last = mark;
   }
-  marks_.insert(marks_.begin() + static_cast<std::ptrdiff_t>(place), fitting.begin(), fitting.end());
+  marks_.insert(marks_.begin() + static_cast<std::ptrdiff_t>(position), fitting.begin(), fitting.end());
   return !fitting.empty();
 }
 
-uint64_t Landmarks::BytesUntil(int64_t appended_ms) const {
-  const Landmark* before = &start_;
-  for (const Landmark& mark : marks_) {
+uint64_t TimeIndex::BytesUntil(int64_t appended_ms) const {
+  const TimeIndexEntry* before = &start_;
+  for (const TimeIndexEntry& mark : marks_) {
     if (mark.appended_ms > appended_ms) {
       const int64_t begin = std::min(before->appended_ms, appended_ms);
       const uint64_t part =

@@ -1,7 +1,7 @@
 // Which old records are the newest of their keys, from one pass over the rows of keys in their order. That is some twenty times cheaper
 // than looking each key up.
 //
-//   KeyCensus census({.from = next, .end = end}, index);               // on the group's executor
+//   OffsetMap census({.from = next, .end = end}, index);               // on the group's executor
 //   while (!census.complete()) census.ReadRows(log, group);            // on a reader, a page at a time
 //   census.Judge(key, offset);                                         // on a reader
 //
@@ -19,18 +19,18 @@
 
 namespace flotilla::partition {
 
-class KeyCensus {
+class OffsetMap {
  public:
   struct Scope {
     Offset from;  // the records that will be asked about: [from, end)
     Offset end;
     bool indexed = true;  // false: their keys have no rows yet, so only a record behind them replaces one
-    size_t offsets_max = limits::kCensusOffsetsMax;
+    size_t offsets_max = limits::kOffsetMapOffsetsMax;
   };
   enum class Verdict : uint8_t { kStays, kReplaced, kUnknown };
 
   // `index` tells it of new records for as long as it lives, or until the next one is made.
-  KeyCensus(const Scope& scope, KeyIndex& index);
+  OffsetMap(const Scope& scope, KeyIndex& index);
 
   // DATA_LOSS.
   Status ReadRows(const storage::LogReader& log, GroupId group);

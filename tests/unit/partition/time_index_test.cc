@@ -1,4 +1,4 @@
-#include "server/partition/landmarks.h"
+#include "server/partition/time_index.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,36 +9,36 @@ namespace {
 using std::chrono::seconds;
 
 // A record a second, of 10 bytes.
-Landmark At(uint64_t offset) {
+TimeIndexEntry At(uint64_t offset) {
   return {.end = Offset{offset},
           .bytes = 10 * offset,
           .appended_ms = static_cast<int64_t>(1000 * offset),
           .seen = MonotonicTime(seconds(static_cast<int64_t>(offset)))};
 }
 
-std::vector<uint64_t> Ends(const Landmarks& marks) {
+std::vector<uint64_t> Ends(const TimeIndex& marks) {
   std::vector<uint64_t> ends;
-  for (const Landmark& mark : marks.marks()) ends.push_back(mark.end.value());
+  for (const TimeIndexEntry& mark : marks.marks()) ends.push_back(mark.end.value());
   return ends;
 }
 
-TEST(LandmarksTest, TheyAreAsFarApartAsTheyShouldAndTheLastIsTheEnd) {
-  Landmarks marks(At(0));
+TEST(TimeIndexTest, TheyAreAsFarApartAsTheyShouldAndTheLastIsTheEnd) {
+  TimeIndex marks(At(0));
   for (uint64_t offset = 1; offset <= 10; ++offset) marks.Reach(At(offset), {.time = seconds(4), .bytes = 1000});
   EXPECT_THAT(Ends(marks), testing::ElementsAre(3, 6, 9, 10));
   EXPECT_EQ(marks.bytes(), 100u);
 }
 
-TEST(LandmarksTest, ThereAreNeverTooManyAndTheEndStays) {
-  Landmarks marks(At(0));
+TEST(TimeIndexTest, ThereAreNeverTooManyAndTheEndStays) {
+  TimeIndex marks(At(0));
   for (uint64_t offset = 1; offset <= 5000; ++offset) marks.Reach(At(offset), {.time = {}, .bytes = 1});
-  EXPECT_LE(marks.marks().size(), Landmarks::kMarksMax);
-  EXPECT_GT(marks.marks().size(), Landmarks::kMarksMax / 4);
+  EXPECT_LE(marks.marks().size(), TimeIndex::kMarksMax);
+  EXPECT_GT(marks.marks().size(), TimeIndex::kMarksMax / 4);
   EXPECT_EQ(marks.end(), At(5000));
 }
 
-TEST(LandmarksTest, ATrimBetweenTwoIsEstimated) {
-  Landmarks marks(At(0));
+TEST(TimeIndexTest, ATrimBetweenTwoIsEstimated) {
+  TimeIndex marks(At(0));
   for (const uint64_t offset : {10, 20, 30}) marks.Reach(At(offset), {.time = {}, .bytes = 1});
   marks.Trim(Offset{15});
   EXPECT_EQ(marks.start().end, Offset{15});
@@ -49,8 +49,8 @@ TEST(LandmarksTest, ATrimBetweenTwoIsEstimated) {
   EXPECT_EQ(marks.bytes(), 0u);
 }
 
-TEST(LandmarksTest, WhatIsSeenBetweenTwoDividesThem) {
-  Landmarks marks(At(0));
+TEST(TimeIndexTest, WhatIsSeenBetweenTwoDividesThem) {
+  TimeIndex marks(At(0));
   marks.Reach(At(100), {.time = {}, .bytes = 1});
   EXPECT_TRUE(marks.Split(0, {At(25), At(50), At(100), At(120)}));
   EXPECT_THAT(Ends(marks), testing::ElementsAre(25, 50, 100));

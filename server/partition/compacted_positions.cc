@@ -1,4 +1,4 @@
-#include "server/partition/kept_places.h"
+#include "server/partition/compacted_positions.h"
 
 #include <algorithm>
 #include <iterator>
@@ -9,18 +9,18 @@
 namespace flotilla::partition {
 namespace {
 
-constexpr std::string_view kPlaceRows = "p:";
+constexpr std::string_view kPositionRows = "p:";
 constexpr size_t kWalkBytes = 128 * limits::kKiB;
 
-std::string PlaceRowName(LogIndex mark) {
-  std::string name(kPlaceRows);
+std::string PositionRowName(LogIndex mark) {
+  std::string name(kPositionRows);
   AppendBig64(mark.value(), &name);
   return name;
 }
 
 // The last entry that is known to begin at or before `offset`.
 LogIndex NearestEntry(const storage::LogReader& log, GroupId group, LogIndex mark, Offset offset) {
-  const Result<std::optional<Bytes>> row = log.GetState(group, PlaceRowName(mark));
+  const Result<std::optional<Bytes>> row = log.GetState(group, PositionRowName(mark));
   if (!row.ok() || !row->has_value()) return mark;
   LogIndex nearest = mark;
   for (ByteReader in((*row)->view());;) {
@@ -32,54 +32,54 @@ LogIndex NearestEntry(const storage::LogReader& log, GroupId group, LogIndex mar
 }
 
 bool IsAbout(const storage::Entry& entry, const Segment& segment, Offset offset) {
-  if (!IsKept(entry.header)) return false;
-  const Result<KeptHeader> header = DecodeKeptHeader(entry.payload.view());
+  if (!IsCompactedEntry(entry.header)) return false;
+  const Result<CompactedHeader> header = DecodeCompactedHeader(entry.payload.view());
   return header.ok() && header->pass == segment.begin && header->to > offset;
 }
 
-Status NothingKept(GroupId group, Offset offset) {
+Status NothingCompacted(GroupId group, Offset offset) {
   return Status(Reason::kDataLoss, "nothing in the log of group " + std::to_string(group.value()) + " says what is kept at offset " +
                                        std::to_string(offset.value()));
 }
 
 }  // namespace
 
-void KeptPlaces::Note(const Segment& segment, LogIndex index, const KeptBatch& kept) {
-  const Segment::Mark* mark = segment.MarkFor(kept.header.from);
+void CompactedPositions::Note(const Segment& segment, LogIndex index, const CompactedBatch& compacted) {
+  const Segment::Mark* mark = segment.MarkFor(compacted.header.from);
   if (mark == nullptr) return;
   if (mark->index != mark_) EndList();
   mark_ = mark->index;
-  if (index != mark_ && !kept.runs.empty()) {
-    AppendLittle<uint64_t>(kept.header.from.value(), &list_);
+  if (index != mark_ && !compacted.runs.empty()) {
+    AppendLittle<uint64_t>(compacted.header.from.value(), &list_);
     AppendLittle<uint64_t>(index.value(), &list_);
   }
 }
 
-void KeptPlaces::EndList() {
-  if (!list_.empty()) unwritten_.push_back({.key = PlaceRowName(mark_), .value = Bytes(std::exchange(list_, {}))});
+void CompactedPositions::EndList() {
+  if (!list_.empty()) unwritten_.push_back({.key = PositionRowName(mark_), .value = Bytes(std::exchange(list_, {}))});
 }
 
-void KeptPlaces::Forget(const std::vector<LogIndex>& marks) {
+void CompactedPositions::Forget(const std::vector<LogIndex>& marks) {
   for (const LogIndex mark : marks) {
-    unwritten_.push_back({.kind = storage::StateWrite::Kind::kDelete, .key = PlaceRowName(mark), .value = {}});
+    unwritten_.push_back({.kind = storage::StateWrite::Kind::kDelete, .key = PositionRowName(mark), .value = {}});
   }
 }
 
-void KeptPlaces::Void() {
+void CompactedPositions::Void() {
   list_.clear();
-  unwritten_ = {{.kind = storage::StateWrite::Kind::kDeletePrefix, .key = std::string(kPlaceRows), .value = {}}};
+  unwritten_ = {{.kind = storage::StateWrite::Kind::kDeletePrefix, .key = std::string(kPositionRows), .value = {}}};
 }
 
-void KeptPlaces::WriteRows(std::vector<storage::StateWrite>* rows) {
+void CompactedPositions::WriteRows(std::vector<storage::StateWrite>* rows) {
   std::move(unwritten_.begin(), unwritten_.end(), std::back_inserter(*rows));
   unwritten_.clear();
 }
 
-Result<storage::Entry> ReadKept(const storage::LogReader& log, GroupId group, const KeptSegments& kept, Offset offset) {
-  const Segment* segment = kept.Find(offset);
+Result<storage::Entry> ReadCompacted(const storage::LogReader& log, GroupId group, const CompactedSegments& compacted, Offset offset) {
+  const Segment* segment = compacted.Find(offset);
   const Segment::Mark* mark = segment == nullptr ? nullptr : segment->MarkFor(offset);
-  if (mark == nullptr) return NothingKept(group, offset);
-  LogIndex next = std::max(kept.PlaceOf(offset), NearestEntry(log, group, mark->index, offset));
+  if (mark == nullptr) return NothingCompacted(group, offset);
+  LogIndex next = std::max(compacted.PositionOf(offset), NearestEntry(log, group, mark->index, offset));
   // Nearly always it is that very entry.
   for (LogIndex end = next + 1; next < end;) {
     const Result<std::vector<storage::Entry>> entries = log.Read(group, next, end, {.bytes = kWalkBytes});
@@ -92,7 +92,7 @@ Result<storage::Entry> ReadKept(const storage::LogReader& log, GroupId group, co
     next = entries->back().index() + 1;
     end = bounds->last_index() + 1;
   }
-  return NothingKept(group, offset);
+  return NothingCompacted(group, offset);
 }
 
 }  // namespace flotilla::partition

@@ -1,4 +1,4 @@
-#include "tests/sim/broker/tables.h"
+#include "tests/sim/broker/compacted_topic_client.h"
 
 #include <algorithm>
 #include <charconv>
@@ -17,19 +17,19 @@ std::string NameOf(uint64_t key) { return "key-" + std::to_string(key); }
 
 }  // namespace
 
-void TableKeeper::Start() {
+void CompactedTopicClient::Start() {
   for (uint64_t i = 0; i < kKeys; ++i) keys_[NameOf(i)];
   partitions_ = static_cast<int32_t>(1 + random_.Below(2));
   alters_ = random_.OneIn(2);
   CreateTopic();
 }
 
-void TableKeeper::Stop() {
+void CompactedTopicClient::Stop() {
   stopped_ = true;
   if (!topic_.empty()) missing_ = "a table is not settled";
 }
 
-void TableKeeper::CreateTopic() {
+void CompactedTopicClient::CreateTopic() {
   if (stopped_) return;
   v1::CreateTopicRequest request;
   request.mutable_topic()->set_name("table-" + std::to_string(number()));
@@ -53,7 +53,7 @@ void TableKeeper::CreateTopic() {
                             });
 }
 
-void TableKeeper::Work() {
+void CompactedTopicClient::Work() {
   if (stopped_) return Settle();
   if (alters_ && random_.OneIn(50)) AlterAnything();
   if (stream_ == 0) stream_ = world_.connections().OpenProduce(place_, AnyMachine(), *this);
@@ -73,12 +73,12 @@ void TableKeeper::Work() {
   world_.events().After(About(20 * kMillisecond), [this] { Work(); });
 }
 
-void TableKeeper::AlterAnything() {
+void CompactedTopicClient::AlterAnything() {
   if (random_.OneIn(4)) return Alter("compression", random_.OneIn(3) ? "none" : random_.OneIn(2) ? "lz4" : "zstd");
   Alter("cleanup", random_.OneIn(2) ? "delete" : random_.OneIn(2) ? "compact" : "delete,compact");
 }
 
-void TableKeeper::Alter(const std::string& name, const std::string& value) {
+void CompactedTopicClient::Alter(const std::string& name, const std::string& value) {
   v1::UpdateConfigRequest request;
   request.mutable_resource()->mutable_topic()->set_topic_id(topic_);
   (*request.mutable_set_values())[name] = value;
@@ -90,14 +90,14 @@ void TableKeeper::Alter(const std::string& name, const std::string& value) {
                             });
 }
 
-bool TableKeeper::IsWithoutKeys(const v1::Error& error) {
+bool CompactedTopicClient::IsWithoutKeys(const v1::Error& error) {
   if (!alters_ || error.reason() != v1::ERROR_REASON_UNSUPPORTED) return false;
   if (stopped_) Alter("cleanup", "compact");
   return true;
 }
 
 // On the condition that the key is as it was seen last.
-void TableKeeper::Change(const std::string& name, Key& key, bool may_delete) {
+void CompactedTopicClient::Change(const std::string& name, Key& key, bool may_delete) {
   if (stream_ == 0) return;
   ++key.changes;
   key.writing = next_value_++;
@@ -130,7 +130,7 @@ void TableKeeper::Change(const std::string& name, Key& key, bool may_delete) {
   });
 }
 
-void TableKeeper::OnAnswer(uint64_t stream, v1::ProduceStreamResponse answer) {
+void CompactedTopicClient::OnAnswer(uint64_t stream, v1::ProduceStreamResponse answer) {
   if (stream != stream_) return;
   const auto at = sent_.find(answer.correlation_id());
   if (at == sent_.end()) return;
@@ -167,7 +167,7 @@ void TableKeeper::OnAnswer(uint64_t stream, v1::ProduceStreamResponse answer) {
   (key.absent ? key.may_come : key.maybe).insert(key.deletes ? 0 : value);
 }
 
-void TableKeeper::OnBroken(uint64_t stream) {
+void CompactedTopicClient::OnBroken(uint64_t stream) {
   if (stream != stream_) return;
   stream_ = 0;
   for (const auto& [correlation, name] : std::exchange(sent_, {})) {
@@ -177,7 +177,7 @@ void TableKeeper::OnBroken(uint64_t stream) {
   }
 }
 
-void TableKeeper::Learn(const std::string& name, uint64_t value, int64_t offset, const char* how) {
+void CompactedTopicClient::Learn(const std::string& name, uint64_t value, int64_t offset, const char* how) {
   Key& key = keys_.at(name);
   const bool known = value == key.value || key.maybe.contains(value) || key.may_come.contains(value);
   if (!known) {
@@ -194,7 +194,7 @@ void TableKeeper::Learn(const std::string& name, uint64_t value, int64_t offset,
   key.offset = offset;
 }
 
-void TableKeeper::Lookup(const std::string& name) {
+void CompactedTopicClient::Lookup(const std::string& name) {
   Key& key = keys_.at(name);
   if (key.looking || key.writing != 0) return;
   key.looking = true;
@@ -219,7 +219,7 @@ void TableKeeper::Lookup(const std::string& name) {
 
 // --- Readers
 
-void TableKeeper::Follow(Follower& follower, const std::function<void()>& then) {
+void CompactedTopicClient::Follow(Follower& follower, const std::function<void()>& then) {
   follower.polling = true;
   v1::FetchRequest request;
   for (int32_t i = 0; i < partitions_; ++i) {
@@ -273,7 +273,7 @@ void TableKeeper::Follow(Follower& follower, const std::function<void()>& then) 
 
 // --- The end: each key is changed once more, so that it is known; then everybody has to have the same.
 
-void TableKeeper::Settle() {
+void CompactedTopicClient::Settle() {
   if (topic_.empty()) return;
   if (stream_ == 0) stream_ = world_.connections().OpenProduce(place_, AnyMachine(), *this);
   bool settled = true;
@@ -288,7 +288,7 @@ void TableKeeper::Settle() {
   world_.events().After(About(kAgainAfter), [this] { Settle(); });
 }
 
-void TableKeeper::ReadAnew() {
+void CompactedTopicClient::ReadAnew() {
   missing_ = "a table is not read";
   if (often_.polling) {
     world_.events().After(kAgainAfter, [this] { ReadAnew(); });
@@ -308,7 +308,7 @@ void TableKeeper::ReadAnew() {
   });
 }
 
-void TableKeeper::Scan(const std::string& token, const std::map<std::string, uint64_t>& found) {
+void CompactedTopicClient::Scan(const std::string& token, const std::map<std::string, uint64_t>& found) {
   missing_ = "a table is not listed";
   v1::ScanRequest request;
   request.mutable_topic()->set_topic_id(topic_);
@@ -339,7 +339,7 @@ void TableKeeper::Scan(const std::string& token, const std::map<std::string, uin
                             });
 }
 
-void TableKeeper::Compare(const std::map<std::string, uint64_t>& table, const char* whose) {
+void CompactedTopicClient::Compare(const std::map<std::string, uint64_t>& table, const char* whose) {
   for (const auto& [name, key] : keys_) {
     const auto found = table.find(name);
     const uint64_t value = found == table.end() ? 0 : found->second;

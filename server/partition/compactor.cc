@@ -1,4 +1,4 @@
-#include "server/partition/cleaner.h"
+#include "server/partition/compactor.h"
 
 #include <glog/logging.h>
 
@@ -6,14 +6,14 @@
 #include <string>
 #include <utility>
 
-#include "server/partition/clean_entries.h"
+#include "server/partition/compaction_entries.h"
 
 namespace flotilla::partition {
 namespace {
 
-constexpr raft::Tick kLookTicks = 10;  // 0.5 s
+constexpr raft::Tick kCheckTicks = 10;  // 0.5 s
 // What a cleaning of little use may cost in the long run, bytes in a millisecond: the larger a partition, the rarer it is.
-constexpr uint64_t kDeletionsPace = 256;
+constexpr uint64_t kTombstonesPace = 256;
 constexpr uint64_t kLeftoversPace = 64;
 // Records that were replaced, but for deletions, are in no hurry.
 constexpr int64_t kLeftoversPauses = 10;
@@ -39,69 +39,69 @@ constexpr raft::Tick kWorkTicks = 2;
 
 // --- When
 
-Cleaner::~Cleaner() {
-  if (context_.around.cleaning != nullptr) context_.around.cleaning->Leave(this);
+Compactor::~Compactor() {
+  if (context_.around.compaction_slots != nullptr) context_.around.compaction_slots->Leave(this);
 }
 
-void Cleaner::Leave() {
-  if (std::exchange(has_turn_, false)) counters_.time += context_.around.clock.Now() - turn_since_;
+void Compactor::Leave() {
+  if (std::exchange(has_slot_, false)) counters_.time += context_.around.clock.Now() - slot_since_;
   progress_.reset();
   survey_.reset();
   fits_ = {};
-  if (context_.around.cleaning != nullptr) context_.around.cleaning->Leave(this);
+  if (context_.around.compaction_slots != nullptr) context_.around.compaction_slots->Leave(this);
 }
 
-void Cleaner::Hurry() { hurry_until_ = context_.now + kHurryTicks; }
+void Compactor::Hurry() { hurry_until_ = context_.now + kHurryTicks; }
 
-bool Cleaner::Rested(int64_t pause_ms, uint64_t pace) const {
-  const CleanState& clean = context_.machine.clean();
+bool Compactor::Rested(int64_t pause_ms, uint64_t pace) const {
+  const CompactionState& compaction = context_.machine.compaction();
   const int64_t now_ms = context_.around.clock.WallMillis();
-  const uint64_t all = clean.kept().bytes() + clean.new_bytes();
+  const uint64_t all = compaction.compacted().bytes() + compaction.new_bytes();
   const int64_t pause = std::max(pause_ms, static_cast<int64_t>(all / pace));
-  return now_ms < clean.begun_ms() || now_ms - clean.begun_ms() >= pause;  // also after a clock that was ahead
+  return now_ms < compaction.begun_ms() || now_ms - compaction.begun_ms() >= pause;  // also after a clock that was ahead
 }
 
-bool Cleaner::Due() const {
-  const CleanState& clean = context_.machine.clean();
+bool Compactor::Due() const {
+  const CompactionState& compaction = context_.machine.compaction();
   const PartitionOptions& options = context_.options;
   const PartitionConfig& config = context_.config;
-  const uint64_t kept = clean.kept().bytes();
+  const uint64_t compacted = compaction.compacted().bytes();
   const uint64_t trimmed = retention_.trimmed_bytes();
-  if (clean.new_bytes() >= std::max<uint64_t>(options.clean_bytes, kept - std::min(kept, trimmed))) return true;
+  if (compaction.new_bytes() >= std::max<uint64_t>(options.compaction_bytes, compacted - std::min(compacted, trimmed))) return true;
 
-  const int64_t oldest_ms = clean.oldest_deletion_ms();
+  const int64_t oldest_ms = compaction.oldest_tombstone_ms();
   const bool expired = oldest_ms != 0 && context_.around.clock.WallMillis() - oldest_ms >= config.tombstone_retention_ms;
-  const bool deletions = expired || clean.new_deletions() != 0;
-  const uint64_t all = kept + clean.new_bytes();
+  const bool tombstones = expired || compaction.new_tombstones() != 0;
+  const uint64_t all = compacted + compaction.new_bytes();
   const bool hurried = context_.now < hurry_until_;
   const bool too_large = config.retention_bytes >= 0 && all > static_cast<uint64_t>(config.retention_bytes);
-  const uint64_t waste = trimmed + (hurried || too_large ? clean.new_bytes() : 0);
-  if (waste > all / kWasteShare) return Rested(options.clean_pause_ms / kUrgentPauseShare, kAnyPace);
-  if (hurried && deletions) return Rested(options.clean_pause_ms / kUrgentPauseShare, kUrgentPace);
-  if (deletions) return Rested(options.clean_pause_ms, kDeletionsPace);
-  return (clean.new_bytes() != 0 || trimmed != 0) && Rested(kLeftoversPauses * options.clean_pause_ms, kLeftoversPace);
+  const uint64_t waste = trimmed + (hurried || too_large ? compaction.new_bytes() : 0);
+  if (waste > all / kWasteShare) return Rested(options.compaction_pause_ms / kUrgentPauseShare, kAnyPace);
+  if (hurried && tombstones) return Rested(options.compaction_pause_ms / kUrgentPauseShare, kUrgentPace);
+  if (tombstones) return Rested(options.compaction_pause_ms, kTombstonesPace);
+  return (compaction.new_bytes() != 0 || trimmed != 0) && Rested(kLeftoversPauses * options.compaction_pause_ms, kLeftoversPace);
 }
 
-bool Cleaner::Wanted() const {
+bool Compactor::Wanted() const {
   const PartitionMachine& machine = context_.machine;
   if (!context_.config.keeps_keys || machine.key_mode().off() || !context_.MayServe().ok()) return false;
-  return machine.key_mode().indexing() || machine.clean().running() || Due();
+  return machine.key_mode().indexing() || machine.compaction().running() || Due();
 }
 
-void Cleaner::OnTick() {
-  if (busy() || (!has_turn_ && look_at_ > context_.now && !context_.KeyChangeDue())) return;
-  if (!has_turn_) look_at_ = context_.now + kLookTicks;
-  Look();
+void Compactor::OnTick() {
+  if (busy() || (!has_slot_ && check_at_ > context_.now && !context_.KeyChangeDue())) return;
+  if (!has_slot_) check_at_ = context_.now + kCheckTicks;
+  Poll();
 }
 
-void Cleaner::Advance() {
-  if (has_turn_ && !busy()) Look();
+void Compactor::Advance() {
+  if (has_slot_ && !busy()) Poll();
 }
 
-void Cleaner::Look() {
+void Compactor::Poll() {
   if (context_.KeyChangeDue() && context_.MayServe().ok()) {
     Leave();
-    look_at_ = context_.now;
+    check_at_ = context_.now;
     Propose(storage::EntryKind::kControl, EncodeKeyChange({.epoch = context_.config.key_epoch, .keeps_keys = context_.config.keeps_keys}));
     return;
   }
@@ -109,77 +109,77 @@ void Cleaner::Look() {
     obstacle_ = {};
     return Leave();
   }
-  if (!has_turn_) turn_since_ = context_.around.clock.Now();
-  has_turn_ = context_.around.cleaning == nullptr || context_.around.cleaning->Take(this);
-  if (!has_turn_) {
-    look_at_ = context_.now;  // a turn must not lie idle while many wait for one
+  if (!has_slot_) slot_since_ = context_.around.clock.Now();
+  has_slot_ = context_.around.compaction_slots == nullptr || context_.around.compaction_slots->Take(this);
+  if (!has_slot_) {
+    check_at_ = context_.now;  // a turn must not lie idle while many wait for one
     return;
   }
-  if (!context_.machine.key_mode().indexing()) return Clean();
+  if (!context_.machine.key_mode().indexing()) return Compact();
   const Status room = context_.MayWrite(Need::kRecords);
   return room.ok() ? Step() : Fail(room);
 }
 
-void Cleaner::Clean() {
-  const CleanState& clean = context_.machine.clean();
-  if (!clean.running()) {
-    Propose({.kind = CleanStep::Kind::kBegin});
+void Compactor::Compact() {
+  const CompactionState& compaction = context_.machine.compaction();
+  if (!compaction.running()) {
+    Propose({.kind = CompactionStep::Kind::kBegin});
     return;
   }
-  const Cleaning& running = *clean.running();
-  if (!clean.FirstUnclean()) {
-    if (Propose({.kind = CleanStep::Kind::kEnd})) ++counters_.cleanings;
+  const Compaction& running = *compaction.running();
+  if (!compaction.FirstUncompacted()) {
+    if (Propose({.kind = CompactionStep::Kind::kEnd})) ++counters_.compactions;
     return Leave();  // also when the next one is due already: others may wait
   }
   if (!running.open) {
-    if (next_segment_at_ <= context_.now) Propose({.kind = CleanStep::Kind::kBeginSegment, .from = clean.OldestUnclean()});
+    if (next_segment_at_ <= context_.now) Propose({.kind = CompactionStep::Kind::kBeginSegment, .from = compaction.OldestUncompacted()});
     return;
   }
   if (SegmentIsDone(running)) return EndSegment(*running.open);
-  if (const Status room = context_.MayWrite(Need::kUpkeep); !room.ok()) return Fail(room);
+  if (const Status room = context_.MayWrite(Need::kMaintenance); !room.ok()) return Fail(room);
   const std::optional<uint64_t> spare = SpareBytes();
-  if (spare && !context_.config.cleans_in_segments && fits_ != running.begin) {
+  if (spare && !context_.config.compacts_in_segments && fits_ != running.begin) {
     survey_ = Survey{.next = running.open->end, .spare_bytes = *spare};
   }
   if (!Yields()) Step();
 }
 
-bool Cleaner::Yields() {
+bool Compactor::Yields() {
   if (context_.now > yield_at_) yield_at_ = context_.now + kWorkTicks;
   return context_.now == yield_at_;
 }
 
-std::optional<uint64_t> Cleaner::SpareBytes() const {
+std::optional<uint64_t> Compactor::SpareBytes() const {
   return context_.around.disks == nullptr ? std::nullopt : context_.around.disks->SpareBytes();
 }
 
-bool Cleaner::SegmentIsDone(const Cleaning& running) const {
+bool Compactor::SegmentIsDone(const Compaction& running) const {
   const Segment& open = *running.open;
   if (open.end == running.end) return true;
-  if (open.end == open.from || !context_.config.cleans_in_segments) return false;
+  if (open.end == open.from || !context_.config.compacts_in_segments) return false;
   const uint64_t bytes_max = std::min(context_.options.segment_bytes, SpareBytes().value_or(UINT64_MAX) / kSpareShare);
   if (open.bytes >= bytes_max) return true;
-  const KeptSegments& kept = context_.machine.clean().kept();
-  const Segment* next = kept.Find(open.end);
-  if (open.end != (next == nullptr ? kept.end() : next->from)) return false;
+  const CompactedSegments& compacted = context_.machine.compaction().compacted();
+  const Segment* next = compacted.Find(open.end);
+  if (open.end != (next == nullptr ? compacted.end() : next->from)) return false;
   // What follows may stand late in the log, or be clean already. Its copy frees nothing then, but keeps the segments few.
   const uint64_t again = next != nullptr && running.Wrote(*next) ? next->bytes : 0;
   return std::max(open.bytes, again) >= bytes_max / kSmallShare;
 }
 
-void Cleaner::EndSegment(const Segment& open) {
+void Compactor::EndSegment(const Segment& open) {
   const bool knows_rest = progress_ && progress_->term == context_.machine.leadership().term && progress_->cursor.next == open.end;
   if (SpareBytes()) next_segment_at_ = context_.now + kReclaimTicks;
-  Propose({.kind = CleanStep::Kind::kEndSegment, .rest = knows_rest ? progress_->cursor.place : LogIndex{}});
+  Propose({.kind = CompactionStep::Kind::kEndSegment, .rest = knows_rest ? progress_->cursor.position : LogIndex{}});
 }
 
 // After a failure: something is full, or in the way.
-void Cleaner::Rest() {
+void Compactor::Rest() {
   Leave();
-  look_at_ = context_.now + context_.options.cut_retry_ticks;
+  check_at_ = context_.now + context_.options.cut_retry_ticks;
 }
 
-void Cleaner::Fail(const Status& why) {
+void Compactor::Fail(const Status& why) {
   LOG_IF(WARNING, obstacle_.ok()) << "cleaning waits group=" << context_.around.group << " reason=" << why;
   ++counters_.failures;
   obstacle_ = why;
@@ -188,79 +188,79 @@ void Cleaner::Fail(const Status& why) {
 
 // --- A step
 
-struct Cleaner::Done {
-  Cleaner* cleaner;
+struct Compactor::Done {
+  Compactor* compactor;
   std::weak_ptr<bool> alive;
   Term term;
   Result<Gathered> gathered;
 
   void operator()() {
-    if (!alive.expired()) cleaner->OnGathered(term, std::move(gathered));
+    if (!alive.expired()) compactor->OnGathered(term, std::move(gathered));
   }
 };
 
-struct Cleaner::Job {
-  Cleaner* cleaner;  // not touched here
+struct Compactor::Job {
+  Compactor* compactor;  // not touched here
   std::weak_ptr<bool> alive;
   Term term;
   GatherCall call;
-  std::shared_ptr<KeyCensus> census;  // the reader's, until it is done
+  std::shared_ptr<OffsetMap> offset_map;  // the reader's, until it is done
   const storage::LogReader* log;
   raft::Executor* executor;
 
   void operator()() const {
-    executor->Post(Done{.cleaner = cleaner, .alive = alive, .term = term, .gathered = Gather(call, *census, *log)});
+    executor->Post(Done{.compactor = compactor, .alive = alive, .term = term, .gathered = Gather(call, *offset_map, *log)});
   }
 };
 
-Cleaner::Task Cleaner::task() const {
+Compactor::Task Compactor::task() const {
   const KeyMode& mode = context_.machine.key_mode();
   if (mode.indexing()) return {.begin = mode.since, .segment = mode.since, .next = mode.next, .first = mode.next, .end = mode.end};
-  const CleanState& clean = context_.machine.clean();
-  const Cleaning& running = *clean.running();
+  const CompactionState& compaction = context_.machine.compaction();
+  const Compaction& running = *compaction.running();
   const Offset next = survey_ ? survey_->next : running.open->end;
-  const Offset first = survey_ ? next : clean.FirstUnclean().value_or(next);
+  const Offset first = survey_ ? next : compaction.FirstUncompacted().value_or(next);
   return {.begin = running.begin, .segment = running.open->begin, .next = next, .first = first, .end = running.end};
 }
 
-void Cleaner::Step() {
+void Compactor::Step() {
   PartitionMachine& machine = context_.machine;
   const Term term = machine.leadership().term;
   const auto [begin, segment, next, first, end] = task();
   if (context_.handle.stable() + 1 < segment) return;  // the followers' disks were faster; the next tick looks again
   if (!progress_ || progress_->term != term || progress_->task != begin) progress_ = {.term = term, .task = begin, .cursor = {next}};
   if (progress_->cursor.next != next) progress_->cursor = {next};
-  if (progress_->census == nullptr || progress_->census->SpentAt(first)) {
-    const KeyCensus::Scope scope{
-        .from = first, .end = end, .indexed = machine.key_mode().on(), .offsets_max = context_.options.census_offsets_max};
-    progress_->census = std::make_shared<KeyCensus>(scope, machine.keys());
+  if (progress_->offset_map == nullptr || progress_->offset_map->SpentAt(first)) {
+    const OffsetMap::Scope scope{
+        .from = first, .end = end, .indexed = machine.key_mode().on(), .offsets_max = context_.options.offset_map_offsets_max};
+    progress_->offset_map = std::make_shared<OffsetMap>(scope, machine.keys());
   }
   GatherCall call{.group = context_.around.group,
                   .from = progress_->cursor,
                   .end = end,
                   .last = segment,
                   .log_start = machine.log_start(),
-                  .records_max = context_.options.clean_step_records,
+                  .records_max = context_.options.compaction_step_records,
                   .rows_void = machine.keys().is_void()};
-  const KeptSegments& kept = machine.clean().kept();
-  if (const Segment* source = kept.Find(next)) {
-    call.source = {.begin = source->begin, .place = kept.PlaceOf(next), .ended_ms = source->ended_ms};
+  const CompactedSegments& compacted = machine.compaction().compacted();
+  if (const Segment* source = compacted.Find(next)) {
+    call.source = {.begin = source->begin, .position = compacted.PositionOf(next), .ended_ms = source->ended_ms};
     call.end = source->end;
   }
-  look_ = machine.keys().BeginLook();
+  pin_ = machine.keys().BeginRead();
   const Surroundings& around = context_.around;
-  around.readers.Post(Job{.cleaner = this,
+  around.readers.Post(Job{.compactor = this,
                           .alive = alive_,
                           .term = term,
                           .call = call,
-                          .census = progress_->census,
+                          .offset_map = progress_->offset_map,
                           .log = &around.log,
                           .executor = &around.executor});
 }
 
-void Cleaner::OnGathered(Term term, Result<Gathered> gathered) {
+void Compactor::OnGathered(Term term, Result<Gathered> gathered) {
   // What the look has held in memory stays there until this turn of the executor ends.
-  context_.machine.keys().EndLook(*std::exchange(look_, std::nullopt));
+  context_.machine.keys().EndRead(*std::exchange(pin_, std::nullopt));
   if (!context_.MayServe().ok() || context_.machine.leadership().term != term) return Rest();
   if (!gathered.ok()) {
     if (gathered.status().reason() == Reason::kDataLoss && !context_.handle.alone()) context_.handle.Fail(gathered.status());
@@ -274,32 +274,32 @@ void Cleaner::OnGathered(Term term, Result<Gathered> gathered) {
   Write(*gathered);
 }
 
-bool Cleaner::IsReplaced(const Gathered::Record& old) const {
+bool Compactor::IsReplaced(const Gathered::Record& old) const {
   if (!old.record.indexable()) return false;
-  const KeyPlace* newest = unapplied_.Find(*old.record.key);
-  if (newest == nullptr && progress_->census->MayHaveChanged(*old.record.key)) newest = context_.machine.keys().Find(*old.record.key);
+  const KeyPosition* newest = unapplied_.Find(*old.record.key);
+  if (newest == nullptr && progress_->offset_map->MayHaveChanged(*old.record.key)) newest = context_.machine.keys().Find(*old.record.key);
   return newest != nullptr && newest->offset > old.offset;
 }
 
-void Cleaner::Write(const Gathered& gathered) {
+void Compactor::Write(const Gathered& gathered) {
   const int64_t now_ms = context_.around.clock.WallMillis();
   if (context_.machine.key_mode().indexing()) {
     Propose(storage::EntryKind::kControl, MakeKeyList(gathered, now_ms));
     return;
   }
-  const Result<std::vector<Bytes>> payloads = MakeKeptEntries(
-      gathered, context_.config, {.segment = task().segment, .now_ms = now_ms, .entry_bytes = context_.options.kept_entry_bytes});
+  const Result<std::vector<Bytes>> payloads = MakeCompactedEntries(
+      gathered, context_.config, {.segment = task().segment, .now_ms = now_ms, .entry_bytes = context_.options.compacted_entry_bytes});
   if (!payloads.ok()) return Fail(payloads.status());
   size_t bytes = 0;
   for (const Bytes& payload : *payloads) bytes += payload.size();
   if (survey_) return AddToSurvey(gathered.to.next, bytes);
-  counters_.records += gathered.looked;
+  counters_.records += gathered.scanned;
   for (const Bytes& payload : *payloads) {
     if (!Propose(storage::EntryKind::kData, payload)) return;
   }
 }
 
-void Cleaner::AddToSurvey(Offset to, size_t bytes) {
+void Compactor::AddToSurvey(Offset to, size_t bytes) {
   survey_->next = to;
   survey_->bytes += bytes + bytes / kOverheadShare;
   if (survey_->bytes > survey_->spare_bytes) {
@@ -307,7 +307,7 @@ void Cleaner::AddToSurvey(Offset to, size_t bytes) {
                                               std::to_string(survey_->spare_bytes >> 20) +
                                               " MiB that the disk can spare; delete keys, trim or delete topics, or enlarge the disk"));
   }
-  const Cleaning& running = *context_.machine.clean().running();
+  const Compaction& running = *context_.machine.compaction().running();
   if (to == running.end) {
     survey_.reset();
     fits_ = running.begin;
@@ -315,12 +315,12 @@ void Cleaner::AddToSurvey(Offset to, size_t bytes) {
   Step();
 }
 
-bool Cleaner::Propose(CleanStep step) {
+bool Compactor::Propose(CompactionStep step) {
   step.time_ms = context_.around.clock.WallMillis();
-  return Propose(storage::EntryKind::kControl, EncodeCleanStep(step));
+  return Propose(storage::EntryKind::kControl, EncodeCompactionStep(step));
 }
 
-bool Cleaner::Propose(storage::EntryKind kind, Bytes payload) {
+bool Compactor::Propose(storage::EntryKind kind, Bytes payload) {
   const raft::Proposal proposal{.kind = kind, .payload = std::move(payload)};
   const Result<LogIndex> index = context_.handle.Propose(proposal, 0, *this);
   if (index.ok()) {
@@ -331,7 +331,7 @@ bool Cleaner::Propose(storage::EntryKind kind, Bytes payload) {
   return index.ok();
 }
 
-void Cleaner::OnProposal(uint64_t /*token*/, const Status& status, const storage::EntryHeader& header) {
+void Compactor::OnProposal(uint64_t /*token*/, const Status& status, const storage::EntryHeader& header) {
   --proposals_;
   if (!status.ok()) return Rest();
   obstacle_ = {};

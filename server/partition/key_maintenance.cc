@@ -1,4 +1,4 @@
-#include "server/partition/key_upkeep.h"
+#include "server/partition/key_maintenance.h"
 
 #include <algorithm>
 #include <utility>
@@ -11,19 +11,19 @@ constexpr size_t kPageBytes = 128 * limits::kKiB;
 
 }  // namespace
 
-struct KeyUpkeep::Done {
-  KeyUpkeep* upkeep;
+struct KeyMaintenance::Done {
+  KeyMaintenance* maintenance;
   std::weak_ptr<bool> alive;
   bool rows;
   Found found;
 
   void operator()() const {
-    if (!alive.expired()) upkeep->OnFound(rows, found);
+    if (!alive.expired()) maintenance->OnFound(rows, found);
   }
 };
 
-struct KeyUpkeep::Job {
-  KeyUpkeep* upkeep;  // not touched here
+struct KeyMaintenance::Job {
+  KeyMaintenance* maintenance;  // not touched here
   std::weak_ptr<bool> alive;
   bool rows;
   KeyBounds bounds;
@@ -35,49 +35,51 @@ struct KeyUpkeep::Job {
   void operator()() const {
     Found found;
     if (rows) {
-      found = LookAtRows(*log, group, bounds, after);
+      found = ScanRows(*log, group, bounds, after);
     } else if (const Result<std::optional<Bytes>> mark = log->GetState(group, KeyIndex::kMarkRow); mark.ok() && mark->has_value()) {
       found.mark = std::string((*mark)->view());
     }
-    executor->Post(Done{.upkeep = upkeep, .alive = alive, .rows = rows, .found = std::move(found)});
+    executor->Post(Done{.maintenance = maintenance, .alive = alive, .rows = rows, .found = std::move(found)});
   }
 };
 
-KeyUpkeep::Found KeyUpkeep::LookAtRows(const storage::LogReader& log, GroupId group, const KeyBounds& bounds, const std::string& after) {
+KeyMaintenance::Found KeyMaintenance::ScanRows(const storage::LogReader& log, GroupId group, const KeyBounds& bounds,
+                                               const std::string& after) {
   Found found;
   const Result<std::vector<storage::LogReader::StateRow>> rows = log.ScanState(group, kKeyRows, after, kPageBytes);
   if (!rows.ok()) return found;
   for (const storage::LogReader::StateRow& row : *rows) {
-    const Result<KeyPlace> place = DecodeKeyPlace(row.value.view());
-    if (place.ok() && bounds.IsGone(*place)) found.dead.push_back(row.key.substr(kKeyRows.size()));
+    const Result<KeyPosition> position = DecodeKeyPosition(row.value.view());
+    if (position.ok() && bounds.IsObsolete(*position)) found.dead.push_back(row.key.substr(kKeyRows.size()));
   }
   if (!rows->empty()) found.after = rows->back().key;
   return found;
 }
 
-void KeyUpkeep::OnTick() {
+void KeyMaintenance::OnTick() {
   if (asking_ || context_.machine.key_mode().off()) return;
   KeyIndex& keys = context_.machine.keys();
   if (keys.unconfirmed() && confirm_at_ <= context_.now) {
     confirm_at_ = context_.now + kConfirmTicks;
     return Ask(false);
   }
-  const KeptSegments& kept = context_.machine.clean().kept();
+  const CompactedSegments& compacted = context_.machine.compaction().compacted();
   const bool caught_up = context_.machine.key_mode().on() && !keys.is_void() && !keys.drops();
   if (!caught_up) return;
-  if (kept.settled() && kept.revision() != swept_for_) {
-    swept_for_ = kept.revision();
-    const bool forgot = std::any_of(kept.all().begin(), kept.all().end(), [](const Segment& segment) { return segment.forgotten != 0; });
+  if (compacted.settled() && compacted.revision() != swept_for_) {
+    swept_for_ = compacted.revision();
+    const bool forgot =
+        std::any_of(compacted.all().begin(), compacted.all().end(), [](const Segment& segment) { return segment.forgotten != 0; });
     if (forgot) after_ = "";
   }
   if (after_) Ask(true);
 }
 
-void KeyUpkeep::Ask(bool rows) {
+void KeyMaintenance::Ask(bool rows) {
   asking_ = true;
-  if (rows) look_ = context_.machine.keys().BeginLook();
+  if (rows) pin_ = context_.machine.keys().BeginRead();
   const Surroundings& around = context_.around;
-  around.readers.Post(Job{.upkeep = this,
+  around.readers.Post(Job{.maintenance = this,
                           .alive = alive_,
                           .rows = rows,
                           .bounds = context_.machine.key_bounds(),
@@ -87,7 +89,7 @@ void KeyUpkeep::Ask(bool rows) {
                           .executor = &around.executor});
 }
 
-void KeyUpkeep::OnFound(bool rows, const Found& found) {
+void KeyMaintenance::OnFound(bool rows, const Found& found) {
   asking_ = false;
   KeyIndex& keys = context_.machine.keys();
   if (!rows) return keys.Confirm(found.mark);
@@ -95,7 +97,7 @@ void KeyUpkeep::OnFound(bool rows, const Found& found) {
   for (const std::string& key : found.dead) {
     if (keys.Find(key) == nullptr) keys.Drop(key);
   }
-  keys.EndLook(*std::exchange(look_, std::nullopt));
+  keys.EndRead(*std::exchange(pin_, std::nullopt));
   after_ = found.after;
 }
 

@@ -17,9 +17,9 @@
 
 namespace flotilla::sim::broker {
 
-class TableKeeper final : public Client, private ProduceListener {
+class CompactedTopicClient final : public Client, private ProduceListener {
  public:
-  explicit TableKeeper(World& world) : Client(world) {}
+  explicit CompactedTopicClient(World& world) : Client(world) {}
   void Start() override;
   void Stop() override;
   std::string Waiting() const override { return missing_; }

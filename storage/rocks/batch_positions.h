@@ -19,7 +19,7 @@
 namespace flotilla::storage {
 
 // Any thread.
-class BatchPlaces {
+class BatchPositions {
  public:
   struct Batch {
     uint64_t number = 0;
@@ -27,23 +27,23 @@ class BatchPlaces {
   };
   // The next write to the WAL is this batch.
   void Announce(const Batch& batch) FLOTILLA_EXCLUDES(mutex_);
-  std::optional<WalPlace> Find(const BatchMark& mark) const FLOTILLA_EXCLUDES(mutex_);
+  std::optional<WalPosition> Find(const BatchMark& mark) const FLOTILLA_EXCLUDES(mutex_);
   // How many tables and files of the WAL RocksDB has deleted. Kept bytes become free only when it moves.
   uint64_t deletions() const { return deletions_; }
 
   // --- Told by the file system
-  void Grown(const WalPlace& from, uint64_t file_bytes) FLOTILLA_EXCLUDES(mutex_);
+  void Grown(const WalPosition& from, uint64_t file_bytes) FLOTILLA_EXCLUDES(mutex_);
   void WalDeleted(uint64_t file) FLOTILLA_EXCLUDES(mutex_);
   void TableDeleted() { ++deletions_; }
 
  private:
   mutable Mutex mutex_;
   std::optional<Batch> announced_ FLOTILLA_GUARDED_BY(mutex_);
-  std::map<uint64_t, WalPlace> starts_ FLOTILLA_GUARDED_BY(mutex_);  // by batch number
+  std::map<uint64_t, WalPosition> starts_ FLOTILLA_GUARDED_BY(mutex_);  // by batch number
   std::atomic<uint64_t> deletions_{0};
 };
 
 // Does what `target` does, and tells `places`, which outlives it.
-std::shared_ptr<rocksdb::FileSystem> ReportingTo(BatchPlaces& places, const std::shared_ptr<rocksdb::FileSystem>& target);
+std::shared_ptr<rocksdb::FileSystem> ReportingTo(BatchPositions& positions, const std::shared_ptr<rocksdb::FileSystem>& target);
 
 }  // namespace flotilla::storage

@@ -1,11 +1,11 @@
 // Old records in a new place: what a topic that keeps the newest record of each key writes into its log once more, so that everything
 // before can go. Offsets, times and bytes of the records stay as they were.
 //
-//   KeptWriter writer;
+//   CompactedWriter writer;
 //   writer.Add(record, origin, offset, ...);                 // by ascending offset
 //   Bytes payload = std::move(writer).Finish(header);        // of a kData entry that claims no records
 //   ...
-//   Result<KeptBatch> batch = DecodeKept(entry.payload);     // runs of records, with gaps between them
+//   Result<CompactedBatch> batch = DecodeCompacted(entry.payload);     // runs of records, with gaps between them
 //
 // Grammar: KEYS.md. Pure; any thread.
 #pragma once
@@ -24,7 +24,7 @@
 namespace flotilla::partition {
 
 // What an entry with kept records says beside them.
-struct KeptHeader {
+struct CompactedHeader {
   LogIndex pass;  // of which segment: the index of the entry that began it
   Offset from;    // these offsets were looked at: [from, to)
   Offset to;
@@ -32,11 +32,11 @@ struct KeptHeader {
   // Of deletions among them: one past the last one, and since when the latest of them had been behind the clean point.
   Offset forgotten_end;
   int64_t forgotten_since_ms = 0;
-  // The rows of these keys stay as they are, and the records are found by their offsets (kept_places.h).
+  // The rows of these keys stay as they are, and the records are found by their offsets (compacted_positions.h).
   bool rows_stay = false;
   // Of all runs together. Only with `rows_stay`.
   Codec codec = Codec::kNone;
-  bool operator==(const KeptHeader&) const = default;
+  bool operator==(const CompactedHeader&) const = default;
 };
 
 // Where a record was written first.
@@ -48,7 +48,7 @@ struct Origin {
 };
 
 // Records of one origin that follow each other: what readers get as a batch.
-struct KeptRun {
+struct CompactedRun {
   Offset base_offset;
   uint32_t record_count = 0;
   Term leader_epoch;
@@ -64,33 +64,35 @@ struct KeptRun {
     return {.leader_epoch = leader_epoch, .timestamp_type = header.timestamp_type, .append_timestamp_ms = header.append_timestamp_ms};
   }
 };
-struct KeptBatch {
-  KeptHeader header;
-  std::vector<KeptRun> runs;  // ascending
+struct CompactedBatch {
+  CompactedHeader header;
+  std::vector<CompactedRun> runs;  // ascending
 };
 
-inline constexpr size_t kKeptHeaderBytes = 56;
-inline constexpr size_t kKeptRunBytes = 48 + kBatchHeaderBytes;
+inline constexpr size_t kCompactedHeaderBytes = 56;
+inline constexpr size_t kCompactedRunBytes = 48 + kBatchHeaderBytes;
 // The largest batch that a topic with keys takes: alone in an entry its records have to find place again.
-inline constexpr size_t kKeptRecordsBytesMax = limits::kEntryPayloadBytesMax - kKeptHeaderBytes - kKeptRunBytes;
+inline constexpr size_t kCompactedRecordsBytesMax = limits::kEntryPayloadBytesMax - kCompactedHeaderBytes - kCompactedRunBytes;
 
-// KeptRun::deleted_since_ms: since the end of the cleaning that wrote this.
+// CompactedRun::deleted_since_ms: since the end of the cleaning that wrote this.
 inline constexpr int64_t kDeletedNow = -1;
 
 // Whether it is an entry of this kind.
-inline bool IsKept(const storage::EntryHeader& header) { return header.kind == storage::EntryKind::kData && header.record_count == 0; }
+inline bool IsCompactedEntry(const storage::EntryHeader& header) {
+  return header.kind == storage::EntryKind::kData && header.record_count == 0;
+}
 
 // CORRUPT_MESSAGE. Runs are plain, however they were stored.
-Result<KeptHeader> DecodeKeptHeader(std::string_view payload);
-Result<KeptBatch> DecodeKept(const Bytes& payload);
+Result<CompactedHeader> DecodeCompactedHeader(std::string_view payload);
+Result<CompactedBatch> DecodeCompacted(const Bytes& payload);
 
 // The plain records of a kData entry. New records are one run of no cleaning. DATA_LOSS.
-Result<KeptBatch> OpenEntry(const storage::Entry& entry);
+Result<CompactedBatch> OpenEntry(const storage::Entry& entry);
 
 // Calls `visit(record, offset)` for each record that has a key to be found by.
 template <typename Visit>
-void ForEachKeyOf(const KeptBatch& batch, Visit visit) {
-  for (const KeptRun& run : batch.runs) {
+void ForEachKeyOf(const CompactedBatch& batch, Visit visit) {
+  for (const CompactedRun& run : batch.runs) {
     Offset offset = run.base_offset;
     for (RecordWalk walk(run.records.view()); walk.Next(); ++offset) {
       if (walk.record().indexable()) visit(walk.record(), offset);
@@ -98,14 +100,14 @@ void ForEachKeyOf(const KeptBatch& batch, Visit visit) {
   }
 }
 
-class KeptWriter {
+class CompactedWriter {
  public:
-  // `deleted_since_ms`: of a record that deletes its key, as KeptRun has it.
+  // `deleted_since_ms`: of a record that deletes its key, as CompactedRun has it.
   void Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms);
   // Of the runs so far, plain.
-  size_t bytes() const { return runs_.size() + (records_ == 0 ? 0 : kKeptRunBytes + bytes_.size()); }
+  size_t bytes() const { return runs_.size() + (records_ == 0 ? 0 : kCompactedRunBytes + bytes_.size()); }
   // The runs stay plain where the header's codec would not make them smaller.
-  Bytes Finish(const KeptHeader& header) &&;
+  Bytes Finish(const CompactedHeader& header) &&;
 
  private:
   void EndRun();

@@ -1,4 +1,4 @@
-#include "server/partition/kept_segments.h"
+#include "server/partition/compacted_segments.h"
 
 #include <algorithm>
 #include <iterator>
@@ -31,7 +31,7 @@ const Segment::Mark* Segment::MarkFor(Offset offset) const {
   return behind == marks.begin() ? nullptr : &*std::prev(behind);
 }
 
-KeptSegments::KeptSegments(std::vector<Segment> segments, LogIndex plain_front)
+CompactedSegments::CompactedSegments(std::vector<Segment> segments, LogIndex plain_front)
     : segments_(std::make_shared<const std::vector<Segment>>(std::move(segments))), plain_front_(plain_front), front_(plain_front) {
   for (const Segment& segment : all()) {
     front_ = std::min(front_, segment.front);
@@ -41,20 +41,20 @@ KeptSegments::KeptSegments(std::vector<Segment> segments, LogIndex plain_front)
   }
 }
 
-const Segment* KeptSegments::Find(Offset offset) const {
+const Segment* CompactedSegments::Find(Offset offset) const {
   const std::span<const Segment> segments = all();
   const auto found = std::partition_point(segments.begin(), segments.end(), [offset](const Segment& each) { return each.end <= offset; });
   return found == segments.end() ? nullptr : &*found;
 }
 
-LogIndex KeptSegments::PlaceOf(Offset offset) const {
+LogIndex CompactedSegments::PositionOf(Offset offset) const {
   const Segment* segment = Find(offset);
   if (segment == nullptr) return plain_front_ + 1;
   const Segment::Mark* mark = segment->MarkFor(offset);
   return std::max(segment->front + 1, mark == nullptr ? LogIndex{} : mark->index);
 }
 
-KeptSegments KeptSegments::With(Segment fresh, LogIndex rest, std::vector<LogIndex>* spent) const {
+CompactedSegments CompactedSegments::With(Segment fresh, LogIndex rest, std::vector<LogIndex>* spent) const {
   const LogIndex rest_front = rest == LogIndex{} ? rest : rest - 1;
   const LogIndex plain_front = fresh.end >= end() ? std::max(plain_front_, rest_front) : plain_front_;
   std::vector<Segment> before;
@@ -74,16 +74,16 @@ KeptSegments KeptSegments::With(Segment fresh, LogIndex rest, std::vector<LogInd
   return {std::move(before), plain_front};
 }
 
-KeptSegments KeptSegments::Ended(int64_t ended_ms) const {
+CompactedSegments CompactedSegments::Ended(int64_t ended_ms) const {
   std::vector<Segment> segments(all().begin(), all().end());
   for (Segment& segment : segments) {
     segment.ended_ms = ended_ms;
-    if (segment.oldest_deletion_ms == Segment::kNever) segment.oldest_deletion_ms = ended_ms;
+    if (segment.oldest_tombstone_ms == Segment::kNever) segment.oldest_tombstone_ms = ended_ms;
   }
   return {std::move(segments), plain_front_};
 }
 
-bool KeptSegments::operator==(const KeptSegments& other) const {
+bool CompactedSegments::operator==(const CompactedSegments& other) const {
   return plain_front_ == other.plain_front_ && std::equal(all().begin(), all().end(), other.all().begin(), other.all().end());
 }
 

@@ -12,9 +12,9 @@
 
 namespace flotilla::partition {
 
-class KeyUpkeep {
+class KeyMaintenance {
  public:
-  explicit KeyUpkeep(Context& context) : context_(context), alive_(std::make_shared<bool>(true)) {}
+  explicit KeyMaintenance(Context& context) : context_(context), alive_(std::make_shared<bool>(true)) {}
 
   void OnTick();
 
@@ -28,7 +28,7 @@ class KeyUpkeep {
   struct Job;
   struct Done;
 
-  static Found LookAtRows(const storage::LogReader& log, GroupId group, const KeyBounds& bounds, const std::string& after);
+  static Found ScanRows(const storage::LogReader& log, GroupId group, const KeyBounds& bounds, const std::string& after);
   void Ask(bool rows);
   void OnFound(bool rows, const Found& found);
 
@@ -39,7 +39,7 @@ class KeyUpkeep {
   // The cleaning after which rows are looked through, and how far that has come. Without `after_` it is done.
   LogIndex swept_for_;
   std::optional<std::string> after_;
-  std::optional<KeyIndex::Look> look_;
+  std::optional<KeyIndex::ReadPin> pin_;
 };
 
 }  // namespace flotilla::partition

@@ -1,4 +1,4 @@
-#include "server/partition/key_census.h"
+#include "server/partition/offset_map.h"
 
 #include <algorithm>
 #include <limits>
@@ -6,33 +6,33 @@
 namespace flotilla::partition {
 namespace {
 
-constexpr size_t kCensusPageBytes = 256 * limits::kKiB;
+constexpr size_t kOffsetMapPageBytes = 256 * limits::kKiB;
 // With more keys than so many censuses hold, passing over all rows for each of them costs more than looking keys up.
-constexpr uint64_t kCensusesMax = 8;
+constexpr uint64_t kOffsetMapsMax = 8;
 
 }  // namespace
 
-KeyCensus::KeyCensus(const Scope& scope, KeyIndex& index)
+OffsetMap::OffsetMap(const Scope& scope, KeyIndex& index)
     : scope_(scope),
       rows_void_(index.is_void()),
       changed_(std::make_shared<KeyFilter>(scope.end - scope.from)),
       counted_(scope.end - scope.from),
       covered_end_(std::min(scope.end, scope.from + std::numeric_limits<uint32_t>::max())) {
-  index.TellChangesTo(changed_);
-  index.ForEachInMemory([this](std::string_view key, const KeyPlace& place) {
+  index.ReportChangesTo(changed_);
+  index.ForEachInMemory([this](std::string_view key, const KeyPosition& position) {
     changed_->Add(key);  // the store may have an older row of it
-    Count(key, place.offset);
+    Count(key, position.offset);
   });
 }
 
-Status KeyCensus::ReadRows(const storage::LogReader& log, GroupId group) {
+Status OffsetMap::ReadRows(const storage::LogReader& log, GroupId group) {
   using Rows = std::vector<storage::LogReader::StateRow>;
-  const Result<Rows> rows = rows_void_ ? Result<Rows>(Rows()) : log.ScanState(group, kKeyRows, after_, kCensusPageBytes);
+  const Result<Rows> rows = rows_void_ ? Result<Rows>(Rows()) : log.ScanState(group, kKeyRows, after_, kOffsetMapPageBytes);
   if (!rows.ok()) return rows.status();
   for (const storage::LogReader::StateRow& row : *rows) {
-    const Result<KeyPlace> place = DecodeKeyPlace(row.value.view());
-    if (!place.ok()) return Status(Reason::kDataLoss, std::string(place.status().message()));
-    Count(std::string_view(row.key).substr(kKeyRows.size()), place->offset);
+    const Result<KeyPosition> position = DecodeKeyPosition(row.value.view());
+    if (!position.ok()) return Status(Reason::kDataLoss, std::string(position.status().message()));
+    Count(std::string_view(row.key).substr(kKeyRows.size()), position->offset);
   }
   complete_ = rows->empty();
   if (complete_) {
@@ -43,7 +43,7 @@ Status KeyCensus::ReadRows(const storage::LogReader& log, GroupId group) {
   return {};
 }
 
-void KeyCensus::Count(std::string_view key, Offset newest) {
+void OffsetMap::Count(std::string_view key, Offset newest) {
   ++keys_;
   if (scope_.indexed || newest >= scope_.end) counted_.Add(key);
   if (!scope_.indexed || !Covers(newest)) return;
@@ -51,14 +51,14 @@ void KeyCensus::Count(std::string_view key, Offset newest) {
   if (newest_.size() >= scope_.offsets_max) KeepLowerHalf();
 }
 
-void KeyCensus::KeepLowerHalf() {
+void OffsetMap::KeepLowerHalf() {
   const auto middle = newest_.begin() + static_cast<std::ptrdiff_t>(newest_.size() / 2);
   std::nth_element(newest_.begin(), middle, newest_.end());
   covered_end_ = scope_.from + *middle;
   newest_.erase(middle, newest_.end());
 }
 
-KeyCensus::Verdict KeyCensus::Judge(std::string_view key, Offset offset) const {
+OffsetMap::Verdict OffsetMap::Judge(std::string_view key, Offset offset) const {
   if (!scope_.indexed) return counted_.MayHave(key) || changed_->MayHave(key) ? Verdict::kUnknown : Verdict::kStays;
   if (!Covers(offset)) return Verdict::kUnknown;
   if (std::binary_search(newest_.begin(), newest_.end(), offset - scope_.from)) {
@@ -67,8 +67,8 @@ KeyCensus::Verdict KeyCensus::Judge(std::string_view key, Offset offset) const {
   return counted_.MayHave(key) ? Verdict::kReplaced : Verdict::kUnknown;
 }
 
-bool KeyCensus::SpentAt(Offset offset) const {
-  return complete_ && scope_.indexed && offset != scope_.from && !Covers(offset) && keys_ <= kCensusesMax * scope_.offsets_max;
+bool OffsetMap::SpentAt(Offset offset) const {
+  return complete_ && scope_.indexed && offset != scope_.from && !Covers(offset) && keys_ <= kOffsetMapsMax * scope_.offsets_max;
 }
 
 }  // namespace flotilla::partition

@@ -1,6 +1,6 @@
-// Cleans a partition that keeps the newest record of each key: while this replica leads, it writes what clean_state.h describes, a step at
-// a time. A step reads some old records on a reader thread, leaves out those of which the key has a newer one, and proposes the others as
-// a few small entries among those of producers. What nobody needs any more goes with the end of each segment, on every replica.
+// Cleans a partition that keeps the newest record of each key: while this replica leads, it writes what compaction_state.h describes, a
+// step at a time. A step reads some old records on a reader thread, leaves out those of which the key has a newer one, and proposes the
+// others as a few small entries among those of producers. What nobody needs any more goes with the end of each segment, on every replica.
 //
 // A cleaning begins when there is as much new as the last one has kept, so that a record is written about twice, however often the others
 // change. Where little is written time decides, the later the more there is to write: deletions are let go within a minute of their time in
@@ -22,7 +22,7 @@
 #include <vector>
 
 #include "raft/node/raft_host.h"
-#include "server/partition/clean_state.h"
+#include "server/partition/compaction_state.h"
 #include "server/partition/context.h"
 #include "server/partition/gather.h"
 #include "server/partition/retention.h"
@@ -31,9 +31,9 @@
 namespace flotilla::partition {
 
 // Who of a node's partitions may clean: a few at a time, in the order in which they ask.
-class CleaningTurns {
+class CompactionSlots {
  public:
-  explicit CleaningTurns(size_t most = limits::kCleaningsMax) : most_(most) {}
+  explicit CompactionSlots(size_t most = limits::kCompactionsMax) : most_(most) {}
   // Asked again and again until it is true; then the turn lasts until Leave.
   bool Take(const void* who) {
     if (busy_.contains(who)) return true;
@@ -55,26 +55,26 @@ class CleaningTurns {
 };
 
 // What this replica has done as a leader, since it was opened.
-struct CleanCounters {
-  uint64_t cleanings = 0;  // ended
-  uint64_t records = 0;    // looked at
+struct CompactionCounters {
+  uint64_t compactions = 0;  // ended
+  uint64_t records = 0;      // looked at
   uint64_t written_bytes = 0;
   uint64_t failures = 0;
   Duration time = {};  // of turns that have ended
 };
 
-class Cleaner final : private raft::ProposalSink {
+class Compactor final : private raft::ProposalSink {
  public:
-  Cleaner(Context& context, UnappliedKeys& unapplied, const Retention& retention)
+  Compactor(Context& context, UnappliedKeys& unapplied, const Retention& retention)
       : context_(context), unapplied_(unapplied), retention_(retention), alive_(std::make_shared<bool>(true)) {}
-  ~Cleaner() override;
+  ~Compactor() override;
 
   // Something was applied, or the leadership moved.
   void Advance();
   void OnTick();
   // The disk is about to be full: for the next seconds, a cleaning that may free something does not wait for its time.
   void Hurry();
-  const CleanCounters& counters() const { return counters_; }
+  const CompactionCounters& counters() const { return counters_; }
   // Why the last step failed; OK when cleaning gets on, or has nothing to do.
   const Status& obstacle() const { return obstacle_; }
 
@@ -101,20 +101,20 @@ class Cleaner final : private raft::ProposalSink {
     Term term;
     LogIndex task;
     GatherCursor cursor;
-    std::shared_ptr<KeyCensus> census = {};
+    std::shared_ptr<OffsetMap> offset_map = {};
   };
 
-  bool busy() const { return look_ || proposals_ != 0; }
+  bool busy() const { return pin_ || proposals_ != 0; }
   bool Wanted() const;
   bool Due() const;
   bool Rested(int64_t pause_ms, uint64_t pace) const;
-  void Look();
+  void Poll();
   void Leave();
-  void Clean();
+  void Compact();
   // Whether this tick belongs to others.
   bool Yields();
   std::optional<uint64_t> SpareBytes() const;
-  bool SegmentIsDone(const Cleaning& running) const;
+  bool SegmentIsDone(const Compaction& running) const;
   void EndSegment(const Segment& open);
   void Step();
   Task task() const;
@@ -123,7 +123,7 @@ class Cleaner final : private raft::ProposalSink {
   bool IsReplaced(const Gathered::Record& old) const;
   void Write(const Gathered& gathered);
   void AddToSurvey(Offset to, size_t bytes);
-  bool Propose(CleanStep step);
+  bool Propose(CompactionStep step);
   bool Propose(storage::EntryKind kind, Bytes payload);
   void Rest();
   void Fail(const Status& why);
@@ -134,17 +134,17 @@ class Cleaner final : private raft::ProposalSink {
   const Retention& retention_;
   std::shared_ptr<bool> alive_;
   size_t proposals_ = 0;  // on their way
-  bool has_turn_ = false;
-  MonotonicTime turn_since_;
-  std::optional<KeyIndex::Look> look_;  // while a reader is at work
-  raft::Tick look_at_ = 0;
+  bool has_slot_ = false;
+  MonotonicTime slot_since_;
+  std::optional<KeyIndex::ReadPin> pin_;  // while a reader is at work
+  raft::Tick check_at_ = 0;
   std::optional<Progress> progress_;
   std::optional<Survey> survey_;
   LogIndex fits_;  // the cleaning that a survey found room for
   raft::Tick hurry_until_ = 0;
   raft::Tick next_segment_at_ = 0;
   raft::Tick yield_at_ = 0;
-  CleanCounters counters_;
+  CompactionCounters counters_;
   Status obstacle_;
 };
 
