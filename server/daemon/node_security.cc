@@ -157,12 +157,12 @@ void NodeSecurity::Collect(http::MetricWriter& writer) {
   for (const auto& [port, watch, trust] :
        {std::tuple{"client", clients_.get(), trusted_clients_.get()}, std::tuple{"peer", peers_.get(), trusted_peers_.get()}}) {
     const http::Labels labels = {{"port", port}};
-    writer.Gauge(
-        "flotilla_certificate_end_timestamp_seconds",
-        "When the certificate that a port uses ends, or an authority in its chain if that is earlier, in seconds since 1970; 0: no TLS.",
-        labels, watch == nullptr ? 0 : static_cast<double>(watch->keys()->end_s));
+    writer.Gauge("flotilla_certificate_end_timestamp_seconds",
+                 "Earliest expiry time of the port's certificate and the CA certificates in its chain, in seconds since the Unix "
+                 "epoch, or 0 without TLS.",
+                 labels, watch == nullptr ? 0 : static_cast<double>(watch->keys()->end_s));
     writer.Gauge("flotilla_certificate_reload_success",
-                 "0 while the files of a port hold something that it cannot use: it goes on with the old.", labels,
+                 "0 while the port's TLS files cannot be loaded and the previous ones stay in use, otherwise 1.", labels,
                  watch == nullptr || (watch->up_to_date() && trust->up_to_date()) ? 1 : 0);
   }
 }

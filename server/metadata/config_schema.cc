@@ -24,28 +24,30 @@ constexpr std::array kKeys = {
               .default_value = "8388568",
               .min = 1,
               .max = kBatchBytesMax,
-              .doc = "The largest batch that is accepted, as it is sent, in bytes."},
+              .doc = "The maximum size of a produced batch, in bytes, as the producer sends it."},
     ConfigKey{.name = "cleanup",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kChoice,
               .default_value = "delete",
               .choices = "compact|compact,delete|delete|delete,compact",
-              .doc = "compact: the newest record of each key stays, and can be read by its key; the others go. delete: records stay, "
-                     "whatever their key is. delete,compact: as compact, and retention lets go of the oldest keys. A topic can change "
-                     "between them; the cluster's setting is for new topics."},
+              .doc = "The cleanup policy. delete: retention deletes the oldest records, regardless of their keys. compact: compaction "
+                     "keeps the newest record of each key, and records can be read by key. delete,compact: the topic is compacted, and "
+                     "retention also deletes the oldest keys. The policy of a topic can be changed; the cluster setting applies only to "
+                     "new topics."},
     ConfigKey{.name = "compression",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kChoice,
               .default_value = "none",
               .choices = "lz4|none|zstd",
-              .doc = "Batches that come plain are compressed with this before they are stored. Readers notice nothing."},
+              .doc = "The codec with which the broker compresses uncompressed batches before it stores them. This is transparent to "
+                     "consumers."},
     ConfigKey{.name = "default_partition_count",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
               .default_value = "3",
               .min = 1,
               .max = 10'000,
-              .doc = "Partitions of a topic that is created without saying how many."},
+              .doc = "The number of partitions of a topic that is created without a partition count."},
     ConfigKey{.name = "default_replication_factor",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
@@ -53,40 +55,38 @@ constexpr std::array kKeys = {
               .min = 1,
               .max = 5,
               .choices = "1|3|5",
-              .doc = "Replicas of each partition of a topic that is created without saying how many. A "
-                     "cluster of fewer nodes than that makes 1."},
+              .doc = "The replication factor of a topic that is created without one. A cluster with fewer nodes than this uses 1."},
     ConfigKey{.name = "delete_grace_ms",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
               .default_value = "86400000",
               .min = 0,
               .max = int64_t{3650} * 24 * 60 * 60 * 1000,
-              .doc =
-                  "How long the records of a deleted topic are kept, so that it can be undeleted, in milliseconds. They go earlier when a "
-                  "disk is about to be full. 0: they go at once."},
+              .doc = "How long a deleted topic can be undeleted, in milliseconds. Its records are purged earlier if a disk is nearly full. "
+                     "0 purges them immediately."},
     ConfigKey{.name = "disk_warn_percent",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
               .default_value = "90",
               .min = 1,
               .max = 100,
-              .doc = "Health and metrics warn of a node whose disk is fuller than this."},
+              .doc = "The disk usage, in percent, above which cluster health and metrics warn about a node."},
     ConfigKey{.name = "move_rate_bytes",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
               .default_value = "104857600",
               .min = 64 * 1024,
               .max = int64_t{1} << 40,
-              .doc = "Bytes per second that a node sends, at most, to new replicas that catch up. A lower rate "
-                     "leaves more to clients and takes longer."},
+              .doc = "The maximum rate at which a node sends data to new replicas that are catching up, in bytes per second. A lower rate "
+                     "leaves more bandwidth to clients and makes a reassignment take longer."},
     ConfigKey{.name = "record_bytes_max",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
               .default_value = "1048576",
               .min = 1,
               .max = 32 * kMiB,
-              .doc = "The largest record that is accepted, serialized, in bytes. A whole request has a limit "
-                     "of its own (8 MiB), so that larger records have to come compressed."},
+              .doc = "The maximum size of a serialized record, in bytes. A request is limited to 8 MiB, so a larger record must be sent "
+                     "compressed."},
     ConfigKey{.name = "retention_bytes",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -94,40 +94,39 @@ constexpr std::array kKeys = {
               .min = 1,
               .max = kNoEnd,
               .unlimited = true,
-              .doc = "While a partition takes more than this many bytes, its oldest records go. At least so much is kept. -1: no limit."},
-    ConfigKey{
-        .name = "retention_ms",
-        .scope = ConfigScope::kTopic,
-        .type = ConfigType::kInteger,
-        .default_value = "-1",
-        .min = 1000,
-        .max = kNoEnd,
-        .unlimited = true,
-        .doc = "Records go when they were appended this long ago, in milliseconds, whatever time they bear themselves. -1: they stay for "
-               "ever."},
+              .doc = "The size of a partition above which its oldest records are deleted, in bytes. At least this much is retained. -1 "
+                     "means no limit."},
+    ConfigKey{.name = "retention_ms",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kInteger,
+              .default_value = "-1",
+              .min = 1000,
+              .max = kNoEnd,
+              .unlimited = true,
+              .doc = "How long a record is retained, in milliseconds, counted from its append time and not from its own timestamp. -1 "
+                     "means no limit."},
     ConfigKey{.name = "timestamp_ahead_ms_max",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
               .default_value = "3600000",
               .min = 0,
               .max = kNoEnd,
-              .doc = "A record whose own time is further ahead of the broker's clock is refused, in milliseconds."},
+              .doc = "How far a record's timestamp may be ahead of the broker's clock, in milliseconds. A record with a later timestamp is "
+                     "rejected."},
     ConfigKey{.name = "timestamp_type",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kChoice,
               .default_value = "create",
               .choices = "append|create",
-              .doc = "create: a record keeps the time that its producer gave it. append: it gets the time of "
-                     "the broker."},
+              .doc = "Which timestamp a record has. create: the timestamp that the producer set. append: the broker's time at the append."},
     ConfigKey{.name = "tombstone_retention_ms",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
               .default_value = "86400000",
               .min = 0,
               .max = int64_t{1} << 50,
-              .doc =
-                  "In a topic with cleanup compact: how long a record that deletes its key stays for readers after older ones have gone, "
-                  "in milliseconds."},
+              .doc = "How long a compacted topic retains a tombstone after compaction has removed the older records of its key, in "
+                     "milliseconds."},
 };
 
 constexpr bool Sorted() {
