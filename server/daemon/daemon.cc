@@ -20,6 +20,7 @@
 #include "server/daemon/node_state_file.h"
 #include "server/daemon/ticker.h"
 #include "server/errors/refusal.h"
+#include "server/feature_levels.h"
 #include "server/http/http_server.h"
 #include "server/metadata/records.h"
 #include "server/rpc/client/client_server.h"
@@ -35,9 +36,6 @@ namespace flotilla {
 namespace {
 
 using std::chrono::steady_clock;
-
-// From this level on no node goes back to a version that reads only format 1.
-constexpr uint32_t kWriteOnceLevel = 4;
 
 // One line per step of the start: what, and how long it took.
 class Step {
@@ -249,7 +247,7 @@ void RunningNode::Tick() {
   broker_->Tick();
   if (clock_.Now() < raise_format_at_) return;
   const metadata::Shared<metadata::Image> image = broker_->metadata();
-  if (image == nullptr || image->feature_level() < kWriteOnceLevel) return;
+  if (image == nullptr || image->feature_level() < feature::kWriteOnce.level) return;
   const Status raised = store_->RaiseFormat();
   LOG_IF(WARNING, !raised.ok()) << "format_not_raised error=\"" << raised << '"';
   raise_format_at_ = raised.ok() ? MonotonicTime::max() : clock_.Now() + std::chrono::minutes(1);

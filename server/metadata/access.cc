@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "server/feature_levels.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/request_memory.h"
 
@@ -11,12 +12,12 @@ namespace flotilla::metadata {
 
 Result<Decision> DecideAccessChange(const ChangeAccess& request, const Image& image, const Context& context) {
   return DecideOnce({request.tag, request.fingerprint}, image, context, [&]() -> Result<Decision> {
-    if (image.feature_level() < kAccessLevel) {
-      return Refuse(Refusal::kUnsupported, "users, grants and quotas need feature level " + std::to_string(kAccessLevel) +
+    if (image.feature_level() < feature::kAccessControl.level) {
+      return Refuse(Refusal::kUnsupported, "users, grants and quotas need feature level " + std::to_string(feature::kAccessControl.level) +
                                                ", and the cluster is at " + std::to_string(image.feature_level()) +
                                                "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
           .With("feature_level", image.feature_level())
-          .With("needed", kAccessLevel);
+          .With("needed", feature::kAccessControl.level);
     }
     Result<std::vector<Record>> records = request.decide(image, context);
     if (!records.ok()) return records.status();

@@ -9,8 +9,6 @@
 
 namespace flotilla::metadata {
 
-inline constexpr uint32_t kAccessLevel = 4;
-
 struct ChangeAccess {
   // Pure.
   std::function<Result<std::vector<Record>>(const Image& image, const Context& context)> decide;
@@ -18,7 +16,7 @@ struct ChangeAccess {
   // Of the request without its secrets: it is stored.
   uint64_t fingerprint = 0;
 };
-// UNSUPPORTED below kAccessLevel; what `decide` says.
+// UNSUPPORTED below feature::kAccessControl.level; what `decide` says.
 Result<Decision> DecideAccessChange(const ChangeAccess& request, const Image& image, const Context& context);
 
 Record RecordOf(record::Subject subject);

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 
 namespace flotilla::metadata {
@@ -20,9 +21,9 @@ std::string_view ValueIn(const Settings& configs, std::string_view name, std::st
 std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, kCleanup, kDelete); }
 
 uint32_t LevelOf(std::string_view name, std::string_view value) {
-  if (name == kCleanup) return value == kCompact || value == kDelete ? kKeyedTopicsLevel : kExpiringKeysLevel;
-  if (name == "topic.cleanup" || name == "disk_warn_percent" || name.ends_with("compression")) return kExpiringKeysLevel;
-  return name.ends_with("tombstone_retention_ms") ? kKeyedTopicsLevel : 0;
+  if (name == kCleanup) return value == kCompact || value == kDelete ? feature::kCompactedTopics.level : feature::kStorageSettings.level;
+  if (name == "topic.cleanup" || name == "disk_warn_percent" || name.ends_with("compression")) return feature::kStorageSettings.level;
+  return name.ends_with("tombstone_retention_ms") ? feature::kCompactedTopics.level : 0;
 }
 
 Status Refused(std::string_view setting, std::string message) {
@@ -68,7 +69,7 @@ bool IsCompacted(const Topic& topic) { return CleanupOf(topic) != kDelete; }
 
 bool Inherits(const Topic& topic, std::string_view name, const Image& image) {
   if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
-  if (name == "compression") return !IsCompacted(topic) || image.feature_level() >= kChangingKeysLevel;
+  if (name == "compression") return !IsCompacted(topic) || image.feature_level() >= feature::kSegmentedCompaction.level;
   return name != kCleanup;
 }
 
@@ -86,7 +87,7 @@ Status CheckKeySettings(const std::map<std::string, std::string>& configs, const
 Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const Image& image) {
   const std::string_view cleanup = ValueIn(configs, kCleanup, kDelete);
   if (cleanup != kDelete && ValueIn(configs, "compression", "none") != "none") {
-    FLOTILLA_RETURN_IF_ERROR(CheckLevel("compression in a topic that keeps keys", kChangingKeysLevel, image));
+    FLOTILLA_RETURN_IF_ERROR(CheckLevel("compression in a topic that keeps keys", feature::kSegmentedCompaction.level, image));
   }
   for (const char* name : {"retention_ms", "retention_bytes"}) {
     if (cleanup != kCompact || ValueIn(configs, name, "-1") == "-1") continue;
@@ -103,7 +104,7 @@ Status CheckCleanupChange(const std::map<std::string, std::string>& set, const s
   if (IsCompacted(after) != IsCompacted(topic)) {
     if (topic.topic_namespace != kDefaultNamespace)
       return Refused(kCleanup, "the cluster's own topics do not keep keys; leave cleanup as it is");
-    FLOTILLA_RETURN_IF_ERROR(CheckLevel("changing whether a topic keeps keys", kChangingKeysLevel, image));
+    FLOTILLA_RETURN_IF_ERROR(CheckLevel("changing whether a topic keeps keys", feature::kSegmentedCompaction.level, image));
   }
   return CheckFitsCleanup({after.configs.begin(), after.configs.end()}, image);
 }

@@ -14,13 +14,6 @@
 
 namespace flotilla::metadata {
 
-// The feature level from which on there are such topics, and their settings.
-inline constexpr uint32_t kKeyedTopicsLevel = 3;
-// And from which on their keys may expire, the cluster may say `cleanup` and `disk_warn_percent`, and topics may compress.
-inline constexpr uint32_t kExpiringKeysLevel = 4;
-// And from which on a topic may begin or cease to keep keys, may compress while it does, and is cleaned in segments.
-inline constexpr uint32_t kChangingKeysLevel = 5;
-
 bool IsCompacted(const Topic& topic);
 // Whether the cluster's value of the setting `name` holds where the topic has none of its own.
 bool Inherits(const Topic& topic, std::string_view name, const Image& image);

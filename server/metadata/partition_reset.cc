@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "server/feature_levels.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/placement.h"
 #include "server/metadata/request_memory.h"
@@ -17,12 +18,12 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
                  choice)
         .With("field", "begin_anew");
   }
-  if (image.feature_level() < kNewBeginningLevel) {
-    return Refuse(Refusal::kUnsupported, "partitions can begin anew from feature level " + std::to_string(kNewBeginningLevel) +
+  if (image.feature_level() < feature::kPartitionReset.level) {
+    return Refuse(Refusal::kUnsupported, "partitions can begin anew from feature level " + std::to_string(feature::kPartitionReset.level) +
                                              " on, and the cluster is at " + std::to_string(image.feature_level()) +
                                              "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
         .With("feature_level", image.feature_level())
-        .With("needed", kNewBeginningLevel);
+        .With("needed", feature::kPartitionReset.level);
   }
   if (request.sound.empty()) return {};
   const uint64_t node = request.sound.front().node.value();

@@ -11,9 +11,6 @@
 
 namespace flotilla::metadata {
 
-// The feature level from which on partitions can begin anew.
-inline constexpr uint32_t kNewBeginningLevel = 3;
-
 struct ResetPartition {
   TopicSelector topic;
   int64_t partition = 0;

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "flotilla/internal/v1/metadata_record.pb.h"
+#include "server/feature_levels.h"
 #include "server/metadata/image.h"
 #include "storage/base/bytes.h"
 #include "storage/base/status.h"
@@ -17,18 +18,8 @@ namespace record = ::flotilla::internal::v1;
 using Record = record::MetadataRecord;
 using Batch = record::MetadataBatch;
 
-// What this program can read and write. Levels:
-//   1  the first release
-//   2  conditions of produce requests that a broker does not know are refused; coordinators of consumer groups
-//   3  members of groups that read by themselves; topics that are kept after their deletion, and other numbers of replicas for them;
-//      topics that keep the newest record of each key
-//   4  users, permissions and quotas; locks, small keys and fences; topics that compress, and topics with keys that expire;
-//      data directories of format 2
-//   5  topics begin and cease to keep keys; those that keep keys compress, and are cleaned in segments that leave their rows alone
-inline constexpr FeatureRange kSupportedFeatures{.min = 1, .max = 5};
-
-// From which on deleted topics are kept for a while.
-inline constexpr uint32_t kShelvesFeatureLevel = 3;
+// The feature levels that this version can read and write.
+inline constexpr FeatureRange kSupportedFeatures{.min = feature::kLowestLevel, .max = feature::kHighestLevel};
 
 Bytes EncodeBatch(const Batch& batch);
 // REPLICA_FAULTED: of a feature level outside of `supported`, or with a record, field or value that this

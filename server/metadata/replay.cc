@@ -5,14 +5,12 @@
 #include <set>
 #include <utility>
 
+#include "server/feature_levels.h"
 #include "server/metadata/keyed_topics.h"
 #include "server/metadata/limits.h"
 
 namespace flotilla::metadata {
 namespace {
-
-// From this feature level on, a partition that begins anew goes on counting incarnations.
-constexpr uint32_t kCountedBeginningsLevel = 4;
 
 Status DoesNotFit(std::string message) { return Status(Reason::kReplicaFaulted, std::move(message)); }
 
@@ -528,7 +526,7 @@ Status ImageBuilder::Add(const record::PartitionBegunAnew& record) {
   const Uuid topic = image_.groups.Find(group)->topic;
   Partition after{.number = (*slot)->number, .group = image_.next_group, .replicas = *std::move(replicas), .preferred_leader = {}};
   // A coordinator tells by this that its empty log is not the first one.
-  if (image_.feature_level() >= kCountedBeginningsLevel) after.next_incarnation = (*slot)->next_incarnation + 1;
+  if (image_.feature_level() >= feature::kResetKeepsIncarnations.level) after.next_incarnation = (*slot)->next_incarnation + 1;
   after.preferred_leader = after.replicas.front().node;
   image_.next_group = GroupId{image_.next_group.value() + 1};
   image_.survivals = image_.survivals.Without(group);

@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/moves.h"
@@ -31,12 +32,13 @@ Record FactorOf(const Topic& topic, uint32_t replication_factor) {
 }
 
 Status CheckLevel(const Image& image) {
-  if (image.feature_level() >= kReplicationLevel) return {};
-  return Refuse(Refusal::kUnsupported, "the replicas of a topic can be changed from feature level " + std::to_string(kReplicationLevel) +
-                                           " on, and the cluster is at " + std::to_string(image.feature_level()) +
+  if (image.feature_level() >= feature::kReplicationFactorChange.level) return {};
+  return Refuse(Refusal::kUnsupported, "the replicas of a topic can be changed from feature level " +
+                                           std::to_string(feature::kReplicationFactorChange.level) + " on, and the cluster is at " +
+                                           std::to_string(image.feature_level()) +
                                            "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
       .With("feature_level", image.feature_level())
-      .With("needed", kReplicationLevel);
+      .With("needed", feature::kReplicationFactorChange.level);
 }
 
 // Nobody would notice that the places of all groups have one copy, until the disk is lost.
@@ -158,7 +160,7 @@ ResizePlan PlanResizing(const Image& image, const Context& context, const MovePl
 
 std::vector<Record> PlanSystemGrowth(const Image& image) {
   std::vector<Record> records;
-  if (image.feature_level() < kReplicationLevel) return records;
+  if (image.feature_level() < feature::kReplicationFactorChange.level) return records;
   const size_t nodes = image.NodesForReplicas().size();
   uint32_t possible = 0;
   for (const uint32_t factor : limits::kReplicationFactors) {
@@ -179,8 +181,9 @@ std::string SystemGrowthObstacle(const Image& image) {
   image.topics.ForEach([&](const Uuid&, const Shared<Topic>& topic) {
     if (topic->topic_namespace != kSystemNamespace || topic->replication_factor >= wanted || !obstacle.empty()) return;
     std::string why;
-    if (image.feature_level() < kReplicationLevel) {
-      why = "they are made when the cluster is at feature level " + std::to_string(kReplicationLevel) + ": flotilla cluster upgrade";
+    if (image.feature_level() < feature::kReplicationFactorChange.level) {
+      why = "they are made when the cluster is at feature level " + std::to_string(feature::kReplicationFactorChange.level) +
+            ": flotilla cluster upgrade";
     } else if (nodes < wanted) {
       why = "that takes as many nodes that are alive and in use, and there are " + std::to_string(nodes);
     } else if (const Status room = CheckRoom(*topic, wanted, image); !room.ok()) {

@@ -14,9 +14,6 @@
 
 namespace flotilla::metadata {
 
-// The feature level from which on factors change.
-inline constexpr uint32_t kReplicationLevel = 3;
-
 struct SetReplicationFactor {
   TopicSelector topic;  // also one of the cluster's own
   int64_t replication_factor = 0;

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/deleted_topics.h"
 #include "server/metadata/keyed_topics.h"
@@ -167,7 +168,7 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
 
 // How long the records of a deleted topic are kept. Nodes of lower levels do not know such topics.
 int64_t GraceOf(const DeleteTopic& request, const Image& image) {
-  if (request.now || image.feature_level() < kShelvesFeatureLevel) return 0;
+  if (request.now || image.feature_level() < feature::kSoftDelete.level) return 0;
   return IntegerOf(EffectiveSetting(image, "delete_grace_ms"));
 }
 

@@ -17,12 +17,10 @@
 #include "server/broker/life/member_context.h"
 #include "server/coordinator/groups/group_table.h"
 #include "server/coordinator/locks/store.h"
+#include "server/feature_levels.h"
 #include "server/partition/codec.h"
 
 namespace flotilla::broker {
-
-// The feature level from which on members may read by themselves, and assignments have epochs.
-inline constexpr uint32_t kSelfFetchingLevel = 3;
 
 class Coordinator final : private AttemptSink, private partition::TrimSink {
  public:
@@ -56,7 +54,7 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
   groups::Now now() const {
     return {.monotonic = member_.time.clock().Now(),
             .wall_ms = member_.time.clock().WallMillis(),
-            .epochs = member_.image().feature_level() >= kSelfFetchingLevel};
+            .epochs = member_.image().feature_level() >= feature::kSelfFetchingMembers.level};
   }
   // Forgets the groups when this node does not lead any more.
   void Tick();

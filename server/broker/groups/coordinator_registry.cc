@@ -9,6 +9,7 @@
 #include "server/broker/limits.h"
 #include "server/coordinator/locks/checks.h"
 #include "server/errors/refusal.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::broker {
 namespace {
@@ -21,12 +22,12 @@ constexpr Duration kSweepInterval = std::chrono::hours(1);
 
 Status CoordinatorRegistry::Supported() const {
   const uint32_t level = member_.image().feature_level();
-  if (level >= kCoordinatorsLevel) return {};
-  return Refuse(Refusal::kCoordinatorsMissing, "consumer groups need feature level " + std::to_string(kCoordinatorsLevel) +
+  if (level >= feature::kConsumerGroups.level) return {};
+  return Refuse(Refusal::kCoordinatorsMissing, "consumer groups need feature level " + std::to_string(feature::kConsumerGroups.level) +
                                                    ", and the cluster is at " + std::to_string(level) +
                                                    "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
       .With("feature_level", level)
-      .With("needed", kCoordinatorsLevel);
+      .With("needed", feature::kConsumerGroups.level);
 }
 
 void CoordinatorRegistry::WhenLevel(uint32_t level, const std::string& what, std::function<void(const Status&)> then) const {
@@ -73,7 +74,7 @@ std::vector<Coordinator*> CoordinatorRegistry::Ready() const {
 }
 
 void CoordinatorRegistry::LoadLedPartitions() {
-  if (topic() == nullptr || member_.image().feature_level() < kLocksLevel) return;
+  if (topic() == nullptr || member_.image().feature_level() < feature::kLocks.level) return;
   for (const auto& partition : topic()->partitions) {
     if (TermLed(member_.replicas, partition->group)) CoordinatorOf(partition->group).WhenReady([](const Status&) {});
   }

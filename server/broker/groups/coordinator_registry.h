@@ -16,11 +16,6 @@
 
 namespace flotilla::broker {
 
-// The feature level from which on there are coordinators.
-inline constexpr uint32_t kCoordinatorsLevel = 2;
-// And the one from which on they keep sessions, locks and keys.
-inline constexpr uint32_t kLocksLevel = 4;
-
 using TopicTexts = google::protobuf::RepeatedPtrField<std::string>;
 
 // What a member asks for, as far as this node knows.

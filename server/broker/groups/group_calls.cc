@@ -11,6 +11,7 @@
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
 #include "server/errors/error_codec.h"
+#include "server/feature_levels.h"
 #include "server/metadata/topics.h"
 #include "server/security/permission.h"
 
@@ -44,12 +45,10 @@ Duration LongestWaitOf(const Request&) {
 }
 
 // Of members that read by themselves; else nothing that groups do not need anyway.
-uint32_t LevelOf(const v1::JoinGroupRequest&) { return kSelfFetchingLevel; }
-uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : kSelfFetchingLevel; }
-// Older nodes do not know these calls.
-constexpr uint32_t kOffsetCallsLevel = 4;
-uint32_t LevelOf(const v1::GetOffsetsRequest&) { return kOffsetCallsLevel; }
-uint32_t LevelOf(const v1::DeleteOffsetsRequest&) { return kOffsetCallsLevel; }
+uint32_t LevelOf(const v1::JoinGroupRequest&) { return feature::kSelfFetchingMembers.level; }
+uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : feature::kSelfFetchingMembers.level; }
+uint32_t LevelOf(const v1::GetOffsetsRequest&) { return feature::kOffsetCalls.level; }
+uint32_t LevelOf(const v1::DeleteOffsetsRequest&) { return feature::kOffsetCalls.level; }
 template <typename Request>
 uint32_t LevelOf(const Request&) {
   return 0;
@@ -261,7 +260,7 @@ void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
 void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
   if (request.member().empty()) return Commit(id, request, false);
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  coordinators_.WhenLevel(kSelfFetchingLevel, "CommitOffsets of a member", [this, id, request](const Status& level) {
+  coordinators_.WhenLevel(feature::kSelfFetchingMembers.level, "CommitOffsets of a member", [this, id, request](const Status& level) {
     if (!level.ok()) return member_.board.Fail(id, level);
     Commit(id, request, false);
   });

@@ -7,6 +7,7 @@
 #include "server/broker/calls/describe.h"
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::broker {
 namespace {
@@ -34,7 +35,7 @@ groups::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& calle
 
 void Joins::Begin(uint64_t id, const v1::JoinGroupRequest& request) {
   if (Status status = CheckJoin(request); !status.ok()) return member_.board.Fail(id, status);
-  coordinators_.WhenLevel(kSelfFetchingLevel, "JoinGroup", [this, id, request](const Status& level) {
+  coordinators_.WhenLevel(feature::kSelfFetchingMembers.level, "JoinGroup", [this, id, request](const Status& level) {
     if (!level.ok()) return member_.board.Fail(id, level);
     const Result<GroupId> coordinator = coordinators_.GroupFor(request.group());
     if (!coordinator.ok()) return member_.board.Fail(id, coordinator.status());

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/keyed_topics.h"
 
@@ -53,7 +54,7 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
                                                                                              : partition::TimestampType::kCreateTime;
   config.keeps_keys = metadata::IsCompacted(topic);
   config.key_epoch = topic.key_epoch;
-  config.rows_stay = config.compacts_in_segments = image.feature_level() >= metadata::kChangingKeysLevel;
+  config.rows_stay = config.compacts_in_segments = image.feature_level() >= feature::kSegmentedCompaction.level;
   config.compression = partition::CodecNamed(EffectiveSetting(image, topic, "compression").value);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.shelved = topic.shelved.has_value();

@@ -10,6 +10,7 @@
 #include "server/coordinator/locks/keys.h"
 #include "server/coordinator/locks/locks.h"
 #include "server/coordinator/locks/sessions.h"
+#include "server/feature_levels.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -281,7 +282,7 @@ void LockHandler::Settle(Coordinator& coordinator) {
 }
 
 void LockHandler::Tick() {
-  if (member_.image().feature_level() < kLocksLevel) return;
+  if (member_.image().feature_level() < feature::kLocks.level) return;
   for (auto& [subject, waiting] : parked_) {
     Coordinator& coordinator = coordinators_.CoordinatorOf(subject.first);
     std::erase_if(waiting, [&](const auto& entry) {

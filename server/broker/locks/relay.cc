@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/broker/limits.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::broker {
 namespace {
@@ -40,8 +41,9 @@ void Relay::PassOn(uint64_t call, Request request) {
 void Relay::Begin(PendingRequest pending) {
   const uint64_t number = next_number_++;
   pending_.emplace(number, std::move(pending));
-  if (member_.image().feature_level() >= kLocksLevel) return OnLevel(number, {});
-  coordinators_.WhenLevel(kLocksLevel, "a lock, a fence or a small key", [this, number](const Status& level) { OnLevel(number, level); });
+  if (member_.image().feature_level() >= feature::kLocks.level) return OnLevel(number, {});
+  coordinators_.WhenLevel(feature::kLocks.level, "a lock, a fence or a small key",
+                          [this, number](const Status& level) { OnLevel(number, level); });
 }
 
 void Relay::OnLevel(uint64_t number, const Status& level) {

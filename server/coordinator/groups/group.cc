@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/coordinator/groups/limits.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::groups {
 namespace {
@@ -286,14 +287,14 @@ void Group::Update(Member* member, const MemberCall& call, bool self_fetching, N
   const bool joined = row.topics().empty();
   const bool other_topics = !std::equal(row.topics().begin(), row.topics().end(), call.topics.begin(), call.topics.end());
   const int64_t session_ms = call.session / std::chrono::milliseconds(1);
-  const bool other_rack = cluster_.feature_level >= kRacksLevel && row.rack() != call.rack;
+  const bool other_rack = cluster_.feature_level >= feature::kGroupDetails.level && row.rack() != call.rack;
   if (!other_topics && !other_rack && row.address() == call.address && row.session_ms() == session_ms) return;
   row.set_address(call.address);
   row.set_session_ms(session_ms);
   row.mutable_topics()->Assign(call.topics.begin(), call.topics.end());
   changed_members_.insert(call.member);
   if (!other_topics && !other_rack) return;
-  if (cluster_.feature_level >= kRacksLevel) {
+  if (cluster_.feature_level >= feature::kGroupDetails.level) {
     row.set_rack(call.rack);
     *row_.mutable_last_asked() = row.topics();
     row_changed_ = true;

@@ -45,9 +45,6 @@ struct TopicShape {
 };
 using TopicShapes = std::map<std::string, TopicShape, std::less<>>;
 
-// The feature level from which on groups keep their members' racks, how long a change took, and what was last asked for.
-inline constexpr uint32_t kRacksLevel = 4;
-
 // What a group may ask about the cluster. Unlike a change of topics, a change of these moves no partition.
 struct ClusterView {
   uint32_t feature_level = 0;

@@ -3,6 +3,7 @@
 
 #include "server/coordinator/groups/assignment.h"
 #include "server/coordinator/groups/group.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::groups {
 namespace {
@@ -53,7 +54,7 @@ void Group::Rebalance(const std::string& why, Now now) {
   if (why.empty()) return;
   row_.set_changed_at_ms(now.wall_ms);
   row_.set_change(why);
-  if (cluster_.feature_level >= kRacksLevel || row_.has_settled_at_ms()) row_.set_settled_at_ms(0);
+  if (cluster_.feature_level >= feature::kGroupDetails.level || row_.has_settled_at_ms()) row_.set_settled_at_ms(0);
   row_changed_ = true;
 }
 

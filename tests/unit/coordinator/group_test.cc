@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "server/coordinator/groups/limits.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::groups {
 namespace {
@@ -19,7 +20,7 @@ class GroupTest : public testing::Test {
  protected:
   GroupTest() {
     shapes_["orders"] = {.id = topic_, .partitions = 4};
-    group_.SetClusterView(Cluster(kRacksLevel));
+    group_.SetClusterView(Cluster(feature::kGroupDetails.level));
   }
 
   ClusterView Cluster(uint32_t level) {
@@ -407,13 +408,13 @@ TEST_F(GroupTest, MembersGetWhatIsLedInTheirRacksAndKeepItWhenLeadersMove) {
   EXPECT_EQ(group_.PartitionsRebalancing(), 0U) << "an instance started again";
   Group elsewhere("billing", Random(3));
   ASSERT_TRUE(elsewhere.Apply(group_.TakeChange(true)).ok());
-  elsewhere.SetClusterView(Cluster(kRacksLevel));
+  elsewhere.SetClusterView(Cluster(feature::kGroupDetails.level));
   ASSERT_TRUE(elsewhere.Follow(shapes_, now_).ok());
   EXPECT_EQ(elsewhere.PartitionsRebalancing(), 0U) << "the coordinator moved";
 }
 
 TEST_F(GroupTest, BelowTheirFeatureLevelRacksAndDurationsAreNotWritten) {
-  group_.SetClusterView(Cluster(kRacksLevel - 1));
+  group_.SetClusterView(Cluster(feature::kGroupDetails.level - 1));
   rack_of_ = {{"a", "east"}};
   Settle("a", "b");
   const internal::v1::GroupChange written = group_.TakeChange(true);

@@ -1,3 +1,4 @@
+#include "server/feature_levels.h"
 #include "tests/unit/security/scene.h"
 
 namespace flotilla::security {
@@ -95,7 +96,7 @@ TEST_F(PermissionTest, ASnapshotHasTheModeAndTheGrants) {
 
 TEST_F(PermissionTest, NothingIsWrittenThatAnOlderNodeCouldNotRead) {
   metadata::Image older = image();
-  older.cluster->feature_level = metadata::kAccessLevel - 1;
+  older.cluster->feature_level = feature::kAccessControl.level - 1;
   EXPECT_EQ(ReasonOf(DecideAccessChange(ChangeOf(Grants("ann", Action::kRead, Kind::kTopic, "t")), older, {})), "UNSUPPORTED");
 }
 

@@ -1,0 +1,72 @@
+// The feature levels of a cluster, and what each one enables.
+//
+//   if (image.feature_level() >= feature::kAccessControl.level) ...
+//
+// `flotilla cluster upgrade` raises the level once every node supports it. Until then nodes do not use the features of that level, so old
+// and new versions can run side by side. The level of a released feature never changes: the replay of replicated logs depends on it.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string_view>
+
+namespace flotilla::feature {
+
+struct Feature {
+  uint32_t level = 0;  // the lowest feature level of the cluster at which the feature is enabled
+  std::string_view description;
+};
+
+inline constexpr Feature kBase{1, "Topics, producing and consuming."};
+
+inline constexpr Feature kProduceConditions{2, "A broker rejects a produce request with a condition that it does not know."};
+inline constexpr Feature kConsumerGroups{2, "Consumer groups and their coordinators."};
+
+inline constexpr Feature kSelfFetchingMembers{3, "Group members that fetch by themselves (JoinGroup), and assignment epochs."};
+inline constexpr Feature kCompactedTopics{3, "Compacted topics and their settings."};
+inline constexpr Feature kSoftDelete{3, "A deleted topic can be undeleted for delete_grace_ms."};
+inline constexpr Feature kReplicationFactorChange{3, "The replication factor of a topic can be changed."};
+inline constexpr Feature kPartitionReset{3, "A partition of a system topic that lost all replicas can be reset to empty."};
+
+inline constexpr Feature kAccessControl{4, "Users, grants, quotas and the audit log."};
+inline constexpr Feature kLocks{4, "Sessions, locks, fencing tokens and the key-value store."};
+inline constexpr Feature kOffsetCalls{4, "The calls GetOffsets and DeleteOffsets."};
+inline constexpr Feature kGroupDetails{4, "Groups record their members' racks, the duration of a rebalance and the last request."};
+inline constexpr Feature kStorageSettings{4, "The settings compression, cleanup=delete,compact, topic.cleanup and disk_warn_percent."};
+inline constexpr Feature kResetKeepsIncarnations{4, "Replica incarnations keep counting when a partition is reset."};
+inline constexpr Feature kWriteOnce{4, "Data directory format 2, in which large batches are written to disk only once."};
+
+inline constexpr Feature kSegmentedCompaction{5, "Compaction in segments, turning compaction on and off, compression in compacted topics."};
+
+// Every feature, ordered by level.
+inline constexpr std::array kAll = {kBase,
+                                    kProduceConditions,
+                                    kConsumerGroups,
+                                    kSelfFetchingMembers,
+                                    kCompactedTopics,
+                                    kSoftDelete,
+                                    kReplicationFactorChange,
+                                    kPartitionReset,
+                                    kAccessControl,
+                                    kLocks,
+                                    kOffsetCalls,
+                                    kGroupDetails,
+                                    kStorageSettings,
+                                    kResetKeepsIncarnations,
+                                    kWriteOnce,
+                                    kSegmentedCompaction};
+
+inline constexpr uint32_t kLowestLevel = kAll.front().level;
+inline constexpr uint32_t kHighestLevel = kAll.back().level;
+
+constexpr bool LevelsAreConsecutive() {
+  uint32_t previous = kLowestLevel;
+  for (const Feature& entry : kAll) {
+    if (entry.level != previous && entry.level != previous + 1) return false;
+    previous = entry.level;
+  }
+  return true;
+}
+static_assert(LevelsAreConsecutive(), "kAll is ordered by level and skips none");
+
+}  // namespace flotilla::feature
