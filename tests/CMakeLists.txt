@@ -1,6 +1,6 @@
 include(support/python.cmake) # flotilla_python_test
 
-# There are more than a hundred programs to link. What ships keeps the system's linker, and so do builds with sanitizers.
+# There are some sixty programs to link. What ships keeps the system's linker, and so do builds with sanitizers.
 find_program(FLOTILLA_MOLD mold)
 if(FLOTILLA_MOLD AND NOT FLOTILLA_SANITIZE)
   add_link_options(-fuse-ld=mold)

@@ -54,6 +54,9 @@ mkdir -p "$work/src"
 build() { # target...
   cmake --build "$work/tree" --parallel "$jobs" --target "$@" > "$work/build.log" 2>&1
 }
+run_test_program() { # name argument...
+  timeout "$limit_seconds" "$(find "$work/tree/tests" -name "$1" -type f -perm -u+x)" --gtest_brief=1 --gtest_fail_fast "${@:2}"
+}
 # Each probe is a program of the tests; it finds the bug by failing. Usage: probe NAME LOG
 probe() {
   case $1 in
@@ -62,7 +65,8 @@ probe() {
     brokersim)
       timeout "$limit_seconds" "$work/tree/tests/sim/broker/flotilla-broker-sim" --seeds "$broker_seeds" --jobs "$jobs" --failures 1 --shrink 0
       ;;
-    *) timeout "$limit_seconds" "$(find "$work/tree/tests" -name "$1" -type f -perm -u+x)" --gtest_brief=1 ;;
+    *:*) run_test_program "${1%:*}" "--gtest_filter=*${1#*:}.*" ;;
+    *) run_test_program "$1" ;;
   esac > "$2" 2>&1
 }
 targets_of() { # probe...
@@ -71,7 +75,7 @@ targets_of() { # probe...
       scenarios) echo raft_scenarios ;;
       sim) echo flotilla-sim ;;
       brokersim) echo flotilla-broker-sim ;;
-      *) echo "$one" ;;
+      *) echo "${one%:*}" ;;
     esac
   done
 }

@@ -1,15 +1,16 @@
-# Designated initializers leave out what keeps its default.
-
 flotilla_library(flotilla_host_cluster SOURCES host_cluster.cc PUBLIC flotilla_raft flotilla_memory_store)
 
-flotilla_test(raft_host_test SOURCES raft_host_test.cc LIBRARIES flotilla_host_cluster)
-flotilla_test(raft_survivor_test SOURCES survivor_test.cc LIBRARIES flotilla_host_cluster)
-flotilla_test(raft_leader_lost_test SOURCES leader_lost_test.cc LIBRARIES flotilla_host_cluster)
-flotilla_test(raft_heartbeat_test SOURCES heartbeat_test.cc LIBRARIES flotilla_host_cluster)
-flotilla_test(raft_host_snapshot_test SOURCES host_snapshot_test.cc LIBRARIES flotilla_host_cluster)
-flotilla_test(raft_host_storage_test SOURCES host_storage_test.cc LIBRARIES flotilla_host_cluster)
-flotilla_test(raft_recovery_rate_test SOURCES recovery_rate_test.cc LIBRARIES flotilla_host_cluster)
-flotilla_test(raft_timer_wheel_test SOURCES timer_wheel_test.cc LIBRARIES flotilla_raft)
-flotilla_test(raft_waiting_test SOURCES waiting_test.cc LIBRARIES flotilla_raft)
-flotilla_test(raft_thread_executor_test SOURCES thread_executor_test.cc LIBRARIES flotilla_raft)
-flotilla_test(raft_threaded_host_test SOURCES threaded_host_test.cc LIBRARIES flotilla_raft flotilla_rocks)
+flotilla_test(
+  raft_node_test
+  SOURCES heartbeat_test.cc
+          host_snapshot_test.cc
+          host_storage_test.cc
+          leader_lost_test.cc
+          raft_host_test.cc
+          recovery_rate_test.cc
+          survivor_test.cc
+          thread_executor_test.cc
+          threaded_host_test.cc
+          timer_wheel_test.cc
+          waiting_test.cc
+  LIBRARIES flotilla_host_cluster flotilla_raft flotilla_rocks)

@@ -16,12 +16,6 @@ flotilla_library(flotilla_sim_parts
 # Many seeds, and the command, for every simulation.
 flotilla_library(flotilla_sim_campaign SOURCES campaign.cc command_line.cc run_apart.cc shrink.cc tally.cc PUBLIC flotilla_sim_parts)
 
-flotilla_test(sim_event_queue_test SOURCES event_queue_test.cc LIBRARIES flotilla_sim_parts)
-flotilla_test(sim_network_test SOURCES network_test.cc LIBRARIES flotilla_sim_parts)
-flotilla_test(sim_shrink_test SOURCES shrink_test.cc LIBRARIES flotilla_sim_campaign)
-flotilla_test(sim_campaign_test SOURCES campaign_test.cc LIBRARIES flotilla_sim_campaign)
-flotilla_test(sim_invariants_test SOURCES invariants_test.cc LIBRARIES flotilla_sim_parts)
-
 if(NOT TARGET flotilla_raft)
   return()
 endif()
@@ -45,8 +39,16 @@ flotilla_library(flotilla_sim
     world_calls.cc
   PUBLIC flotilla_sim_computer)
 
-flotilla_test(sim_machine_test SOURCES machine_test.cc LIBRARIES flotilla_sim)
-flotilla_test(sim_simulation_test SOURCES simulation_test.cc LIBRARIES flotilla_sim)
+flotilla_test(
+  sim_test
+  SOURCES campaign_test.cc
+          event_queue_test.cc
+          invariants_test.cc
+          machine_test.cc
+          network_test.cc
+          shrink_test.cc
+          simulation_test.cc
+  LIBRARIES flotilla_sim_parts flotilla_sim_campaign flotilla_sim)
 flotilla_binary(flotilla-sim SOURCES flotilla_sim.cc LIBRARIES flotilla_sim flotilla_sim_campaign)
 
 # The default set's share: the first seeds. The longer run is the set `sim`.

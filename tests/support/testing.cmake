@@ -17,7 +17,9 @@ set(FLOTILLA_FUZZ_SECONDS 30 CACHE STRING "How long each fuzzer runs under ctest
 # flotilla_test(NAME SOURCES file.cc... [LIBRARIES lib...] [LABELS label...] [TIMEOUT seconds] [HEADERS set])
 #
 # One GoogleTest program; each TEST in it becomes a ctest test of its own, and a process of its own. main, GoogleTest and
-# GoogleMock are linked. LABELS defaults to `unit`, the set that runs by default, TIMEOUT to 60 seconds.
+# GoogleMock are linked. LABELS defaults to `unit`, the set that runs by default, TIMEOUT to 60 seconds. HEADERS is `tests` (the
+# default), `message_tests` or `none`: the other sets are precompiled with -O2. A folder has one program, because only the sources
+# of one program share a unity unit.
 #
 #   flotilla_test(log_codec_test SOURCES log_codec_test.cc LIBRARIES flotilla_log)
 function(flotilla_test name)
@@ -34,9 +36,6 @@ function(flotilla_test name)
   endif()
   flotilla_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock_main HEADERS ${arg_HEADERS})
   flotilla_release_options(${name} -O0 -g0)
-  if(NOT arg_HEADERS MATCHES "tests$" AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
-    set_target_properties(${name} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON) # the other sets are precompiled with -O2
-  endif()
   string(REPLACE ";" "\\;" labels "${arg_LABELS}") # gtest_discover_tests takes a list only when escaped
   gtest_discover_tests(
     ${name}

@@ -33,8 +33,12 @@ flotilla_library(flotilla_broker_sim
 
 flotilla_binary(flotilla-broker-sim SOURCES flotilla_broker_sim.cc LIBRARIES flotilla_broker_sim)
 
-flotilla_test(sim_broker_ledger_test SOURCES ledger_test.cc HEADERS message_tests LIBRARIES flotilla_broker_sim)
-flotilla_test(sim_broker_simulation_test SOURCES simulation_test.cc HEADERS message_tests LIBRARIES flotilla_broker_sim)
+flotilla_test(
+  sim_broker_test
+  SOURCES ledger_test.cc
+          simulation_test.cc
+  HEADERS message_tests
+  LIBRARIES flotilla_broker_sim)
 
 # The default set's share: the first seeds, and everything on the list has to be met. The longer run is the set `sim`.
 set(first_seeds --seeds 1..600 --coverage) # that meet every fault

@@ -1,8 +1,12 @@
-flotilla_test(fault_file_system_test SOURCES fault_file_system_test.cc LIBRARIES flotilla_faults)
-flotilla_test(damage_test SOURCES damage_test.cc LIBRARIES flotilla_rocks flotilla_faults)
-flotilla_test(disk_space_test SOURCES disk_space_test.cc LIBRARIES flotilla_rocks flotilla_faults flotilla_workload)
-flotilla_test(failing_disk_test SOURCES failing_disk_test.cc LIBRARIES flotilla_rocks flotilla_faults)
-flotilla_test(overtaken_reader_test SOURCES overtaken_reader_test.cc LIBRARIES flotilla_rocks flotilla_faults)
-flotilla_test(stopped_store_test SOURCES stopped_store_test.cc LIBRARIES flotilla_rocks flotilla_faults)
-flotilla_test(power_cut_test SOURCES power_cut_test.cc LIBRARIES flotilla_rocks flotilla_faults flotilla_workload TIMEOUT 300)
-flotilla_test(write_once_test SOURCES write_once_test.cc LIBRARIES flotilla_rocks flotilla_faults)
+flotilla_test(
+  storage_faults_test
+  SOURCES damage_test.cc
+          disk_space_test.cc
+          failing_disk_test.cc
+          fault_file_system_test.cc
+          overtaken_reader_test.cc
+          power_cut_test.cc
+          stopped_store_test.cc
+          write_once_test.cc
+  TIMEOUT 300
+  LIBRARIES flotilla_faults flotilla_rocks flotilla_workload)

@@ -1,2 +1,5 @@
-flotilla_test(memory_disk_test SOURCES memory_disk_test.cc LIBRARIES flotilla_memory_store)
-flotilla_test(fair_queue_test SOURCES fair_queue_test.cc LIBRARIES flotilla_log)
+flotilla_test(
+  memory_store_test
+  SOURCES fair_queue_test.cc
+          memory_disk_test.cc
+  LIBRARIES flotilla_memory_store flotilla_log)

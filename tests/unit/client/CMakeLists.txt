@@ -7,12 +7,14 @@ flotilla_library(
   PUBLIC flotilla_messages
   PRIVATE flotilla_client flotilla_proto ${GRPC_REFLECTION_LIBRARY})
 
-flotilla_test(produce_lane_test SOURCES produce_lane_test.cc HEADERS message_tests LIBRARIES flotilla_client flotilla_messages)
-flotilla_test(produce_clock_test SOURCES produce_clock_test.cc LIBRARIES flotilla_client)
-flotilla_test(record_wire_test SOURCES record_wire_test.cc HEADERS message_tests LIBRARIES flotilla_client flotilla_messages)
 flotilla_test(
-  group_consumer_test
-  SOURCES group_consumer_test.cc group_places_test.cc
+  client_test
+  SOURCES client_test.cc
+          cluster_view_test.cc
+          group_consumer_test.cc
+          group_places_test.cc
+          produce_clock_test.cc
+          produce_lane_test.cc
+          record_wire_test.cc
   HEADERS message_tests
-  LIBRARIES flotilla_client flotilla_fake_broker flotilla_proto)
-flotilla_test(client_test SOURCES client_test.cc cluster_view_test.cc HEADERS message_tests LIBRARIES flotilla_client flotilla_fake_broker)
+  LIBRARIES flotilla_client flotilla_messages flotilla_fake_broker flotilla_proto)

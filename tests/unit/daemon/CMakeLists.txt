@@ -1,7 +1,11 @@
-flotilla_test(service_manager_test SOURCES service_manager_test.cc LIBRARIES flotilla_daemon)
-flotilla_test(liveness_test SOURCES liveness_test.cc LIBRARIES flotilla_daemon)
-flotilla_test(reload_test SOURCES reload_test.cc LIBRARIES flotilla_daemon glog::glog)
-flotilla_test(descriptors_test SOURCES descriptors_test.cc LIBRARIES flotilla_daemon)
-flotilla_test(free_memory_test SOURCES free_memory_test.cc LIBRARIES flotilla_daemon)
-flotilla_test(last_runs_test SOURCES last_failure_test.cc old_logs_test.cc LIBRARIES flotilla_daemon flotilla_errors)
-flotilla_test(machine_test SOURCES machine_test.cc LIBRARIES flotilla_daemon flotilla_tls)
+flotilla_test(
+  daemon_test
+  SOURCES descriptors_test.cc
+          free_memory_test.cc
+          last_failure_test.cc
+          liveness_test.cc
+          machine_test.cc
+          old_logs_test.cc
+          reload_test.cc
+          service_manager_test.cc
+  LIBRARIES flotilla_daemon glog::glog flotilla_errors flotilla_tls)

@@ -1,10 +1,28 @@
-# Designated initializers leave out what keeps its default.
-
 flotilla_library(flotilla_metadata_scene SOURCES scene.cc PUBLIC flotilla_metadata GTest::gmock)
 
-flotilla_test(metadata_image_test SOURCES image_test.cc machine_test.cc movement_test.cc persistent_map_test.cc uuid_test.cc LIBRARIES flotilla_metadata_scene)
-flotilla_test(metadata_decisions_test SOURCES moves_test.cc partition_reset_test.cc node_changes_test.cc nodes_test.cc placement_test.cc producers_test.cc replication_test.cc deleted_topics_test.cc survivors_test.cc topics_test.cc LIBRARIES flotilla_metadata_scene)
-flotilla_test(metadata_plans_test SOURCES leader_balance_test.cc mending_test.cc move_plan_test.cc partition_plan_test.cc voters_test.cc LIBRARIES flotilla_metadata_scene)
-flotilla_test(metadata_properties_test SOURCES properties_test.cc LIBRARIES flotilla_metadata_scene)
-flotilla_test(metadata_controller_test SOURCES controller_test.cc LIBRARIES flotilla_metadata_scene)
-flotilla_test(metadata_cluster_test SOURCES cluster_test.cc LIBRARIES flotilla_metadata_scene flotilla_memory_store)
+flotilla_test(
+  metadata_test
+  SOURCES cluster_test.cc
+          controller_test.cc
+          deleted_topics_test.cc
+          image_test.cc
+          leader_balance_test.cc
+          machine_test.cc
+          mending_test.cc
+          move_plan_test.cc
+          movement_test.cc
+          moves_test.cc
+          node_changes_test.cc
+          nodes_test.cc
+          partition_plan_test.cc
+          partition_reset_test.cc
+          persistent_map_test.cc
+          placement_test.cc
+          producers_test.cc
+          properties_test.cc
+          replication_test.cc
+          survivors_test.cc
+          topics_test.cc
+          uuid_test.cc
+          voters_test.cc
+  LIBRARIES flotilla_metadata_scene flotilla_memory_store)
