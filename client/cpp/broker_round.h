@@ -1,4 +1,4 @@
-// For callers that stay with one broker until it fails them, and then try each of the others before that one again.
+// For callers that use one broker until it fails, and then try the others round-robin.
 #pragma once
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 
 namespace flotilla::client {
 
-// Tells the client of all nodes, and returns the address of one that has just answered. UNREACHABLE and the like.
+// Discovers all nodes, and returns the address of one that has just answered. UNREACHABLE and similar errors.
 inline Result<std::string> MeetBrokers(Client& client) {
   if (Error error = client.discovery().Fetch(std::nullopt, std::nullopt); !error.ok()) return error;
   return client.view().Addresses().front();

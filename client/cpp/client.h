@@ -36,24 +36,24 @@ class Discovery;
 inline constexpr int kDefaultPort = 9650;
 
 struct ClientOptions {
-  // "host:port" or "host", or lists of them as ParseBrokers reads them; at least one. Others are learned from these. What is wrong
-  // with them is the answer to every call.
+  // Bootstrap addresses: "host:port" or "host", or lists of them as ParseBrokers reads them; at least one. The other brokers are
+  // discovered. If one is invalid, every call returns that error.
   std::vector<std::string> brokers;
   // Of calls that name none.
   Duration call_timeout = std::chrono::seconds(30);
   // After so long another broker is asked the same, as long as the call's own timeout allows.
   Duration attempt_timeout = std::chrono::seconds(10);
   ConnectionOptions connection;
-  // Default: plain text. What is wrong with it is the answer to every call.
+  // Default: plain text. If the options are invalid, every call returns that error.
   TlsOptions tls = {};
-  // Who we are, unless a certificate says so: an API key, or a user with its password. Only with TLS. With a password the client logs in
-  // by itself and renews its token in time, so streams stay open.
+  // Credentials, unless a client certificate identifies the user: an API key, or a user and password. Only with TLS. With a password the
+  // client logs in automatically and renews its token before it expires, so streams stay open.
   std::string api_key = {};
   std::string user = {};
   std::string password = {};
 };
 
-// INVALID_ARGUMENT: what is wrong with api_key, user and password. That is also the answer to every call.
+// Validates api_key, user and password: INVALID_ARGUMENT. Every call returns the same error.
 Error CheckIdentity(const ClientOptions& options);
 
 struct CallOptions {
@@ -68,8 +68,8 @@ struct CallOptions {
   std::function<void(const Error& error)> on_retry = {};
 };
 
-// Addresses as people type lists of them: "a:9650, b", with commas, semicolons or spaces between, and any number of these. Each gets a
-// port if it has none. INVALID_ARGUMENT says which one cannot be an address, and what to write.
+// Parses an address list such as "a:9650, b", separated by any number of commas, semicolons or spaces. Adds the default port where it is
+// missing. INVALID_ARGUMENT names the invalid address and the expected form.
 Result<std::vector<std::string>> ParseBrokers(const std::vector<std::string>& lists);
 
 class Client {

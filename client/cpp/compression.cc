@@ -36,17 +36,17 @@ Error Corrupt(const std::string& what) {
                "a compressed batch does not decompress: " + what + "; read it again from another node");
 }
 
-size_t CompressLz4(std::string_view records, char* out, size_t room) {
+size_t CompressLz4(std::string_view records, char* out, size_t capacity) {
   LZ4F_preferences_t preferences = LZ4F_INIT_PREFERENCES;
   preferences.frameInfo.contentSize = records.size();
   preferences.frameInfo.blockSizeID = LZ4F_max256KB;
-  const size_t size = LZ4F_compressFrame(out, room, records.data(), records.size(), &preferences);
-  return LZ4F_isError(size) ? room : size;
+  const size_t size = LZ4F_compressFrame(out, capacity, records.data(), records.size(), &preferences);
+  return LZ4F_isError(size) ? capacity : size;
 }
 
-size_t CompressZstd(std::string_view records, char* out, size_t room) {
-  const size_t size = ZSTD_compressCCtx(Zstd().to_compress.get(), out, room, records.data(), records.size(), ZSTD_CLEVEL_DEFAULT);
-  return ZSTD_isError(size) ? room : size;
+size_t CompressZstd(std::string_view records, char* out, size_t capacity) {
+  const size_t size = ZSTD_compressCCtx(Zstd().to_compress.get(), out, capacity, records.data(), records.size(), ZSTD_CLEVEL_DEFAULT);
+  return ZSTD_isError(size) ? capacity : size;
 }
 
 Error DecompressLz4(std::string_view frame, char* out, size_t bytes) {
@@ -59,13 +59,13 @@ Error DecompressLz4(std::string_view frame, char* out, size_t bytes) {
   size_t written = 0;
   while (true) {
     size_t in = frame.size() - read;
-    size_t room = bytes - written;
-    const size_t hint = LZ4F_decompress(context.get(), out + written, &room, frame.data() + read, &in, nullptr);
+    size_t capacity = bytes - written;
+    const size_t hint = LZ4F_decompress(context.get(), out + written, &capacity, frame.data() + read, &in, nullptr);
     if (LZ4F_isError(hint)) return Corrupt(LZ4F_getErrorName(hint));
     read += in;
-    written += room;
+    written += capacity;
     if (hint == 0) break;
-    if (in == 0 && room == 0) return Corrupt("it ends too early, or holds more than it says");
+    if (in == 0 && capacity == 0) return Corrupt("it ends too early, or holds more than it says");
   }
   if (read != frame.size() || written != bytes) return Corrupt("it does not have the size that it says");
   return {};
@@ -81,9 +81,9 @@ Error DecompressZstd(std::string_view frame, char* out, size_t bytes) {
 }  // namespace
 
 Bytes Compress(Codec codec, std::string_view records) {
-  const size_t room = codec == Codec::kLz4 ? LZ4F_compressFrameBound(records.size(), nullptr) : ZSTD_compressBound(records.size());
-  const Memory out(room);
-  const size_t size = codec == Codec::kLz4 ? CompressLz4(records, out.data.get(), room) : CompressZstd(records, out.data.get(), room);
+  const size_t capacity = codec == Codec::kLz4 ? LZ4F_compressFrameBound(records.size(), nullptr) : ZSTD_compressBound(records.size());
+  const Memory out(capacity);
+  const size_t size = codec == Codec::kLz4 ? CompressLz4(records, out.data.get(), capacity) : CompressZstd(records, out.data.get(), capacity);
   if (size >= records.size()) return {};
   return Bytes::Copy(out.First(size).view());  // it is kept until it is acknowledged, and what it did not need is not
 }

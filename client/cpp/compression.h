@@ -1,4 +1,4 @@
-// Compression of a batch's records: one frame for each batch, which brokers store as it is.
+// Compression of a batch's records: one frame per batch, which brokers store unchanged.
 #pragma once
 
 #include <cstddef>
@@ -22,11 +22,11 @@ enum class Codec {
 // Empty: a frame would not be smaller than the records. `codec` is not kNone.
 Bytes Compress(Codec codec, std::string_view records);
 
-// What the frame holds, which has to be `bytes` bytes. CORRUPT_MESSAGE.
+// The frame's content, which must be exactly `bytes` bytes. CORRUPT_MESSAGE.
 Result<Bytes> Decompress(Codec codec, std::string_view frame, size_t bytes);
 
-// The records of a batch as they are sent. Compressed once, by the thread that needs them first: what is sent again has to be the same
-// bytes, and nobody waits for them with a lock. Any thread.
+// The records of a batch in wire form. The first thread that needs them compresses them, once: a retry must send the same bytes, and
+// compression must not run under the producer's lock. Any thread.
 class PackedRecords {
  public:
   PackedRecords(Codec wanted, bool checksum, Bytes records) : wanted_(wanted), checksum_(checksum), content_(std::move(records)) {}

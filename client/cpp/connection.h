@@ -26,12 +26,12 @@ struct ConnectionOptions {
   Duration connect_timeout = std::chrono::seconds(2);
   // Without an answer to pings for so long, calls on the connection fail.
   Duration keepalive_timeout = std::chrono::seconds(5);
-  // The largest message that is received. Brokers are told, and cut batches to it.
+  // The maximum receive message size. Brokers split batches to fit it.
   size_t receive_bytes_max = size_t{64} << 20;
   // The "host:port" that calls name and TLS verifies, when a connection goes to one IP address of that host. Default: the address.
   std::string authority = {};
 };
-// The same as gRPC and the protos count it.
+// The same limit as an int32, for gRPC and the protos.
 inline int32_t ReceiveBytesMax(const ConnectionOptions& options) {
   return static_cast<int32_t>(std::min<size_t>(options.receive_bytes_max, std::numeric_limits<int32_t>::max()));
 }

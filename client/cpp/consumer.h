@@ -9,8 +9,8 @@
 //     }
 //   }
 //
-// A program that keeps its own places writes down Positions(), and opens the next consumer with `resume`. The cluster keeps them for
-// groups: group_consumer.h.
+// A program that stores its own offsets saves Positions(), and passes them as `resume` to the next consumer. For offsets committed in the
+// cluster, see group_consumer.h.
 //
 // Next, Seek, Pause and Resume: one thread. Everything else: any.
 #pragma once
@@ -46,8 +46,8 @@ struct ConsumerOptions {
   // Empty: all there are; those added later join in from their beginning.
   std::vector<int32_t> partitions = {};
   StartAt start = {};
-  // Where to go on in single partitions, as Positions told it; -1 is passed over. All others begin at `start`: also those that were added
-  // since, which nobody could name.
+  // Start offsets of single partitions, as returned by Positions; -1 is ignored. All other partitions begin at `start`, including those
+  // added since.
   std::vector<std::pair<int32_t, int64_t>> resume = {};
   // Ends at the ends that the partitions have now.
   bool until_end = false;
@@ -57,7 +57,7 @@ struct ConsumerOptions {
   bool verify_checksum = true;
   // After so long without any broker that serves the subscription, Next says why. 0: it goes on for ever.
   Duration give_up_after = std::chrono::seconds(30);
-  // Go on at the oldest record when the next ones were trimmed away. Otherwise the partition ends with OFFSET_OUT_OF_RANGE.
+  // Continue at the log start offset when the position is below it. Otherwise the partition ends with OFFSET_OUT_OF_RANGE.
   bool skip_trimmed = false;
 };
 
@@ -89,7 +89,7 @@ class Consumer {
 
   // The next thing that happened, kNothing after `wait`. An error is final.
   Result<ConsumerEvent> Next(Duration wait);
-  // Where each partition goes on after what Next has returned. -1: not known yet, nothing was heard of it.
+  // Each partition's position: the offset after the last record that Next returned. -1: not known yet.
   std::vector<std::pair<int32_t, int64_t>> Positions() const;
 
   // The next record of the partition is the one at `offset`. PARTITION_NOT_FOUND: this consumer does not read the partition.

@@ -1,6 +1,5 @@
-// The inside of a Consumer, and what a GroupConsumer reads with: one subscription for each node that leads some of the partitions.
-// gRPC's threads put what comes into a queue that Next empties; a subscription is read only while the queue has room. Everything meets
-// under one mutex.
+// The implementation of Consumer, also used by GroupConsumer: one subscription per node that leads some of the partitions. gRPC's threads
+// fill a queue that Next drains; a subscription is read only while the queue has free space. One mutex guards all state.
 #pragma once
 
 #include <compare>
@@ -30,7 +29,8 @@ v1::StartPosition PositionOf(const StartAt& start);
 
 class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
  public:
-  // Reads partitions of `options.topic` and ends when all of them have ended. Without a topic: reads what Add says, for ever.
+  // Reads partitions of `options.topic` and ends when all of them have ended. Without a topic: reads the partitions given to Add, and never
+  // ends.
   ConsumerCore(Client& client, ConsumerOptions options);
 
   Result<ConsumerEvent> Next(Duration wait);
@@ -40,7 +40,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void Stop();
   std::vector<std::pair<int32_t, int64_t>> Positions() const;
 
-  // --- Partitions that come and go. Nothing that was read ahead of a partition before one of these calls is returned after it.
+  // --- Dynamic assignment. Each of these calls discards the partition's prefetched records.
   struct Source {
     std::string topic_id;  // empty: whatever has the name
     StartAt start;
@@ -49,7 +49,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void Add(const TopicPartition& partition, const Source& source);
   void Remove(const TopicPartition& partition);
   void Seek(const TopicPartition& partition, int64_t offset);
-  // Goes on behind what Next has returned when it is resumed.
+  // A resumed partition continues after the last record that Next returned.
   void Pause(const TopicPartition& partition, bool paused);
   bool Has(const TopicPartition& partition) const;
   // With until_end: Next has returned all records of the partition.
@@ -88,7 +88,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   // --- without it
   void Prepare(ConsumerEvent* event);
-  // Subscriptions that waited for room, once there is some.
+  // Resumes the subscriptions that waited for free space in the queue.
   void ReadOn();
 
   // --- from streams

@@ -1,4 +1,4 @@
-// A lock, or a leadership, that is held by scope and says when it is lost.
+// A distributed lock or leadership that is held by scope and reports its loss.
 //
 //   auto lock = Lock::Acquire(client, {.name = "/billing/nightly"});
 //   if (!lock.ok()) return lock.error();
@@ -7,7 +7,7 @@
 //   while ((*lock)->held()) Work();
 //
 // Each lock has a session and a thread that renews it. The lock counts as lost when nine tenths of the TTL have passed since the last
-// successful renewal was sent, which is before anybody else can get it. A lost lock stays lost. Any thread.
+// successful renewal was sent, which is before another client can acquire it. A lost lock stays lost. Any thread.
 #pragma once
 
 #include <condition_variable>
@@ -35,17 +35,17 @@ inline constexpr std::string_view kLockLost = "LOCK_LOST";  // the client's own
 struct LockOptions {
   // A path such as "/billing/nightly". The first "/" may be left out.
   std::string name;
-  // Who this is, for people. Default: "HOST:PID".
+  // A human-readable owner name. Default: "HOST:PID".
   std::string owner = {};
   // How long the lock outlives this process, 5 to 60 seconds.
   Duration ttl = std::chrono::seconds(10);
   // Together with other shared holders.
   bool shared = false;
-  // A semaphore for so many holders, who have no token. 0: a lock.
+  // A semaphore with this many permits; its holders have no token. 0: a lock.
   int32_t permits = 0;
   // How long to wait; zero tries once. Default: for ever.
   std::optional<Duration> wait = {};
-  // Told LOCK_HELD, or why no broker answers, about once a second while Acquire waits. False gives up with that error.
+  // Called about once a second while Acquire waits, with LOCK_HELD or the connection error. Returning false fails Acquire with that error.
   std::function<bool(const Error& why)> on_waiting = {};
   // Called once, on the lock's thread, when a lock that was held is lost. It must not destroy the lock.
   std::function<void(const Error& why)> on_lost = {};
@@ -55,14 +55,14 @@ class Lock {
  public:
   // Waits in the lock's queue. `client` outlives the lock. LOCK_HELD, INVALID_ARGUMENT, UNREACHABLE, UNSUPPORTED.
   static Result<std::unique_ptr<Lock>> Acquire(Client& client, const LockOptions& options);
-  // The same for an election, which is an exclusive lock. Observers are told `value`.
+  // The same for an election, which is an exclusive lock. Observers see `value`.
   static Result<std::unique_ptr<Lock>> Elect(Client& client, const LockOptions& options, const std::string& value);
   // Releases it. If no broker answers, it ends with its TTL.
   ~Lock();
   Lock(const Lock&) = delete;
   Lock& operator=(const Lock&) = delete;
 
-  // Larger than that of every earlier holder.
+  // The fencing token: larger than that of every earlier holder.
   int64_t token() const { return token_; }
   Fence fence() const { return {.name = name_, .token = token_}; }
   // After OK, earlier holders cannot write to the topic, and all they wrote can be read. LOCK_FENCED, TOPIC_NOT_FOUND.
@@ -84,7 +84,7 @@ class Lock {
   Error AskTurn(const std::string* value, Duration wait);
   void KeepRenewing();
   Error LostLocked() const;
-  // One attempt at one broker. After a failure that another broker may not have, the next attempt goes there.
+  // One attempt on one broker. After a broker-specific failure, the next attempt goes to another broker.
   Error Attempt(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,
                 Duration timeout);
 

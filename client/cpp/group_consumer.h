@@ -1,4 +1,4 @@
-// Reads topics together with others: the members of a group share the partitions, and the cluster keeps how far the group is.
+// A member of a consumer group: the members share the partitions, and the cluster stores the committed offsets.
 //
 //   Result<std::unique_ptr<GroupConsumer>> consumer = GroupConsumer::Open(client, {.group = "billing", .topics = {"orders"}});
 //   while (running) {
@@ -8,12 +8,12 @@
 //   }
 //   return (*consumer)->Close();
 //
-// What Next has returned counts as dealt with once Next is called again, or Close, and is committed soon after. Who leaves the loop in
-// another way, by an exception for example, gets the last records again: every record is handled at least once.
+// Records that Next returned count as processed on the next call of Next or Close, and are committed soon after. If the loop ends in
+// another way, such as by an exception, the last records are redelivered: delivery is at least once.
 //
-// The session goes on while records are handled, on a thread of the consumer's own. A handler that hangs is noticed after `handling_max`.
+// A background thread sends heartbeats while records are processed. A handler that hangs is detected after `handling_max`.
 //
-// Next, Run and Close: one thread, and that is where the callbacks come. Everything else: any.
+// Next, Run and Close: one thread, which also runs the callbacks. Everything else: any thread.
 #pragma once
 
 #include <cstdint>
@@ -29,17 +29,17 @@
 
 namespace flotilla::client {
 
-// How far the group is in a partition of this member.
+// An assigned partition and an offset in it.
 struct GroupPlace {
   std::string topic;
   int32_t partition = 0;
   int64_t offset = 0;  // of the next record
-  // So many members went away with this record in hand, as far as that is known. It comes alone then: if it kills its workers, Seek
-  // behind it.
+  // How often a member is known to have died with this record delivered and not committed. Such a suspected poison record is delivered
+  // alone; Seek past it to skip it.
   int32_t lost_deliveries = 0;
 };
 
-// Something that somebody should know, and that ends nothing.
+// A non-fatal event to log or act on.
 struct GroupNotice {
   // With the numbers of flotilla.v1.PollNoticeKind.
   enum class Kind {
@@ -61,16 +61,17 @@ struct GroupNotice {
 
 struct GroupConsumerOptions {
   std::string group;
-  // Names, or beginnings of names followed by "*". Topics that match later join in.
+  // Topic names, or prefixes followed by "*". Topics that match later are added.
   std::vector<std::string> topics;
-  // Where the group begins in partitions in which it has no place yet. An offset is refused, because partitions differ.
+  // Where the group starts in partitions without a committed offset. An explicit offset is rejected, because partitions differ.
   StartAt start = {};
-  // Names a place in the group that outlives the process: who starts with the same name within the session gets the same partitions, and
-  // no others are moved. Such a member does not leave the group when it closes.
+  // The instance id for static membership: a process that starts with the same id within the session timeout gets the same partitions,
+  // without a rebalance. A static member does not leave the group when it closes.
   std::string instance = {};
-  // How long the process may be frozen or cut off until others get its partitions. 5 seconds or more.
+  // The session timeout: how long the process may be frozen or disconnected before its partitions are reassigned. At least 5 seconds.
   Duration session = std::chrono::seconds(30);
-  // How long the program may go without Next or StoreOffset. After that others get them, and the commit of this member is refused.
+  // The longest time between calls of Next or StoreOffset, like Kafka's max.poll.interval.ms. After it the partitions are reassigned and
+  // this member's commits are rejected.
   Duration handling_max = std::chrono::minutes(5);
   // Records that Next returns at a time, all of one partition.
   int64_t records_max = 500;
@@ -78,25 +79,25 @@ struct GroupConsumerOptions {
   size_t buffer_bytes = size_t{4} << 20;
   // Off: only Commit and StoreOffset commit.
   bool auto_commit = true;
-  // How soon what was dealt with is committed: what a process that dies has to repeat.
+  // The auto-commit interval. It bounds what is redelivered after a crash.
   Duration commit_every = std::chrono::seconds(1);
   // Check every batch against its checksum.
   bool verify_checksum = true;
-  // After so long without the group's coordinator, or without any broker that serves the records, Next says why. 0: it goes on for ever.
+  // Next returns an error after this long without the group coordinator, or without any broker that serves the records. 0: retry forever.
   Duration give_up_after = std::chrono::seconds(30);
 
-  // These partitions are this member's, and Next returns their records from here on: the place to Seek.
+  // Called when partitions are assigned, before Next returns their records. Seek here to start elsewhere.
   std::function<void(const std::vector<GroupPlace>&)> on_assigned = {};
-  // Another member is to have these partitions. They are this member's until the callback returns: the time to Commit, and to bring to an
-  // end what belongs to them. Close tells it of all that are left.
+  // Called when a rebalance revokes partitions. The member owns them until the callback returns, so Commit and clean up here. Close calls
+  // it for all remaining partitions.
   std::function<void(const std::vector<GroupPlace>&)> on_revoked = {};
-  // Another member may have these partitions already, because this one was away for longer than its session. Nothing can be committed.
-  // Also told when an operator has moved the group; then on_assigned follows, with the new place.
+  // Called when the session expired, so another member may own these partitions already. Nothing can be committed. Also called after an
+  // offset reset; on_assigned then follows with the new offsets.
   std::function<void(const std::vector<GroupPlace>&)> on_lost = {};
   // Default: kWaiting goes to std::clog, and the others are dropped.
   std::function<void(const GroupNotice&)> on_notice = {};
 
-  // Where this process runs, as nodes say it in node.rack. As far as shares stay even, it gets partitions that are led in this rack.
+  // This process's rack, as in node.rack. As far as the assignment stays balanced, it gets partitions whose leaders are in this rack.
   std::string rack = {};
   // Reads each partition only up to the end that it has when it is assigned: see at_end. In a compacted topic the end moves on when
   // compaction overtakes the member, so that no key is missed.
@@ -115,33 +116,33 @@ class GroupConsumer {
   GroupConsumer(const GroupConsumer&) = delete;
   GroupConsumer& operator=(const GroupConsumer&) = delete;
 
-  // The next records, all of one partition; none when nothing came in time. After MEMBER_REPLACED, another process took this one's
-  // place, nothing comes any more; after other errors Next may be called again. While the group refuses the member with
-  // PERMISSION_DENIED or UNAUTHENTICATED, Next returns that error and no records.
+  // The next records, all of one partition; none on timeout. MEMBER_REPLACED (another process fenced this member) is final; after other
+  // errors Next may be called again. While the group rejects the member with PERMISSION_DENIED or UNAUTHENTICATED, Next returns that error
+  // and no records.
   Result<FetchedMessage> Next(Duration wait);
-  // Hands all records to `handle`, until Stop, at_end or an error. What it has returned from is dealt with.
+  // Passes all records to `handle`, until Stop, at_end or an error. Records count as processed when `handle` returns.
   Error Run(const std::function<void(const FetchedMessage& records)>& handle);
   // Ends Run, and Next at once.
   void Stop();
 
-  // Commits all that Next has returned, and waits until that is kept. FENCED: some partitions are not this member's any more, the others
-  // are committed. TIMED_OUT: it is tried on.
+  // Commits all records that Next has returned, and waits for the acknowledgement. FENCED: some partitions were reassigned; the others are
+  // committed. TIMED_OUT: the commit is retried in the background.
   Error Commit(Duration timeout = std::chrono::seconds(30));
-  // Commits one partition up to here, `offset` being the next record to deal with.
+  // Commits one partition. `offset` is the next record to process.
   Error Commit(const std::string& topic, int32_t partition, int64_t offset, Duration timeout = std::chrono::seconds(30));
 
   // The same without waiting: the offset is committed within `commit_every`, before a rebalance, and on leaving. For programs that turn
   // `auto_commit` off. PARTITION_NOT_FOUND: the partition was lost or revoked.
   Error StoreOffset(const std::string& topic, int32_t partition, int64_t offset);
 
-  // Goes on at another record of a partition that this member has. The group's place only moves forward: to go back for good, reset the
-  // group. PARTITION_NOT_FOUND: another member has it.
+  // Seeks in an assigned partition. The committed offset only moves forward: to rewind permanently, reset the group's offsets.
+  // PARTITION_NOT_FOUND: the partition is not assigned to this member.
   Error Seek(const std::string& topic, int32_t partition, int64_t offset);
-  // Next returns nothing of the partition until Resume. It stays this member's.
+  // Next returns no records of the partition until Resume. The partition stays assigned.
   Error Pause(const std::string& topic, int32_t partition);
   Error Resume(const std::string& topic, int32_t partition);
 
-  // What this member has, and where Next goes on.
+  // The assigned partitions and their positions.
   std::vector<GroupPlace> Places() const;
   // Whether Next has returned all that was in this member's partitions when their ends were reached. False while it has none.
   bool caught_up() const;

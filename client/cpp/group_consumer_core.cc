@@ -349,7 +349,7 @@ void GroupConsumerCore::Stop(Duration timeout) {
     stop_until_ = client_.clock().Now() + timeout;
   }
   to_keep_.notify_one();
-  if (keeper_.joinable()) keeper_.join();
+  if (heartbeat_thread_.joinable()) heartbeat_thread_.join();
   reader_->Stop();
 }
 

@@ -1,6 +1,6 @@
-// The inside of a GroupConsumer. A thread of its own, the keeper, keeps the member in its group: it asks JoinGroup for changes, commits,
-// and leaves in the end. The program's thread reads (ConsumerCore) and is told of changes. Both meet under one mutex, which is not held
-// over calls or callbacks.
+// The implementation of GroupConsumer. A heartbeat thread maintains the membership: it long-polls JoinGroup, commits, and finally leaves.
+// The application's thread reads (ConsumerCore) and runs the rebalance callbacks. One mutex guards the shared state; it is not held over
+// calls or callbacks.
 //
 //   JoinGroup says      the keeper                            the program's thread, in Next
 //   a new partition     reads it ahead                        on_assigned, then its records
@@ -27,7 +27,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
  public:
   GroupConsumerCore(Client& client, const GroupConsumerOptions& options);
 
-  // The first JoinGroup, and the thread.
+  // Sends the first JoinGroup and starts the heartbeat thread.
   Error Start();
   Result<FetchedMessage> Next(Duration wait);
   void Interrupt();
@@ -45,9 +45,9 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   void Stop(Duration timeout);
 
  private:
-  // A JoinGroup on its way.
+  // A JoinGroup in flight.
   class JoinCall;
-  // What the program is still to be told, in this order.
+  // Events not yet reported to the application, in this order.
   struct News {
     GroupPlaces::Changes changes;
     std::vector<GroupNotice> notices;
@@ -55,7 +55,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
 
   v1::JoinGroupRequest JoinRequest() const;
 
-  // --- with the mutex, which those with a lock release for a while
+  // --- Called with the mutex held; those that take a lock release it temporarily.
   Result<FetchedMessage> NextUntil(std::unique_lock<std::mutex>& lock, MonotonicTime until);
   void Take(const v1::JoinGroupResponse& answer);
   void Read(const GroupPlaces::Changes& changes);
@@ -73,7 +73,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   Error Refusal(MonotonicTime now) const;
   // Queues one notice for each wait that lasts. False: nothing was queued.
   bool NoteWaiting(MonotonicTime now);
-  // The keeper's.
+  // Called by the heartbeat thread.
   bool MustCommit(MonotonicTime now) const;
   void CommitSome(std::unique_lock<std::mutex>& lock);
   bool OnCommitted(const std::vector<GroupPlaces::Commit>& commits, const Error& error);
@@ -81,7 +81,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   void EndJoin();
   void PauseJoin(const Error& error);
   bool IsAway(MonotonicTime now) const;
-  // Nothing more comes of this group.
+  // Ends the membership with a fatal error.
   void Fail(const Error& error);
 
   // --- threads
@@ -94,7 +94,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   const GroupConsumerOptions options_;
   const std::string member_;
   const std::shared_ptr<ConsumerCore> reader_;
-  std::thread keeper_;
+  std::thread heartbeat_thread_;
 
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable to_keep_;

@@ -72,7 +72,7 @@ Error GroupConsumerCore::Start() {
     returned_at_ = client_.clock().Now();
     Take(answer);
   }
-  keeper_ = std::thread([this] { Keep(); });
+  heartbeat_thread_ = std::thread([this] { Keep(); });
   return {};
 }
 

@@ -1,5 +1,4 @@
-// What a member of a group has, and how far it is there: turns the answers of JoinGroup into what to read, and what was dealt with into
-// commits.
+// A group member's assignment and offsets. Turns JoinGroup responses into partitions to read, and processed records into commits.
 //
 //   GroupPlaces::Changes changes = places.OnJoined(answer);     // begin to read, stop reading
 //   places.OnReturned(partition, next_offset);                  // to the program
@@ -54,33 +53,33 @@ class GroupPlaces {
     int64_t offset = 0;
   };
 
-  // `careful`: after lost deliveries so many records come one by one.
+  // `careful`: how many suspected poison records are delivered one at a time after a lost delivery.
   explicit GroupPlaces(int64_t careful) : careful_(careful) {}
 
   Changes OnJoined(const v1::JoinGroupResponse& answer);
   // For the next JoinGroup.
   std::vector<v1::HeldPartition> Held() const;
 
-  // Null: the member does not have it.
+  // Null: the partition is not assigned.
   Place* Find(const TopicPartition& partition);
   const std::map<TopicPartition, Place>& all() const { return places_; }
   GroupPlace Describe(const TopicPartition& partition) const;
 
   void OnReturned(const TopicPartition& partition, int64_t next_offset);
-  // All that was returned is dealt with.
+  // Marks all returned records as processed.
   void Settle();
   void Seek(Place* place, int64_t offset);
 
-  // What is settled and not committed.
+  // The offsets that are processed and not committed.
   std::vector<Commit> ToCommit() const;
   bool HasToCommit() const;
   void OnCommitted(const std::vector<Commit>& commits);
-  // The commit of this partition is refused; of all of the topic with -1, of all with an empty `topic`. False: it is none of these.
+  // Handles a fenced commit of this partition; of the whole topic with -1; of all topics with an empty `topic`. False: no commit matches.
   bool OnFenced(const std::vector<Commit>& commits, const std::string& topic, int32_t partition);
-  // Forgets the partitions that the program let go of, as far as they are committed. False: there was none.
+  // Drops the partitions that the application released and that are fully committed. False: there was none.
   bool Release();
   bool IsLettingGo() const;
-  // Some records are returned one by one.
+  // Whether suspected poison records are being delivered one at a time.
   bool IsCareful() const;
 
  private:

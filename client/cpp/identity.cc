@@ -38,8 +38,8 @@ void Identity::Stop() {
   if (thread_.joinable()) thread_.join();
 }
 
-Result<std::string> Identity::Secret(Duration patience) {
-  const MonotonicTime deadline = clock_.Now() + patience;
+Result<std::string> Identity::Secret(Duration timeout) {
+  const MonotonicTime deadline = clock_.Now() + timeout;
   std::unique_lock lock(mutex_);
   while (true) {
     const MonotonicTime now = clock_.Now();

@@ -23,7 +23,7 @@ class Identity {
     std::string text;
     Duration lifetime{};
   };
-  // Waits for a broker's answer. `renew`: the token so far, or "".
+  // Blocks until a broker answers. `renew`: the current token, or "".
   using Login = std::function<Result<Token>(const std::string& renew)>;
 
   explicit Identity(std::string api_key);
@@ -31,10 +31,10 @@ class Identity {
   explicit Identity(Login login);
   ~Identity() { Stop(); }
 
-  // Waits at most `patience` for a login. Otherwise why there is none; unless that is Retry::kNever, one may follow.
-  Result<std::string> Secret(Duration patience = {});
-  // What to tell of a call that carried `secret` and ended with `error`. A token that was refused is replaced, and the call may be
-  // repeated: the next login decides whether the user is still welcome.
+  // Waits at most `timeout` for a login. Otherwise returns the login error, which is transient unless it is Retry::kNever.
+  Result<std::string> Secret(Duration timeout = {});
+  // The error to report for a call that carried `secret` and failed with `error`. A rejected token is replaced and the call may be retried:
+  // the next login decides whether the credentials are still valid.
   Error Ended(const std::string& secret, const Error& error);
   // The Login is not called after this.
   void Stop();

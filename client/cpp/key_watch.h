@@ -1,4 +1,4 @@
-// Follows small keys: every change once and in order, whichever brokers die or freeze.
+// Watches keys of the key-value store: every change once and in order, across broker failures.
 //
 //   v1::WatchRequest request;
 //   request.set_prefix("/billing/settings/");
@@ -25,8 +25,8 @@ class KeyWatch {
   KeyWatch(const KeyWatch&) = delete;
   KeyWatch& operator=(const KeyWatch&) = delete;
 
-  // The next message; an empty one if none came within `wait`. Fails when the request is refused, or when no broker has served it for the
-  // client's call_timeout. A later call goes on where the watch was.
+  // The next message; an empty one if none came within `wait`. Fails when the request is rejected, or when no broker has served it for the
+  // client's call_timeout. A later call resumes the watch.
   Result<v1::WatchResponse> Next(Duration wait = std::chrono::seconds(1));
 
  private:
@@ -39,7 +39,7 @@ class KeyWatch {
   std::string address_;
   std::shared_ptr<Inbox> inbox_;
   std::shared_ptr<Stream> stream_;
-  // How long Next has waited in vain: on this stream, and since the last message of any.
+  // How long Next has waited without a message: on this stream, and on any stream.
   Duration silent_for_{};
   Duration unserved_for_{};
 };

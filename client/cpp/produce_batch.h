@@ -1,5 +1,5 @@
-// Records of one partition that are sent together, with what their senders want to know of them. A batch can be divided between any
-// two records, without a copy: a record whose time is over, or that the broker refuses, does not take its neighbours with it.
+// Records of one partition that are sent together, with their callbacks and tags. A batch can be split between any two records without a
+// copy, so a record that times out or is rejected does not fail its neighbours.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ struct ProducerIdentity {
   bool operator==(const ProducerIdentity&) const = default;
 };
 
-// What became of records that were sent together: of a whole batch, or of those that failed alone. Absent offsets are -1.
+// The outcome of a whole batch, or of the records that failed alone. Absent offsets are -1.
 struct Delivery {
   int32_t partition = 0;
   Error error;
@@ -32,7 +32,7 @@ struct Delivery {
   int32_t record_count = 0;
   bool deduplicated = false;
   int64_t append_timestamp_ms = 0;
-  // What Send was given for each record, in order; empty when it was given nothing for any.
+  // The tag that Send was given for each record, in order; empty if no record has one.
   std::span<const uint64_t> tags;
 };
 
@@ -42,18 +42,18 @@ struct ProduceBatch {
   uint64_t id = 0;  // unique in its lane
   Bytes records;
   int32_t record_count = 0;
-  // `records` as they are sent. Null: they were not sent yet, or are others since.
+  // `records` in wire form. Null: not sent yet, or changed since.
   std::shared_ptr<PackedRecords> packed;
 
-  // Senders are told of records in their order. So many of the first were told already that nobody knows what became of them: they
-  // are sent on because of those behind them. Below, records are counted from the first whose sender waits.
+  // Outcomes are reported in record order. This many leading records were already reported as OUTCOME_UNKNOWN; they are still retried for
+  // the sake of the later ones. The methods below count from the first unreported record.
   int32_t told = 0;
   MonotonicTime deadline;                                          // of the first of them
   std::vector<std::pair<int32_t, MonotonicTime>> later_deadlines;  // from this record on
   std::vector<uint64_t> tags;
   std::vector<std::pair<int32_t, RecordCallback>> callbacks;
 
-  // Not OK: it is not sent, and fails with this when all before it are settled.
+  // Not OK: the batch is not sent, and fails with this error once all earlier batches are settled.
   Error refusal;
   // Sent when all batches of earlier waves are settled, in all partitions (ProduceLane::Allow).
   uint32_t wave = 0;
@@ -65,18 +65,18 @@ struct ProduceBatch {
   int attempts = 0;
   Error last_error;
 
-  // What a broker that refuses the batch calls its size.
+  // The size that a broker reports when it rejects the batch.
   size_t sent_bytes() const { return packed ? packed->content().size() : records.size(); }
-  // Records whose senders wait.
+  // Records whose outcome is not reported yet.
   int32_t waiting() const { return record_count - told; }
-  // How many of them, from the first on, have no time left.
+  // How many of them, from the first on, have timed out.
   int32_t DueAt(MonotonicTime now) const;
 
-  // The first `count` of those that wait, as a batch to settle. Tell: the records stay here. Cut: they go along, and what is left
-  // here is another batch, to be sent anew; nobody may have been told of any before, see CutTold.
+  // Returns the first `count` unreported records as a batch to settle. Tell leaves the records in this batch. Cut removes them, and the
+  // rest is sent as a new batch; Cut requires that no record was reported before, see CutTold.
   std::unique_ptr<ProduceBatch> Tell(int32_t count);
   std::unique_ptr<ProduceBatch> Cut(int32_t count);
-  // The records whose senders know already. They need not be appended.
+  // Removes the records whose outcome was reported. They need not be appended.
   std::unique_ptr<ProduceBatch> CutTold();
 
  private:
@@ -84,8 +84,8 @@ struct ProduceBatch {
   void TakeRecords(int32_t count, ProduceBatch* to);
 };
 
-// What a broker that refused a batch for good would say of its parts, in their order: a refused record fails without its neighbours, and
-// a batch that is too large is divided. Empty: the refusal is about all of it.
+// Splits a batch that a broker rejected permanently into parts, in order: an invalid record fails without its neighbours, and a batch that
+// is too large is divided. Empty: the error applies to the whole batch.
 struct BatchPart {
   int32_t records = 0;
   Error refusal;  // OK: send it again
@@ -97,7 +97,7 @@ struct BatchTarget {
 };
 std::vector<BatchPart> PartsByRefusal(const ProduceBatch& batch, const Error& refusal, BatchTarget target = {});
 
-// The largest batch that the topic takes, when that is why one of so many bytes was refused.
+// The topic's batch size limit, if that is why the batch was rejected.
 std::optional<size_t> BatchLimitIn(const Error& refusal, size_t batch_bytes);
 
 }  // namespace flotilla::client

@@ -6,13 +6,12 @@
 //   ...
 //   lane.OnAnswer(id, error, now, &settled);          // then NextToSend again
 //
-// A batch that fails for now is sent again, unchanged, and so are all behind it, in order, once nothing is on its way any more.
-// A batch that fails for good leaves a gap in the sequence. Then the lane goes on under a new producer id: batches that may
-// have been applied under the old one cannot be sent again and fail, the others are numbered anew. When the broker refuses
-// single records of a batch, these alone fail.
+// After a transient error a batch is retried unchanged, followed by all later batches in order, once nothing is in flight. A permanent
+// failure leaves a gap in the sequence, so the lane continues under a new producer id: batches that may have been appended under the old id
+// cannot be retried and fail, and the others are renumbered. When the broker rejects single records of a batch, only those fail.
 //
-// Each record has a time of its own. When it is over, a record that was surely not appended is taken out of its batch. Of others
-// nobody knows: their senders are told so, and the batch is sent on as long as somebody waits for it or for one behind it.
+// Each record has its own deadline. A timed-out record that was certainly not appended is removed from its batch. Other timed-out records
+// are reported as OUTCOME_UNKNOWN, and their batch is retried while it or a later batch has a record that has not timed out.
 #pragma once
 
 #include <cstdint>
@@ -66,7 +65,7 @@ class ProduceLane {
   bool NeedsIdentity() const { return needs_identity_ && outstanding_.empty(); }
   void SetIdentity(ProducerIdentity identity, std::vector<SettledBatch>* settled);
 
-  // Of the topic, to tell which keys a compacted topic refuses in this partition.
+  // The topic's partition count, to determine which keys a compacted topic rejects in this partition.
   void SetPartitionCount(int32_t count) { partition_count_ = count; }
 
   // Batches up to this wave may be sent. At first those of wave 0.
@@ -83,7 +82,7 @@ class ProduceLane {
   // The next to be sent; batches_.size(): none.
   size_t NextIndex() const;
   bool MayBeApplied(const ProduceBatch& batch) const;
-  // Whether it has to be sent on although the time of some of its records is over.
+  // Whether the batch must still be retried although some of its records have timed out.
   bool IsNeeded(size_t index) const;
   void Settle(size_t index, Delivery delivery, std::vector<SettledBatch>* settled);
   void SettleWithError(size_t index, const Error& error, std::vector<SettledBatch>* settled);
@@ -95,7 +94,7 @@ class ProduceLane {
   void OnRefused(size_t index, const Error& error, MonotonicTime now, std::vector<SettledBatch>* settled);
   void OnPartitionGone(size_t index, const Error& error, std::vector<SettledBatch>* settled);
   void Divide(size_t index, const std::vector<BatchPart>& parts);
-  // Those that stand in front by now.
+  // Settles the rejected batches at the front of the queue.
   void SettleRefused(std::vector<SettledBatch>* settled);
   void NeedNewIdentity();
   void OnSequenceRefused(size_t index, const Error& error, MonotonicTime now, std::vector<SettledBatch>* settled);

@@ -5,17 +5,17 @@
 //   (*producer)->Send({.key = "k", .value = "v"}, {.callback = [](const Error& error, int32_t partition, int64_t offset) {...}});
 //   (*producer)->Flush();
 //
-// What became of a record is told by its callback, or by its tag in a Delivery. A record that the broker refuses (too large for the
-// topic, an impossible time, no key in a compacted topic) fails alone; its Delivery holds only records refused with the same message.
-// So a program that reads lines sends each with `tag` = its number, and names file and line when it fails:
+// A record's outcome is reported to its callback, or with its tag in a Delivery. A record that the broker rejects (too large for the topic,
+// an invalid timestamp, no key in a compacted topic) fails alone; its Delivery holds only records rejected with the same message. So a
+// program that reads lines can send each with `tag` = its line number, and report file and line on failure:
 //
 //   options.on_delivery = [](const Delivery& delivery) {
 //     if (!delivery.error.ok()) std::cerr << "line " << delivery.tags[0] << ": " << delivery.error << "\n";   // and those behind it
 //   };
 //
-// When the topic gets more partitions the producer uses them, once everything that was sent before is settled: the records of a
-// key keep their order. When it comes back with fewer, records that were on their way to one that is gone fail with
-// PARTITION_NOT_FOUND, and the others go where they belong.
+// When partitions are added, the producer uses them once all earlier records are settled, so the records of a key keep their order. When
+// the topic is recreated with fewer partitions, records in flight to a missing one fail with PARTITION_NOT_FOUND, and the others are
+// partitioned by the new count.
 //
 // Any thread. Callbacks come on threads of the library, in the order of the records of a partition; they must not wait, and may
 // Send with `wait` off.
@@ -47,7 +47,7 @@ struct ProducerOptions {
   Acks acks = Acks::kQuorum;
   // Duplicates never, order always. Off: a batch whose outcome is not known is not sent again.
   bool idempotent = true;
-  // A batch leaves when it has so many bytes, 1 to 4 MiB (fewer when the topic takes only smaller ones), ...
+  // A batch is sent when it has this many bytes, 1 to 4 MiB (fewer if the topic's limit is lower), ...
   size_t batch_bytes = size_t{256} << 10;
   // ... or when its first record has waited so long. 0: as soon as there is room in flight; batches then grow by themselves
   // under load.
@@ -56,17 +56,17 @@ struct ProducerOptions {
   int in_flight_max = 5;
   // Memory for records that are not acknowledged.
   size_t buffer_bytes = size_t{64} << 20;
-  // A record that is not acknowledged after so long has failed: with TIMED_OUT when it is surely not appended, else with
-  // OUTCOME_UNKNOWN. It is the record's own time, whatever it travels with. While the whole process stands still (Ctrl-Z), no
-  // time passes for its producers, here and wherever they wait.
+  // A record that is not acknowledged within this time fails: with TIMED_OUT if it was certainly not appended, else with OUTCOME_UNKNOWN.
+  // The timeout is per record, not per batch. Time during which the process is suspended (Ctrl-Z) counts for none of the producer's
+  // timeouts.
   Duration delivery_timeout = std::chrono::seconds(60);
   // A batch that is not answered after so long is sent again, through another connection.
   Duration request_timeout = std::chrono::seconds(15);
   // With idempotence: a broker that owes an answer and says nothing for a third of this is asked whether it is there, and left
   // for another one when it has not answered by then. It may be frozen, which its connection does not tell. 100 ms or more.
   Duration silence_max = std::chrono::seconds(3);
-  // How batches are compressed. They travel and are stored so; who reads them need not know. All limits are those of plain records,
-  // and larger batches compress better: a `linger` of 20 ms or more helps.
+  // The compression codec. Batches are sent and stored compressed, transparently for consumers. All limits apply to uncompressed records.
+  // Larger batches compress better: a `linger` of 20 ms or more helps.
   Codec compression = Codec::kNone;
   // Let the broker check what it gets.
   bool checksum = true;
@@ -101,8 +101,8 @@ class Producer {
   Producer(const Producer&) = delete;
   Producer& operator=(const Producer&) = delete;
 
-  // OK: taken, and what becomes of it is told to the callbacks. The record is copied. LIMIT_EXCEEDED, PARTITION_NOT_FOUND,
-  // BUFFER_FULL, CLOSED, FENCED: not taken. A record has up to 8 MiB, or up to 32 MiB if it compresses to 8 MiB.
+  // OK: the record was copied into the buffer, and the callbacks report its outcome. LIMIT_EXCEEDED, PARTITION_NOT_FOUND, BUFFER_FULL,
+  // CLOSED, FENCED: not accepted. A record has up to 8 MiB, or up to 32 MiB if it compresses to 8 MiB.
   Error Send(const RecordView& record, const SendOptions& options = {});
   // Sends it, with everything before it, at once, and waits. Where it is now.
   struct Place {
@@ -116,7 +116,7 @@ class Producer {
   // Flushes, then takes no more. What is not settled by then fails.
   Error Close(Duration timeout = std::chrono::seconds(60));
 
-  // Over how many partitions keys are spread at the moment.
+  // The partition count that the partitioner currently uses.
   int32_t partition_count() const;
 
  private:

@@ -84,13 +84,13 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
 
   // --- with the mutex
   MonotonicTime Now() { return clock_.Now(buffered_bytes_ > 0); }
-  // Waits until `done`, but no longer than `timeout` of our own time.
+  // Waits until `done`, but at most `timeout` on the ProduceClock.
   template <typename Condition>
   bool WaitFor(std::unique_lock<std::mutex>& lock, Duration timeout, Condition done);
   std::unique_ptr<Lane> NewLane(size_t partition) const;
-  // What a broker says of the topic.
+  // Takes the partition count that a broker reported.
   void LearnPartitionCount(int32_t told, const Error& error);
-  // Records of a key may go to another partition from here on: what is sent now waits until all before it is settled.
+  // Switches the partition count. A key may now map to another partition, so new records wait until all earlier ones are settled.
   void GoOverTo(int32_t partition_count);
   void Allow();
   void CountSettled(const std::vector<SettledBatch>& settled, Todo* todo);
@@ -115,7 +115,7 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   void Write(std::vector<Todo::Write>* writes);
   std::vector<Bytes> Encode(Outgoing what) const;
   void Deliver();
-  // The bytes that are free then.
+  // Runs the delivery callbacks. Returns the buffer bytes to free.
   size_t Tell(std::vector<SettledBatch>& settled) const;
   void RunTimer();
   void AskForLeaders();

@@ -47,24 +47,24 @@ struct FetchedMessage {
   int64_t read_since_ms = 0;  // in a topic that keeps keys: since when this reader reads
 };
 
-// Reads a serialized flotilla.v1.FetchedPartition, which is a part of `bytes`. CORRUPT_MESSAGE: it is none. With `verify_crc` also when
-// a batch does not have the CRC it claims. Batches stay compressed: a message that came as few bytes can be large.
+// Parses a serialized flotilla.v1.FetchedPartition, which is a part of `bytes`. CORRUPT_MESSAGE if it is malformed or, with `verify_crc`, a
+// batch fails its CRC check. Batches stay compressed, so a small message can expand to a large one.
 Result<FetchedMessage> ParseFetchedPartition(const Bytes& bytes, bool verify_crc);
 
-// Cuts off the batches behind those that take `bytes_max` when they are decompressed, one at least; what is cut off is a message, too.
+// Keeps the batches that decompress to `bytes_max`, at least one, and returns the rest as another message.
 std::optional<FetchedMessage> CutBehind(size_t bytes_max, FetchedMessage* message);
 
 // Decompresses, as a cursor needs it. CORRUPT_MESSAGE.
 Error Unpack(FetchedMessage* message);
 
-// Cuts off what is behind so many records, 1 or more, of a message that is not compressed.
+// Keeps the given number of records, 1 or more, of an uncompressed message, and returns the rest.
 std::optional<FetchedMessage> CutAfter(int64_t records, FetchedMessage* message);
 
 class RecordCursor {
  public:
   explicit RecordCursor(const FetchedMessage& message) : message_(&message) {}
 
-  // Goes to the next record. False at the end, and at bytes that are no records, or compressed: then ok() is false.
+  // Advances to the next record. False at the end, and on malformed or compressed data; in those two cases ok() is false.
   bool Next();
   bool ok() const { return ok_; }
 

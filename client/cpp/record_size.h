@@ -1,4 +1,4 @@
-// How large a record may be, whatever its topic allows.
+// Record size limits that apply regardless of topic settings.
 #pragma once
 
 #include <cstddef>
@@ -9,7 +9,7 @@
 
 namespace flotilla::client {
 
-// A request has 8 MiB, of which a little frames the records.
+// A request is limited to 8 MiB, including the framing of its records.
 inline constexpr size_t kSentRecordBytesMax = (size_t{8} << 20) - 4096;
 // What a compressed batch may hold.
 inline constexpr size_t kUncompressedRecordBytesMax = size_t{32} << 20;

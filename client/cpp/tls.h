@@ -1,4 +1,4 @@
-// Encrypted connections to brokers, and who we are to them.
+// TLS connections to brokers, and the client certificate.
 //
 //   Client client({.brokers = {"a:9650"}, .tls = {.ca_file = "ca.crt", .cert_file = "app.crt", .key_file = "app.key"}});
 #pragma once
@@ -15,7 +15,7 @@ namespace flotilla::client {
 
 // Files are read once, when the client is made.
 struct TlsOptions {
-  // The certificate of the authority that signed those of the brokers. "": plain text.
+  // The CA certificate that signed the brokers' certificates. "": plain text.
   std::string ca_file = {};
   // Our certificate and its key, for clusters that ask clients for one. "": none.
   std::string cert_file = {};
@@ -24,7 +24,7 @@ struct TlsOptions {
   std::string server_name{tls::kNodeName};
 };
 
-// What a connection is made with.
+// The loaded key material for a connection.
 struct TlsKeys {
   tls::KeyMaterial files;
   std::string server_name;
@@ -33,7 +33,7 @@ struct TlsKeys {
 // Null: plain text. INVALID_ARGUMENT says what is wrong with the files.
 Result<std::shared_ptr<const TlsKeys>> ReadTlsKeys(const TlsOptions& options);
 
-// Why no connection came about, in words for people, from what gRPC says of it. `keys` may be null. "": for another reason.
+// Turns gRPC's connection error into a human-readable TLS diagnosis. `keys` may be null. "": the failure is not about TLS.
 std::string TlsTrouble(std::string_view said, const TlsKeys* keys);
 
 }  // namespace flotilla::client

@@ -1,4 +1,4 @@
-// Certificates as people see them.
+// Parsing and checking X.509 certificates.
 //
 //   Result<std::vector<Certificate>> found = ParseCertificates(pem);
 //   if (found.ok() && found->front().end_s < now_s) ...
@@ -13,12 +13,12 @@
 
 namespace flotilla::tls {
 
-// Every certificate of a node carries this name besides those of its machine. Clients and nodes ask for it, whichever address they
-// connect to; and it tells nodes from clients.
+// Every node certificate carries this name besides its host names. Clients and nodes verify it, whichever address they connect to. It also
+// distinguishes nodes from clients.
 inline constexpr std::string_view kNodeName = "flotilla.internal";
 
 struct Certificate {
-  // The common name, or all of the subject when it has none. What no terminal should get is escaped, here and below.
+  // The common name, or the whole subject if there is none. Control characters are escaped, here and below.
   std::string name;
   std::string issuer;
   std::string serial;
@@ -27,7 +27,7 @@ struct Certificate {
   // Seconds since 1970.
   int64_t begin_s = 0;
   int64_t end_s = 0;
-  // It may sign others.
+  // A CA certificate.
   bool is_authority = false;
   bool for_servers = false;
   bool for_clients = false;
@@ -35,11 +35,13 @@ struct Certificate {
   bool IsNode() const;
 };
 
-// All of a PEM text, in its order; at least one. INVALID_ARGUMENT, to follow the file's name, here and below: "holds no certificate".
+// All certificates of a PEM text, in order; at least one. Here and below, an INVALID_ARGUMENT message is phrased to follow the file name:
+// "holds no certificate".
 Result<std::vector<Certificate>> ParseCertificates(const std::string& pem);
 // Whether `key` belongs to the first certificate.
 Status CheckKey(const std::string& certificates, const std::string& key);
-// Whether the first certificate was issued by one of `authorities`, perhaps with others of `certificates` in between. Time does not matter.
+// Whether the first certificate was issued by one of `authorities`, possibly through intermediates in `certificates`. Ignores validity
+// periods.
 Status CheckIssuer(const std::string& certificates, const std::string& authorities);
 
 // "2028-12-20", in UTC.

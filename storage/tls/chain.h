@@ -1,4 +1,4 @@
-// What a TLS handshake demands of a certificate's chain, checked before anybody tries one.
+// Checks a certificate chain in advance for what a TLS handshake requires.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@
 namespace flotilla::tls {
 
 struct CheckedChain {
-  // The earliest end of a certificate in the chain, in seconds since 1970.
+  // The earliest expiry of a certificate in the chain, in seconds since 1970.
   int64_t end_s = 0;
   std::vector<KeyProblem> problems;
 };

@@ -1,4 +1,4 @@
-// Makes an authority, and certificates that it has signed: ECDSA on P-256, for people without a PKI of their own.
+// Creates a CA and issues certificates: ECDSA on P-256, for users without their own PKI.
 //
 //   const Issued authority = MakeAuthority("orders", {.now_s = now, .days = kAuthorityDays});
 //   Result<Issued> node = MakeCertificate(authority, {.name = "n1", .is_node = true, .hosts = {"10.0.0.1"}}, {.now_s = now, .days =
@@ -14,7 +14,7 @@
 namespace flotilla::tls {
 
 inline constexpr int kAuthorityDays = 10 * 365;
-// Long enough that nobody lives from one renewal to the next, and short enough that somebody remembers how it is done.
+// The default validity: long enough that renewal is rare, short enough that operators remember the procedure.
 inline constexpr int kDays = 2 * 365;
 inline constexpr int kDaysMax = 100 * 365;
 
@@ -37,13 +37,13 @@ struct Validity {
   int days = 0;  // 1 to kDaysMax
 };
 
-// INVALID_ARGUMENT: what cannot be the name of a certificate and of its files, or of a machine, and what can.
+// INVALID_ARGUMENT: the name is not valid for a certificate and its files, or for a host. The message states the valid form.
 Status CheckName(const std::string& name);
 Status CheckHost(const std::string& host);
 
 // `name` passes CheckName.
 Issued MakeAuthority(const std::string& name, const Validity& validity);
-// Ends with its authority at the latest. INVALID_ARGUMENT: the authority has ended or is none, or a name cannot be one.
+// The certificate expires no later than its CA. INVALID_ARGUMENT: the issuer has expired or is not a CA, or a name is invalid.
 Result<Issued> MakeCertificate(const Issued& authority, const Subject& subject, const Validity& validity);
 
 }  // namespace flotilla::tls

@@ -1,4 +1,4 @@
-// The files that a program speaks TLS with, and all that is wrong with them.
+// Loads and validates a program's TLS files.
 //
 //   const CheckedKeys checked = ReadKeyFiles({.authorities = "ca.crt", .certificate = "n1.crt", .key = "n1.key"}, Use::kPeers, now_s);
 //   for (const KeyProblem& problem : checked.problems) ...
@@ -32,9 +32,9 @@ struct KeyMaterial {
   std::string key;
   // Of the certificate.
   std::string name;
-  // When the first certificate of the chain ends, or the last of the authorities if that is earlier. Seconds since 1970.
+  // The earliest expiry in the chain, or the latest expiry among the CAs if that is earlier. Seconds since 1970.
   int64_t end_s = 0;
-  // When the last of the authorities ends.
+  // The latest expiry among the CAs.
   int64_t authorities_end_s = 0;
 };
 

@@ -1,5 +1,4 @@
-// Keys that are read again when their files have changed. What is broken, does not fit together or is out of date is not taken: the old
-// ones go on.
+// Reloads TLS keys when their files change. Files that are corrupt, mismatched or expired are rejected, and the old keys stay in use.
 //
 //   Result<std::unique_ptr<KeyWatch>> watch = KeyWatch::Open(files, Use::kPeers, names, clock);
 //   (*watch)->keys()      // any thread: the ones in force
@@ -19,15 +18,15 @@ namespace flotilla::tls {
 
 class KeyWatch {
  public:
-  // `names`: what people call the files, "tls.cert". INVALID_ARGUMENT says all that is wrong with them; files that are out of date are
-  // used, and the log says so, because others may be on their way.
+  // `names`: the files' setting names, such as "tls.cert". INVALID_ARGUMENT lists all their problems. Expired files are used, with a log
+  // message, because replacements may arrive soon.
   static Result<std::unique_ptr<KeyWatch>> Open(KeyFiles files, Use use, KeyFiles names, const Clock& clock);
 
   // Any thread. The same object for as long as nothing changes.
   std::shared_ptr<const KeyMaterial> keys() const;
-  // False: what is in the files now is not what is used, because it cannot be.
+  // False: the current files were rejected, and older keys are in use.
   bool up_to_date() const { return up_to_date_; }
-  // One thread at a time.
+  // Checks the files for changes. One thread at a time.
   void Look();
 
  private:

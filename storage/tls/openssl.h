@@ -1,4 +1,4 @@
-// OpenSSL's objects with an owner, and PEM. For the .cc files of this folder.
+// Owning pointers for OpenSSL objects, and PEM helpers. For the .cc files of this folder.
 #pragma once
 
 #include <glog/logging.h>
@@ -37,9 +37,9 @@ inline BioPtr ReadFrom(const std::string& text) {
 }
 
 std::string Written(BIO* bio);
-// Instead of a question on the terminal.
+// Keeps OpenSSL from prompting for a password on the terminal.
 inline int NoPassword(char* /*buffer*/, int /*size*/, int /*writing*/, void* /*data*/) { return -1; }
-// After a read that gave nothing: whether the text had no more. Otherwise it is damaged.
+// After a failed read: true at the end of the text, false if the text is corrupt.
 bool PemHasEnded();
 
 std::string SerialText(const ASN1_INTEGER* serial);
@@ -53,7 +53,8 @@ Result<std::vector<RevocationListPtr>> ReadRevocationLists(const std::string& te
 // Null: there is none, or it has a password.
 KeyPtr ReadKey(const std::string& pem);
 
-// The first of `chain`, who issued it, and so on up to one of `authorities`. Time does not matter. INVALID_ARGUMENT: there is no such path.
+// The certification path from the first of `chain` up to one of `authorities`. Ignores validity periods. INVALID_ARGUMENT: there is no such
+// path.
 Result<std::vector<CertificatePtr>> PathToAuthority(const std::vector<CertificatePtr>& chain,
                                                     const std::vector<CertificatePtr>& authorities);
 // Whether the authority has signed the list.

@@ -1,5 +1,5 @@
-// Whether a certificate that got through a handshake still counts. Connections last for months: meanwhile certificates end, are revoked,
-// or lose their authority.
+// Revalidates peer certificates after the handshake. Connections last for months, during which a certificate can expire, be revoked, or
+// lose its trusted CA.
 //
 //   Result<std::unique_ptr<Trust>> trust = Trust::Open(keys, "/etc/flotilla/ca.crl", clock);
 //   (*trust)->Check({.certificate = pem});   // with every call
@@ -19,10 +19,10 @@
 
 namespace flotilla::tls {
 
-// What the other side of a connection has shown, PEM.
+// The certificates that the peer presented, PEM.
 struct Shown {
   std::string_view certificate;
-  // Authorities between the certificate and a trusted one. A resumed session shows none, so they are remembered.
+  // Intermediate CAs. A resumed TLS session presents none, so they are cached.
   std::string_view chain = {};
 };
 
@@ -31,13 +31,13 @@ class Trust {
   // Trusts the authorities of `keys`, which outlives this. `revocations_file` may be "". INVALID_ARGUMENT says what is wrong with it.
   static Result<std::unique_ptr<Trust>> Open(const KeyWatch& keys, std::string revocations_file, const Clock& clock);
 
-  // INVALID_ARGUMENT says why it does not count. Any thread. Signatures are verified once for each certificate and change of the files.
+  // INVALID_ARGUMENT gives the reason for a rejection. Any thread. Signatures are verified once per certificate and change of the files.
   Status Check(const Shown& shown) const;
   bool IsRevoked(const Shown& shown) const { return VerdictOn(shown)->revoked; }
 
   // False: the file of revoked certificates cannot be used, and the last good one is in force.
   bool up_to_date() const { return up_to_date_; }
-  // One thread at a time.
+  // Checks the files for changes. One thread at a time.
   void Look();
 
  private:
