@@ -11,7 +11,7 @@
 namespace flotilla::client {
 namespace {
 
-// Working memory that a thread uses again and again.
+// Per-thread scratch memory, reused between calls.
 struct ZstdContexts {
   struct Free {
     void operator()(ZSTD_CCtx* context) const { ZSTD_freeCCtx(context); }
@@ -83,9 +83,10 @@ Error DecompressZstd(std::string_view frame, char* out, size_t bytes) {
 Bytes Compress(Codec codec, std::string_view records) {
   const size_t capacity = codec == Codec::kLz4 ? LZ4F_compressFrameBound(records.size(), nullptr) : ZSTD_compressBound(records.size());
   const Memory out(capacity);
-  const size_t size = codec == Codec::kLz4 ? CompressLz4(records, out.data.get(), capacity) : CompressZstd(records, out.data.get(), capacity);
+  const size_t size =
+      codec == Codec::kLz4 ? CompressLz4(records, out.data.get(), capacity) : CompressZstd(records, out.data.get(), capacity);
   if (size >= records.size()) return {};
-  return Bytes::Copy(out.First(size).view());  // it is kept until it is acknowledged, and what it did not need is not
+  return Bytes::Copy(out.First(size).view());  // without the spare capacity: it is kept until acknowledged
 }
 
 Result<Bytes> Decompress(Codec codec, std::string_view frame, size_t bytes) {

@@ -15,10 +15,10 @@ namespace {
 
 constexpr char kCoordination[] = "/flotilla.v1.CoordinationService/";
 constexpr Duration kTurn = std::chrono::seconds(1);
-// How long a broker is given for an answer, beyond what the call waits.
+// The timeout for a response, on top of the wait that the call asks for.
 constexpr Duration kAnswerWithin = std::chrono::seconds(2);
 constexpr Duration kPauseAfterFailure = std::chrono::milliseconds(50);
-// Renewals come so often, and each gets as long: the shortest TTL then outlasts a frozen broker and an election.
+// The interval and timeout of renewals: the shortest TTL then outlasts a frozen broker and an election.
 constexpr int kRenewalsPerTtl = 6;
 
 // The last tenth is for clocks that run at different rates.
@@ -69,7 +69,7 @@ Result<std::unique_ptr<Lock>> Lock::Take(Client& client, const LockOptions& opti
     }
     Error error = lock->AskTurn(value, std::min(left(), kTurn));
     if (error.ok()) return lock;
-    // Whether the lock is free has to be found out even by one who does not wait for it.
+    // Even a caller that does not wait needs time to learn whether the lock is free.
     const bool refused = error.reason() == reasons::kLockHeld;
     const bool over = left() <= Duration::zero() && (refused || client.clock().Now() - begin >= client.options().call_timeout);
     if (over || !IsWorthWaiting(error) || (options.on_waiting && !options.on_waiting(error))) return error;

@@ -16,7 +16,7 @@ namespace {
 
 constexpr Duration kDiscoverEvery = std::chrono::seconds(30);
 constexpr Duration kDiscoverTimeout = std::chrono::seconds(2);
-// What an advertised address that drops packets costs, once. Also how long the client's thread waits for DNS.
+// The one-time cost of an advertised address that drops packets. Also the DNS timeout of the client's thread.
 constexpr Duration kDiscoverWait = std::chrono::milliseconds(200);
 
 // As "IP:PORT". Empty for a target of gRPC's, such as "unix:/run/flotilla.sock".
@@ -49,7 +49,7 @@ std::map<std::string, std::string> ResolveBootstrap(const std::vector<std::strin
   return authorities;
 }
 
-// Whether it is no IPv4 or IPv6 address.
+// Whether it is a host name rather than an IP address.
 bool MayBeDnsName(const std::string& address) {
   return !address.starts_with('[') && address.find_first_not_of("0123456789.:") != std::string::npos;
 }

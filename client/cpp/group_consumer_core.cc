@@ -18,7 +18,7 @@ constexpr Duration kReportWaitingAfter = std::chrono::seconds(3);
 constexpr std::string_view kOffsetOutOfRange = "OFFSET_OUT_OF_RANGE";
 constexpr std::string_view kRecordNotReceivable = "RECORD_NOT_RECEIVABLE";
 
-// Before the partitions are subscribed to: a subscription stays at its node, which would pass on all records from their leaders.
+// Called before subscribing: a subscription stays on its node, which would otherwise proxy all records from the leaders.
 void LearnLeaders(Client& client, const std::vector<GroupPlace>& places) {
   const MonotonicTime until = client.clock().Now() + kRefreshTimeout;
   for (const GroupPlace& place : places) {
@@ -56,7 +56,7 @@ Result<FetchedMessage> GroupConsumerCore::NextUntil(std::unique_lock<std::mutex>
   if (options_.auto_commit) {
     places_.Settle();
     ScheduleCommit();
-    // The next one may kill this process, and the one before was not to blame.
+    // The next record may crash this process, so commit the previous one first.
     if (places_.IsCareful()) (void)WaitForCommit(lock, kCommitTimeout);
   }
   while (true) {
@@ -132,7 +132,7 @@ std::optional<FetchedMessage> GroupConsumerCore::TakeRecords(ConsumerEvent event
   return std::move(event.message);
 }
 
-// OK: it was dealt with.
+// OK: the error was handled.
 Error GroupConsumerCore::TakeError(const ConsumerEvent& event) {
   const TopicPartition partition{.topic = event.topic, .partition = event.partition};
   GroupPlaces::Place* place = places_.Find(partition);
@@ -156,7 +156,7 @@ Error GroupConsumerCore::TakeError(const ConsumerEvent& event) {
     news_.push_back({.notices = {std::move(notice)}});
     return {};
   } else {
-    reader_->Seek(partition, place->position);  // for who calls Next again
+    reader_->Seek(partition, place->position);  // in case Next is called again
     return event.error.Prefixed(Name(partition));
   }
   reader_->Seek(partition, place->position);

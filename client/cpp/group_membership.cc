@@ -16,7 +16,7 @@ constexpr char kCommitOffsets[] = "/flotilla.v1.GroupService/CommitOffsets";
 constexpr char kLeaveGroup[] = "/flotilla.v1.GroupService/LeaveGroup";
 constexpr Duration kJoinWait = std::chrono::seconds(5);          // for a change
 constexpr Duration kSilenceMax = std::chrono::seconds(3);        // beyond that: the node may be frozen
-constexpr Duration kJoinAgain = std::chrono::milliseconds(100);  // after an answer that came at once and had no news
+constexpr Duration kJoinAgain = std::chrono::milliseconds(100);  // after an answer that came at once and had no changes
 constexpr Duration kLeaveTimeoutMin = std::chrono::milliseconds(500);
 constexpr Duration kLookEvery = std::chrono::seconds(1);
 constexpr Duration kBackoffMin = std::chrono::milliseconds(20);
@@ -90,7 +90,7 @@ v1::JoinGroupRequest GroupConsumerCore::JoinRequest() const {
   return request;
 }
 
-// --- What JoinGroup says
+// --- JoinGroup responses
 
 void GroupConsumerCore::Take(const v1::JoinGroupResponse& answer) {
   failing_since_.reset();
@@ -119,7 +119,7 @@ void GroupConsumerCore::Read(const GroupPlaces::Changes& changes) {
   for (const GroupPlace& gone : changes.lost) reader_->Remove(PartitionOf(gone));
   for (const GroupPlace& gone : changes.revoked) {
     reader_->Remove(PartitionOf(gone));
-    // Nobody has to be asked: others need not wait until the program has dealt with what it has of other partitions.
+    // No callback has to run, so release at once: the new owner need not wait for records of other partitions.
     GroupPlaces::Place* place = places_.Find(PartitionOf(gone));
     if (!options_.on_revoked && options_.auto_commit && place->position == place->settled) place->let_go = true;
   }
@@ -159,7 +159,7 @@ void GroupConsumerCore::OnJoinEnded(const std::shared_ptr<JoinCall>& call, const
   call->stream.reset();
   if (joining_ != call) return;
   joining_.reset();
-  // The member has joined before: what else is refused now may be a node that has just started, and does not know yet.
+  // The member has joined before, so other errors may come from a node that has just started and has stale metadata.
   if (error.reason() == kMemberReplaced) {
     Fail(error);
   } else {
@@ -182,7 +182,7 @@ void GroupConsumerCore::Fail(const Error& error) {
   reader_->Interrupt();
 }
 
-// --- The keeper's thread
+// --- The heartbeat thread
 
 void GroupConsumerCore::Keep() {
   std::unique_lock lock(mutex_);
@@ -239,7 +239,7 @@ void GroupConsumerCore::PauseJoin(const Error& error) {
   backoff_ = std::min(backoff_ * 2, kBackoffMax);
 }
 
-// The program has had its records for too long: the session is left to end.
+// The application has exceeded handling_max, so let the session expire.
 bool GroupConsumerCore::IsAway(MonotonicTime now) const { return !in_next_ && now - returned_at_ > options_.handling_max; }
 
 bool GroupConsumerCore::MustCommit(MonotonicTime now) const {
@@ -305,7 +305,7 @@ bool GroupConsumerCore::OnCommitted(const std::vector<GroupPlaces::Commit>& comm
 }
 
 void GroupConsumerCore::Leave() {
-  // A member with an instance keeps its place for who comes back.
+  // A static member does not leave: its successor takes over the membership.
   if (!options_.instance.empty() || !final_error_.ok()) return;
   v1::LeaveGroupRequest request;
   request.set_group(options_.group);

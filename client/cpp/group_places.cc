@@ -21,7 +21,7 @@ GroupPlaces::Changes GroupPlaces::OnJoined(const v1::JoinGroupResponse& answer) 
     const bool same = !added && place.epoch == assigned.epoch();
     const bool was_read = same && !place.revoked;
     if (!same) {
-      if (!added && !place.let_go) lose(partition, place);  // who knows who had it meanwhile
+      if (!added && !place.let_go) lose(partition, place);  // another member may have owned it meanwhile
       place = {.topic_id = assigned.topic().topic_id(),
                .epoch = assigned.epoch(),
                .position = assigned.offset(),

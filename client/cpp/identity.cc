@@ -6,7 +6,7 @@
 namespace flotilla::client {
 namespace {
 
-// Between two logins, at the least.
+// The minimum interval between logins.
 constexpr Duration kLoginPause = std::chrono::milliseconds(250);
 // A password that was refused stays wrong for a while, and brokers count such attempts against the address.
 constexpr Duration kRefusedPause = std::chrono::seconds(10);

@@ -12,13 +12,13 @@ namespace flotilla::client {
 namespace {
 
 constexpr int32_t kWatchHeartbeatMs = 1'000;
-// A broker that says nothing for so long is taken for frozen.
+// A broker that is silent for this long is considered frozen.
 constexpr Duration kWatchSilenceMax = std::chrono::seconds(3);
 constexpr Duration kReopenAfter = std::chrono::milliseconds(100);
 
 }  // namespace
 
-// Holds one event: the stream is read on only when it was taken.
+// Holds one event: the next read starts only after it was taken.
 class KeyWatch::Inbox final : public StreamEvents {
  public:
   std::optional<Result<Bytes>> Take(Duration wait) {
@@ -73,7 +73,7 @@ Result<v1::WatchResponse> KeyWatch::Next(Duration wait) {
   if (event && event->ok() && news.ParseFromArray((*event)->data(), static_cast<int>((*event)->size()))) {
     silent_for_ = unserved_for_ = {};
     if (news.starts_over()) {
-      // A break in the middle of the state has to bring the state again.
+      // A disconnect in the middle of the initial state must request the state again.
       request_.set_start_revision(0);
       request_.set_with_state(true);
     }

@@ -19,7 +19,7 @@ constexpr uint32_t kKeyField = 1;        // Record.key
 constexpr uint32_t kHeadersField = 3;    // Record.headers
 constexpr uint32_t kTimestampField = 4;  // Record.timestamp_ms
 
-// Where the record ends at which the walk over a set stands.
+// The end of the record at the current position in a record set.
 size_t EndOf(std::string_view set, const WireWalk& walk) {
   return static_cast<size_t>(walk.bytes().data() + walk.bytes().size() - set.data());
 }
@@ -71,7 +71,7 @@ Error JudgeHeaders(std::string_view record, int64_t limit, const Error& refusal)
   return Refuse(refusal, "the record has " + std::to_string(headers) + " headers; the limit is " + std::to_string(limit));
 }
 
-// A header's name as it can be read: bytes that are no text by their numbers.
+// A printable header name, with non-text bytes escaped.
 std::string Readable(std::string_view name) {
   constexpr size_t kShown = 40;
   constexpr std::string_view kDigits = "0123456789abcdef";
@@ -188,7 +188,7 @@ std::vector<BatchPart> PartsByRule(const ProduceBatch& batch, const Error& refus
   }
   // Keys are checked before duplicates are: an earlier attempt may have been appended before the topic became compacted.
   if (refusal.Metadata("record")) return batch.maybe_applied ? std::vector<BatchPart>() : PartsByKey(set, refusal, target);
-  // A limit of compressed bytes, taken as one of plain ones: each part is within it, whatever compression makes of it.
+  // Applies a limit on compressed bytes to the uncompressed size, so each part fits however well it compresses.
   if (const std::optional<size_t> limit = BatchLimitIn(refusal, batch.sent_bytes())) return PartsBySize(set, *limit);
   if (refusal.reason() == reasons::kLimitExceeded) {
     const std::optional<int64_t> limit = NumberOf(refusal, "limit");

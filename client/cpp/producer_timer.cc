@@ -8,7 +8,7 @@
 namespace flotilla::client {
 namespace {
 
-constexpr char kGetServerInfo[] = "/flotilla.v1.ClusterService/GetServerInfo";  // which a node answers by itself
+constexpr char kGetServerInfo[] = "/flotilla.v1.ClusterService/GetServerInfo";  // answered locally by any node
 constexpr Duration kScanEvery = ProduceClock::kLookEvery;                       // how late retries and timeouts may be noticed
 
 }  // namespace
@@ -43,7 +43,7 @@ void ProducerCore::CheckTimes(MonotonicTime now, Todo* todo) {
   for (size_t number = 0; number < lanes_.size(); ++number) {
     Lane& lane = *lanes_[number];
     if (lane.batches.unsettled() == 0 && !lane.open) continue;
-    if (lane.open && lane.open_batch->deadline <= now) Complete(lane);  // it stays open while there is no room
+    if (lane.open && lane.open_batch->deadline <= now) Complete(lane);  // it stays open while the lane is full
     lane.batches.Expire(now, &settled_);
     Pump(number, now, todo);
   }
@@ -58,7 +58,7 @@ void ProducerCore::CheckStream(const std::shared_ptr<NodeStream>& stream, Monoto
     todo->cancelled.push_back(stream);  // OnEnd follows, and counts everything on it as lost
     return;
   }
-  if (!options_.idempotent) return;  // what is lost would not be repeated: better late than never
+  if (!options_.idempotent) return;  // lost batches would not be retried, so keep waiting
   const Duration quiet = options_.silence_max / 3;
   if (!stream->probe) {
     if (now - std::max(since, stream->heard_at) >= quiet) StartProbe(stream, now);

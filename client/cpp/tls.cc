@@ -37,7 +37,7 @@ std::string TlsTrouble(std::string_view said, const TlsKeys* keys) {
     return "its certificate does not carry the name " + (keys->server_name.empty() ? "of its address" : keys->server_name) +
            ", which brokers have; where they have another one, --tls-name says so";
   }
-  // What a broker has against a client's certificate it does not say: TLS 1.3 has no room for it.
+  // With TLS 1.3 the client does not learn why a broker rejected its certificate.
   if (!has("Socket closed") && !has("Connection reset")) return "";
   if (keys->files.certificate.empty())
     return "it closes the connection: it may want a client's certificate (--cert and --key), and we have none";

@@ -114,7 +114,7 @@ func (it *item) toProto(id *flotillav1.InitProducerResponse, codec flotillav1.Co
 
 // Fills in the metadata of the records that a response has placed. A placement names only the first offset in its
 // partition; which records follow there is derived with the broker's partitioner.
-func (b *batch) place(placements []*flotillav1.Placement, id *flotillav1.InitProducerResponse) {
+func (b *batch) setMetadata(placements []*flotillav1.Placement, id *flotillav1.InitProducerResponse) {
 	wanted := func(e entry) bool { return e.delivery != nil && e.delivery.metadata != nil }
 	if !slices.ContainsFunc(b.entries[b.settled:], wanted) {
 		return

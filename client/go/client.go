@@ -28,16 +28,16 @@ import (
 )
 
 const (
-	defaultPort     = "9650"
-	nodeName        = "flotilla.internal" // what certificates of `flotilla cert` carry
-	defaultPatience = 2 * time.Minute
-	firstPatience   = 15 * time.Second
+	defaultPort         = "9650"
+	nodeName            = "flotilla.internal" // what certificates of `flotilla cert` carry
+	defaultRetryTimeout = 2 * time.Minute
+	firstRetryTimeout   = 15 * time.Second
 
-	// A frozen node is noticed after both together. Brokers allow no more pings than this.
-	pingAfter    = 10 * time.Second
-	pingPatience = 4 * time.Second
+	// A frozen node is detected after the sum of both. Brokers allow no more pings than this.
+	pingAfter   = 10 * time.Second
+	pingTimeout = 4 * time.Second
 
-	// The largest record there is, and what stands beside it.
+	// The largest possible record, and its framing.
 	receiveBytesMax = 34 << 20
 )
 
@@ -50,8 +50,8 @@ type Options struct {
 	TLSName string
 	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY.
 	APIKey string
-	// Patience is how long something is tried without success when its context has no deadline. Default: 2 minutes,
-	// and 15 seconds before any node was reached. It is also the default of ProducerOptions.DeliveryTimeout.
+	// Patience is the retry timeout for a context without a deadline. Default: 2 minutes, and 15 seconds before any node
+	// was reached. It is also the default of ProducerOptions.DeliveryTimeout.
 	Patience time.Duration
 	// DialOptions are handed to gRPC for the connection to each node, for tracing and metrics.
 	DialOptions []grpc.DialOption
@@ -59,7 +59,7 @@ type Options struct {
 
 // Client is connected to a cluster. Any number of goroutines may use it.
 type Client struct {
-	// The generated stubs. Calls that may be repeated are, as the catalogue of errors allows; errors are of type *Error.
+	// The generated stubs. Calls are retried where the error catalogue says it is safe; errors are of type *Error.
 	Admin        flotillav1.AdminServiceClient
 	Cluster      flotillav1.ClusterServiceClient
 	Groups       flotillav1.GroupServiceClient
@@ -101,7 +101,7 @@ func Connect(addresses string, options *Options) (*Client, error) {
 		grpc.WithTransportCredentials(security),
 		identity,
 		grpc.WithNoProxy(),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingPatience, PermitWithoutStream: true}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout, PermitWithoutStream: true}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 			MinConnectTimeout: 3 * time.Second,
@@ -111,7 +111,7 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("flotilla: %w", err)
 	}
-	client := &Client{nodes: nodes, timeout: cmp.Or(options.Patience, defaultPatience)}
+	client := &Client{nodes: nodes, timeout: cmp.Or(options.Patience, defaultRetryTimeout)}
 	client.closing, client.beginClose = context.WithCancel(context.Background())
 	client.Admin = flotillav1.NewAdminServiceClient(client.Conn())
 	client.Cluster = flotillav1.NewClusterServiceClient(client.Conn())
@@ -125,9 +125,9 @@ func Connect(addresses string, options *Options) (*Client, error) {
 // Conn is for stubs that Client has no field for.
 func (c *Client) Conn() grpc.ClientConnInterface { return channel{c} }
 
-func (c *Client) patienceNow() time.Duration {
+func (c *Client) retryTimeout() time.Duration {
 	if !c.nodes.reached.Load() {
-		return min(c.timeout, firstPatience)
+		return min(c.timeout, firstRetryTimeout)
 	}
 	return c.timeout
 }

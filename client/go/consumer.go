@@ -44,8 +44,8 @@ type ConsumerOptions struct {
 	OnRevoked RebalanceFunc
 	// OnLost is called when it is too late to commit: the session has expired, or the offsets were reset.
 	OnLost RebalanceFunc
-	// OnNotice is told what somebody should know, such as records that were trimmed away before the group had them.
-	// Default: a warning by log/slog, once for each text.
+	// OnNotice is called with notices, such as for records that were deleted before the group read them. Default: a
+	// warning by log/slog, once for each text.
 	OnNotice func(*flotillav1.PollNotice)
 }
 
@@ -53,7 +53,7 @@ type ConsumerOptions struct {
 // ends the Poll or the loop.
 type RebalanceFunc func(ctx context.Context, partitions []TopicPartition) error
 
-// Such a consumer fetches by itself from the start, because only JoinGroup names partitions.
+// Such a consumer is self-fetching from the start, because only JoinGroup names partitions.
 func (o *ConsumerOptions) needsAssignment() bool {
 	return o.ManualCommit || o.OnAssigned != nil || o.OnRevoked != nil || o.OnLost != nil
 }
@@ -71,7 +71,7 @@ type Consumer struct {
 	member *member
 }
 
-// Consumer joins the group when it is first used. Topics are names, or beginnings of names followed by "*". Options may
+// Consumer joins the group when it is first used. Topics are names, or prefixes followed by "*". Options may
 // be nil.
 func (c *Client) Consumer(group string, topics []string, options *ConsumerOptions) *Consumer {
 	m := newMember(c, group, topics, *cmp.Or(options, &ConsumerOptions{}))

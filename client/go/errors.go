@@ -27,13 +27,13 @@ func errClientClosed() *Error {
 //
 //	if flotilla.ReasonOf(err) == flotillav1.ErrorReason_ERROR_REASON_TOPIC_NOT_FOUND { ... }
 type Error struct {
-	// Reason is one of the catalogue in errors.proto. UNSPECIFIED: no broker said anything, or one that this
-	// package does not know; then go by Retry.
+	// Reason is one of the catalogue in errors.proto. UNSPECIFIED: no broker gave a reason, or this package does not know
+	// it; use Retry then.
 	Reason flotillav1.ErrorReason
-	// Retry says whether the same may be tried again. What can be, this package has tried again already.
+	// Retry says whether the same request may be retried. This package has already retried what it safely can.
 	Retry flotillav1.Retry
 	Code  codes.Code
-	// Message is for people: what is wrong, with which value, and what to do. The text may change.
+	// Message is human-readable: what is wrong, with which value, and what to do. The text may change.
 	Message string
 	// Metadata holds the keys that the reason's comment names.
 	Metadata map[string]string
@@ -75,7 +75,7 @@ func (e *Error) GRPCStatus() *status.Status { return status.New(e.Code, e.Messag
 const closedByNode = "the node closed the connection: is this its port for clients (9650), and does the cluster want TLS, " +
 	"with Options.CA, Options.Cert and Options.Key?"
 
-// What gRPC says of connections, and what people can do about it.
+// Hints for gRPC's connection errors.
 var hints = []struct{ said, hint string }{
 	{"first record does not look like a TLS handshake", "the node speaks plain text: leave out Options.CA"},
 	{"certificate signed by unknown authority", "Options.CA is not the authority that signed the node's certificate"},
@@ -110,7 +110,7 @@ func (e *Error) Hint() string {
 	return ""
 }
 
-// An error that stands inside an answer. Nil: there is none.
+// Converts an error inside a response. Nil: there is none.
 func errorOf(told *flotillav1.Error) *Error {
 	if told == nil {
 		return nil
@@ -132,7 +132,7 @@ func newError(reason flotillav1.ErrorReason, format string, values ...any) *Erro
 	return &Error{Reason: reason, Retry: traits.GetRetry(), Code: codes.Code(traits.GetCode()), Message: fmt.Sprintf(format, values...)}
 }
 
-// Why a call or a stream ended. The broker's own words are in the trailer, if it was a broker that ended it.
+// Converts the error that ended a call or a stream. If a broker ended it, its error is in the trailer.
 func errorFrom(err error, trailer metadata.MD) *Error {
 	var known *Error
 	if errors.As(err, &known) {
@@ -149,7 +149,7 @@ func errorFrom(err error, trailer metadata.MD) *Error {
 	}
 	said := status.Convert(err)
 	failure := &Error{Code: said.Code(), Message: said.Message(), Retry: flotillav1.Retry_RETRY_NEVER}
-	// The texts are those of gRPC for a connection that did not come about. Should they change, less is repeated.
+	// These are gRPC's texts for a failed connection attempt. If they change, fewer calls are retried.
 	for _, unsent := range []string{"Error while dialing", "authentication handshake failed", "error reading server preface"} {
 		if failure.Code == codes.Unavailable && strings.Contains(failure.Message, unsent) {
 			failure.Retry = flotillav1.Retry_RETRY_SAFE
@@ -163,7 +163,7 @@ func errorFrom(err error, trailer metadata.MD) *Error {
 	return failure
 }
 
-// The time of ctx ran out, or the caller gave up. `last`, if there is one, tells more than that.
+// The deadline of ctx expired, or the caller cancelled. `last`, if set, is the more informative cause.
 func gaveUp(ctx context.Context, last *Error) *Error {
 	why := ctx.Err().Error()
 	if last == nil {

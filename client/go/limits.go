@@ -12,8 +12,7 @@ import (
 // What fits into a request uncompressed.
 const recordBytesMax = 8<<20 - 1024
 
-// What a topic takes. A broker refuses a whole batch for one record that is wrong; so Producer refuses that record, and
-// nothing else with it.
+// A topic's limits. A broker rejects a whole batch for one invalid record, so Producer rejects that record up front.
 type recordLimits struct {
 	topic   string
 	bytes   int64

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// Calls are short, so that a frozen node is left long before the shortest TTL is over.
-	lockCall        = time.Second
-	releasePatience = 5 * time.Second
+	// Calls are short, so that failover from a frozen node is much faster than the shortest TTL.
+	lockCall       = time.Second
+	releaseTimeout = 5 * time.Second
 )
 
 // ErrLockLost is the context.Cause of a lock that was lost.
@@ -29,9 +29,9 @@ type LockOptions struct {
 	TryOnce bool
 	// Owner says who this is, for `flotilla lock describe`. Default: this process's address.
 	Owner string
-	// Shared holds the lock together with others who say the same. Not for elections.
+	// Shared acquires the lock in shared mode. Not for elections.
 	Shared bool
-	// Permits makes it a semaphore for so many holders, who have no token. Not for elections.
+	// Permits makes it a semaphore with this many permits. Its holders have no token. Not for elections.
 	Permits int32
 }
 
@@ -55,7 +55,7 @@ type Lock struct {
 	renewedAt time.Time // when the last renewal that succeeded was sent
 }
 
-// One turn in the queue. It returns the token.
+// One long poll in the wait queue. It returns the token.
 type askFunc func(context.Context, *flotillav1.LockRequest) (int64, error)
 
 // Lock waits for the lock with this path until ctx ends. The end of ctx does not release a lock that is held.
@@ -101,7 +101,7 @@ func (l *Lock) Close() (err error) {
 	l.release.Do(func() {
 		defer l.client.open.remove(l)
 		l.end(ErrClosed)
-		ctx, cancel := context.WithTimeout(context.Background(), releasePatience)
+		ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
 		defer cancel()
 		err = l.client.inShortCalls(ctx, lockCall, func(ctx context.Context) error {
 			_, err := l.client.Coordination.CloseSession(ctx, &flotillav1.CloseSessionRequest{Path: l.name, Session: l.session})
@@ -111,14 +111,14 @@ func (l *Lock) Close() (err error) {
 	return err
 }
 
-// A waiter whose session ends has lost nothing but its place, so it queues again.
+// A waiter whose session ends has lost only its queue position, so it queues again.
 func (c *Client) acquire(ctx context.Context, name string, options *LockOptions, ask askFunc) (*Lock, error) {
 	if _, limited := ctx.Deadline(); options.TryOnce && !limited {
-		limit, cancel := context.WithTimeout(ctx, c.patienceNow())
+		limit, cancel := context.WithTimeout(ctx, c.retryTimeout())
 		defer cancel()
 		ctx = limit
 	}
-	opening, cancel := context.WithTimeout(ctx, c.patienceNow()) // only a first call fails for lack of brokers
+	opening, cancel := context.WithTimeout(ctx, c.retryTimeout()) // only a first call fails for lack of brokers
 	defer cancel()
 	for ; ; opening = ctx {
 		lock := &Lock{client: c, name: "/" + strings.TrimPrefix(name, "/")}
@@ -181,7 +181,7 @@ func (l *Lock) queue(ctx context.Context, tryOnce bool, ask askFunc) error {
 	return nil
 }
 
-// A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster.
+// A renewal's timeout is a fifth of the TTL, so a longer TTL tolerates a slower cluster.
 func (l *Lock) keep(openedAt time.Time) {
 	defer l.end(ErrLockLost)
 	request := &flotillav1.KeepAliveRequest{Path: l.name, Session: l.session}

@@ -228,9 +228,9 @@ func (p *poller) backOff(ctx, calls context.Context, err error, deadline time.Ti
 		p.failingSince = time.Now()
 	}
 	p.waits.begin(waitingForCluster, failure.Error())
-	if _, limited := ctx.Deadline(); !limited && time.Since(p.failingSince) >= p.client.patienceNow() {
+	if _, limited := ctx.Deadline(); !limited && time.Since(p.failingSince) >= p.client.retryTimeout() {
 		p.failingSince = time.Time{}
-		return timedOut(p.client.patienceNow(), failure)
+		return timedOut(p.client.retryTimeout(), failure)
 	}
 	sleep(calls, waitBefore(deadline, p.backoff.next(failure.RetryAfter)))
 	return nil

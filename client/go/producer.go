@@ -17,7 +17,7 @@ const (
 	defaultLinger      = 5 * time.Millisecond
 	defaultBufferBytes = 32 << 20
 
-	// What a record takes in memory beside its bytes.
+	// The memory overhead of a buffered record.
 	recordOverhead = 256
 	noPartition    = -1
 )
@@ -159,8 +159,8 @@ func (c *Client) sharedProducer(ctx context.Context, topic string) (*Producer, e
 	return shared.(*Producer), nil
 }
 
-// Send hands records over and returns. It waits only while the buffer is full. What becomes of them Flush and Close
-// tell. An error means that none of these records was taken.
+// Send buffers records and returns. It blocks only while the buffer is full. Flush and Close report the outcome. An
+// error means that none of these records was accepted.
 func (p *Producer) Send(ctx context.Context, records ...Record) error {
 	return p.take(ctx, nil, records)
 }
@@ -237,7 +237,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return nil
 }
 
-// Close is Flush, and the end. It takes at most the delivery timeout. Only the first call returns an error.
+// Close flushes and closes the producer. It takes at most the delivery timeout. Only the first call returns an error.
 func (p *Producer) Close() error {
 	_ = p.shutDown() // kept in closeErr, also if Client.Close came first
 	p.mu.Lock()

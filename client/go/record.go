@@ -13,7 +13,7 @@ import (
 type Record struct {
 	// Key chooses the partition: records with the same key stay in order. Nil: none. An empty key is a key.
 	Key []byte
-	// Value is the content. Nil: in a topic that keeps the newest record of each key, it deletes the key.
+	// Value is the content. Nil is a tombstone: it deletes the key in a compacted topic.
 	Value   []byte
 	Headers []Header
 	// Time is when it happened, to the millisecond. Zero: when the broker got it.
@@ -21,12 +21,12 @@ type Record struct {
 	// ToPartition is the partition to write to. Nil: the key chooses.
 	ToPartition *int32
 
-	// Where a record that was read is from. Producers do not look at these.
+	// The position of a consumed record. Producers ignore these fields.
 	Topic     string
 	Partition int32
 	Offset    int64
-	// LostDeliveries is how often workers went away with this record in hand. Such records come alone: write one that
-	// kills its workers down elsewhere, and go on.
+	// LostDeliveries is how often a member died with this record delivered and not committed. A suspected poison record is
+	// delivered alone: save it to a dead-letter store and continue.
 	LostDeliveries int
 }
 

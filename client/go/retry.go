@@ -25,7 +25,7 @@ const (
 	pauseMax = 2 * time.Second
 )
 
-// pauses grow between attempts. A little random, lest all clients of a node that failed come back in the same moment.
+// pauses grow between attempts, with jitter, so that the clients of a failed node do not all retry at once.
 type pauses int
 
 func (p *pauses) next(advised time.Duration) time.Duration {
@@ -82,8 +82,8 @@ func (c channel) Invoke(ctx context.Context, method string, request, response an
 		if ctx.Err() == nil && (policy.once || !mayRepeat(failure, repeatable || policy.idempotent)) {
 			return failure
 		}
-		if !limited && time.Since(began) >= c.patienceNow() {
-			return timedOut(c.patienceNow(), last)
+		if !limited && time.Since(began) >= c.retryTimeout() {
+			return timedOut(c.retryTimeout(), last)
 		}
 		if !sleep(ctx, pause.next(failure.RetryAfter)) {
 			return gaveUp(ctx, last)
@@ -127,8 +127,8 @@ func mayRepeat(failure *Error, repeatable bool) bool {
 // Calls of CoordinationService that are safe to repeat, whatever their fields say.
 var safeCalls = []string{"OpenSession", "KeepAlive", "CloseSession", "Lock", "Campaign", "RaiseFence"}
 
-// Whether a second time does no harm: the call only reads, its comment says so (all of GroupService), or it has a
-// request_id. Where there can be one and the caller gave none, it gets one.
+// Whether the call is idempotent: it only reads, its comment says so (all of GroupService), or it has a request_id. A
+// request that can have one and has none gets one.
 func withRequestID(method string, request any) (any, bool) {
 	name := path.Base(method)
 	for _, reads := range []string{"Get", "List", "Check", "Fetch", "Lookup", "Scan", "Describe", "Range"} {

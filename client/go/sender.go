@@ -265,7 +265,7 @@ func (s *sender) handle(received streamResponse) {
 		}
 	}
 	b.sent = nil
-	b.place(placements, s.id)
+	b.setMetadata(placements, s.id)
 	switch {
 	case retry != nil:
 		s.reportNode(retry)

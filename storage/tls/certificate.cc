@@ -21,7 +21,7 @@ struct FreeStack {
 };
 using Stack = std::unique_ptr<STACK_OF(X509), FreeStack>;
 
-// An authority that was renewed with its key may be there twice: the first that fits is taken, so the later end goes first.
+// A CA renewed with the same key may appear twice. The first match is used, so sort the later expiry first.
 Stack LatestFirst(std::span<const CertificatePtr> authorities) {
   std::vector<X509*> by_end;
   by_end.reserve(authorities.size());
@@ -160,7 +160,7 @@ Result<std::vector<CertificatePtr>> PathToAuthority(const std::vector<Certificat
   const Stack between = LatestFirst(std::span(chain).subspan(1));
 
   int why = 0;
-  // Up to a root where there is one, so that what the root says of an authority in between counts.
+  // Build the path up to a root if there is one, so that the root's constraints on intermediates apply.
   for (const unsigned long reach : {0UL, static_cast<unsigned long>(X509_V_FLAG_PARTIAL_CHAIN)}) {
     const Verification verification(X509_STORE_CTX_new());
     CHECK_EQ(X509_STORE_CTX_init(verification.get(), nullptr, chain.front().get(), between.get()), 1);

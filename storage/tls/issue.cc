@@ -33,7 +33,7 @@ Issued Write(X509* certificate, EVP_PKEY* key) {
   return {.certificate = Written(certificate_text.get()), .key = Written(key_text.get())};
 }
 
-// Nobody can guess it, and no two are the same.
+// A random serial number: unpredictable and unique.
 void SetSerial(X509* certificate) {
   std::array<unsigned char, 16> bytes{};
   CHECK_EQ(RAND_bytes(bytes.data(), static_cast<int>(bytes.size())), 1);

@@ -20,7 +20,7 @@ namespace {
 using File = KeyProblem::File;
 using Kind = KeyProblem::Kind;
 
-// A bundle with every public authority has a quarter of it.
+// A bundle of all public CAs is a quarter of this size.
 constexpr size_t kFileBytesMax = 1 << 20;
 
 class Reader {
@@ -97,7 +97,7 @@ class Reader {
     if (!found.ok()) return Add(File::kCertificate, Kind::kWrong, std::string(found.status().message()));
     CheckPurpose(found->front());
     CheckTime(found->front());
-    // The authorities are those of the other side. Only nodes have the same as their callers.
+    // The CAs verify the peer. Only nodes share a CA with their callers.
     if (use_ == Use::kPeers && !checked_.keys.authorities.empty()) {
       if (const Status issued = CheckIssuer(*certificate, checked_.keys.authorities); !issued.ok()) {
         Add(File::kCertificate, Kind::kWrong, std::string(issued.message()) + "; others would refuse it");

@@ -91,7 +91,7 @@ void Trust::UpdateRules() {
   // Both texts were parsed before they were taken.
   fresh->authorities = *ReadCertificates(keys->authorities);
   if (!revocations_.empty()) fresh->lists = *ReadRevocationLists(revocations_);
-  // Or the first search would sort them, beside other threads that search.
+  // Sort now: otherwise the first lookup would sort them, racing with other threads.
   for (const RevocationListPtr& list : fresh->lists) sk_X509_REVOKED_sort(X509_CRL_get_REVOKED(list.get()));
   const MutexLock lock(mutex_);
   rules_ = std::move(fresh);
@@ -122,7 +122,7 @@ std::shared_ptr<const Trust::Verdict> Trust::VerdictOn(const Shown& shown) const
   auto verdict = std::make_shared<const Verdict>(Judge({.certificate = shown.certificate, .chain = chain}, *rules));
   const MutexLock lock(mutex_);
   if (verdicts_.size() >= kVerdictsMax) {
-    // The neighbour in this order is as good as one chosen by chance.
+    // Evicting the neighbour in this order is as good as random eviction.
     const auto neighbour = verdicts_.lower_bound(shown.certificate);
     verdicts_.erase(neighbour == verdicts_.end() ? verdicts_.begin() : neighbour);
   }

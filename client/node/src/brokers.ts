@@ -30,27 +30,27 @@ export interface Attempts {
   timeoutMs: number;
   /** Of one attempt. A node that does not answer in this time is left for the next one. */
   attemptMs?: number;
-  /** A second time does no harm. */
+  /** The call is idempotent. */
   repeatable: boolean;
-  /** The caller retries by itself. */
+  /** The caller does its own retries. */
   once?: boolean;
   /** The timeouts end when the response begins: on a slow link a large one takes long. Keepalive pings notice a node that stops. */
   largeResponse?: boolean;
   signal?: AbortSignal | undefined;
-  /** Told of each attempt that is followed by another one. */
+  /** Called for each attempt that will be retried. */
   onRetry?: (error: FlotillaError) => void;
 }
 
 const PORT = 9650;
 // Brokers allow a ping each 10 seconds. One that is frozen is noticed after 14.
 const PING_EVERY_MS = 10_000;
-const PING_PATIENCE_MS = 4_000;
+const PING_TIMEOUT_MS = 4_000;
 // The kernel of a frozen node still accepts connections, and pings begin only after the handshake.
 const CONNECT_TIMEOUT_MS = 5_000;
 // The reasons of errors that no node has sent.
 const NO_ANSWER = new Set(["UNREACHABLE", "CONNECTION_LOST", "TIMED_OUT"]);
 /**
- * Records of up to 32 MiB, and what is around them.
+ * Records of up to 32 MiB, and their framing.
  * @internal
  */
 export const RECEIVE_BYTES_MAX = 36 << 20;
@@ -138,7 +138,7 @@ function errorOf(failure: grpc.ServiceError, address: string): FlotillaError {
   }
 }
 
-/** What goes on by itself, and ends in good order when the client is closed. */
+/** Background work that is shut down cleanly when the client is closed. */
 export interface Work {
   close(): Promise<void>;
 }
@@ -161,7 +161,7 @@ export class Brokers {
     const tlsName = options.tlsName ?? "flotilla.internal";
     const channelOptions = {
       "grpc.keepalive_time_ms": PING_EVERY_MS,
-      "grpc.keepalive_timeout_ms": PING_PATIENCE_MS,
+      "grpc.keepalive_timeout_ms": PING_TIMEOUT_MS,
       "grpc.max_receive_message_length": RECEIVE_BYTES_MAX,
       // A broker that is back, perhaps at another address, is used at once.
       "grpc.initial_reconnect_backoff_ms": 100,
@@ -200,8 +200,8 @@ export class Brokers {
   }
 
   /**
-   * Asks until there is an answer, the time is up, or another attempt is of no use. `read` may throw a FlotillaError that it finds in an
-   * answer: that counts as a failed attempt.
+   * Retries until there is a response, the timeout expires, or the error is permanent. `read` may throw a FlotillaError that it finds in a
+   * response: that counts as a failed attempt.
    */
   async call<T>(method: Method, request: Buffer, how: Attempts, read: (answer: Buffer) => T): Promise<T> {
     const until = performance.now() + how.timeoutMs;
@@ -222,7 +222,7 @@ export class Brokers {
         if (!how.signal?.aborted) this.failed(endpoint, error);
         if (!again || this.closed || how.signal?.aborted || performance.now() + pauseMs >= until) {
           const last = this.withWhatWasSaid(error, said);
-          Error.captureStackTrace(last); // of who asked, not of gRPC's callback
+          Error.captureStackTrace(last); // of the caller, not of gRPC's callback
           throw last;
         }
         if (error.reason !== "TIMED_OUT") said = error;
@@ -314,7 +314,7 @@ export class Brokers {
     });
   }
 
-  // The last attempt was cut off by the end of the time, which says little; what was said before does more.
+  // The last attempt only hit the deadline, so the previous error is more informative.
   private withWhatWasSaid(error: FlotillaError, said: FlotillaError | undefined): FlotillaError {
     if (said === undefined || error.reason !== "TIMED_OUT") return error;
     return new FlotillaError(error.reason, `no answer in time; before, it was ${said.message}`, { retry: error.retry, hint: said.hint });

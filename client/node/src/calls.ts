@@ -27,7 +27,7 @@ export type Input<T> = T extends bigint
         ? (T extends TopicRef ? string : never) | { [Name in keyof T]?: Input<T[Name]> | undefined }
         : T;
 
-// Not safe to repeat when it is not known what became of it: without a producer id, records would be there twice.
+// Not safe to retry when the outcome is unknown: without a producer id, records would be duplicated.
 const ONCE = new Set(["produce"]);
 
 /** @internal */

@@ -10,7 +10,7 @@ import { RecordSource, type SourceOptions } from "./source";
 export type RebalanceCallback = (partitions: TopicPartition[]) => unknown;
 
 export interface ConsumeOptions extends SourceOptions {
-  /** Who shares the topics: all loops of all programs that name the same group. */
+  /** The consumer group. All loops that name the same group share the topics' partitions. */
   group: string;
   /** Where a new group begins. Default: "earliest". */
   start?: "earliest" | "latest" | Date;
@@ -20,7 +20,10 @@ export interface ConsumeOptions extends SourceOptions {
   instance?: string;
   /** The session timeout: how long the partitions of a program that died wait for it, milliseconds. 5,000 to 3,600,000. Default: 30,000. */
   sessionMs?: number;
-  /** A record may be handled for so long, milliseconds. Then the loop counts as hung, and its partitions go to others. Default: 300,000. */
+  /**
+   * The longest time to process one record, milliseconds. After it the loop counts as hung, and its partitions are reassigned. Default:
+   * 300,000.
+   */
   handlerTimeoutMs?: number;
   /** Called before the first record of these partitions. It may `seek` and `pause`. */
   onAssigned?: RebalanceCallback;
@@ -28,7 +31,7 @@ export interface ConsumeOptions extends SourceOptions {
   onRevoked?: RebalanceCallback;
   /** Called when partitions are gone already, because the session has expired or their offsets were reset. It is too late to commit. */
   onLost?: RebalanceCallback;
-  /** What somebody should know, such as records that were trimmed away unread. Default: a warning of the process. */
+  /** Called with notices, such as for records that were deleted unread. Default: a process warning. */
   onNotice?: (notice: PollNotice) => void;
 }
 

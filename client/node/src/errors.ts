@@ -1,4 +1,4 @@
-// Why something did not work: what a broker said (flotilla.v1.Error), or what happened on the way there.
+// Errors: those of brokers (flotilla.v1.Error), and those of the client and the network.
 
 /**
  * Whether to send the same again.
@@ -51,7 +51,7 @@ export class FlotillaError extends Error {
 
 export const invalid = (message: string): FlotillaError => new FlotillaError("INVALID_ARGUMENT", message);
 
-/** Whether the same call may succeed later without anybody's help. */
+/** Whether the error is transient. */
 export function isTransient(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.retry !== "NEVER" && error.reason !== "NOT_INITIALIZED";
 }

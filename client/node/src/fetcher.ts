@@ -254,7 +254,7 @@ export class Fetcher {
     if (!this.partitions.ready() && answer.partitions.some(({ error }) => error)) await pause(Math.min(waitMs, IDLE_MS), stopping);
   }
 
-  // Goes on as the coordinator does for a member that polls.
+  // Recovers as the coordinator does for a polling member.
   private recover(held: Held, fetched: FetchedPartition): void {
     const error = fromBroker(fetched.error as BrokerError);
     const { topic, partition, fetchOffset: offset } = held;

@@ -58,7 +58,7 @@ class Client {
     return new Producer(this.brokers, topic, options);
   }
 
-  /** Topics: names, or beginnings of names followed by "*". */
+  /** Topics: names, or prefixes followed by "*". */
   consume(topics: string | readonly string[], options: ConsumeOptions): Consumer {
     warnOfUnknownOptions("consume", options);
     return new Consumer(this.brokers, typeof topics === "string" ? [topics] : topics, options);

@@ -19,9 +19,9 @@ export interface ElectOptions {
 }
 
 export interface LockOptions extends ElectOptions {
-  /** Holds the lock together with others who say the same. */
+  /** Acquires the lock in shared mode. */
   shared?: boolean;
-  /** Makes it a semaphore for so many holders, who have no token. */
+  /** Makes it a semaphore with this many permits. Its holders have no token. */
   permits?: number;
 }
 
@@ -42,7 +42,7 @@ interface Claim {
   fields: object;
 }
 
-// Calls are short, so that a frozen node is left long before the shortest TTL is over.
+// Calls are short, so that failover from a frozen node is much faster than the shortest TTL.
 const CALL_MS = 1_000;
 const PAUSE_MS = 50;
 const OPEN_ATTEMPT_MS = 5_000;
@@ -57,10 +57,10 @@ export async function hold<T>(brokers: Brokers, claim: Claim, options: ElectOpti
   if (typeof claim.name !== "string") throw invalid(`the name is ${show(claim.name)}; it has to be a path such as "/billing/nightly"`);
   if (typeof work !== "function") throw invalid(`the work is ${show(work)}; it has to be a function, and options come after it`);
   const end = performance.now() + (options.waitMs ?? Infinity);
-  // A waiter whose session ends has lost nothing but its place, so it queues again.
-  for (let patienceMs = brokers.timeoutMs; ; patienceMs = brokers.timeoutMs + end - performance.now()) {
+  // A waiter whose session ends has lost only its queue position, so it queues again.
+  for (let openTimeoutMs = brokers.timeoutMs; ; openTimeoutMs = brokers.timeoutMs + end - performance.now()) {
     const session = new Session(brokers, claim.name.startsWith("/") ? claim.name : `/${claim.name}`);
-    await session.open(options, patienceMs);
+    await session.open(options, openTimeoutMs);
     const closer = { close: () => session.interrupt() };
     try {
       if (!(await session.queue(claim, end, options.signal))) continue;
@@ -75,7 +75,7 @@ export async function hold<T>(brokers: Brokers, claim: Claim, options: ElectOpti
 
 class Session implements HeldLock {
   token = 0n;
-  // Private to the language: whoever knows the id can act for the session, so it stays out of logs.
+  // A #private field: whoever knows the id can act for the session, so it stays out of logs.
   #id = "";
   readonly #brokers: Brokers;
   private ttlMs = 0;
@@ -141,7 +141,7 @@ class Session implements HeldLock {
     await this.releasing;
   }
 
-  // A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster.
+  // A renewal's timeout is a fifth of the TTL, so a longer TTL tolerates a slower cluster.
   private async keep(): Promise<void> {
     const { signal } = this.closing;
     let due = this.renewedAt + this.ttlMs / 3;

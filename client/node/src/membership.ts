@@ -105,7 +105,9 @@ export class Membership {
     warn(`group ${this.options.group}: ${notice.topic ? `${notice.topic}/${notice.partition}: ` : ""}${notice.message}`);
   }
 
-  /** From now on all calls together have a few seconds. What does not reach the group comes again, after the session at the latest. */
+  /**
+   * From now on all calls share a timeout of a few seconds. Uncommitted records are redelivered, at the latest after the session timeout.
+   */
   hurry(): void {
     this.leaveBy = performance.now() + LEAVE_TIMEOUT_MS;
     this.waitLog.end();

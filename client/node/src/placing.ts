@@ -1,4 +1,4 @@
-// Which partition the broker chose for a record, so that each sender is told about its own. The rules are those of records.proto and
+// Derives the partition that the broker chose for a record, so that each `send` can report it. The rules are those of records.proto and
 // ProduceItem.partition.
 
 /** 32-bit MurmurHash2 without its sign. */

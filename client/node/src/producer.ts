@@ -1,9 +1,10 @@
-// Writes records to one topic, each exactly once. Records that come while a batch is on its way make up the next one. A batch that is alone
-// goes by Produce; when full ones wait behind it, up to five are on their way on one ProduceStream. Batches are numbered in the producer's
-// own count, and sent again unchanged, the oldest first, until they are answered: so nothing is there twice or out of order.
+// The idempotent producer: writes records to one topic, each exactly once. Records that arrive while a batch is in flight form the next
+// one. A single batch goes by Produce; when full ones wait behind it, up to five are in flight on one ProduceStream. Batches carry sequence
+// numbers and are retried unchanged, oldest first, until they are answered, so nothing is duplicated or reordered.
 //
 // The broker partitions a batch, and the producer has one sequence for the topic. Compression and explicit partitions need a partition in
-// each item: such a producer partitions by itself, with one sequence for each partition. A producer id is used in only one of these ways.
+// each item: such a producer partitions on the client, with one sequence for each partition. A producer id is used in only one of these
+// ways.
 import { randomUUID } from "node:crypto";
 import { writeSync } from "node:fs";
 import { PassThrough } from "node:stream";
@@ -17,7 +18,10 @@ import { hashOfItem, murmur2 } from "./placing";
 import { backoffMs } from "./waiting";
 
 export interface ProducerOptions {
-  /** How long a record waits for others when no batch is on its way, milliseconds. Default: 0, those of the same turn go together. */
+  /**
+   * How long a record waits for others when no batch is in flight, milliseconds. Default: 0, which batches the records of one event loop
+   * turn.
+   */
   lingerMs?: number;
   /** A batch holds about so many bytes at most. Default: 512 KiB. */
   batchBytes?: number;
@@ -40,7 +44,7 @@ export type HeadersInput =
 export interface RecordInput {
   /** Records with the same key keep their order. Default: none. */
   key?: string | Uint8Array | null;
-  /** null deletes the key, in a topic that keeps keys. */
+  /** null is a tombstone: it deletes the key in a compacted topic. */
   value: string | Uint8Array | null;
   headers?: HeadersInput;
   /** Default: by the key. Ignored in a record that also has an `offset`, as a consumed one does. */
@@ -94,15 +98,15 @@ const REQUEST_BYTES_MAX = 8 << 20;
 const BATCH_RECORDS_MAX = 100_000;
 const ITEMS_MAX = 1_000;
 const ITEM_OVERHEAD = 64;
-// A partition recognises a producer's last five batches when they come again.
+// A partition deduplicates a producer's last five batches.
 const UNANSWERED_MAX = 5;
 const ATTEMPT_MS = 10_000;
-// What a record takes beside its bytes: its promise, and what is kept of it.
+// The memory overhead of a record: its promise and its bookkeeping.
 const RECORD_OVERHEAD = 256;
-// The brokers do not know the producer's count any more: it begins anew under another id.
+// The brokers no longer know the producer's sequence: it restarts under a new producer id.
 const COUNT_LOST = new Set(["OUT_OF_ORDER", "UNKNOWN_PRODUCER", "FENCED", "SEQUENCE_REUSED"]);
 
-// Producers with something unacknowledged. A program ends by itself only when there is none; one that is ended says what it lost.
+// Producers with unacknowledged records. They keep the process alive; a forced exit reports what was lost.
 const busy = new Set<Producer>();
 let watching = false;
 function sayWhatIsLost(): void {
@@ -161,7 +165,7 @@ export class Producer {
     return this.pending;
   }
 
-  /** Finds the topic and raises the fence, which the first `send` does by itself. Await it before reading what earlier holders wrote. */
+  /** Finds the topic and raises the fence, which the first `send` does implicitly. Await it before reading what earlier holders wrote. */
   async ready(): Promise<void> {
     if (this.identity !== undefined) return;
     this.beginning ??= this.begin().finally(() => (this.beginning = undefined));
@@ -169,7 +173,7 @@ export class Producer {
     this.identity ??= identity;
   }
 
-  /** Resolves when a majority of the replicas has the record on disk. Any number of calls may be on their way at once. */
+  /** Resolves when a majority of the replicas has the record on disk. Any number of calls may be in flight at once. */
   send(record: RecordInput): Promise<RecordPlace> {
     return new Promise((resolve, reject) => {
       if (this.closed) throw new FlotillaError("CLOSED", `the producer for ${this.topic} was closed`);
@@ -211,7 +215,7 @@ export class Producer {
     return count;
   }
 
-  /** Waits until all that was sent before is answered. Whether it worked, each `send` tells. */
+  /** Waits until all earlier records are settled. Each `send` reports its own outcome. */
   flush(): Promise<void> {
     if (this.pending === 0) return Promise.resolve();
     return new Promise((resolve) => this.flushes.push({ upTo: this.lastNumber, resolve }));
@@ -355,7 +359,7 @@ export class Producer {
     return count > 0 && count < this.queue.length;
   }
 
-  // Sends batches for as long as all goes well. What is not written stays unanswered.
+  // Pipelines batches until the first error. Batches that are not written stay unanswered.
   private async stream(): Promise<void> {
     const method = methodNamed("produceStream");
     const requests = new PassThrough({ objectMode: true });
@@ -363,11 +367,11 @@ export class Producer {
       requests.write(within("ProduceStreamRequest", "request", { correlationId: batch.id }, batch.request));
     const heard = new Map<bigint, ProduceStreamResponse>();
     const silence = (this.streaming = new AbortController());
-    const patience = setTimeout(() => silence.abort(timedOut(this.topic)), ATTEMPT_MS);
+    const silenceTimer = setTimeout(() => silence.abort(timedOut(this.topic)), ATTEMPT_MS);
     const answers = this.brokers.stream(method, requests, silence.signal);
     try {
       this.unanswered.forEach(send);
-      for (let oldest; (oldest = this.unanswered[0]); patience.refresh()) {
+      for (let oldest; (oldest = this.unanswered[0]); silenceTimer.refresh()) {
         while (this.mayAdd()) send(this.take());
         while (!heard.has(oldest.id)) {
           const next = await answers.next();
@@ -383,7 +387,7 @@ export class Producer {
       }
     } finally {
       this.streaming = undefined;
-      clearTimeout(patience);
+      clearTimeout(silenceTimer);
       requests.end();
       await answers.return();
     }
@@ -413,7 +417,7 @@ export class Producer {
     return { producerId, producerEpoch, nextSequences: new Map(), gaps: new Set() };
   }
 
-  // Tells each sender what became of its record.
+  // Settles the promise of each record.
   private settle(batch: Batch, response: ProduceResponse): void {
     this.lastError = undefined;
     if (response.partitionCount > 0) this.partitionCount = response.partitionCount;

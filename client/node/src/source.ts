@@ -7,7 +7,7 @@ import { type ConsumedRecord, offsetOf, type TopicPartition } from "./records";
 import { atMost } from "./waiting";
 
 export interface SourceOptions {
-  /** The most records in a batch. In a group at most so many come again when the program is killed. Default: 500. */
+  /** The most records in a batch. In a group at most this many are redelivered when the program is killed. Default: 500. */
   maxRecords?: number;
   /** How long to retry while the cluster is unavailable, milliseconds. Then the loop fails. Default: 120,000. */
   patienceMs?: number;
@@ -64,7 +64,7 @@ export abstract class RecordSource implements AsyncIterable<ConsumedRecord> {
     setMaxListeners(0, this.stopping.signal); // one for each loop
     const { maxRecords = 1, signal } = settings;
     if (!Number.isInteger(maxRecords) || maxRecords < 0) throw invalid(`maxRecords is ${show(maxRecords)}; it has to be 1 or more`);
-    // A loop leaves by itself and throws what goes wrong; an error of the callbacks of `poll` has nobody else to go to.
+    // A loop leaves the group and throws its own errors; an error of the callbacks of `poll` can only be thrown here.
     const end = (): void => void this.closeWithin(Infinity).catch((error) => process.emitWarning(error));
     signal?.addEventListener("abort", end, { once: true });
     if (signal?.aborted) end();

@@ -1,4 +1,4 @@
-// Waiting with a limit, and saying what is waited for.
+// Waiting with a timeout, backoff, and logging of long waits.
 import { setTimeout as sleep } from "node:timers/promises";
 import { type FlotillaError, isTransient } from "./errors";
 
@@ -25,7 +25,7 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   return sleep(ms, undefined, signal ? { signal } : {}).catch(() => undefined);
 }
 
-/** A little random, lest all clients of a broker that failed come back in the same moment. */
+/** Jitter, so that the clients of a failed broker do not all retry at once. */
 export function backoffMs(error: FlotillaError, failures: number): number {
   return Math.max(error.retryAfterMs, Math.min(1000, 25 * 2 ** failures) * (0.5 + Math.random() / 2));
 }

@@ -105,7 +105,7 @@ class AsyncProducer:
 
     def __init__(self, producer: Producer) -> None:
         self._producer = producer
-        self._turn = asyncio.Lock()  # senders that wait for room keep their order
+        self._turn = asyncio.Lock()  # senders that wait for buffer space keep their order
 
     async def send(self, value: bytes | str | None, key: bytes | str | None = None, **options: Any) -> Delivery:
         """Waits only while the buffer is full. Await the result to know that the record is written."""

@@ -104,7 +104,7 @@ class Assignment:
         return lost
 
     def rebalance(self, wait: float, timeout: float) -> None:
-        """Asks the coordinator, if that is due, and follows what it says."""
+        """Calls JoinGroup if it is due, and applies the assignment."""
         self._report_lost()
         if self.partitions and time.monotonic() < self._join_at:
             return

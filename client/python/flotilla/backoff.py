@@ -8,7 +8,7 @@ import time
 from flotilla.errors import Error
 from flotilla.process import log
 
-# So long a node has for an answer before another one is asked: a frozen one never gives any.
+# The timeout of one attempt, after which another node is tried: a frozen node never answers.
 ATTEMPT_S = 5.0
 ATTEMPT_S_MAX = 60.0
 # A wait is logged once it has lasted so long.
@@ -16,7 +16,7 @@ REPORT_AFTER_S = 3.0
 
 
 class Wait:
-    """Logs what somebody is waiting for, once per wait."""
+    """Logs what the caller is waiting for, once per wait."""
 
     def __init__(self) -> None:
         self._since: float | None = None
@@ -50,7 +50,7 @@ class Backoff:
         if error.reason == "DEADLINE_EXCEEDED":
             self.attempt_s = min(ATTEMPT_S_MAX, self.attempt_s * 2)
         self.outage.goes_on(f"{self._who} is waiting for the cluster: {error}")
-        # A little random, lest all clients of a node that failed come back in the same moment.
+        # Jitter, so that the clients of a failed node do not all retry at once.
         pause = min(2.0, 0.05 * 2.0 ** min(self._failures, 6)) * random.uniform(0.5, 1)
         self._failures += 1
         return max(error.retry_after, pause)

@@ -14,7 +14,7 @@ from flotilla.v1 import produce_pb2, records_pb2
 
 
 class Pending:
-    """A record that is not written yet. `data`: a serialized RecordSet of it alone; joined, these are a set of all."""
+    """A pending record. `data` is a serialized RecordSet of it alone; concatenated, these form one RecordSet."""
 
     __slots__ = ("data", "key", "partition", "since", "delivery")
 
@@ -41,7 +41,7 @@ class Batch:
 
 
 class Sequences:
-    """A producer id and its counts: one for the topic if the broker partitions, else one for each partition."""
+    """A producer id and its sequence numbers: one for the topic if the broker partitions, else one for each partition."""
 
     def __init__(self, producer: produce_pb2.InitProducerResponse, by_partition: bool, codec: Codec | None) -> None:
         self.producer_id = producer.producer_id
@@ -86,7 +86,7 @@ class Sequences:
 def locator(
     request: produce_pb2.ProduceRequest, result: produce_pb2.ProduceResult, records: list[Pending]
 ) -> Callable[[int], RecordMetadata]:
-    """Tells where a record of a written item is, by its index. Keys are hashed only when somebody asks."""
+    """Maps a record's index in a written item to its partition and offset. Keys are hashed only when needed."""
     topic, count = request.topic.name, request.partition_count
     bases = {placement.partition: placement.base_offset for placement in result.placements}
     if len(bases) == 1:

@@ -29,7 +29,7 @@ from flotilla.v1 import admin_pb2, admin_pb2_grpc, coordination_pb2
 T = TypeVar("T")
 
 PORT = 9650
-HANDLERS_S = 30.0  # close() waits so long for handlers that are running
+HANDLERS_S = 30.0  # close() waits this long for handlers that are running
 
 
 def connect(
@@ -42,14 +42,14 @@ def connect(
     api_key: str | None = None,
     timeout: float = 30.0,
 ) -> Client:
-    """A client of the cluster that has brokers at these addresses. One of them has to be up; it tells the others.
+    """A client of the cluster that has brokers at these addresses. One of them has to be up; the others are discovered.
 
     addresses     HOST:PORT, several with commas between, or a list; the port is 9650 unless given
-    ca            encrypts: the certificate of the authority that made the brokers', as a file or as PEM text
+    ca            turns TLS on: the CA certificate that signed the brokers' certificates, as a file or as PEM text
     cert, key     our own certificate and its key, likewise
     tls_name      the name in the brokers' certificates
     api_key       sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none
-    timeout       for so many seconds a call is tried before it fails
+    timeout       seconds for which a call is retried before it fails
     """
     cooperate_with_gevent()
     metadata = _metadata(api_key, encrypted=ca is not None)
@@ -59,7 +59,7 @@ def connect(
 
 
 def _addresses(given: str | Iterable[str]) -> list[str]:
-    """As people type them: with commas, semicolons, spaces or line ends between, with and without ports."""
+    """Parses addresses separated by commas, semicolons, spaces or newlines, with optional ports."""
     found = []
     for address in re.split(r"[\s,;]+", given if isinstance(given, str) else " ".join(given)):
         if not address:
@@ -167,7 +167,7 @@ class Client:
         fence: Lock | None = None,
         compression: str | None = None,
     ) -> Producer:
-        """Writes to a topic, each record once. The options are explained at Producer."""
+        """Writes to a topic, each record exactly once. The options are explained at Producer."""
         producer = Producer(self._transport, topic, linger, batch_bytes, buffer_bytes, delivery_timeout, fence, compression)
         self._producers.add(producer)
         return producer
@@ -301,7 +301,7 @@ class Client:
 
 
 def _at_exit() -> None:
-    """Groups go on at once, and gRPC is not in use when the interpreter takes itself apart."""
+    """Groups rebalance at once, and gRPC is not in use during interpreter shutdown."""
     for one in list(in_process):
         if isinstance(one, RecordSource):
             one.close()

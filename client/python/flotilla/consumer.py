@@ -29,7 +29,7 @@ class Consumer(RecordSource):
 
     start         "earliest", "latest" or a datetime: where the group begins in partitions without a committed offset
     session       the session timeout in seconds, 5 at least. A thread sends heartbeats while records are processed,
-    handling_max  for so many seconds: a handler that hangs loses its partitions after these and the session timeout
+    handling_max  for at most this many seconds: a handler that hangs loses its partitions after these and the session timeout
     max_records   in a batch, 10,000 at most
     instance      static membership: a process that starts with the same name within the session timeout gets the
                   same partitions without a rebalance. Such a member does not leave the group when it closes

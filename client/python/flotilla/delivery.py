@@ -30,7 +30,7 @@ class Delivery(Future):  # type: ignore[type-arg]
         self._producer = producer
 
     def __getattr__(self, name: str) -> Any:
-        """The first look at the Future's state makes that state."""
+        """The Future's state is created on first access."""
         with object.__getattribute__(self, "_producer")._lock:
             if not self.watched:
                 state: Future[RecordMetadata] = Future()

@@ -19,7 +19,7 @@ from flotilla.v1 import cluster_pb2, cluster_pb2_grpc
 
 PROBE_S = 2.0
 REFRESH_EVERY_S = 60.0
-# A node that answers with transient errors for so long may be cut off from the others. An election takes less.
+# A node that answers with transient errors for this long may be cut off from the others. An election takes less.
 ERRORS_S = 3.0
 
 _NODES = cluster_pb2.GetMetadataRequest(nodes_only=True)

@@ -1,4 +1,4 @@
-"""What can go wrong: the broker's catalogue (flotilla/v1/errors.proto), and the client's own reasons."""
+"""Errors: the broker's catalogue (flotilla/v1/errors.proto), and the client's own reasons."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from flotilla.v1 import errors_pb2
 
 
 class Retry(enum.Enum):
-    """Whether the same may be tried again."""
+    """Whether the same request may be retried."""
 
     SAFE = "safe"  # nothing was done
     IF_IDEMPOTENT = "if idempotent"  # it may have been done
@@ -21,7 +21,7 @@ class Retry(enum.Enum):
 
 _RETRIES = {errors_pb2.RETRY_SAFE: Retry.SAFE, errors_pb2.RETRY_NEVER: Retry.NEVER}
 
-# What gRPC says when there is no broker's word, and it is open what happened.
+# gRPC status codes without a broker error, where the outcome is unknown.
 _UNCLEAR = ("UNAVAILABLE", "UNKNOWN", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED")
 
 _HINTS = {
@@ -36,7 +36,7 @@ _HINTS = {
 
 
 class Error(Exception):
-    """Why a call, or a record, failed. Decide by `reason` or `retry`; `message` and `hint` are for people."""
+    """Why a call, or a record, failed. Decide by `reason` or `retry`; `message` and `hint` are human-readable."""
 
     def __init__(
         self,
@@ -80,7 +80,7 @@ def error_of(error: errors_pb2.Error) -> Error:
 
 
 def error_of_call(failure: grpc.RpcError, address: str = "") -> Error:
-    """Of a call that failed: the broker's own word, or what gRPC made of its absence."""
+    """Converts a failed call: the broker's error if there is one, else the gRPC status."""
     call: Any = failure
     for key, value in call.trailing_metadata() or ():
         if key == "flotilla-error-bin":

@@ -12,7 +12,7 @@ from flotilla.process import in_process, log
 from flotilla.transport import Transport
 from flotilla.v1 import coordination_pb2, produce_pb2
 
-# Calls are short, so that a frozen node is left long before the shortest TTL is over.
+# Calls are short, so that failover from a frozen node is much faster than the shortest TTL.
 CALL_S = 1.0
 PAUSE_S = 0.05
 RELEASE_S = 5.0
@@ -27,7 +27,7 @@ class _Session:
         self,
         transport: Transport,
         request: coordination_pb2.OpenSessionRequest,
-        patience: float,
+        open_timeout: float,
         on_lost: Callable[[_Session], None],
     ) -> None:
         self._transport = transport
@@ -35,7 +35,7 @@ class _Session:
         self._on_lost = on_lost
         self._closed = threading.Event()
         self._renewed_at = time.monotonic()
-        answer = transport.coordination.OpenSession(request, timeout=patience)
+        answer = transport.coordination.OpenSession(request, timeout=open_timeout)
         self.id: str = answer.session
         self._ttl: float = answer.ttl_ms / 1000
         threading.Thread(target=self._keep, name=f"flotilla lock {self._path}", daemon=True).start()
@@ -62,7 +62,7 @@ class _Session:
         return max(0.0, self._renewed_at + VALID_SHARE * self._ttl - time.monotonic())
 
     def _keep(self) -> None:
-        """A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster."""
+        """A renewal's timeout is a fifth of the TTL, so a longer TTL tolerates a slower cluster."""
         request = coordination_pb2.KeepAliveRequest(path=self._path, session=self.id)
         due = self._renewed_at + self._ttl / 3
         while not self._closed.wait(min(due - time.monotonic(), self._left())) and (left := self._left()):
@@ -84,12 +84,12 @@ class _Session:
 class Lock:
     """Made by Client.lock() and Client.elect(). `with` waits for it and holds it, once.
 
-    ttl       so many seconds the lock outlives a holder that died, 5 to 60
-    wait      so many seconds in the queue, then Error with LOCK_HELD. 0: try once. None: no limit
+    ttl       seconds by which the lock outlives a holder that died, 5 to 60
+    wait      seconds to wait in the queue, then Error with LOCK_HELD. 0: try once. None: no limit
     owner     who this is, for `flotilla lock describe`; default: this process's address
     on_lost   called on a thread of the lock when it is lost
-    shared    holds it together with others who say the same
-    permits   makes it a semaphore for so many holders, who have no token
+    shared    acquires it in shared mode
+    permits   makes it a semaphore with this many permits; holders have no token
     """
 
     def __init__(
@@ -143,17 +143,17 @@ class Lock:
         opening = coordination_pb2.OpenSessionRequest(
             path=self.name, ttl_ms=int(self._ttl * 1000), owner=self._request.owner
         )
-        patience = self._transport.timeout
-        while self._session is None:  # a waiter whose session ends has lost nothing but its place
+        open_timeout = self._transport.timeout
+        while self._session is None:  # a waiter whose session ends has lost only its queue position
             if self._released:
                 raise Error("CLOSED", f"{self.name} was released while it was waited for")
-            session = _Session(self._transport, opening, patience, self._lose)
+            session = _Session(self._transport, opening, open_timeout, self._lose)
             try:
                 self._queue(session, end)
             finally:
                 if self._session is None:
                     session.close()
-            patience = self._transport.timeout + end - time.monotonic()
+            open_timeout = self._transport.timeout + end - time.monotonic()
         return self
 
     def __exit__(self, *_: Any) -> None:

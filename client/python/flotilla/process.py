@@ -13,7 +13,7 @@ from typing import Any
 
 log = logging.getLogger("flotilla")
 
-# A fork waits so long for calls in flight. A poll takes a second when there are no records.
+# A fork waits this long for calls in flight. A poll takes a second when there are no records.
 FORK_S = 4.0
 
 #: Whatever has an after_fork(): transports, producers, consumers, readers and locks.
@@ -23,7 +23,7 @@ inherited: list[Any] = []
 
 
 class _InFlight:
-    """Calls. There are none while the process forks: a child of a process that is in gRPC waits in gRPC for ever."""
+    """Keeps calls and forks apart: a child forked during a gRPC call would hang in gRPC."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()

@@ -1,9 +1,9 @@
-"""Writing records, each of them once.
+"""The idempotent producer.
 
-Records wait in a buffer, and a thread sends them in batches. While a batch is on its way the next one grows. A batch
-that is alone goes by Produce, which in Python is the cheaper call; when full ones wait behind it, up to five are on
-their way on one ProduceStream. Batches without a clear answer are sent again unchanged, the oldest first, and the
-numbers in them keep brokers from appending them twice (the comment of ProduceService is the contract).
+Records wait in a buffer, and a thread sends them in batches. While a batch is in flight the next one grows. A batch
+that is alone goes by Produce, which in Python is the cheaper call; when full ones wait behind it, up to five are in
+flight on one ProduceStream. Batches without a clear answer are sent again unchanged, the oldest first, and their
+sequence numbers keep brokers from appending them twice (the comment of ProduceService is the contract).
 
 The broker chooses partitions, which is cheaper than hashing keys in Python. With compression, and from the first
 explicit partition on, the producer has to choose them.
@@ -38,27 +38,27 @@ __all__ = ["Delivery", "Headers", "Producer"]
 RECORD_BYTES_MAX = (8 << 20) - 4096  # a request has 8 MiB
 BATCH_BYTES_MAX = RECORD_BYTES_MAX - (64 << 10)  # the headers of its items take the rest
 ITEMS_MAX = 1000  # of a request
-# What a waiting record takes beside its bytes, about.
+# The approximate memory overhead of a buffered record.
 OVERHEAD_BYTES = 3000
-# The thread ends when nothing came for so long: nothing has to be closed for a program to end.
+# The thread ends after this idle time, so a program can exit without closing the producer.
 IDLE_S = 0.2
-# Once the program has ended, records are sent for so long, and for the call that is under way.
+# At exit, records are sent for this long, plus the call in flight.
 END_S = 5.0
-# A partition recognises a producer's last five batches when they come again.
+# A partition deduplicates a producer's last five batches.
 UNANSWERED_MAX = 5
-# A stream takes new batches for so long. Then it ends, because a fork may wait for that.
+# A stream takes new batches for this long. Then it ends, because a fork may wait for that.
 STREAM_S = 1.0
-# What a partition answers to a batch behind one that it has refused.
+# The errors for a batch that follows a rejected one in its partition.
 _GAP = ("OUT_OF_ORDER", "UNKNOWN_PRODUCER")
 
 
 class Producer:
     """Made by Client.producer(). Any thread may use it.
 
-    linger            so many seconds a first record waits for others, unless much is waiting anyway
+    linger            seconds that a batch's first record waits for more, unless many are buffered
     batch_bytes       of records in a request, 8 MiB at most
-    buffer_bytes      of records that wait or are on their way; send() waits while there are more
-    delivery_timeout  a record that is not written so many seconds after send() has failed
+    buffer_bytes      of records that are buffered or in flight; send() waits while there are more
+    delivery_timeout  seconds after send() until an unacknowledged record fails
     fence             a lock that is held; the records of earlier holders fail with LOCK_FENCED from now on
     compression       "none", "lz4" (needs the package lz4) or "zstd" (needs zstandard, or Python 3.14)
     """
@@ -90,7 +90,7 @@ class Producer:
         self._unanswered: deque[Batch] = deque()
         self._queue: deque[Pending] = deque()
         self.after_fork()
-        self._init_producer(None)  # a topic that does not exist is told at once
+        self._init_producer(None)  # a topic that does not exist is reported at once
         if fence is not None:
             raising = coordination_pb2.RaiseFenceRequest(name=fence.name, token=fence.token, topic={"name": topic})
             transport.coordination.RaiseFence(raising)
@@ -117,7 +117,7 @@ class Producer:
             for name, content in headers.items() if isinstance(headers, Mapping) else headers:
                 record.headers.add(key=name, value=as_bytes(content, "header"))
         tracing.stamp(record)
-        data = alone.SerializeToString()  # these, one after the other, are a set of all
+        data = alone.SerializeToString()  # concatenated, these form one RecordSet
         size = len(data)
         if size > RECORD_BYTES_MAX:
             raise Error("RECORD_TOO_LARGE", f"the record has {size} bytes; a request carries {RECORD_BYTES_MAX}")
@@ -144,7 +144,7 @@ class Producer:
         return delivery
 
     def flush(self) -> None:
-        """Waits until all that was sent before is written. Raises Error when some was not and nobody asked for it."""
+        """Waits until all earlier records are written. Raises Error for failures that no future has reported."""
         with self._lock:
             until = self._sent
             self._urgent = until
@@ -175,8 +175,8 @@ class Producer:
     # --- For the other modules
 
     def after_fork(self) -> None:
-        """The child has a buffer, a producer id and a count of its own. What the parent had taken the parent sends."""
-        self._lock = threading.RLock()  # handlers of signals come in between
+        """The child gets its own buffer, producer id and sequence. The parent sends the records it had buffered."""
+        self._lock = threading.RLock()  # signal handlers may re-enter
         self._work = threading.Condition(self._lock)  # for the thread
         self._settled = threading.Condition(self._lock)  # for those who send or flush
         others = [*(waiting for batch in self._unanswered for waiting in batch.unsettled()), *self._queue]
@@ -279,7 +279,7 @@ class Producer:
             return self._take() if self._answered >= self._barrier else None
 
     def _stream(self) -> None:
-        """Sends batches for as long as all goes well. What is not written stays unanswered."""
+        """Pipelines batches until the first error. Batches that are not written stay unanswered."""
         requests: queue.SimpleQueue[Any] = queue.SimpleQueue()
         requests.put(self._request(self._unanswered[0]))
         heard: dict[int, produce_pb2.ProduceStreamResponse] = {}
@@ -485,7 +485,7 @@ def _tell_losses() -> bool:
 
 
 class _LastFlush:
-    """In the place of sys.stdout, which Python flushes once all functions of atexit have run: the last chance to set
+    """Replaces sys.stdout, which Python flushes once all functions of atexit have run: the last chance to set
     the status."""
 
     closed = False

@@ -96,7 +96,7 @@ class RecordSource(abc.ABC):
         self._stopped = True
 
     def close(self) -> None:
-        """A consumer commits what was processed and leaves its group, so that other members go on at once."""
+        """A consumer commits what was processed and leaves its group, so that other members take over at once."""
         self._stopped = self._closed = True
         if self._fetching is not threading.current_thread():  # else this is a signal handler, and fetch() finishes it
             self.release()
@@ -239,7 +239,7 @@ class RecordSource(abc.ABC):
 
     @abc.abstractmethod
     def _fill(self, wait: float) -> None:
-        """Deals with the processed records, and appends to the buffer if it is empty."""
+        """Commits the processed records, and appends to the buffer if it is empty."""
 
     @abc.abstractmethod
     def _release(self) -> None:

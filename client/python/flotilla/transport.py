@@ -27,7 +27,7 @@ from flotilla.v1 import (
 
 T = TypeVar("T")
 
-RECEIVE_BYTES_MAX = 40 << 20  # the largest record a topic can allow, and what is around it
+RECEIVE_BYTES_MAX = 40 << 20  # the largest record a topic can allow, and its framing
 # On a slow link the answer to a ping queues behind records. The package's own calls notice a frozen node by their
 # timeouts; streams of generated stubs have only pings for that, and so a connection of their own.
 PING_TIMEOUT_MS = 120_000
@@ -41,7 +41,7 @@ _OPTIONS = [
     ("grpc.min_reconnect_backoff_ms", 5_000),
     ("grpc.max_reconnect_backoff_ms", 1_000),
     ("grpc.dns_min_time_between_resolutions_ms", 1_000),
-    ("grpc.enable_retries", 0),  # who may repeat what is known only here
+    ("grpc.enable_retries", 0),  # only this package knows which calls are safe to retry
     ("grpc.enable_http_proxy", 0),
     ("grpc.max_receive_message_length", RECEIVE_BYTES_MAX),
 ]
@@ -84,7 +84,7 @@ class Transport:
             connection.channel.close()
 
     def after_fork(self) -> None:
-        self._lock = threading.RLock()  # handlers of signals come in between
+        self._lock = threading.RLock()  # signal handlers may re-enter
         self._connecting = threading.RLock()
         inherited.extend(filter(None, [self._current, self._for_streams]))
         self._current = self._for_streams = None
@@ -132,7 +132,7 @@ class Transport:
             del error  # its traceback leads back to it
 
     def repeat(self, attempt: Callable[[float], T], timeout: float, *, idempotent: bool = True) -> T:
-        """Calls `attempt` with the seconds it has, until it succeeds, fails for good, or the timeout is over."""
+        """Calls `attempt` with the seconds it has, until it succeeds, fails permanently, or the timeout is over."""
         deadline = time.monotonic() + timeout
         backoff = Backoff("a call")
         while True:
@@ -208,7 +208,7 @@ def _dial(
 
 
 class _Channel:
-    """What generated stubs take for a channel."""
+    """The channel that generated stubs use."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -223,7 +223,7 @@ class _Channel:
             if "request_id" in request.DESCRIPTOR.fields_by_name and not request.request_id:
                 asked, request = request, type(request)()
                 request.CopyFrom(asked)
-                request.request_id = uuid.uuid4().hex  # with it, done twice is done once
+                request.request_id = uuid.uuid4().hex  # it makes the call idempotent
             numbered = not isinstance(request, produce_pb2.ProduceRequest) or all(i.batch.producer_id for i in request.items)
             seconds = transport.timeout if timeout is None else timeout
             return transport.repeat(functools.partial(once, request), seconds, idempotent=numbered)

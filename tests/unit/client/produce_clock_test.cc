@@ -17,7 +17,7 @@ class JumpingClock final : public Clock {
 
 class ProduceClockTest : public ::testing::Test {
  protected:
-  // How much of our time has passed since the last look.
+  // How much of our time has passed since the last reading.
   Duration After(Duration passed, bool busy) {
     system.now += passed;
     const MonotonicTime before = clock.LastSeen();

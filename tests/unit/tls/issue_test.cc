@@ -55,7 +55,7 @@ TEST_F(IssueTest, KeysAndAuthoritiesOfOthersDoNotFit) {
   EXPECT_THAT(std::string(CheckKey(app.certificate, stranger.key).message()), HasSubstr("is the key of another certificate"));
   EXPECT_THAT(std::string(CheckKey(app.certificate, app.certificate).message()), HasSubstr("holds no private key"));
   EXPECT_THAT(std::string(CheckIssuer(app.certificate, stranger.certificate).message()), HasSubstr("was not issued by that authority"));
-  // While one takes the place of the other the file has both.
+  // During a CA rotation the file has both.
   EXPECT_TRUE(CheckIssuer(app.certificate, stranger.certificate + authority_.certificate).ok());
   EXPECT_FALSE(MakeCertificate(app, {.name = "x"}, {kNow, 1}).ok());
 }

@@ -1,4 +1,4 @@
-// Files that people put there, one after the other and not always the right ones.
+// Key files that operators replace one at a time, sometimes with wrong ones.
 #include "storage/tls/key_files.h"
 
 #include <gmock/gmock.h>

@@ -28,10 +28,10 @@ import java.util.regex.Pattern;
 
 /** Calls to the cluster, with retries. Any node serves any call, so a failed call fails over to another node. */
 final class Brokers {
-  /** The largest record that a topic can allow, and what is around it. */
+  /** The largest record that a topic can allow, and its framing. */
   static final int RECEIVE_BYTES_MAX = 40 << 20;
   static final Duration FOREVER = Duration.ofDays(36_500);
-  /** A node that does not answer in this time is left for the next one: it may be frozen. */
+  /** The timeout of one attempt, after which the call fails over: the node may be frozen. */
   static final Duration ATTEMPT = Duration.ofSeconds(10);
   static final System.Logger LOG = System.getLogger("flotilla");
 
@@ -47,7 +47,7 @@ final class Brokers {
   private final Discovery discovery;
 
   /**
-   * How long to try a call. {@code repeatable}: a second time does no harm. {@code large}: the response may be large,
+   * How long to try a call. {@code repeatable}: the call is idempotent. {@code large}: the response may be large,
    * so an attempt does not time out while data arrives.
    */
   record Attempts(Duration total, Duration each, boolean repeatable, boolean large) {
@@ -84,7 +84,9 @@ final class Brokers {
     discovery.refreshSoon();
   }
 
-  /** Asks until there is an answer, the time is up, the gRPC context is cancelled, or asking again is of no use. */
+  /**
+   * Retries until there is a response, the timeout expires, the gRPC context is cancelled, or the error is permanent.
+   */
   <Q, A> A call(MethodDescriptor<Q, A> method, Q request, Attempts attempts) {
     return call(method, request, attempts, response -> { });
   }
@@ -150,7 +152,7 @@ final class Brokers {
     discovery.close();
   }
 
-  /** A little random, lest all clients of a node that failed come back in the same moment. */
+  /** Jitter, so that the clients of a failed node do not all retry at once. */
   static long pauseMs(int failures, FlotillaException failure) {
     long most = 25L << Math.min(failures, 5);
     return Math.max(failure.retryAfter().toMillis(), ThreadLocalRandom.current().nextLong(most / 2, most));
@@ -168,7 +170,7 @@ final class Brokers {
     return Deadline.after(TimeUnit.NANOSECONDS.convert(time), TimeUnit.NANOSECONDS);
   }
 
-  /** A thread that keeps no program from ending. It is not started yet. */
+  /** A daemon thread, not started yet. */
   static Thread daemon(String name, Runnable work) {
     Thread thread = new Thread(work, "flotilla " + name);
     thread.setDaemon(true);

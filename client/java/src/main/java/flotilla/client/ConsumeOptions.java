@@ -21,7 +21,7 @@ public final class ConsumeOptions {
   private PollRequest.Builder request = PollRequest.newBuilder().setSessionMs(30_000).setMaxRecords(500);
   private Duration handlingMax = Duration.ofMinutes(5);
 
-  /** Begins at the end of partitions in which the group has no place yet. Default: at their first record. */
+  /** Starts at the end of partitions without a committed offset. Default: at their first record. */
   public ConsumeOptions fromLatest() {
     request.getStartBuilder().setPoint(StartPoint.START_POINT_LATEST);
     return this;
@@ -39,13 +39,15 @@ public final class ConsumeOptions {
     return this;
   }
 
-  /** How long one record or batch may take. A session later its partitions go to others. Default: 5 minutes. */
+  /**
+   * How long one record or batch may take. One session timeout later its partitions are reassigned. Default: 5 minutes.
+   */
   public ConsumeOptions handlingMax(Duration time) {
     handlingMax = time;
     return this;
   }
 
-  /** The largest batch, and how many records come again when the process is killed. Default: 500. */
+  /** The largest batch, and how many records are redelivered when the process is killed. Default: 500. */
   public ConsumeOptions maxRecords(int count) {
     request.setMaxRecords(count);
     return this;

@@ -79,12 +79,12 @@ public final class ConsumedRecord {
     return Instant.ofEpochMilli(polled.hasTimestampMs() ? polled.getTimestampMs() : polled.getAppendTimestampMs());
   }
 
-  /** How often members went away with this record in hand. That finds a record that kills its workers. */
+  /** How often a member died with this record delivered and not committed. Identifies poison records. */
   public int lostDeliveries() {
     return polled.getLostDeliveries();
   }
 
-  /** The record's place: "orders/3@17". */
+  /** The record's position: "orders/3@17". */
   @Override
   public String toString() {
     return topic() + "/" + partition() + "@" + offset();

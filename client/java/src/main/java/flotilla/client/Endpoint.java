@@ -33,7 +33,7 @@ final class Endpoint {
         .keepAliveTime(10, TimeUnit.SECONDS) // brokers allow no more pings than this
         .keepAliveTimeout(4, TimeUnit.SECONDS) // any frame counts as the reply, so a slow download survives
         .maxInboundMessageSize(Brokers.RECEIVE_BYTES_MAX)
-        .disableRetry() // what may be repeated is known only here
+        .disableRetry() // only this package knows which calls are safe to retry
         .disableServiceConfigLookUp()
         .proxyDetector(server -> null)
         .intercept(MetadataUtils.newAttachHeadersInterceptor(headers))

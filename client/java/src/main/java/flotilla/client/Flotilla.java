@@ -26,8 +26,8 @@ import java.util.concurrent.ConcurrentHashMap;
  * }</pre>
  */
 public final class Flotilla implements AutoCloseable {
-  /** Once the program has ended, records are sent for so long. */
-  private static final Duration EXIT_PATIENCE = Duration.ofSeconds(5);
+  /** At exit, records are sent for this long. */
+  private static final Duration EXIT_TIMEOUT = Duration.ofSeconds(5);
   /** How long closing waits for the body of a {@code for} loop, which may have been left long ago. */
   private static final Duration LOOP_TIMEOUT = Duration.ofSeconds(5);
   private static final Set<Brokers> OPEN = ConcurrentHashMap.newKeySet();
@@ -61,7 +61,7 @@ public final class Flotilla implements AutoCloseable {
     return new Flotilla(new Brokers(addresses, options));
   }
 
-  /** Writes to a topic, each record once. Make one for each topic and share it. Fails with TOPIC_NOT_FOUND. */
+  /** Writes to a topic, each record exactly once. Make one for each topic and share it. Fails with TOPIC_NOT_FOUND. */
   public Producer producer(String topic) {
     return producer(topic, new ProducerOptions());
   }
@@ -81,7 +81,7 @@ public final class Flotilla implements AutoCloseable {
     return consume(List.of(topic), group, options);
   }
 
-  /** Reads topics as a member of a group. Topics are names, or beginnings of names followed by "*". */
+  /** Reads topics as a member of a group. Topics are names, or prefixes followed by "*". */
   public GroupConsumer consume(List<String> topics, String group, ConsumeOptions options) {
     return new GroupConsumer(brokers, topics, group, options);
   }
@@ -204,8 +204,8 @@ public final class Flotilla implements AutoCloseable {
   private static void atExit() {
     List<RecordSource> consumers =
         OPEN.stream().flatMap(open -> open.consumers.stream()).filter(consumer -> !consumer.isExiting()).toList();
-    runAtMost(EXIT_PATIENCE, () -> stopLoops(consumers, EXIT_PATIENCE, Duration.ZERO));
-    Deadline end = Brokers.after(EXIT_PATIENCE);
+    runAtMost(EXIT_TIMEOUT, () -> stopLoops(consumers, EXIT_TIMEOUT, Duration.ZERO));
+    Deadline end = Brokers.after(EXIT_TIMEOUT);
     boolean lost = false;
     for (Brokers open : OPEN) {
       for (Producer producer : open.producers) {

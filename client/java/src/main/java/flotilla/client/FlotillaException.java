@@ -10,7 +10,7 @@ import java.net.UnknownHostException;
 import java.time.Duration;
 import java.util.Map;
 
-/** Why a call or a record failed. Decide by {@link #reason} or {@link #retry}; message and hint are for people. */
+/** Why a call or a record failed. Decide by {@link #reason} or {@link #retry}; message and hint are human-readable. */
 public final class FlotillaException extends RuntimeException {
   private static final long serialVersionUID = 1;
   private static final Metadata.Key<flotilla.v1.Error> TRAILER =
@@ -73,7 +73,7 @@ public final class FlotillaException extends RuntimeException {
     return reason;
   }
 
-  /** Whether the same may be tried again. The client has done so already, for as long as it had time. */
+  /** Whether the same request may be retried. The client has already retried until its timeout. */
   public Retry retry() {
     return error.getRetry();
   }

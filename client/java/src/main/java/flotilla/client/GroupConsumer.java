@@ -11,7 +11,7 @@ import java.util.List;
  * }
  * }</pre>
  *
- * <p>A record that is not processed comes again: in the next loop, or to another member once this one has left.
+ * <p>A record that is not processed is redelivered: in the next loop, or to another member once this one has left.
  *
  * <p>The group's coordinator fetches for the member by default. The member fetches for itself if it has a rebalance
  * callback or no auto-commit, and from its first {@code commit}, {@code seek}, {@code pause} or {@code assignment} on.

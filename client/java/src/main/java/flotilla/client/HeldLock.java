@@ -29,7 +29,7 @@ import java.util.function.ToLongFunction;
  * }</pre>
  */
 public final class HeldLock implements AutoCloseable {
-  // Calls are short, so that a frozen node is left long before the shortest TTL is over.
+  // Calls are short, so that failover from a frozen node is much faster than the shortest TTL.
   private static final int CALL_MS = 1000;
   private static final int PAUSE_MS = 50;
   private static final Attempts QUEUEING = Attempts.within(Duration.ofMillis(3 * CALL_MS));
@@ -39,7 +39,7 @@ public final class HeldLock implements AutoCloseable {
   private final String name;
   private final Duration ttl;
   private final String session;
-  private final Thread keeper;
+  private final Thread renewer;
   private final CompletableFuture<Void> lost = new CompletableFuture<>();
   private long token;
 
@@ -47,7 +47,7 @@ public final class HeldLock implements AutoCloseable {
   private Deadline validUntil;
   private boolean released;
 
-  private HeldLock(Brokers brokers, String path, LockOptions options, Duration patience) {
+  private HeldLock(Brokers brokers, String path, LockOptions options, Duration openTimeout) {
     this.brokers = brokers;
     name = path.startsWith("/") ? path : "/" + path;
     ttl = options.ttl;
@@ -57,11 +57,11 @@ public final class HeldLock implements AutoCloseable {
     validUntil = validityFromNow();
     OpenSessionRequest request = OpenSessionRequest.newBuilder()
         .setPath(name).setTtlMs(Math.toIntExact(ttl.toMillis())).setOwner(options.owner).build();
-    session = brokers.call(CoordinationServiceGrpc.getOpenSessionMethod(), request, Attempts.within(patience))
+    session = brokers.call(CoordinationServiceGrpc.getOpenSessionMethod(), request, Attempts.within(openTimeout))
         .getSession();
     brokers.locks.add(this);
-    keeper = Brokers.daemon("lock " + name, this::keep);
-    keeper.start();
+    renewer = Brokers.daemon("lock " + name, this::keep);
+    renewer.start();
   }
 
   static HeldLock lock(Brokers brokers, String name, LockOptions options) {
@@ -114,7 +114,7 @@ public final class HeldLock implements AutoCloseable {
       released = true;
     }
     brokers.locks.remove(this);
-    keeper.interrupt();
+    renewer.interrupt();
     boolean interrupted = Thread.interrupted(); // gRPC would make no call
     try {
       CloseSessionRequest request = CloseSessionRequest.newBuilder().setPath(name).setSession(session).build();
@@ -128,12 +128,12 @@ public final class HeldLock implements AutoCloseable {
     }
   }
 
-  /** A waiter whose session ends has lost nothing but its place, so it queues again. */
+  /** A waiter whose session ends has lost only its queue position, so it queues again. */
   private static HeldLock acquire(Brokers brokers, String name, LockOptions options, ToLongFunction<LockRequest> ask) {
     Deadline end = Brokers.after(options.waitMax);
-    Duration patience = brokers.timeout;
+    Duration openTimeout = brokers.timeout;
     while (true) {
-      HeldLock lock = new HeldLock(brokers, name, options, patience);
+      HeldLock lock = new HeldLock(brokers, name, options, openTimeout);
       boolean granted = false;
       try {
         granted = lock.queue(ask, end);
@@ -145,7 +145,7 @@ public final class HeldLock implements AutoCloseable {
       if (granted) {
         return lock;
       }
-      patience = brokers.timeout.plusMillis(end.timeRemaining(MILLISECONDS));
+      openTimeout = brokers.timeout.plusMillis(end.timeRemaining(MILLISECONDS));
     }
   }
 
@@ -172,7 +172,7 @@ public final class HeldLock implements AutoCloseable {
     return false;
   }
 
-  /** A renewal has a fifth of the TTL, so that a longer TTL also bears a slower cluster. */
+  /** A renewal's timeout is a fifth of the TTL, so a longer TTL tolerates a slower cluster. */
   private void keep() {
     KeepAliveRequest request = KeepAliveRequest.newBuilder().setPath(name).setSession(session).build();
     long pauseMs = 0;

@@ -28,13 +28,13 @@ public final class LockOptions {
     return this;
   }
 
-  /** Holds the lock together with others who say the same. Not for elections. */
+  /** Acquires the lock in shared mode. Not for elections. */
   public LockOptions shared() {
     shared = true;
     return this;
   }
 
-  /** Makes it a semaphore for so many holders, who have no token. Not for elections. */
+  /** Makes it a semaphore with this many permits. Its holders have no token. Not for elections. */
   public LockOptions permits(int holders) {
     permits = holders;
     return this;

@@ -4,7 +4,7 @@ import com.google.protobuf.ByteString;
 
 /** The partitioner of records.proto: 32-bit MurmurHash2 of the key, modulo the number of partitions. */
 final class Partitioner {
-  /** In place of an explicit partition. */
+  /** Means that no explicit partition was given. */
   static final int ANY = -1;
 
   private static final int SEED = 0x9747b28c;

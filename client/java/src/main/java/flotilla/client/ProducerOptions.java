@@ -31,7 +31,7 @@ public final class ProducerOptions {
     return this;
   }
 
-  /** A record fails if it is not written so long after {@code send}. Bounds flush and close. Default: 2 minutes. */
+  /** A record fails if it is not written this long after {@code send}. Bounds flush and close. Default: 2 minutes. */
   public ProducerOptions deliveryTimeout(Duration time) {
     deliveryTimeout = time;
     return this;

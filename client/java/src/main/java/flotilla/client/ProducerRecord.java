@@ -17,7 +17,7 @@ public final class ProducerRecord {
     this.partition = partition;
   }
 
-  /** Copies the bytes. A null key is none. A null value deletes the key, in topics that keep keys. */
+  /** Copies the bytes. A null key is none. A null value is a tombstone: it deletes the key in a compacted topic. */
   public static ProducerRecord of(byte[] key, byte[] value) {
     return of(key == null ? null : ByteString.copyFrom(key), value == null ? null : ByteString.copyFrom(value));
   }

@@ -14,7 +14,7 @@ import java.util.Map;
 final class RecordBuffer {
   /** A request has 8 MiB. */
   static final int BATCH_BYTES_MAX = (8 << 20) - 4096;
-  /** What a record takes in memory beside its bytes. */
+  /** The memory overhead of a buffered record. */
   private static final int OVERHEAD_BYTES = 256;
   /** What the up to 1,000 items of a request take beside their records. */
   private static final int ITEM_HEADERS_BYTES = 64 << 10;
@@ -34,7 +34,7 @@ final class RecordBuffer {
   private long usedBytes;
   private long added;
   private long settled;
-  /** So many of all records do not linger. */
+  /** Records up to this count, over the producer's lifetime, do not linger. */
   private long hurried;
   private boolean closed;
 

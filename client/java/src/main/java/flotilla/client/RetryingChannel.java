@@ -19,7 +19,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 
-/** What generated stubs stand on. Unary calls are repeated as the catalogue of errors allows; streams are not. */
+/** The channel of generated stubs. Unary calls are retried as the error catalogue allows; streams are not. */
 final class RetryingChannel extends Channel {
   private static final Executor CALLERS = Executors.newCachedThreadPool(work -> Brokers.daemon("call", work));
 
@@ -40,7 +40,7 @@ final class RetryingChannel extends Channel {
     return unary ? new Unary<>(method, options) : new Stream<>(brokers.endpoint(), method, options);
   }
 
-  /** With a request id, done twice is done once. */
+  /** A request id makes a call idempotent. */
   @SuppressWarnings("unchecked") // a message's builder builds the same type
   private static <Q> Q withRequestId(Q request) {
     if (request instanceof Message message) {

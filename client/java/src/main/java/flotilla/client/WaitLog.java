@@ -18,7 +18,7 @@ final class WaitLog {
     this.what = what;
   }
 
-  /** A call made at {@code start}, by System.nanoTime, was in vain. Returns how long the wait has lasted. */
+  /** A call made at {@code start}, by System.nanoTime, had no result. Returns how long the wait has lasted. */
   Duration stillWaiting(long start, String why) {
     if (!waiting) {
       waiting = true;
