@@ -1,7 +1,7 @@
-// Topics that keep the newest record of each key: what is different about them in the metadata.
+// The metadata rules of compacted topics.
 //
-// A key belongs to one partition, so that there is one newest record. So such a topic keeps its number of partitions.
-// Older programs would not understand their logs: there are none below feature level 3.
+// A key belongs to one partition, so that it has one newest record. Therefore a compacted topic cannot get more partitions. Older versions
+// cannot read compacted logs, so these need feature level 3.
 #pragma once
 
 #include <map>
@@ -27,7 +27,7 @@ Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const
 // The same for the settings after a change, and for the change itself.
 Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic,
                           const Image& image);
-// What people should know before a change by which the topic begins or ceases to keep keys. Empty for other changes.
+// Warnings about a change that enables or disables compaction. Empty for other changes.
 std::vector<std::string> CleanupConsequences(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset,
                                              const Topic& topic, const Image& image);
 // INVALID_ARGUMENT.

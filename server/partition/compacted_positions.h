@@ -1,7 +1,7 @@
-// In which entry a kept record stands, by its offset.
+// Finds the entry that holds a compacted record, by offset.
 //
-// A segment's marks lead to within a MiB of it (compacted_segments.h). For each mark a row lists the entries behind it, so that a lookup
-// reads one entry. The rows only save time: where one is missing or short, the log is walked from the mark on.
+// A segment's marks locate the record to within a MiB (compacted_segments.h). One row per mark lists the entries after it, so that a lookup
+// reads one entry. The rows only save time: if one is missing or incomplete, the log is scanned from the mark.
 #pragma once
 
 #include <string>
@@ -20,9 +20,9 @@ class CompactedPositions {
   void Note(const Segment& segment, LogIndex index, const CompactedBatch& compacted);
   // No more entries come behind the last mark.
   void EndList();
-  // Nobody reads behind these marks any more.
+  // Deletes the rows of these obsolete marks.
   void Forget(const std::vector<LogIndex>& marks);
-  // The rows in the store are of a log that is no longer there.
+  // Invalidates the stored rows, because the log was replaced.
   void Void();
   void WriteRows(std::vector<storage::StateWrite>* rows);
 
@@ -32,8 +32,8 @@ class CompactedPositions {
   std::vector<storage::StateWrite> unwritten_;
 };
 
-// The entry that is about `offset`, which is before the clean point. TRIMMED: another segment has replaced it since. DATA_LOSS. On a
-// reader.
+// Returns the entry that covers `offset`, which is before the compaction point. TRIMMED: another segment has replaced it. DATA_LOSS. On a
+// reader thread.
 Result<storage::Entry> ReadCompacted(const storage::LogReader& log, GroupId group, const CompactedSegments& compacted, Offset offset);
 
 }  // namespace flotilla::partition

@@ -9,7 +9,7 @@
 namespace flotilla::partition {
 namespace {
 
-// In the place of a batch header's version, so that nobody takes one for the other.
+// Takes the position of a batch header's version, so that the two formats cannot be confused.
 constexpr uint8_t kVersion = 2;
 constexpr uint8_t kVersionWhereRowsStay = 3;
 
@@ -17,7 +17,7 @@ Status Corrupt(const std::string& what) {
   return Status(Reason::kCorruptMessage, "kept records: " + what + "; these bytes are of no format known here");
 }
 
-// Where the records of a run stand in the payload.
+// Where the records of a run are in the payload.
 Result<CompactedRun> ReadRun(const Bytes& payload, ByteReader* in) {
   CompactedRun run;
   run.base_offset = Offset{in->Little<uint64_t>()};

@@ -1,5 +1,5 @@
-// Old records in a new place: what a topic that keeps the newest record of each key writes into its log once more, so that everything
-// before can go. Offsets, times and bytes of the records stay as they were.
+// Compacted records: the surviving records, which compaction appends to the log again so that the earlier entries can be deleted. Their
+// offsets, timestamps and bytes do not change.
 //
 //   CompactedWriter writer;
 //   writer.Add(record, origin, offset, ...);                 // by ascending offset
@@ -23,13 +23,13 @@
 
 namespace flotilla::partition {
 
-// What an entry with kept records says beside them.
+// The header of an entry with compacted records.
 struct CompactedHeader {
   LogIndex pass;  // of which segment: the index of the entry that began it
-  Offset from;    // these offsets were looked at: [from, to)
+  Offset from;    // these offsets were scanned: [from, to)
   Offset to;
-  uint32_t forgotten = 0;  // not 0: there are keys of which nothing is kept any more
-  // Of deletions among them: one past the last one, and since when the latest of them had been behind the clean point.
+  uint32_t forgotten = 0;  // not 0: some keys were removed completely
+  // Of the removed tombstones: one past the last offset, and when the latest one passed the compaction point.
   Offset forgotten_end;
   int64_t forgotten_since_ms = 0;
   // The rows of these keys stay as they are, and the records are found by their offsets (compacted_positions.h).
@@ -47,14 +47,14 @@ struct Origin {
   bool operator==(const Origin&) const = default;
 };
 
-// Records of one origin that follow each other: what readers get as a batch.
+// Consecutive records of one origin. Readers get them as a batch.
 struct CompactedRun {
   Offset base_offset;
   uint32_t record_count = 0;
   Term leader_epoch;
   int64_t min_timestamp_ms = kNoTimestamp;
   int64_t max_timestamp_ms = kNoTimestamp;
-  // Of the deletions in it: since when they are behind the clean point. 0: there are none.
+  // When its tombstones passed the compaction point. 0: it has none.
   int64_t deleted_since_ms = 0;
   BatchHeader header;
   Bytes records;
@@ -71,13 +71,13 @@ struct CompactedBatch {
 
 inline constexpr size_t kCompactedHeaderBytes = 56;
 inline constexpr size_t kCompactedRunBytes = 48 + kBatchHeaderBytes;
-// The largest batch that a topic with keys takes: alone in an entry its records have to find place again.
+// The largest batch that a compacted topic accepts: its records must fit into one compacted entry.
 inline constexpr size_t kCompactedRecordsBytesMax = limits::kEntryPayloadBytesMax - kCompactedHeaderBytes - kCompactedRunBytes;
 
-// CompactedRun::deleted_since_ms: since the end of the cleaning that wrote this.
+// CompactedRun::deleted_since_ms: since the end of the compaction that wrote this.
 inline constexpr int64_t kDeletedNow = -1;
 
-// Whether it is an entry of this kind.
+// Whether the entry holds compacted records.
 inline bool IsCompactedEntry(const storage::EntryHeader& header) {
   return header.kind == storage::EntryKind::kData && header.record_count == 0;
 }
@@ -86,7 +86,7 @@ inline bool IsCompactedEntry(const storage::EntryHeader& header) {
 Result<CompactedHeader> DecodeCompactedHeader(std::string_view payload);
 Result<CompactedBatch> DecodeCompacted(const Bytes& payload);
 
-// The plain records of a kData entry. New records are one run of no cleaning. DATA_LOSS.
+// The uncompressed records of a kData entry. New records are returned as one run. DATA_LOSS.
 Result<CompactedBatch> OpenEntry(const storage::Entry& entry);
 
 // Calls `visit(record, offset)` for each record that has a key to be found by.
@@ -102,7 +102,7 @@ void ForEachKeyOf(const CompactedBatch& batch, Visit visit) {
 
 class CompactedWriter {
  public:
-  // `deleted_since_ms`: of a record that deletes its key, as CompactedRun has it.
+  // `deleted_since_ms`: for a tombstone, as in CompactedRun.
   void Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms);
   // Of the runs so far, plain.
   size_t bytes() const { return runs_.size() + (records_ == 0 ? 0 : kCompactedRunBytes + bytes_.size()); }

@@ -19,7 +19,7 @@ Segment RestOf(Segment old, Offset from, LogIndex front, std::vector<LogIndex>* 
   old.marks.erase(old.marks.begin(), old.marks.begin() + passed);
   old.from = from;
   old.front = std::max(old.front, front);
-  // What stands behind the first mark may all be replaced, and behind the last one may stand little.
+  // All records after the first mark may be replaced, and few may follow the last mark.
   old.bytes = std::min(old.bytes, (std::max<size_t>(old.marks.size(), 2) - 2) * Segment::kBytesPerMark);
   return old;
 }
@@ -66,7 +66,7 @@ CompactedSegments CompactedSegments::With(Segment fresh, LogIndex rest, std::vec
       behind.push_back(old.from < fresh.end ? RestOf(old, fresh.end, rest_front, spent) : old);
     } else {
       NoteSpent(old.marks, spent);
-      if (old.ended_ms == 0) fresh.forgotten += old.forgotten;  // their rows are looked for when the cleaning ends
+      if (old.ended_ms == 0) fresh.forgotten += old.forgotten;  // their rows are searched for when the compaction ends
     }
   }
   before.push_back(std::move(fresh));

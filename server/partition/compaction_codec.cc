@@ -9,7 +9,7 @@ namespace {
 
 constexpr uint8_t kStepVersion = 1;
 
-// What follows the numbers of a CompactionState. Older programs know the first two, which say that each cleaning is one segment.
+// What follows the numbers of a CompactionState. Older versions know the first two, which say that each compaction is one segment.
 constexpr uint8_t kHasLast = 1;
 constexpr uint8_t kHasRunning = 2;
 constexpr uint8_t kHasList = 4;
@@ -19,7 +19,7 @@ Status Unknown(const std::string& what) {
   return Status(Reason::kCorruptMessage, "cleaning: " + what + "; these bytes are of no format known here");
 }
 
-// A segment without `from` and `front`, and the line of its cleaning.
+// A segment without `from` and `front`, and the end offset of its compaction.
 struct Written {
   Segment segment;
   Offset line;
@@ -169,7 +169,7 @@ void CompactionState::EncodeTo(std::string* out) const {
   AppendLittle<int64_t>(time_ms_, out);
   AppendLittle<uint64_t>(forgotten_end_.value(), out);
   AppendLittle<int64_t>(forgotten_since_ms_, out);
-  // The oldest form that can say it: older programs read what they could have written.
+  // Uses the oldest format that can express the state, so that older versions can read it.
   if (AreWhole(compacted_, running_)) return PutWhole(compacted_, running_, out);
   PutList(compacted_, running_, out);
 }

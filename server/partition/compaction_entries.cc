@@ -39,7 +39,7 @@ class CompactedEntries {
   Status EndEntry(Offset to) {
     CompactedHeader header = header_;
     header.to = to;
-    // Such a record came compressed, before the topic kept keys.
+    // Such a record came compressed, before compaction was enabled.
     if (kCompactedHeaderBytes + writer_.bytes() > limits::kEntryPayloadBytesMax) header.codec = Codec::kZstd;
     payloads_.push_back(std::exchange(writer_, {}).Finish(header));
     header_.from = to;

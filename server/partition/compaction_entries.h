@@ -1,4 +1,4 @@
-// The payloads that one step of cleaning or indexing writes, made of the records that it gathered. Pure.
+// Builds the payloads that one step of compaction or indexing writes, from the records that it gathered. Pure.
 #pragma once
 
 #include <cstdint>
@@ -15,10 +15,10 @@ struct CompactionRule {
   size_t entry_bytes = limits::kCompactedEntryBytes;
 };
 
-// Kept entries, at least one. Deletions that have had their time are left out. LIMIT_EXCEEDED: a record fits into no entry.
+// Returns at least one compacted entry. Expired tombstones are dropped. LIMIT_EXCEEDED: a record fits into no entry.
 Result<std::vector<Bytes>> MakeCompactedEntries(const Gathered& gathered, const PartitionConfig& config, const CompactionRule& rule);
 
-// A FoundKeys with the last place of each key.
+// A FoundKeys with the last position of each key.
 Bytes MakeKeyList(const Gathered& gathered, int64_t now_ms);
 
 }  // namespace flotilla::partition

@@ -72,7 +72,7 @@ Status CompactionState::Step(const CompactionStep& step, LogIndex index, Offset 
 }
 
 void CompactionState::Begin(LogIndex index, Offset end, int64_t time_ms) {
-  if (running_) return;  // leaders go on with the one that runs
+  if (running_) return;  // leaders resume the running compaction
   running_ = {.begin = index, .end = end, .open = Segment{.begin = index, .front = index}};
   begun_ms_ = time_ms;
   new_bytes_ = 0;
@@ -128,7 +128,7 @@ Status CompactionState::EndSegment(LogIndex rest, std::vector<LogIndex>* spent) 
 Status CompactionState::End(int64_t time_ms, std::vector<LogIndex>* spent) {
   if (!running_ || FirstUncompacted()) return Unexpected("the end");
   if (running_->open) FLOTILLA_RETURN_IF_ERROR(EndSegment({}, spent));
-  // Later than every time that a reader was given before. Only now is nothing older of a deleted key left in any segment.
+  // Later than every time that a reader was given before. Only now does no segment hold an older record of a deleted key.
   time_ms_ = std::max(time_ms, time_ms_ + 1);
   compacted_ = compacted_.Ended(time_ms_);
   running_.reset();

@@ -1,12 +1,12 @@
-// How far a partition that keeps the newest record of each key is cleaned: derived from its log, the same on every replica.
+// The compaction progress of a partition. It is derived from the log, and is the same on every replica.
 //
 //   kBegin kept* (kEndSegment kBeginSegment kept*)* kEnd
 //
-// A cleaning is written into the log. Its first entry draws the line: it is about all records before it. Then come entries with those of
-// them that are still the newest of their keys (compacted_records.h), among the new records that producers write meanwhile. They come in
-// segments (compacted_segments.h), the first one from offset 0 on. A segment counts from its end on: readers of its offsets are given what
-// it kept, and the log may be cut behind what it replaces. So a cleaning needs room for a segment or two, however much stays. It ends when
-// every offset before its line is in one of its segments. Whoever leads goes on where the log says.
+// A compaction is written into the log. It covers all records before its first entry. The entries that follow hold those records that are
+// still the newest of their keys (compacted_records.h), interleaved with new records from producers. They form segments
+// (compacted_segments.h), the first of which starts at offset 0. A segment takes effect when it ends: readers of its offsets get its
+// records, and the log may be trimmed past the entries that it replaces. So a compaction needs free space for only a segment or two,
+// however much data survives. It ends when its segments cover all its offsets. A new leader resumes it from the log.
 #pragma once
 
 #include <cstdint>
@@ -23,9 +23,9 @@
 
 namespace flotilla::partition {
 
-// The payload of a kControl entry of a cleaning.
+// The payload of a kControl entry of a compaction.
 struct CompactionStep {
-  // Stored: never reused. Older programs read only the first two.
+  // Stored: never reused. Older versions read only the first two.
   enum class Kind : uint8_t { kBegin = 1, kEnd = 2, kEndSegment = 3, kBeginSegment = 4 };
   Kind kind = Kind::kBegin;
   int64_t time_ms = 0;  // by the leader's clock
@@ -35,10 +35,10 @@ struct CompactionStep {
 Bytes EncodeCompactionStep(const CompactionStep& step);
 Result<CompactionStep> DecodeCompactionStep(std::string_view payload);
 
-// One that has begun and not ended.
+// A compaction in progress.
 struct Compaction {
   LogIndex begin;  // its first entry
-  Offset end;      // it is about the records before this one
+  Offset end;      // it covers the records before this offset
   std::optional<Segment> open = {};
 
   bool Wrote(const Segment& segment) const { return segment.begin >= begin; }
@@ -47,42 +47,42 @@ struct Compaction {
 
 class CompactionState {
  public:
-  // What readers of old offsets are given.
+  // Readers of offsets before the compaction point read these.
   const CompactedSegments& compacted() const { return compacted_; }
   const std::optional<Compaction>& running() const { return running_; }
-  // Null: the beginning of that entry counts no longer.
+  // Null: the entry's segment was replaced or abandoned.
   const Segment* SegmentOf(const CompactedHeader& header) const;
-  // Records from here on are as they were written.
+  // Records from this offset on are not compacted.
   Offset compaction_point() const { return compacted_.end(); }
-  // When the last cleaning began, by the clock of its leader; 0: never.
+  // When the last compaction began, by the clock of its leader; 0: never.
   int64_t begun_ms() const { return begun_ms_; }
-  // Of records that no cleaning is about yet.
+  // Of records that no compaction covers yet.
   uint64_t new_bytes() const { return new_bytes_; }
   uint64_t new_tombstones() const { return new_tombstones_; }
-  // The earliest time since when a deletion that is kept has been behind the clean point; 0: there is none.
+  // When the oldest remaining tombstone passed the compaction point; 0: there is none.
   int64_t oldest_tombstone_ms() const;
 
-  // --- while a cleaning runs
-  // The first offset that it has not come by. Nothing: it may end.
+  // --- while a compaction runs
+  // The first offset that it has not processed. Nothing: it may end.
   std::optional<Offset> FirstUncompacted() const;
-  // Between segments: where those of the records begin that are left, and stand first in the log.
+  // Between segments: the first offset of those remaining records that are earliest in the log.
   Offset OldestUncompacted() const;
 
-  // The log's own time: append times and the ends of cleanings, never backwards. Who reads gets it as the time since when he reads.
+  // The log's own clock, advanced by append times and the ends of compactions; monotonic. A reader gets it as its start time.
   int64_t time_ms() const { return time_ms_; }
-  // Who reads since `since_ms` and is at `offset` may have read a record before it was deleted, and will not meet the deletion any more.
+  // Whether a reader that started at `since_ms` and is at `offset` may have read a record whose tombstone has since been removed.
   bool HasMissed(int64_t since_ms, Offset offset) const { return since_ms < forgotten_since_ms_ && offset < forgotten_end_; }
-  // One past the last deletion that was let go.
+  // One past the last tombstone that was removed.
   Offset forgotten_end() const { return forgotten_end_; }
   size_t marks() const;
 
-  // --- entries, as they are applied. DATA_LOSS: one does not follow what came before.
+  // --- entries, as they are applied. DATA_LOSS: an entry is inconsistent with the preceding ones.
   void Append(size_t bytes, uint32_t tombstones, int64_t append_timestamp_ms);
-  // `end`: of the log at that entry. Adds the marks that nobody needs any more to `spent`.
+  // `end`: the log's end offset at that entry. Adds obsolete marks to `spent`.
   Status Step(const CompactionStep& step, LogIndex index, Offset end, std::vector<LogIndex>* spent);
   void Begin(LogIndex index, Offset end, int64_t time_ms);
   Status Keep(LogIndex index, const CompactedBatch& compacted, size_t bytes);
-  // The one that runs will not end. Its open segment counts for nothing.
+  // Abandons the running compaction and discards its open segment.
   void Abandon() { running_.reset(); }
 
   void EncodeTo(std::string* out) const;
@@ -101,7 +101,7 @@ class CompactionState {
   uint64_t new_bytes_ = 0;
   uint64_t new_tombstones_ = 0;
   int64_t time_ms_ = 0;
-  // Of all deletions that were ever let go.
+  // Of all tombstones that were ever removed.
   Offset forgotten_end_;
   int64_t forgotten_since_ms_ = 0;
 };

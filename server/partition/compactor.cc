@@ -12,27 +12,27 @@ namespace flotilla::partition {
 namespace {
 
 constexpr raft::Tick kCheckTicks = 10;  // 0.5 s
-// What a cleaning of little use may cost in the long run, bytes in a millisecond: the larger a partition, the rarer it is.
+// The long-term budget of a compaction that frees little, in bytes per millisecond: a larger partition is compacted less often.
 constexpr uint64_t kTombstonesPace = 256;
 constexpr uint64_t kLeftoversPace = 64;
-// Records that were replaced, but for deletions, are in no hurry.
+// Replaced records are not urgent, unless tombstones replaced them.
 constexpr int64_t kLeftoversPauses = 10;
-// A cleaning that gives back space that somebody asked for, or that the disk needs, waits for this part of the pause only.
+// A compaction that frees space for a trim or a nearly full disk waits only this fraction of the pause.
 constexpr int64_t kUrgentPauseShare = 12;
 constexpr uint64_t kUrgentPace = 16 * limits::kKiB;
-// It is worth its cost, however large the partition is, when this part of the log is too much.
+// Compaction is worth its cost at any partition size when this fraction of the log is garbage.
 constexpr uint64_t kWasteShare = 5;
 constexpr uint64_t kAnyPace = UINT64_MAX;
-// Rows of keys and the framing of entries add about this part to what a cleaning writes.
+// Rows of keys and the framing of entries add about this part to what a compaction writes.
 constexpr uint64_t kOverheadShare = 3;
 constexpr raft::Tick kHurryTicks = 60;  // 3 s
-// On a disk that is nearly full a segment takes this part of what can be spared: the log may be cut only after a few of them.
+// On a nearly full disk a segment takes this fraction of the spare space: it may take a few segments before the log can be trimmed.
 constexpr uint64_t kSpareShare = 8;
-// The store gives the room of a cut back within about this time there.
+// On such a disk the store frees trimmed entries within about this time.
 constexpr raft::Tick kReclaimTicks = 20;  // 1 s
-// A segment below this part of its size is small, and takes its neighbour in.
+// A segment below this fraction of the target size is merged with its neighbour.
 constexpr uint64_t kSmallShare = 8;
-// Steps follow each other for so long, then a tick is left to producers: without it they lose a quarter of their speed on two cores.
+// Steps run for this long, then pause for a tick. Without the pause, producers lose a quarter of their throughput on two cores.
 constexpr raft::Tick kWorkTicks = 2;
 
 }  // namespace
@@ -112,7 +112,7 @@ void Compactor::Poll() {
   if (!has_slot_) slot_since_ = context_.around.clock.Now();
   has_slot_ = context_.around.compaction_slots == nullptr || context_.around.compaction_slots->Take(this);
   if (!has_slot_) {
-    check_at_ = context_.now;  // a turn must not lie idle while many wait for one
+    check_at_ = context_.now;  // a slot must not be idle while others wait for one
     return;
   }
   if (!context_.machine.key_mode().indexing()) return Compact();
@@ -162,7 +162,7 @@ bool Compactor::SegmentIsDone(const Compaction& running) const {
   const CompactedSegments& compacted = context_.machine.compaction().compacted();
   const Segment* next = compacted.Find(open.end);
   if (open.end != (next == nullptr ? compacted.end() : next->from)) return false;
-  // What follows may stand late in the log, or be clean already. Its copy frees nothing then, but keeps the segments few.
+  // The next records may be late in the log, or compacted already. Copying them then frees nothing, but keeps the number of segments low.
   const uint64_t again = next != nullptr && running.Wrote(*next) ? next->bytes : 0;
   return std::max(open.bytes, again) >= bytes_max / kSmallShare;
 }
@@ -173,7 +173,7 @@ void Compactor::EndSegment(const Segment& open) {
   Propose({.kind = CompactionStep::Kind::kEndSegment, .rest = knows_rest ? progress_->cursor.position : LogIndex{}});
 }
 
-// After a failure: something is full, or in the way.
+// Back off after a failure, such as a full disk.
 void Compactor::Rest() {
   Leave();
   check_at_ = context_.now + context_.options.cut_retry_ticks;
@@ -200,7 +200,7 @@ struct Compactor::Done {
 };
 
 struct Compactor::Job {
-  Compactor* compactor;  // not touched here
+  Compactor* compactor;  // not dereferenced on the reader thread
   std::weak_ptr<bool> alive;
   Term term;
   GatherCall call;
@@ -227,7 +227,7 @@ void Compactor::Step() {
   PartitionMachine& machine = context_.machine;
   const Term term = machine.leadership().term;
   const auto [begin, segment, next, first, end] = task();
-  if (context_.handle.stable() + 1 < segment) return;  // the followers' disks were faster; the next tick looks again
+  if (context_.handle.stable() + 1 < segment) return;  // the followers' disks were faster; the next tick checks again
   if (!progress_ || progress_->term != term || progress_->task != begin) progress_ = {.term = term, .task = begin, .cursor = {next}};
   if (progress_->cursor.next != next) progress_->cursor = {next};
   if (progress_->offset_map == nullptr || progress_->offset_map->SpentAt(first)) {
@@ -259,7 +259,7 @@ void Compactor::Step() {
 }
 
 void Compactor::OnGathered(Term term, Result<Gathered> gathered) {
-  // What the look has held in memory stays there until this turn of the executor ends.
+  // The pinned index entries stay in memory until this task of the executor ends.
   context_.machine.keys().EndRead(*std::exchange(pin_, std::nullopt));
   if (!context_.MayServe().ok() || context_.machine.leadership().term != term) return Rest();
   if (!gathered.ok()) {
@@ -267,7 +267,7 @@ void Compactor::OnGathered(Term term, Result<Gathered> gathered) {
     return Fail(gathered.status());
   }
   progress_->cursor = gathered->to;
-  // It was still counting keys, or found nothing old among much that is new.
+  // The step was still building the offset map, or read only new records.
   if (gathered->to.next == gathered->from && gathered->from != task().end) return Step();
   if (!unapplied_.Read(context_)) return Rest();
   std::erase_if(gathered->records, [this](const Gathered::Record& old) { return IsReplaced(old); });

@@ -1,16 +1,16 @@
-// Cleans a partition that keeps the newest record of each key: while this replica leads, it writes what compaction_state.h describes, a
-// step at a time. A step reads some old records on a reader thread, leaves out those of which the key has a newer one, and proposes the
-// others as a few small entries among those of producers. What nobody needs any more goes with the end of each segment, on every replica.
+// Compacts a partition while this replica leads: writes the entries of compaction_state.h, one step at a time. A step reads old records on
+// a reader thread, drops those whose key has a newer record, and proposes the rest as a few small entries between those of producers. Every
+// replica deletes the replaced entries when a segment ends.
 //
-// A cleaning begins when there is as much new as the last one has kept, so that a record is written about twice, however often the others
-// change. Where little is written time decides, the later the more there is to write: deletions are let go within a minute of their time in
-// a small partition.
+// Compaction starts when the new data is as large as the compacted data, so a record is written about twice, however often other keys
+// change. With few writes a timer starts it, later for larger partitions: a small partition removes a tombstone within a minute of its
+// expiry.
 //
-// Each segment takes up what stands first in the log, so that the log can be cut behind it. On a disk that is nearly full segments are
-// small, and each waits for the room of the one before. Where older programs allow no segments, the steps are first made without writing,
-// as a survey: a cleaning that cannot end would spend the room that deletions need, and those are the only way to make it fit.
+// Each segment takes the records that are earliest in the log, so that the log can be trimmed past them. On a nearly full disk segments are
+// small, and each waits for the space that the previous one frees. Where the feature level allows no segments, a dry run (the survey) comes
+// first: a compaction that cannot finish would use up the space for tombstones, and only tombstones can make it fit.
 //
-// It also writes what key_mode.h describes, when the topic begins or ceases to keep keys: so none of that comes between its own steps.
+// The compactor also writes the entries of key_mode.h when compaction is enabled or disabled, so they never interleave with its steps.
 #pragma once
 
 #include <algorithm>
@@ -30,11 +30,11 @@
 
 namespace flotilla::partition {
 
-// Who of a node's partitions may clean: a few at a time, in the order in which they ask.
+// Limits how many partitions of a node compact at a time. First come, first served.
 class CompactionSlots {
  public:
   explicit CompactionSlots(size_t most = limits::kCompactionsMax) : most_(most) {}
-  // Asked again and again until it is true; then the turn lasts until Leave.
+  // Call until it returns true. The slot is then held until Leave.
   bool Take(const void* who) {
     if (busy_.contains(who)) return true;
     if (std::find(waiting_.begin(), waiting_.end(), who) == waiting_.end()) waiting_.push_back(who);
@@ -57,10 +57,10 @@ class CompactionSlots {
 // What this replica has done as a leader, since it was opened.
 struct CompactionCounters {
   uint64_t compactions = 0;  // ended
-  uint64_t records = 0;      // looked at
+  uint64_t records = 0;      // scanned
   uint64_t written_bytes = 0;
   uint64_t failures = 0;
-  Duration time = {};  // of turns that have ended
+  Duration time = {};  // for which a slot was held
 };
 
 class Compactor final : private raft::ProposalSink {
@@ -72,10 +72,10 @@ class Compactor final : private raft::ProposalSink {
   // Something was applied, or the leadership moved.
   void Advance();
   void OnTick();
-  // The disk is about to be full: for the next seconds, a cleaning that may free something does not wait for its time.
+  // The disk is nearly full: for the next seconds, a compaction that may free space starts early.
   void Hurry();
   const CompactionCounters& counters() const { return counters_; }
-  // Why the last step failed; OK when cleaning gets on, or has nothing to do.
+  // Why the last step failed; OK when compaction makes progress or is idle.
   const Status& obstacle() const { return obstacle_; }
 
  private:
@@ -88,15 +88,15 @@ class Compactor final : private raft::ProposalSink {
     uint64_t bytes = 0;  // that the steps up to `next` would write
   };
 
-  // The cleaning or the indexing that is under way.
+  // The compaction or indexing in progress.
   struct Task {
     LogIndex begin;
     LogIndex segment;  // the entry before those that its steps write
     Offset next;       // where the next step begins
-    Offset first;      // no later step looks at records before this one
+    Offset first;      // no later step reads records before this one
     Offset end;
   };
-  // What its steps hand on to each other, while this replica leads in one term.
+  // State that is passed from step to step within one term of leadership.
   struct Progress {
     Term term;
     LogIndex task;
@@ -111,7 +111,7 @@ class Compactor final : private raft::ProposalSink {
   void Poll();
   void Leave();
   void Compact();
-  // Whether this tick belongs to others.
+  // Whether to pause for this tick, in favour of producers.
   bool Yields();
   std::optional<uint64_t> SpareBytes() const;
   bool SegmentIsDone(const Compaction& running) const;
@@ -119,7 +119,7 @@ class Compactor final : private raft::ProposalSink {
   void Step();
   Task task() const;
   void OnGathered(Term term, Result<Gathered> gathered);
-  // Whether memory knows of a newer record of its key.
+  // Whether the in-memory index has a newer record of its key.
   bool IsReplaced(const Gathered::Record& old) const;
   void Write(const Gathered& gathered);
   void AddToSurvey(Offset to, size_t bytes);
@@ -133,14 +133,14 @@ class Compactor final : private raft::ProposalSink {
   UnappliedKeys& unapplied_;
   const Retention& retention_;
   std::shared_ptr<bool> alive_;
-  size_t proposals_ = 0;  // on their way
+  size_t proposals_ = 0;  // in flight
   bool has_slot_ = false;
   MonotonicTime slot_since_;
-  std::optional<KeyIndex::ReadPin> pin_;  // while a reader is at work
+  std::optional<KeyIndex::ReadPin> pin_;  // while a reader thread runs a step
   raft::Tick check_at_ = 0;
   std::optional<Progress> progress_;
   std::optional<Survey> survey_;
-  LogIndex fits_;  // the cleaning that a survey found room for
+  LogIndex fits_;  // the compaction that a survey found free space for
   raft::Tick hurry_until_ = 0;
   raft::Tick next_segment_at_ = 0;
   raft::Tick yield_at_ = 0;

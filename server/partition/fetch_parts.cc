@@ -8,7 +8,7 @@
 namespace flotilla::partition {
 namespace {
 
-// Rows are looked through one by one.
+// Rows are searched linearly.
 constexpr size_t kRowsMax = 256;
 
 }  // namespace
@@ -28,7 +28,7 @@ Result<FetchedBatch> OpenBatch::Part(const FetchedBatch& batch, uint32_t first, 
   part.header.codec = Codec::kNone;
   part.header.uncompressed_bytes = 0;
   part.header.crc32c = crc32c::Value(records);
-  // Of an item that was split by key nobody knows which of its records these are.
+  // For an item that was split by key, the positions of these records in the item are unknown.
   if (batch.header.producer.scope == SequenceScope::kPartition) part.header.producer.base_sequence += first;
   const int64_t appended = batch.header.append_timestamp_ms;
   if (batch.header.timestamp_type == TimestampType::kAppendTime || summary->without_timestamp == count) {
@@ -68,7 +68,7 @@ Result<OpenBatch> OpenBatches::Open(const std::string& partition, const FetchedB
 }
 
 void OpenBatches::Keep(Row row) {
-  std::list<Row> spent;  // given back outside of the lock
+  std::list<Row> spent;  // freed outside of the lock
   const MutexLock lock(mutex_);
   const auto twin = std::find_if(rows_.begin(), rows_.end(), [&](const Row& other) { return other.name == row.name; });
   if (twin != rows_.end()) {  // opened by two at a time

@@ -4,8 +4,8 @@
 //   Result<OpenBatch> opened = open.Open("orders/2", batch, decompressor, now);
 //   Result<FetchedBatch> part = opened->Part(batch, 17, opened->Fit(17, 1000).records);  // from its record 17 on, up to 1,000 bytes
 //
-// A reader asks for one part after the other, so the batch is opened as many times. What was opened lately is kept within a limit: reading
-// a batch in parts costs little more than reading it, however small they are.
+// A reader fetches one part after the other and opens the batch each time. A bounded cache of opened batches makes that cost little more
+// than reading the batch once, however small the parts are.
 #pragma once
 
 #include <cstddef>
@@ -46,7 +46,7 @@ class OpenBatch {
   std::shared_ptr<const RecordMarks> marks_;
 };
 
-// What was opened lately. Any thread; batches are decompressed outside of the lock.
+// A cache of recently opened batches. Any thread; batches are decompressed outside of the lock.
 class OpenBatches {
  public:
   explicit OpenBatches(size_t bytes_max) : bytes_max_(bytes_max) {}
@@ -54,13 +54,13 @@ class OpenBatches {
   // `partition` tells partitions apart. DATA_LOSS, as DecompressBatch.
   Result<OpenBatch> Open(const std::string& partition, const FetchedBatch& batch, Decompressor& decompressor, MonotonicTime now)
       FLOTILLA_EXCLUDES(mutex_);
-  // Lets go of what nobody asked for since.
+  // Evicts the batches that were last used before `since`.
   void Expire(MonotonicTime since) FLOTILLA_EXCLUDES(mutex_);
   // Of the memory that it holds.
   size_t bytes() const FLOTILLA_EXCLUDES(mutex_);
 
  private:
-  // A place in a partition's log, and what stands there.
+  // Identifies a batch by position and content.
   struct Name {
     std::string partition;
     Offset base_offset;

@@ -20,7 +20,7 @@ class Gatherer {
   Result<Gathered> Run() && {
     if (at().open != nullptr) FLOTILLA_RETURN_IF_ERROR(TakeOpen());
     while (!Done()) {
-      // What was trimmed before keys were kept is not in the log.
+      // What was trimmed before compaction was enabled is not in the log.
       if (!call_.source && at().next < call_.log_start) {
         out_.trimmed = true;
         at() = {.next = std::min(call_.log_start, call_.end)};
@@ -29,7 +29,7 @@ class Gatherer {
       FLOTILLA_RETURN_IF_ERROR(FindPlace());
       FLOTILLA_RETURN_IF_ERROR(ReadOn());
     }
-    if (at().next == call_.end) at() = {.next = call_.end};  // what follows may stand anywhere
+    if (at().next == call_.end) at() = {.next = call_.end};  // what follows may be anywhere
     return std::move(out_);
   }
 
@@ -61,7 +61,7 @@ class Gatherer {
     return {};
   }
 
-  // One that cannot be read counts, so that opening it tells why.
+  // An unreadable entry is included, so that opening it reports the error.
   bool HoldsNext(const storage::Entry& entry) const {
     if (!call_.source) return entry.header.record_count != 0 && entry.header.end_offset() > out_.to.next;
     if (!IsCompactedEntry(entry.header)) return false;

@@ -1,5 +1,5 @@
-// What a reader thread does for one step of cleaning or indexing: it reads old records by offset, wherever in the log they stand, and
-// leaves out those whose key is known to have a newer one.
+// The reader thread's part of one step of compaction or indexing. It reads old records in offset order, wherever they are in the log, and
+// drops those whose key is known to have a newer record.
 #pragma once
 
 #include <cstdint>
@@ -31,11 +31,11 @@ struct GatherCall {
   GroupId group;
   GatherCursor from;
   Offset end;     // records before this one
-  LogIndex last;  // all of them stand before this entry
+  LogIndex last;  // all of them are before this entry
   Offset log_start;
   size_t records_max = limits::kCompactionStepRecords;
   bool rows_void = false;
-  std::optional<Source> source = {};  // nothing: they stand as they were written
+  std::optional<Source> source = {};  // nothing: they are not compacted yet
 };
 
 struct Gathered {
@@ -46,15 +46,15 @@ struct Gathered {
     Offset offset;
     int64_t deleted_since_ms = 0;
   };
-  Offset from;  // [from, to.next) was looked at
+  Offset from;  // [from, to.next) was scanned
   GatherCursor to;
   std::vector<Record> records = {};                                // that may be the newest of their keys
-  std::vector<std::shared_ptr<const CompactedBatch>> memory = {};  // what they stand in
+  std::vector<std::shared_ptr<const CompactedBatch>> memory = {};  // owns their bytes
   bool trimmed = false;                                            // some are before the log's start
   size_t scanned = 0;                                              // records
 };
 
-// While `census` is not complete, a step goes on with that and gathers nothing. DATA_LOSS.
+// While `offset_map` is incomplete, a step builds it further and gathers nothing. DATA_LOSS.
 Result<Gathered> Gather(const GatherCall& call, OffsetMap& offset_map, const storage::LogReader& log);
 
 }  // namespace flotilla::partition

@@ -28,7 +28,7 @@ void JoinedBatches::Add(const Part& part, PreparedBatch batch) {
   batches_.push_back(std::move(batch));
 }
 
-// Record sets one behind the other are a record set.
+// Concatenated record sets are a record set.
 PreparedBatch JoinedBatches::Join() const {
   PreparedBatch joined{.records = RecordBuffer(bytes_), .summary = {}};
   char* end = joined.records.data();

@@ -11,7 +11,7 @@ namespace flotilla::partition {
 
 class JoinedBatches {
  public:
-  // Who waits for a batch.
+  // The call that waits for a batch.
   struct Part {
     uint64_t call = 0;
     uint64_t chain = 0;

@@ -1,4 +1,4 @@
-// A set of keys of fixed size that may say yes to a key it was never given: a Bloom filter with three bits in one word.
+// A Bloom filter of keys, of fixed size, with three bits in one word.
 //
 // One thread adds at a time, and any other may ask meanwhile. It sees at least what was added before its work was posted.
 #pragma once
@@ -15,7 +15,7 @@ namespace flotilla::partition {
 
 class KeyFilter {
  public:
-  // Wrong in about one of a hundred answers with so many keys, up to two million of them.
+  // The false positive rate is about 1% with `keys` keys, up to two million.
   explicit KeyFilter(uint64_t keys) : words_(std::bit_ceil(std::clamp(keys / kKeysPerWord, kWordsMin, kWordsMax))) {}
 
   void Add(std::string_view key) {

@@ -67,7 +67,7 @@ void KeyIndex::Forget() {
   voided_ = false;
   void_until_ = {};
   marked_ = written_ = {};
-  // Looks under way find nothing in rows that are void, and end by themselves.
+  // Reads in progress find nothing in invalidated rows, and finish by themselves.
 }
 
 void KeyIndex::NoteNew(std::string_view key, const KeyPosition& position) {
@@ -93,7 +93,7 @@ bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* row
     voided_ = true;
     void_until_ = applied;
   }
-  // Before what is written: a key may have come back.
+  // Deletes come before writes: a key may have been written again.
   for (std::string& key : std::exchange(dropped_, {})) rows->push_back({.kind = Kind::kDelete, .key = KeyRowName(key), .value = {}});
   size_t bytes = 0;
   // A store takes rows faster in their order.

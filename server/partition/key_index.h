@@ -1,16 +1,15 @@
-// The newest record of each key of a partition: where in the log it stands.
+// Maps each key of a partition to the log position of its newest record.
 //
-// The log decides. In its order the last entry with a key has the key's newest record, be it new or kept (compacted_records.h), so an entry
-// is applied by noting its keys, without a look at what was there. What was noted lately is in memory; the rest are rows of the group in
-// the store, which reader threads look at. Rows are written a little later, and a restart applies again what was not written.
+// The last entry in the log that has a key holds its newest record, whether new or compacted (compacted_records.h). So applying an entry
+// overwrites its keys without reading the index. Recent keys are in memory; the rest are rows of the group in the store, which reader
+// threads read. Rows are written with a delay, and a restart replays what was not written.
 //
-// A cleaning moves records and leaves their rows alone. So a row's index counts only while that entry has to be in the log; other
-// records are found by their offsets (compacted_positions.h).
+// Compaction moves records and does not update their rows. So a row's log index is valid only while that entry must be in the log; other
+// records are found by offset (compacted_positions.h).
 //
-// A row can be of a record that is gone: who finds one compares it with the partition's clean state (KeyBounds). Such rows are deleted when
-// somebody comes by (key_maintenance.h).
+// A row can point to a deleted record, so callers check it against KeyBounds. Such rows are deleted lazily (key_maintenance.h).
 //
-// The group's executor, but for the functions about rows.
+// The group's executor, except for the functions about rows.
 #pragma once
 
 #include <cstdint>
@@ -34,17 +33,17 @@ namespace flotilla::partition {
 struct KeyPosition {
   LogIndex index;  // of the entry
   Offset offset;
-  bool deleted = false;  // the record deletes the key
+  bool deleted = false;  // the record is a tombstone
   bool operator==(const KeyPosition&) const = default;
 };
 
-// What a place has to be compared with.
+// Decides whether a position is still valid.
 struct KeyBounds {
   Offset log_start;      // trimmed up to here
-  Offset forgotten_end;  // deletions before it have had their time
+  Offset forgotten_end;  // tombstones before it have expired
 
   bool HasValue(const KeyPosition& position) const { return !position.deleted && position.offset >= log_start; }
-  // Nothing older of the key is left either: its row may go.
+  // No older record of the key remains either, so its row may be deleted.
   bool IsObsolete(const KeyPosition& position) const {
     return position.offset < log_start || (position.deleted && position.offset < forgotten_end);
   }
@@ -60,26 +59,26 @@ Result<KeyPosition> DecodeKeyPosition(std::string_view row);
 
 class KeyIndex {
  public:
-  // A look at the rows that is under way: what was in memory when it began stays there, so that together they miss nothing.
+  // Held during a read of the rows. Keys that were in memory when the read began stay there, so rows and memory together miss no key.
   using ReadPin = std::multiset<LogIndex>::iterator;
 
-  // When the group opens: rows of this opening and of earlier ones are told apart by what was last written.
+  // Call when the group opens. The stored mark distinguishes rows of this opening from those of earlier ones.
   void Open(const storage::LogReader& store, GroupId group);
-  // The rows in the store are of a log that is no longer there, and count for nothing.
+  // Invalidates the stored rows, because the log was replaced.
   void Void();
 
   // --- entries, as they are applied
   void NoteNew(std::string_view key, const KeyPosition& position);
-  // The entry at `applied` tells where an old record stands.
+  // Records the position of an old record, as given by the entry at `applied`.
   void Note(std::string_view key, const KeyPosition& position, LogIndex applied);
   // Keys of new records are added to `filter` while it lives.
   void ReportChangesTo(const std::shared_ptr<KeyFilter>& filter) { changes_ = filter; }
   // Rows should be written.
   bool due() const;
-  // Appends rows; how far they reach with those before: false when there are too many for one time.
+  // Appends unwritten rows to `rows`. False: there were too many for one write, and some remain.
   bool WriteRows(LogIndex applied, std::vector<storage::StateWrite>* rows);
 
-  // --- looking
+  // --- reading
   // Only in memory.
   const KeyPosition* Find(std::string_view key) const;
   // Keys of memory behind `after` that begin with `prefix`, at most `count` of them.
@@ -89,18 +88,18 @@ class KeyIndex {
   void ForEachInMemory(Visit visit) const {
     for (const auto& [key, recent] : recent_) visit(key, recent.position);
   }
-  // The store has no rows that count.
+  // The store has no valid rows.
   bool is_void() const { return void_; }
   ReadPin BeginRead() { return pins_.insert(written_); }
   void EndRead(ReadPin pin) { pins_.erase(pin); }
 
-  // --- upkeep
-  // Rows were written that nobody has confirmed yet.
+  // --- maintenance
+  // Some written rows are not confirmed yet.
   bool unconfirmed() const { return marked_ > written_; }
-  // What the store's mark says: rows up to there are in it.
+  // `mark` was read from the store: the rows up to it are stored.
   void Confirm(std::string_view mark);
   static constexpr std::string_view kMarkRow = "keys";
-  // The row is of a record that is gone, and is deleted with the next rows.
+  // Deletes an obsolete row with the next write.
   void Drop(std::string key) { dropped_.push_back(std::move(key)); }
   bool drops() const { return !dropped_.empty(); }
 
@@ -110,7 +109,7 @@ class KeyIndex {
   struct Recent {
     KeyPosition position;
     LogIndex noted_at;
-    bool written = false;  // given out, if not confirmed
+    bool written = false;  // returned by WriteRows, perhaps not confirmed yet
   };
   void Forget();
 

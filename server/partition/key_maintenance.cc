@@ -6,7 +6,7 @@
 namespace flotilla::partition {
 namespace {
 
-constexpr raft::Tick kConfirmTicks = 4;  // 0.2 s: rows wait for others to be written with
+constexpr raft::Tick kConfirmTicks = 4;  // 0.2 s: row writes are batched
 constexpr size_t kPageBytes = 128 * limits::kKiB;
 
 }  // namespace
@@ -23,7 +23,7 @@ struct KeyMaintenance::Done {
 };
 
 struct KeyMaintenance::Job {
-  KeyMaintenance* maintenance;  // not touched here
+  KeyMaintenance* maintenance;  // not dereferenced on the reader thread
   std::weak_ptr<bool> alive;
   bool rows;
   KeyBounds bounds;

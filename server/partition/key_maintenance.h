@@ -1,5 +1,5 @@
-// What keeps the rows of keys in order, on every replica and beside everything else: memory is given back when rows are in the store, and
-// rows of keys that are gone are deleted after the cleaning that let go of them.
+// Background maintenance of the key index, on every replica. It frees memory once rows are stored, and deletes the rows of keys that a
+// compaction has removed.
 #pragma once
 
 #include <memory>
@@ -19,7 +19,7 @@ class KeyMaintenance {
   void OnTick();
 
  private:
-  // One look of a reader thread: at the mark, or at some rows.
+  // The result of one read on a reader thread: of the mark, or of some rows.
   struct Found {
     std::string mark;
     std::vector<std::string> dead;
@@ -36,7 +36,7 @@ class KeyMaintenance {
   std::shared_ptr<bool> alive_;
   bool asking_ = false;
   raft::Tick confirm_at_ = 0;
-  // The cleaning after which rows are looked through, and how far that has come. Without `after_` it is done.
+  // The compaction after which the rows are swept, and the sweep's progress. Without `after_` it is done.
   LogIndex swept_for_;
   std::optional<std::string> after_;
   std::optional<KeyIndex::ReadPin> pin_;

@@ -1,10 +1,10 @@
-// Whether a partition keeps keys: derived from its log, the same on every replica.
+// Whether a partition is compacted. It is derived from the log, and is the same on every replica.
 //
 //   kOff --KeyChange--> kIndexing --FoundKeys ... FoundKeys--> kOn --KeyChange--> kOff
 //
-// The leader writes a KeyChange when its topic has a newer `key_epoch` than the log, so a leader with old metadata takes none back. From
-// there on the keys of new records are noted. Those of older records the leader reads and writes into the log as lists, without their
-// values. The last list is the first entry of a cleaning. Grammar: KEYS.md.
+// The leader writes a KeyChange when its topic has a newer `key_epoch` than the log, so a leader with stale metadata reverts none. From
+// that entry on, the keys of new records are indexed. The leader reads the keys of older records and writes them into the log as lists,
+// without values. The last list is the first entry of a compaction. Grammar: KEYS.md.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ struct KeyMode {
 
   Stage stage = Stage::kOff;
   uint32_t epoch = 0;
-  LogIndex since = {};  // the entry by which keys began or ceased to be kept
+  LogIndex since = {};  // the entry that enabled or disabled compaction
   // While indexing: the records in [next, end) are left.
   Offset next = {};
   Offset end = {};
@@ -47,7 +47,7 @@ Bytes EncodeKeyChange(const KeyChange& change);
 Result<KeyChange> DecodeKeyChange(std::string_view payload);
 
 struct FoundKeys {
-  Offset from;  // these offsets were looked at: [from, to)
+  Offset from;  // these offsets were scanned: [from, to)
   Offset to;
   int64_t time_ms = 0;                                              // by the leader's clock
   std::vector<std::pair<std::string_view, KeyPosition>> keys = {};  // each once; decoded, they point into the payload

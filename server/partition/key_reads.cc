@@ -12,9 +12,9 @@
 namespace flotilla::partition {
 namespace {
 
-// Each time the log was cut behind a segment while a reader was at work.
+// Each attempt failed because the log was trimmed past a segment during the read.
 constexpr uint32_t kTimesMax = 10;
-// Rows that one look goes over, also when their keys are deleted.
+// Rows that one scan reads, including those of deleted keys.
 constexpr size_t kRowsMax = size_t{16} * 1024;
 constexpr size_t kPageBytes = 64 * limits::kKiB;
 // A call waits so long for a partition that is being indexed: for a small one that is enough.
@@ -25,7 +25,7 @@ Bytes RecordIn(std::string_view set, uint64_t number) {
   return walk.Next() ? Bytes::Copy(walk.record().bytes) : Bytes();
 }
 
-// Reads the records that rows point to. TRIMMED: one stands somewhere else by now.
+// Reads the records that rows point to. TRIMMED: compaction has moved one.
 class RecordsByPosition {
  public:
   RecordsByPosition(const storage::LogReader& log, GroupId group, const CompactedSegments& compacted)
@@ -75,7 +75,7 @@ class RecordsByPosition {
   std::vector<CompactedRun> runs_;  // of the entry that was read last: neighbours are often asked for one after the other
 };
 
-// Where the keys of a call stand as far as memory knows.
+// The positions of a call's keys, according to the in-memory index.
 struct Memory {
   KeyBounds bounds;
   CompactedSegments compacted;
@@ -147,7 +147,7 @@ class KeyResolver {
 
   bool HasRecord(const KeyPosition& position) const { return memory_.bounds.HasValue(position); }
 
-  // Rows and memory side by side, as one list; of a key in both, memory has the newer place. `upto` stays absent when that were all keys.
+  // Merges rows and memory; for a key in both, memory has the newer position. `upto` stays absent when no keys remain.
   Status FindKeys(const KeyScan& call, std::vector<std::pair<std::string, KeyPosition>>* found, std::optional<std::string>* upto) const {
     std::string last;
     auto recent = memory_.recent.begin();
@@ -170,7 +170,7 @@ class KeyResolver {
     return {};
   }
 
-  // By offset, so that an entry with many of them is read once. The first keys are answered, as many as there is room for.
+  // Reads in offset order, so that an entry with many of the records is read once. Returns the first keys, as many as fit.
   Result<KeyAnswer> ReadAll(const std::vector<std::pair<std::string, KeyPosition>>& found, std::optional<std::string> upto,
                             size_t bytes_max) {
     std::vector<size_t> order(found.size());
@@ -238,7 +238,7 @@ struct KeyReads::Done {
 };
 
 struct KeyReads::Job {
-  KeyReads* reads;  // not touched here
+  KeyReads* reads;  // not dereferenced on the reader thread
   std::weak_ptr<bool> alive;
   uint64_t number;
   Call call;
@@ -288,7 +288,7 @@ void KeyReads::Run(uint64_t number) {
     status = Status(Reason::kNoLeader, "this replica lost the leadership meanwhile; ask again");
   }
   if (status.ok()) status = context_.KnowsKeys();
-  if (status.reason() == Reason::kNotCaughtUp && context_.now < row.came_at + kIndexWaitTicks) return;  // Advance looks again
+  if (status.reason() == Reason::kNotCaughtUp && context_.now < row.came_at + kIndexWaitTicks) return;  // Advance checks again
   if (!status.ok()) return Answer(number, {.status = status, .records = {}, .upto = {}});
   KeyIndex& keys = context_.machine.keys();
   Memory memory{.bounds = context_.machine.key_bounds(),
@@ -297,7 +297,7 @@ void KeyReads::Run(uint64_t number) {
                 .positions = {},
                 .recent = {}};
   if (const auto* lookup = std::get_if<KeyLookup>(&row.call)) {
-    if (context_.machine.applied() < lookup->applied) return;  // Advance looks again
+    if (context_.machine.applied() < lookup->applied) return;  // Advance checks again
     for (const std::string& key : lookup->keys) {
       const KeyPosition* position = keys.Find(key);
       memory.positions.push_back(position == nullptr ? std::nullopt : std::optional(*position));
@@ -329,7 +329,8 @@ void KeyReads::OnDone(uint64_t number, KeyAnswer answer) {
   if (found == rows_.end()) return;
   Row& row = found->second;
   context_.machine.keys().EndRead(*std::exchange(row.pin, std::nullopt));
-  // A segment came to its end, and the log was cut where the reader looked: the records stand in that segment now.
+  // A segment ended and the log was trimmed during the read: the records are in that segment now. Or the rows were deleted during the read:
+  // compaction was disabled, or this replica was deposed and installed a snapshot.
   const bool moved = answer.status.reason() == Reason::kTrimmed && ++row.times < kTimesMax;
   // Or the rows were deleted under the reader: the topic ceased to keep keys, or this replica was deposed and filled anew.
   const bool voided = row.keys_since != context_.machine.key_mode().since || row.term != context_.machine.leadership().term;

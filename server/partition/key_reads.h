@@ -1,10 +1,10 @@
-// Reading by key: the newest record of each of some keys, or of all keys that begin alike, in the order of their bytes.
+// Reading by key: the newest record of each given key, or of all keys with a prefix, in byte order.
 //
 //   reads.Lookup({.keys = {"user-7", "user-8"}}, token, sink);
 //   reads.Scan({.prefix = "user-", .after = "user-8", .count = 100}, token, sink);
 //
-// An answer is not older than its call: the leader makes sure that it leads, and looks then. Where the newest record stands is known in
-// memory, or a reader looks into the rows of the store; the record itself is read from the log.
+// Reads are linearizable: the leader confirms its leadership first. A record's position comes from memory, or a reader thread reads it from
+// the key rows. The record itself is read from the log.
 //
 // Sinks are called on the group's executor, sometimes before the call returns; they post and do not call back.
 #pragma once
@@ -41,7 +41,7 @@ struct CheckedRecord {
 struct KeyLookup {
   std::vector<std::string> keys;
   size_t bytes_max = limits::kKeyAnswerBytesMax;  // of records, about; the first one comes in any case
-  LogIndex applied = {};                          // what stands up to there has to be seen, too
+  LogIndex applied = {};                          // the read waits until this entry is applied
   // For a single key: the answer is this record although the key has a newer one, unless compaction may have removed it.
   std::optional<CheckedRecord> checked = {};
 };
@@ -55,10 +55,10 @@ struct KeyScan {
 struct KeyAnswer {
   // NOT_LEADER, NO_LEADER, CANCELLED, OVERLOADED, UNSUPPORTED, NOT_CAUGHT_UP; of the only replica also DATA_LOSS, STORAGE_FAILED.
   Status status;
-  // Of a lookup: of each key, in order; nothing where there is none or it is deleted. The last ones are missing when there is no room.
-  // Of a scan: of keys that have one.
+  // Lookup: one per key, in order; nothing for a missing or deleted key. The last ones are omitted when the response is full. Scan: only
+  // keys that have a record.
   std::vector<std::optional<KeyedRecord>> records;
-  // Of a scan: keys up to this one were looked at. Absent: all.
+  // Scan: the last key that was scanned. Absent: all were.
   std::optional<std::string> upto;
 };
 
@@ -75,7 +75,7 @@ class KeyReads final : private raft::ReadSink {
 
   void Lookup(KeyLookup call, uint64_t token, KeySink& sink) { Admit(std::move(call), token, sink); }
   void Scan(KeyScan call, uint64_t token, KeySink& sink) { Admit(std::move(call), token, sink); }
-  // The sink is gone.
+  // The sink is being destroyed.
   void Forget(KeySink& sink);
 
   // The machine applied something, or leads no longer, or a tick has passed.
@@ -92,16 +92,16 @@ class KeyReads final : private raft::ReadSink {
     Call call;
     Stage stage = Stage::kConfirming;
     Term term;           // in which it was taken
-    uint32_t times = 0;  // that a cleaning was faster than the reader
+    uint32_t times = 0;  // that compaction overtook the reader thread
     std::optional<KeyIndex::ReadPin> pin = {};
-    LogIndex keys_since = {};  // KeyMode::since when the look began
+    LogIndex keys_since = {};  // KeyMode::since when the read began
     raft::Tick came_at = 0;
   };
   struct Job;   // on a reader
   struct Done;  // back on the executor
 
   void Admit(Call call, uint64_t token, KeySink& sink);
-  // Takes the row as far as it gets. The row may be gone afterwards.
+  // Advances the call as far as possible. May erase its row.
   void Run(uint64_t number);
   void OnRead(uint64_t token, const Status& status, LogIndex index) override;
   void OnDone(uint64_t number, KeyAnswer answer);

@@ -1,10 +1,10 @@
-// The oldest records of a partition that keeps keys, walked by offset for as long as they may go.
+// Scans the oldest records of a compacted partition in offset order, for as long as retention allows their deletion.
 //
-//   Result<LogFront> front = AdvanceFront(FrontOf(machine.clean().kept()), rule, log);      // on a reader
+//   Result<LogFront> front = AdvanceFront(FrontOf(machine.compaction().compacted()), rule, log);  // on a reader
 //   if (front->expired_end > log_start) ... trim ...
 //
-// In such a log old records stand behind new ones, so landmarks cannot be looked between. The walk reads what cleanings have kept, and
-// then what came since. It stops at the first batch that stays: its cost is that of what goes.
+// In a compacted log old records follow new ones, so the time index cannot be refined by sampling. The scan reads the compacted records,
+// then the newer ones. It stops at the first retained batch, so its cost is proportional to what expires.
 #pragma once
 
 #include <cstdint>
@@ -17,10 +17,10 @@
 namespace flotilla::partition {
 
 struct LogFront {
-  CompactedSegments compacted = {};  // with another revision the walk begins anew
+  CompactedSegments compacted = {};  // with another revision the scan restarts
 
   Offset next = {};            // everything before it was passed
-  LogIndex position = {};      // the entry where the walk goes on
+  LogIndex position = {};      // the entry where the scan continues
   Offset expired_end = {};     // one past the last record that was passed
   uint64_t expired_bytes = 0;  // what the passed records take in the log
   // The append time of the first batch that stays. Nothing: the walk has not met one.
@@ -34,9 +34,9 @@ struct FrontRule {
   // A batch is old when its append time is in (doubtful_until_ms, old_until_ms].
   int64_t doubtful_until_ms = kNoTimestamp;
   int64_t old_until_ms = kNoTimestamp;
-  // The oldest of what cleanings kept go as long as so much of it stays. Negative: no limit.
+  // The oldest compacted records are deleted as long as this many bytes remain. Negative: no limit.
   int64_t retention_bytes = -1;
-  // Where keys are kept no longer: the bytes of newer records, which count as staying. The walk ends at the clean point then.
+  // After compaction was disabled: the size of the newer records, which count as retained. The scan then ends at the compaction point.
   std::optional<uint64_t> plain_bytes = {};
 };
 

@@ -7,7 +7,7 @@ namespace flotilla::partition {
 namespace {
 
 constexpr size_t kOffsetMapPageBytes = 256 * limits::kKiB;
-// With more keys than so many censuses hold, passing over all rows for each of them costs more than looking keys up.
+// If the keys need more offset maps than this, a full scan for each map costs more than key lookups.
 constexpr uint64_t kOffsetMapsMax = 8;
 
 }  // namespace

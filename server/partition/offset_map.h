@@ -1,11 +1,11 @@
-// Which old records are the newest of their keys, from one pass over the rows of keys in their order. That is some twenty times cheaper
-// than looking each key up.
+// The offsets of the records that are the newest of their keys, built by one ordered scan of the key rows. That is about twenty times
+// cheaper than a lookup of each key.
 //
-//   OffsetMap census({.from = next, .end = end}, index);               // on the group's executor
-//   while (!census.complete()) census.ReadRows(log, group);            // on a reader, a page at a time
-//   census.Judge(key, offset);                                         // on a reader
+//   OffsetMap offset_map({.from = next, .end = end}, index);               // on the group's executor
+//   while (!offset_map.complete()) offset_map.ReadRows(log, group);            // on a reader, a page at a time
+//   offset_map.Judge(key, offset);                                         // on a reader
 //
-// Keys that are written meanwhile go into a filter. Of those, and of keys without a row, the census says that it does not know.
+// Keys that are written meanwhile are added to a filter. For those, and for keys without a row, the verdict is kUnknown.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +29,7 @@ class OffsetMap {
   };
   enum class Verdict : uint8_t { kStays, kReplaced, kUnknown };
 
-  // `index` tells it of new records for as long as it lives, or until the next one is made.
+  // `index` reports new records to this map until the map is destroyed or the next one is created.
   OffsetMap(const Scope& scope, KeyIndex& index);
 
   // DATA_LOSS.
@@ -38,9 +38,9 @@ class OffsetMap {
 
   // Once it is complete.
   Verdict Judge(std::string_view key, Offset offset) const;
-  // False: the index had nothing of the key in memory when the census began, and no record of it was applied since.
+  // False: the key was not in the in-memory index when the map was created, and no record of it was applied since.
   bool MayHaveChanged(std::string_view key) const { return changed_->MayHave(key); }
-  // With more keys than fit it knows only the first records of its scope. Whether another census is worth its cost from `offset` on.
+  // With too many keys the map covers only the first records of its scope. Returns whether a new map is worth its cost from `offset` on.
   bool SpentAt(Offset offset) const;
 
  private:

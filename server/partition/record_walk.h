@@ -2,7 +2,7 @@
 //
 //   for (RecordWalk walk(set); walk.Next();) Use(walk.record().key, walk.record().framed);
 //
-// A set that was not checked ends somewhere, and nothing outside of it is read.
+// On a set that was not validated, iteration still ends and never reads out of bounds.
 #pragma once
 
 #include <cstdint>
@@ -19,10 +19,10 @@ struct RecordView {
   std::string_view bytes;   // the record alone
   // Of fields that come several times the last counts, as readers see it.
   std::optional<std::string_view> key;
-  bool has_value = false;  // without one it deletes its key
+  bool has_value = false;  // without a value it is a tombstone
   int64_t timestamp_ms = kNoTimestamp;
 
-  // False only of records from before a topic kept keys. Nothing replaces these, and they delete nothing.
+  // False only for records written before compaction was enabled. They are never replaced, and are never tombstones.
   bool indexable() const { return key && key->size() <= limits::kKeyBytesMax; }
   bool deletes() const { return !has_value && indexable(); }
 };

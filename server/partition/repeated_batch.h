@@ -1,5 +1,5 @@
-// A batch whose sequence was appended before: are its records those that the log has there? Two senders that share a producer id
-// give the same numbers to different records, and the second one must not be told that its records are appended.
+// Checks that a batch with a duplicate sequence number has the same records as the log. Two producers that share a producer id give the
+// same numbers to different records, and the second one must not get an acknowledgement.
 //
 //   Sameness sameness = CompareInMemory(repeated, context);       // nearly always knows
 //   if (sameness == Sameness::kNotInMemory) ... CompareInLog(repeated, log, group) ...      // on a reader

@@ -13,14 +13,14 @@ using std::chrono::seconds;
 
 // Clocks that count as equal may differ by so much: a record is kept that much longer.
 constexpr int64_t kClockToleranceMillis = 2000;
-// Landmarks are so close to each other that between two of them is this part of what is kept. When their time comes it is looked between
-// them, until they are so close:
+// Neighbouring time index entries span this fraction of the retention. When a span starts to expire, sampling refines it down to this
+// spacing:
 constexpr int64_t kTimeIndexEntriesPerLog = 64;
 constexpr int64_t kCloseMillis = 40'000;
-// What may go goes this often: each time costs an entry, and a cut of the log on every replica.
+// The interval between trims. Each costs an entry, and a log truncation on every replica.
 constexpr Duration kEvery = seconds(15);
 constexpr Duration kEveryMin = milliseconds(500);
-// Entries that are looked at between two landmarks. After two looks a week's landmarks are close.
+// Log entries that are sampled between two time index entries. Two rounds are precise enough for a week's retention.
 constexpr uint64_t kSamples = 16;
 constexpr int64_t kHourMillis = int64_t{60} * 60 * 1000;
 
@@ -28,14 +28,13 @@ bool IsOldByAppendTime(int64_t appended_ms, int64_t retention_ms, const Retentio
   return appended_ms > now.doubtful_until_ms && now.wall_ms - appended_ms - kClockToleranceMillis >= retention_ms;
 }
 
-// Of everything before the landmark.
+// Of everything before the time index entry.
 bool IsOld(const TimeIndexEntry& mark, int64_t retention_ms, const RetentionTime& now) {
   if (retention_ms < 0) return false;
   return (now.monotonic - mark.seen) / milliseconds(1) >= retention_ms || IsOldByAppendTime(mark.appended_ms, retention_ms, now);
 }
 
-// The order of the log is the order of time: who claims to be older than those before it had a clock that was behind. Unless they had one
-// that was ahead.
+// Log order is time order. A record that seems older than its predecessors had a slow clock, unless they had a fast one.
 int64_t AppendedBehind(const TimeIndexEntry& before, int64_t appended_ms, int64_t now_ms) {
   return appended_ms < before.appended_ms && before.appended_ms <= now_ms ? before.appended_ms : appended_ms;
 }
@@ -72,7 +71,7 @@ void Retention::Begin() {
   const PartitionMachine& machine = context_.machine;
   const MonotonicTime now = context_.around.clock.Now();
   marks_ = TimeIndex({.end = machine.log_start(), .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
-  // What was here before has no landmarks yet, and nobody has counted it.
+  // The records from before the opening are not in the time index yet, and their size is unknown.
   measured_ = machine.counted_from() <= machine.log_start();
   if (machine.has_compaction_state()) {
     const uint64_t bytes = machine.compaction().compacted().bytes() + machine.compaction().new_bytes();
@@ -82,7 +81,7 @@ void Retention::Begin() {
   if (!measured_) marks_.Reach({machine.counted_from(), 0, machine.producers().time_ms(), now}, spacing());
 }
 
-// When the log is a plain one again, landmarks begin anew: the sizes of the old ones count records that were replaced.
+// When compaction is disabled, the time index restarts: its old sizes include replaced records.
 void Retention::FollowCompactionState() {
   const PartitionMachine& machine = context_.machine;
   if (!machine.compaction().compacted().empty()) {
@@ -111,9 +110,9 @@ void Retention::Advance() {
     Hurry();
   }
   if (machine.high_watermark() <= marks_.end().end) return;
-  if (marks_.empty()) Hurry();  // somebody has to look at the oldest record
+  if (marks_.empty()) Hurry();  // the oldest record must be sampled
   const Clock& clock = context_.around.clock;
-  // Where keys are kept, a snapshot moves the end over records that stay, and that were never applied here as new ones.
+  // In a compacted partition, a snapshot moves the end past retained records that were never applied here as new records.
   const int64_t newest_ms = machine.has_compaction_state() ? machine.compaction().time_ms() : machine.last_append_ms();
   const int64_t appended_ms = AppendedBehind(marks_.end(), newest_ms, clock.WallMillis());
   marks_.Reach({machine.high_watermark(), bytes_before_ + machine.applied_bytes(), appended_ms, clock.Now()}, spacing());
@@ -127,7 +126,7 @@ TimeIndex::Spacing Retention::spacing() const {
   return spacing;
 }
 
-// --- What may go
+// --- Expiry
 
 Duration Retention::interval() const {
   const int64_t retention_ms = context_.config.retention_ms;
@@ -145,7 +144,7 @@ RetentionTime Retention::now() const {
 void Retention::OnTick() {
   const MonotonicTime time = context_.around.clock.Now();
   if (busy_ || time < check_at_ || !begun_) return;
-  // The settings are meant for the log as it will be: a limit of size counts other records where keys are kept.
+  // The settings apply to the log after the change: a size limit counts different records in a compacted partition.
   if (context_.KeyChangeDue()) return;
   if (uncompacted_) Advance();
   check_at_ = time + interval();
@@ -174,10 +173,10 @@ void Retention::MoveStart(Offset log_start) {
 
 void Retention::OnProposal(uint64_t /*token*/, const Status& status, const storage::EntryHeader& /*header*/) {
   busy_ = false;
-  if (status.ok()) Hurry();  // there may be more in what was not looked at yet
+  if (status.ok()) Hurry();  // more may have expired in ranges not sampled yet
 }
 
-// --- Looking at entries
+// --- Sampling
 
 struct Retention::Seen {
   Retention* retention;
@@ -191,7 +190,7 @@ struct Retention::Seen {
 };
 
 struct Retention::Job {
-  Retention* retention;  // not touched here
+  Retention* retention;  // not dereferenced on the reader thread
   std::weak_ptr<bool> alive;
   SampleRange range;
   GroupId group;
@@ -210,7 +209,7 @@ void Retention::Ask(const SampleRange& range) {
       Job{.retention = this, .alive = alive_, .range = range, .group = around.group, .log = &around.log, .executor = &around.executor});
 }
 
-// What cannot be read is left out: it is looked at again when it matters, and by those who read it.
+// An unreadable entry is skipped. It is sampled again when it matters, and fetches report the error.
 Retention::EntrySamples Retention::Sample(const storage::LogReader& log, GroupId group, const SampleRange& range) {
   EntrySamples samples;
   if (range.measure) {
@@ -270,7 +269,7 @@ void Retention::OnSeen(const SampleRange& range, const EntrySamples& samples) {
   Hurry();
 }
 
-// --- Where keys are kept
+// --- Compacted partitions
 
 struct Retention::FrontSeen {
   Retention* retention;
@@ -300,16 +299,16 @@ void Retention::CheckFront() {
   const PartitionMachine& machine = context_.machine;
   const PartitionConfig& config = context_.config;
   if (config.retention_ms < 0 && config.retention_bytes < 0 && machine.log_start() == Offset{}) return;
-  // A trim that failed is decided anew.
+  // A trim that failed is decided again.
   const bool plain = machine.key_mode().off();
   const CompactedSegments& compacted = machine.compaction().compacted();
   if (!front_ || front_->expired_end > machine.log_start() || (plain && front_->next >= compacted.end())) front_ = FrontOf(compacted);
-  front_->position = std::max(front_->position, machine.anchor() + 1);  // the log may have been cut before keys were kept
+  front_->position = std::max(front_->position, machine.anchor() + 1);  // the log may have been trimmed before compaction was enabled
   const RetentionTime time = now();
-  // Landmarks know what this replica has had for long enough. Their sizes count replaced records, and are of no use here.
+  // The time index shows which records this replica has had for long enough. Its sizes include replaced records, so they are not used.
   const Offset old_end = JudgeRetention(marks_, {.retention_ms = config.retention_ms}, time).log_start;
   const Surroundings& around = context_.around;
-  // In the middle of a cleaning a key may stand in two segments, and must not count twice.
+  // In the middle of a compaction a key may be in two segments, and must not count twice.
   const int64_t retention_bytes = plain || compacted.settled() ? config.retention_bytes : -1;
   const FrontRule rule{.group = around.group,
                        .last = std::min(machine.applied(), context_.handle.stable()),

@@ -1,11 +1,11 @@
-// Lets the oldest records of a partition go: those that are older than its topic keeps them, and what the log takes above the topic's
-// limit. The leader decides, and the log's start moves by an entry, as with Partition::Trim: all replicas begin at the same offset.
+// Deletes the oldest records of a partition by the topic's retention time and size. The leader decides, and an entry moves the log start
+// offset, as with Partition::Trim. So all replicas start at the same offset.
 //
-// How old a record is, two can tell. Its append time does, where no clock was wrong (ClockWitness). And this replica does, which has had
-// the record for so long by its monotonic clock: that is never too much. One of them is enough.
+// A record's age has two sources, and either is enough. One is its append time, unless a clock was wrong (ClockWitness). The other is how
+// long this replica has had the record by its monotonic clock, which never overestimates.
 //
-// What has to be read for it is read on a reader, a few entries between two landmarks at a time: nobody goes through the log.
-// Where keys are kept, the oldest records are walked instead (log_front.h).
+// A reader thread samples a few log entries between two time index entries at a time; the log is never scanned. In a compacted partition
+// the oldest records are scanned instead (log_front.h).
 #pragma once
 
 #include <cstdint>
@@ -27,10 +27,10 @@ struct RetentionTime {
 struct RetentionVerdict {
   // The log may begin here.
   Offset log_start;
-  // Between this landmark and the one before it is more that may go: somebody has to look there.
+  // More records may have expired between this time index entry and its predecessor: sample that range.
   std::optional<size_t> sample_at = {};
 };
-// What may go by now. Pure.
+// Decides which records have expired. Pure.
 RetentionVerdict JudgeRetention(const TimeIndex& marks, const PartitionConfig& config, const RetentionTime& now);
 
 class Retention final : private raft::ProposalSink {
@@ -40,27 +40,27 @@ class Retention final : private raft::ProposalSink {
   // The log may have grown, or begin elsewhere.
   void Advance();
   void OnTick();
-  // With the next tick: the topic's settings changed, or the disk is about to be full.
+  // Checks at the next tick: the topic's settings changed, or the disk is nearly full.
   void Hurry() { check_at_ = {}; }
 
   struct Outlook {
     int64_t oldest_append_ms = 0;    // 0: no record, or not known yet
-    int64_t next_expiry_ms = 0;      // 0: nothing goes by its age
-    uint64_t next_expiry_bytes = 0;  // that go then and within the hour after it, about
+    int64_t next_expiry_ms = 0;      // 0: nothing expires by age
+    uint64_t next_expiry_bytes = 0;  // that expire then and within the next hour, approximately
   };
   // As the replica that leads knows it.
   Outlook outlook() const;
-  // What goes within so long by its age, of what is there now, about.
+  // The approximate size of the current records that expire by age within this time.
   uint64_t BytesExpiringWithin(int64_t within_ms) const;
-  // Where keys are kept: what trimmed records take until the next cleaning, as far as the leader has counted.
+  // In a compacted partition: the space that trimmed records take until the next compaction, as far as the leader has counted.
   uint64_t trimmed_bytes() const;
 
  private:
-  // What a reader saw of an entry.
+  // One sampled log entry.
   struct EntrySample {
     Offset end;
     int64_t appended_ms = 0;
-    double share = 0;  // of the bytes that were looked at, up to here
+    double share = 0;  // of the bytes that were scanned, up to here
   };
   struct EntrySamples {
     std::vector<EntrySample> entries;
@@ -98,12 +98,12 @@ class Retention final : private raft::ProposalSink {
   bool begun_ = false;
   uint64_t bytes_before_ = 0;             // of what was here when this object was made
   bool measured_ = false;                 // ... that is known
-  std::optional<Offset> oldest_seen_of_;  // the log's start when its first record was looked at
+  std::optional<Offset> oldest_seen_of_;  // the log's start when its first record was scanned
   Offset whole_;                          // the end of a stretch that is one batch: there is nothing to see inside
-  bool busy_ = false;                     // a reader looks, or a trim is on its way
+  bool busy_ = false;                     // a sample or a trim is in flight
   MonotonicTime check_at_;
-  std::optional<LogFront> front_;  // where keys are kept
-  // While there is a clean point: where it is, and `bytes_before_` for landmarks that would begin there.
+  std::optional<LogFront> front_;  // in a compacted partition
+  // While there is a compaction point: its offset, and `bytes_before_` for a time index that would start there.
   struct Uncompacted {
     Offset from;
     uint64_t bytes_before = 0;

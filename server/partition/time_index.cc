@@ -17,7 +17,7 @@ uint64_t Share(uint64_t whole, uint64_t from, uint64_t to, uint64_t at) {
 void TimeIndex::Reach(const TimeIndexEntry& reached, const Spacing& spacing) {
   if (reached.end <= end().end) return;
   if (!marks_.empty()) {
-    // The last one moves on as long as it is near the one before it.
+    // The last entry advances while it is close to its predecessor.
     const TimeIndexEntry& before = marks_.size() > 1 ? marks_[marks_.size() - 2] : start_;
     if (reached.seen - before.seen < spacing.time && reached.bytes - before.bytes < spacing.bytes) marks_.pop_back();
   }

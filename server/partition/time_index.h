@@ -1,11 +1,10 @@
-// Where in a partition's log what was appended when, and how much it takes: a few hundred places, however long the log is.
+// A sparse index of a partition's log by append time and size. It has a few hundred entries, however long the log is.
 //
-//   Landmarks marks({.end = log_start});
-//   marks.Reach({.end = Offset{17}, .bytes = 900, .appended_ms = now, .seen = clock.Now()}, spacing);   // the log has grown
-//   marks.Split(place, {...});                                                                          // somebody looked between two of
-//   them
+//   TimeIndex index({.end = log_start});
+//   index.Reach({.end = Offset{17}, .bytes = 900, .appended_ms = now, .seen = clock.Now()}, spacing);  // the log has grown
+//   index.Split(position, {...});  // adds samples between two entries
 //
-// A landmark speaks for everything before it: all of that is at least as old. Pure.
+// All records before an entry are at least as old as the entry. Pure.
 #pragma once
 
 #include <cstddef>
@@ -18,20 +17,20 @@
 namespace flotilla::partition {
 
 struct TimeIndexEntry {
-  // Everything before it...
+  // The entry describes the records before this offset.
   Offset end;
-  // ... takes so much, counted from some point that does not move,
+  // Their size, counted from a fixed origin.
   uint64_t bytes = 0;
-  // was appended by then, as the last record before it says,
+  // The append time of the last of them.
   int64_t appended_ms = 0;
-  // and was on this node by then.
+  // When this node had them, at the latest.
   MonotonicTime seen;
   bool operator==(const TimeIndexEntry&) const = default;
 };
 
 class TimeIndex {
  public:
-  // How far landmarks have to be apart, in time or in bytes, to be two.
+  // The minimum distance between entries, in time or in bytes.
   struct Spacing {
     Duration time;
     uint64_t bytes = 0;
@@ -49,17 +48,17 @@ class TimeIndex {
 
   // The log ends here now.
   void Reach(const TimeIndexEntry& reached, const Spacing& spacing);
-  // The log begins here now. Between two landmarks the numbers are estimated.
+  // The log begins here now. Between two time index entries the numbers are estimated.
   void Trim(Offset log_start);
-  // What is before the first landmark takes so much more than was known, and the oldest of it was appended then.
+  // Adds `bytes` to the size of the records before the first entry.
   void AddBefore(uint64_t bytes);
   void BeginAt(int64_t appended_ms) { start_.appended_ms = appended_ms; }
-  // Others between the one at `place` and the one before it; those that do not fit between them are left out. Whether any did.
+  // Inserts entries before the one at `position`, except those that do not fit after its predecessor. Returns whether any was inserted.
   bool Split(size_t position, const std::vector<TimeIndexEntry>& between);
-  // What was appended up to then takes, about.
+  // The approximate size of the records appended up to that time.
   uint64_t BytesUntil(int64_t appended_ms) const;
 
-  // Above it every other one goes: the others are twice as far apart then.
+  // Above this count every second entry is dropped, which doubles the spacing.
   static constexpr size_t kMarksMax = 512;
 
  private:

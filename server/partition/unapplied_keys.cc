@@ -23,7 +23,7 @@ bool UnappliedKeys::Read(const Context& context) {
     if (!entries) entries = context.around.log.ReadCached(context.around.group, read_ + 1, end + 1, {});
     if (!entries || entries->empty()) return false;
     for (const storage::Entry& entry : *entries) {
-      // Kept records change nothing about which one is the newest.
+      // Compacted records change nothing about which one is the newest.
       const Result<CompactedBatch> batch = entry.header.record_count == 0 ? Result<CompactedBatch>(CompactedBatch()) : OpenEntry(entry);
       if (!batch.ok()) return false;
       ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {

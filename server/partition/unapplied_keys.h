@@ -1,8 +1,8 @@
-// The keys of records that a leader has proposed and not yet applied: whoever decides by the newest record of a key has to see these, too.
-// Nothing is noted when they are proposed; the log's end is read when somebody asks, each entry once.
+// The keys of records that a leader has proposed and not yet applied. Decisions that depend on a key's newest record must include them.
+// Proposing records nothing here: the log's tail is read on demand, each entry once.
 //
 //   if (!unapplied.Read(context)) return ...;              // a part of it is not in memory: try again shortly
-//   const KeyPosition* newest = unapplied.Find("user-7");     // null: look at what is applied
+//   const KeyPosition* newest = unapplied.Find("user-7");     // null: use the applied state
 #pragma once
 
 #include <string>

@@ -1,8 +1,8 @@
 // Where in the WAL the batches with marked rows lie, for as long as RocksDB has their files.
 //
-// The writer announces a batch, and the file says how it has grown when it is synced. A place counts only if the file has grown by
-// exactly that batch, in the layout of wal_layout.h. So a RocksDB that writes its WAL in another way leaves all places unknown, and
-// payloads go into tables.
+// The writer announces a batch, and the file reports its growth when it is synced. A position is valid only if the file has grown by
+// exactly that batch, in the layout of wal_layout.h. If a RocksDB version uses another WAL layout, all positions stay unknown and payloads
+// are written to tables.
 #pragma once
 
 #include <rocksdb/file_system.h>
@@ -31,7 +31,7 @@ class BatchPositions {
   // How many tables and files of the WAL RocksDB has deleted. Kept bytes become free only when it moves.
   uint64_t deletions() const { return deletions_; }
 
-  // --- Told by the file system
+  // --- Called by the file system
   void Grown(const WalPosition& from, uint64_t file_bytes) FLOTILLA_EXCLUDES(mutex_);
   void WalDeleted(uint64_t file) FLOTILLA_EXCLUDES(mutex_);
   void TableDeleted() { ++deletions_; }
@@ -43,7 +43,7 @@ class BatchPositions {
   std::atomic<uint64_t> deletions_{0};
 };
 
-// Does what `target` does, and tells `places`, which outlives it.
+// Wraps `target` and reports to `positions`, which outlives it.
 std::shared_ptr<rocksdb::FileSystem> ReportingTo(BatchPositions& positions, const std::shared_ptr<rocksdb::FileSystem>& target);
 
 }  // namespace flotilla::storage

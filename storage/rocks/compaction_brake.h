@@ -14,7 +14,7 @@ class CompactionBrake {
   // `engine` outlives this. It opens with all families held unless the disk has plenty of free space.
   explicit CompactionBrake(Engine& engine);
 
-  // Holds and releases families by what is free now.
+  // Disables or enables each family's compactions according to the current free space.
   void Update();
 
  private:

@@ -15,7 +15,7 @@
 
 namespace flotilla::storage {
 
-// Does what `target` does, but for such writes. `free_space` outlives it.
+// Wraps `target` and refuses such writes. `free_space` outlives it.
 std::shared_ptr<rocksdb::FileSystem> GuardingCompactions(FreeSpace& free_space, uint64_t reserve_bytes,
                                                          const std::shared_ptr<rocksdb::FileSystem>& target);
 

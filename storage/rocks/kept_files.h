@@ -1,5 +1,5 @@
-// The files of the WAL that tables point into. Each has a second name in db/kept/, made before the first pointer. RocksDB deletes its
-// own name when it likes, so neither it nor a tool that knows nothing of pointers can take a payload away.
+// The WAL files that tables point into. Each gets a hard link in db/kept/ before the first pointer is written. RocksDB may delete its own
+// link at any time, so neither it nor a tool that is unaware of pointers can delete a payload.
 #pragma once
 
 #include <rocksdb/env.h>
@@ -27,7 +27,7 @@ std::optional<uint64_t> NumberOfFile(std::string_view path, std::string_view suf
 // Any thread.
 class KeptFiles {
  public:
-  // What a file system gives back at least.
+  // The smallest unit that a file system frees.
   static constexpr uint64_t kPageBytes = 4096;
   struct Extent {
     uint64_t begin = 0;
@@ -41,7 +41,7 @@ class KeptFiles {
   std::string directory() const { return database_ + "/kept"; }
   std::string PathOf(uint64_t file) const;
 
-  // Makes the second name, durably. False: nothing may point into the file.
+  // Creates the hard link, durably. False: nothing may point into the file.
   bool Keep(uint64_t file) FLOTILLA_EXCLUDES(mutex_);
   // The kept files that RocksDB has deleted, durably. All their rows are in tables, so no new pointer into them can come.
   Result<std::vector<uint64_t>> Retired() FLOTILLA_EXCLUDES(mutex_);
@@ -50,7 +50,7 @@ class KeptFiles {
 
   // --- Of retired files
   Status Remove(uint64_t file);
-  // Gives back the pages that none of `needed` touches. Refuses a file that has a name elsewhere, as in a backup.
+  // Punches holes for the pages that `needed` does not touch. Refuses a file that has another hard link, as in a backup.
   Status Thin(uint64_t file, std::vector<Extent> needed) const;
 
  private:
@@ -69,7 +69,7 @@ class PayloadReader {
   // `files` outlives this.
   explicit PayloadReader(const KeptFiles& files) : files_(files) {}
 
-  // Lets the kernel begin to read.
+  // Starts readahead.
   void Prefetch(const WalPosition& position, size_t bytes);
   // DATA_LOSS names the file. OVERLOADED: the process is out of descriptors or memory, which says nothing about the data.
   Status Read(const WalPosition& position, size_t bytes, char* out);

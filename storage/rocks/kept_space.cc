@@ -8,7 +8,7 @@
 namespace flotilla::storage {
 namespace {
 
-// A file is thinned when more than this part of what is needed of it can be given back.
+// A file is thinned when more than this part of what is needed of it can be freed.
 constexpr uint64_t kThinningShare = 16;
 // Files that one round changes. The janitor has other work, and a node that stops waits for the round.
 constexpr size_t kFilesPerRoundMax = 256;

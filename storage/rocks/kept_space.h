@@ -1,4 +1,4 @@
-// Gives back the space of kept files, by one rule: a byte stays while a live row of a table points to it, or a flush still could.
+// Frees the space of kept files, by one rule: a byte stays while a live row of a table points to it, or a flush still could.
 //
 // A file that nothing points into is deleted. A file that is needed in part gets holes, so a topic that is kept for long does not hold
 // the space of its neighbours. No payload moves and nothing is written, so this works on a full disk. A file that only deleted rows
@@ -41,7 +41,7 @@ class KeptSpace {
  private:
   struct Use {
     uint64_t bytes = 0;
-    uint64_t stretches = 0;  // of payloads that stand side by side
+    uint64_t stretches = 0;  // of payloads that are side by side
     uint64_t end = 0;        // of the one that was counted last
     bool named = false;      // by any row, deleted or not
   };
@@ -57,8 +57,8 @@ class KeptSpace {
   bool rows_deleted_ = false;
   Time::time_point rest_until_;
   uint64_t pointed_bytes_ = 0;
-  std::map<uint64_t, std::pair<uint64_t, bool>> judged_at_;  // by file: Use::bytes and Use::named when it was last looked at
-  std::map<uint64_t, uint64_t> put_off_;  // files that are looked at again at `retry_at_`, with the bytes that they could free
+  std::map<uint64_t, std::pair<uint64_t, bool>> judged_at_;  // by file: Use::bytes and Use::named when it was last scanned
+  std::map<uint64_t, uint64_t> put_off_;  // files that are scanned again at `retry_at_`, with the bytes that they could free
   std::string error_;
   Time::time_point retry_at_ = Time::time_point::max();
 };

@@ -24,7 +24,7 @@ class LogFilter final : public rocksdb::CompactionFilter {
                     std::string* skip_until) const override {
     if (const DeletedRanges::Range* range = deleted_.Find(key.ToStringView())) {
       *skip_until = range->end;
-      return Decision::kRemoveAndSkipUntil;  // kRemove would leave a deletion for each row
+      return Decision::kRemoveAndSkipUntil;  // kRemove would leave a tombstone for each row
     }
     return makes_pointers_ && MakePointer(ParseLogRow(value.ToStringView()), changed) ? Decision::kChangeValue : Decision::kKeep;
   }

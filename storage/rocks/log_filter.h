@@ -1,7 +1,7 @@
 // What happens to rows whenever RocksDB writes a table: deleted rows are left out, and a flush makes pointers of marked rows.
 //
-// A trim writes no range deletion. That would share a table with the newest entries, which then overlaps every other table of the log:
-// freeing the oldest entries would mean writing all living ones again, and a full disk has no room for that.
+// A trim writes no range tombstone. That would share a table with the newest entries, and the table would then overlap every other table of
+// the log. Freeing the oldest entries would mean rewriting all live ones, and a full disk has no space for that.
 #pragma once
 
 #include <rocksdb/options.h>
@@ -12,7 +12,7 @@
 
 namespace flotilla::storage {
 
-// For a family of logs. `deleted`, `places` and `kept` outlive the database.
+// For a family of logs. `deleted`, `positions` and `kept` outlive the database.
 void FilterLogRows(const DeletedRows& deleted, Family family, const BatchPositions& positions, KeptFiles& kept,
                    rocksdb::ColumnFamilyOptions* options);
 // For the families of state and snapshots: compactions drop the rows of destroyed groups. `deleted` outlives the database.

@@ -1,8 +1,8 @@
-// The three forms of an entry's row; the grammar stands in storage/README.md. Pure.
+// The three forms of an entry's row; the grammar is in storage/README.md. Pure.
 //
-//   plain     header, payload                        every row of format 1, and small entries
-//   marked    place in its batch, header, payload    a large entry as it is written
-//   pointer   place in the WAL, header               what a flush makes of a marked row
+//   plain     header, payload                           every row of format 1, and small entries
+//   marked    position in its batch, header, payload    a large entry as it is written
+//   pointer   position in the WAL, header               what a flush makes of a marked row
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,7 @@ struct LogRow {
 
 inline constexpr size_t kRowPrefixBytes = 17;
 
-// What stands before the header.
+// The bytes before the header.
 void AppendRowPrefix(const BatchMark& mark, std::string* row);
 void AppendRowPrefix(const WalPosition& pointer, std::string* row);
 // Bytes of no known form count as plain: the entry's decoder refuses them.

@@ -3,7 +3,7 @@
 // A file is made of blocks. A record is cut at their ends, and each piece has a header:
 //
 //   |...hAAAAAAAA|hAAAAAAAAAAA|hAAAhBBBBBB0|hCC
-//                                         ^ too little room for a header: zeros
+//                                         ^ too little space for a header: zeros
 #pragma once
 
 #include <cstdint>

@@ -21,10 +21,10 @@ constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/
 constexpr size_t kLookupBytesMax = limits::kMiB;  // of keys
 constexpr int32_t kScanPageMax = 10'000;
 constexpr size_t kScanPageDefault = 100;
-// Every stub receives 4 MiB; answers stay below 3.
+// gRPC clients accept 4 MiB by default; responses stay below 3 MiB.
 constexpr size_t kAnswerBytesMax = 3 * limits::kMiB - 64 * limits::kKiB;
 constexpr size_t kPartBytesMin = 64 * limits::kKiB;
-// What a token begins with: of a page, and of a part of one on its way to a leader.
+// Token prefixes: of a page, and of a part of a page that is forwarded to a leader.
 constexpr std::string_view kAfterKey = "key:";
 constexpr std::string_view kOfPartition = "partition:";
 
@@ -55,7 +55,7 @@ struct ScanPlace {
   std::optional<std::string> after = {};
 };
 
-// Nothing: no answer had this token.
+// Nothing: the token is malformed.
 std::optional<ScanPlace> PlaceOf(std::string_view token) {
   ScanPlace place;
   if (token.starts_with(kOfPartition)) {
@@ -76,7 +76,7 @@ std::optional<ScanPlace> PlaceOf(std::string_view token) {
 
 std::string TokenAfterKey(std::string_view key) { return std::string(kAfterKey) + ToHex(key); }
 
-// Nothing was told, and another attempt may do better.
+// The error is transient, so a retry may succeed.
 bool MayTryAgain(const Status& status) {
   if (partition::IsWithoutLeader(status)) return true;
   const Reason reason = status.reason();
@@ -94,7 +94,8 @@ v1::StoredRecord StoredOf(const partition::KeyedRecord& record, uint32_t partiti
   return stored;
 }
 
-// Before a topic kept keys, a key could be written into any partition. Scan shows what Lookup finds: the record in the key's own.
+// Before compaction was enabled, a key could be written to any partition. Scan, like Lookup, returns only the record in the key's own
+// partition.
 void DropStrays(const metadata::Topic& topic, std::vector<std::optional<v1::StoredRecord>>* records) {
   const auto partitions = static_cast<int32_t>(topic.partitions.size());
   std::erase_if(*records, [partitions](const std::optional<v1::StoredRecord>& stored) {
@@ -133,7 +134,7 @@ Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref) {
   const Caller* caller = member_.board.CallerOf(id);
   if (caller == nullptr) return Status(Reason::kCancelled, "the call is over");
   Call call{.caller = *caller, .topic = (*topic)->id, .one_partition = member_.board.Forwarded(id)};
-  // Who passed it on waits a little longer than the leader that was asked.
+  // The forwarding node waits a little longer than the leader.
   call.deadline = member_.time.At(caller->deadline - limits::kAnswerMargin);
   return call;
 }
@@ -309,7 +310,7 @@ void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
 }
 
 void KeyCalls::OnKeys(uint64_t token, partition::KeyAnswer answer) {
-  // Perhaps before the partition's function has returned: the rest is posted.
+  // This may run before the partition's function has returned, so the rest is posted.
   member_.executor.Post([this, token, answer = std::make_shared<partition::KeyAnswer>(std::move(answer))] {
     const auto part = parts_.find(token);
     if (part == parts_.end()) return;
@@ -355,7 +356,7 @@ void KeyCalls::OnAnswer(uint64_t token, Answer answer) {
     if (!answer.status.ok()) {
       *result.mutable_error() = ToError(answer.status);
     } else if (i >= answer.records.size()) {
-      break;  // there was no room: it is asked for again
+      break;  // the response was full: the client requests the key again
     } else if (answer.records[i]) {
       *result.mutable_record() = *std::move(answer.records[i]);
     }
@@ -381,13 +382,13 @@ void KeyCalls::Tick() {
   }
 }
 
-// --- Ends
+// --- Completion
 
 void KeyCalls::End(uint64_t id) {
   const auto found = calls_.find(id);
   Call call = std::move(found->second);
   calls_.erase(found);
-  // A part for another node, which knows what to do when it was not served.
+  // A forwarded part: the forwarding node handles its failure.
   if (call.one_partition && !call.answers.begin()->second.status.ok()) {
     return member_.board.Fail(id, call.answers.begin()->second.status);
   }
@@ -407,7 +408,7 @@ void KeyCalls::EndLookup(uint64_t id, Call call) {
 }
 
 void KeyCalls::EndScan(uint64_t id, Call call) {
-  // Beyond the key up to which each partition was looked at, there may be more.
+  // Each partition may have more keys after the last one that it scanned.
   std::optional<std::string> upto;
   std::vector<v1::StoredRecord> records;
   for (auto& [partition, answer] : call.answers) {
@@ -432,7 +433,7 @@ void KeyCalls::EndScan(uint64_t id, Call call) {
     }
     *response.add_records() = std::move(record);
   }
-  // A page without records would be no help: keys that were deleted are passed here.
+  // An empty page is useless to the client, so the scan continues past deleted keys.
   if (response.records_size() == 0 && upto && !call.one_partition && call.deadline > member_.time.now()) {
     call.after = std::move(upto);
     call.answers.clear();

@@ -1,8 +1,8 @@
-// ConsumeService.Lookup and Scan: topics that keep the newest record of each key, read by key.
+// ConsumeService.Lookup and Scan: reading compacted topics by key.
 //
-// A key has its partition, and that one's leader knows its newest record (partition/key_reads.h). The node that a client reached asks the
-// leaders, itself among them, and puts together what they say. To another node a part travels as the same call with the keys of one
-// partition, or with a page token that names the partition.
+// The leader of a key's partition knows the key's newest record (partition/key_reads.h). The node that the client called queries the
+// leaders, itself included, and merges their responses. A part is forwarded to another node as the same call, with the keys of one
+// partition or with a page token that names the partition.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +29,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
   size_t size() const { return parts_.size(); }
 
  private:
-  // What one partition says.
+  // The response of one partition.
   struct Answer {
     Status status;
     std::vector<std::optional<v1::StoredRecord>> records;
@@ -39,7 +39,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
     uint64_t call = 0;
     uint32_t partition = 0;
     GroupId group;
-    std::vector<int> keys;  // of a lookup: which of the request
+    std::vector<int> keys;  // of a lookup: indexes into the request's keys
     bool here = false;      // asked on this node
     uint64_t wait = 0;      // for a leader
   };

@@ -42,7 +42,7 @@ void CompactedTopicClient::CreateTopic() {
                             [this](const CallOutcome& outcome) {
                               v1::CreateTopicResponse response;
                               if (!outcome.ok() || !response.ParseFromString(outcome.response)) {
-                                // There is no cluster yet, or it is of an older level, or somebody is in the way.
+                                // There is no cluster yet, its feature level is too low, or another request conflicts.
                                 world_.events().After(About(kSecond), [this] { CreateTopic(); });
                                 return;
                               }
@@ -188,7 +188,7 @@ void CompactedTopicClient::Learn(const std::string& name, uint64_t value, int64_
     return world_.verdict().Violated("kept records keep their offsets", how, " says that ", name, " stands at ", offset, ", not ",
                                      key.offset);
   }
-  if (value != key.value) key.maybe.clear();  // what waits for another record than this one comes too late
+  if (value != key.value) key.maybe.clear();  // writes that expect another record can no longer succeed
   key.may_come.erase(value);
   key.value = value;
   key.offset = offset;
@@ -271,14 +271,14 @@ void CompactedTopicClient::Follow(Follower& follower, const std::function<void()
   });
 }
 
-// --- The end: each key is changed once more, so that it is known; then everybody has to have the same.
+// --- The end: each key is written once more, so that its value is known. Then all reads must agree.
 
 void CompactedTopicClient::Settle() {
   if (topic_.empty()) return;
   if (stream_ == 0) stream_ = world_.connections().OpenProduce(place_, AnyMachine(), *this);
   bool settled = true;
   for (auto& [name, key] : keys_) {
-    // What may still come is on its way for some seconds at most, and needs a key without a record: so each gets one.
+    // A pending write is in flight for a few seconds at most and requires an absent key, so each key gets a record.
     if (key.value != 0 && key.maybe.empty()) continue;
     settled = false;
     if (key.writing == 0) Change(name, key, false);
@@ -298,7 +298,7 @@ void CompactedTopicClient::ReadAnew() {
     Follow(often_, [this] {
       std::map<std::string, uint64_t> truth;
       for (const auto& [name, key] : keys_) truth[name] = key.value;
-      // Not yet at the end, or a moment of the past.
+      // The consumer has not reached the end, or its state is stale.
       if (anew_.table != truth || often_.table != truth) {
         world_.events().After(About(kAgainAfter), [this] { ReadAnew(); });
         return;

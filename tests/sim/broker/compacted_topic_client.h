@@ -1,9 +1,9 @@
-// A client that keeps a table in a topic of its own, which keeps the newest record of each key: it changes keys on the condition that they
-// are as it saw them, looks them up, lists them, and follows the topic as a reader. Nobody else writes there, so it knows what must be.
+// A client that owns a compacted topic. It writes keys conditionally, looks them up, scans them, and consumes the topic. It is the only
+// writer, so it knows what every read must return.
 //
-// Of a change without an answer it does not know whether it was done; whoever says what a key has must say one of what is possible.
+// A write without a response has an unknown outcome. Every read must then return one of the possible values.
 //
-// Some change the settings of their topic again and again, and go on writing while it does not keep keys.
+// Some of these clients change their topic's settings repeatedly, and keep writing while compaction is disabled.
 #pragma once
 
 #include <cstdint>
@@ -25,19 +25,19 @@ class CompactedTopicClient final : public Client, private ProduceListener {
   std::string Waiting() const override { return missing_; }
 
  private:
-  // What a key may have: records of ours by number.
+  // The possible values of a key, by record number.
   struct Key {
     uint64_t value = 0;           // 0: none
     int64_t offset = -1;          // of `value`, when it is known
-    std::set<uint64_t> maybe;     // changes of which nothing is known, while they may still be done
-    std::set<uint64_t> may_come;  // the same, of those that need a key without a record: whenever there is none they may come
+    std::set<uint64_t> maybe;     // writes with an unknown outcome that may still be applied
+    std::set<uint64_t> may_come;  // the same for writes that require an absent key: they may apply whenever it is absent
     uint64_t changes = 0;         // that were asked for
-    uint64_t writing = 0;         // on its way
+    uint64_t writing = 0;         // in flight
     bool absent = false;          // ... on the condition that there is none
     bool deletes = false;
     bool looking = false;
   };
-  // A table as a reader has it.
+  // The state that a consumer has built.
   struct Follower {
     std::map<int32_t, int64_t> next;
     std::map<int32_t, int64_t> since_ms;
@@ -49,11 +49,11 @@ class CompactedTopicClient final : public Client, private ProduceListener {
   void Work();
   void Alter(const std::string& name, const std::string& value);
   void AlterAnything();
-  // Whether the error says that the topic does not keep keys, and this client has asked for that. In the end it asks for keys again.
+  // Whether the error says that the topic is not compacted, and this client disabled compaction. At the end it enables compaction again.
   bool IsWithoutKeys(const v1::Error& error);
   void Change(const std::string& name, Key& key, bool may_delete);
   void Lookup(const std::string& name);
-  // Somebody says that this is what the key has.
+  // Checks and records an observed value of the key.
   void Learn(const std::string& name, uint64_t value, int64_t offset, const char* how);
   void Follow(Follower& follower, const std::function<void()>& then);
   void Settle();

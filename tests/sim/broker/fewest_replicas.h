@@ -1,5 +1,5 @@
-// How many voters a topic's partitions have at the least, by the metadata: while they follow a new replication factor, the smallest number
-// on their way. What the rules about copies may ask for.
+// The minimum number of voters of a topic's partitions, according to the metadata. During a change of the replication factor it is the
+// minimum since the change began. The replication invariants may demand this many copies.
 #pragma once
 
 #include <algorithm>

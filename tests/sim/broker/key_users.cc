@@ -54,7 +54,7 @@ void KeyUser::Work() {
   write.set_key(key);
   write.set_remove(random_.OneIn(5));
   if (!write.remove()) write.set_value(id);
-  // A deletion leaves nothing to be seen, so it is sent until its revision is known.
+  // A delete leaves no value to read, so it is retried until its revision is known.
   if (write.remove() || random_.OneIn(2)) request.set_request_id(id);
   if (!write.remove() && random_.OneIn(2)) {
     request.add_conditions()->set_key(key);

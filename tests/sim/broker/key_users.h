@@ -1,4 +1,4 @@
-// Clients that write, read and watch a few small keys, and what they have seen all together.
+// Clients that write, read and watch a few keys of the key-value store, and their combined history.
 //
 // Revisions claim an order of all calls. The history is linearizable if that order agrees with real time, and every read and every
 // condition saw the last change before it; so nothing has to be searched.
@@ -21,7 +21,7 @@ struct KeyFacts {
     int64_t saw;
     int64_t at;
   };
-  // A watch was told these revisions as all from `first` up to, not including, `next`.
+  // A watch delivered these revisions as all in [first, next).
   struct Span {
     int64_t first;
     int64_t next;
@@ -31,7 +31,7 @@ struct KeyFacts {
   void Learn(const v1::KeyValue& change, Verdict& verdict);
   void CheckEnd(Verdict& verdict) const;
 
-  int64_t newest = 0;                       // revision that anybody was told
+  int64_t newest = 0;                       // the highest revision in any response
   std::map<int64_t, v1::KeyValue> changes;  // by revision
   std::map<std::string, int64_t> values;    // each is written once, at this revision
   std::set<std::string> refused;            // values

@@ -310,7 +310,7 @@ TEST_P(DiskSpaceTest, CompactionsThatMayNotFitWaitAndResumeWithoutAWrite) {
   EXPECT_TRUE(WaitUntil([&] { return store_->Counters().compacted_bytes > 5 * kMiB; }));
 }
 
-TEST_P(DiskSpaceTest, ACompactionThatRunsOutOfSpaceIsCancelledAndTheStoreGoesOn) {
+TEST_P(DiskSpaceTest, ACompactionThatRunsOutOfSpaceIsCancelledAndTheStoreContinues) {
   options_.disk_reserve_bytes = 2 * kMiB;
   Start(2);
   AppendRounds(150, kInline);

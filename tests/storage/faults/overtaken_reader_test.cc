@@ -1,4 +1,4 @@
-// Readers that a trim overtakes: between a reader's view of the log and its look at the database the entries go, files and all.
+// A trim races with a reader: the entries and their files are deleted after the reader gets its view and before it reads the database.
 #include <filesystem>
 
 #include "tests/storage/faults/disk_test.h"
@@ -53,7 +53,7 @@ TEST_P(OvertakenReaderTest, ATrimIsNotTakenForDamage) {
   EXPECT_EQ(store_->Counters().corruptions, 0U);
 }
 
-TEST_P(OvertakenReaderTest, NeitherIsAGroupThatGoes) {
+TEST_P(OvertakenReaderTest, NeitherIsADestroyedGroup) {
   OvertakeTheNextReader({.group = kGroup, .destroy = true});
   EXPECT_THAT(store_->FindOffset(kGroup, Offset{3}).status(), FailsWith(Reason::kGroupNotFound));
   EXPECT_EQ(store_->Counters().corruptions, 0U);

@@ -36,7 +36,7 @@ TEST(WalLayoutTest, HeadersAreSkippedAtTheEdgesOfBlocks) {
   EXPECT_EQ(WalAdvance(7, 65522), 65543U);
 }
 
-TEST(BatchPositionsTest, AFileThatGrowsInAnUnknownWayGivesNoPlace) {
+TEST(BatchPositionsTest, AFileThatGrowsInAnUnknownWayGivesNoPosition) {
   BatchPositions positions;
   positions.Announce({.number = 1, .bytes = 100});
   positions.Grown({.file = 5, .offset = 0}, 107);

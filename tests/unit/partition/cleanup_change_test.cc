@@ -1,4 +1,4 @@
-// Partitions that begin and cease to keep keys while they have records.
+// Enabling and disabling compaction on partitions that have records.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -30,7 +30,7 @@ void SetRetention(Scene& scene, const PartitionConfig& retention) {
   scene.cluster.Configure(config);
 }
 
-TEST(CleanupChangeTest, OldRecordsAreFoundByKeyAndCleaned) {
+TEST(CleanupChangeTest, OldRecordsAreFoundByKeyAndCompacted) {
   Scene scene(3, NotCompacting());
   scene.Put("a", "1");
   scene.Append(PreparedCompressed(Codec::kZstd, EncodeSet({{.key = "a", .value = "2"}, {.key = "b", .value = "1"}}), 2));
@@ -99,7 +99,7 @@ TEST(CleanupChangeTest, AfterwardsEverythingStaysAndALeaderWithOldMetadataTakesN
   EXPECT_THAT(*scene.cluster.node(1).store->ScanState(kGroup, kKeyRows, "", 100), testing::IsEmpty());
 }
 
-TEST(CleanupChangeTest, ASizeLimitTakesWhatWasCleanedFirstAndThenGoesOn) {
+TEST(CleanupChangeTest, ASizeLimitTakesCompactedDataFirstAndThenContinues) {
   Scene scene(1);
   const std::string value(1000, 'x');
   for (int i = 0; i < 100; ++i) {
@@ -118,7 +118,7 @@ TEST(CleanupChangeTest, ASizeLimitTakesWhatWasCleanedFirstAndThenGoesOn) {
   EXPECT_LT(LogBytes(scene), 28'000U);
 }
 
-TEST(CleanupChangeTest, WhatWasCleanedExpiresAndItsRoomIsFree) {
+TEST(CleanupChangeTest, CompactedDataExpiresAndItsSpaceIsFree) {
   Scene scene(1);
   scene.Put("a", std::string(50'000, 'x'));
   scene.Delete("b");
@@ -143,7 +143,7 @@ TEST(CleanupChangeTest, ASizeLimitThatComesWithTheChangeCountsOnlyTheNewestRecor
   EXPECT_EQ(scene.Lookup("quiet"), "0:quiet=1");
 }
 
-// Changes, trims, deaths and writes in any order, each in the middle of what the others began.
+// Setting changes, trims, crashes and writes in random order, overlapping each other.
 class ChangingLife {
  public:
   explicit ChangingLife(uint64_t seed) : random_(seed), scene_(3, DrawOptions()) {}
@@ -229,7 +229,7 @@ class ChangingLife {
 
   void Check() {
     scene_.leader();
-    scene_.cluster.Ticks(10);  // a follower that was away is heard of with time alone
+    scene_.cluster.Ticks(10);  // a follower that was away responds only after some ticks
     EXPECT_EQ(TableOf(scene_.ReadFrom(start_)), truth_);
     if (!scene_.cluster.config().keeps_keys) return;
     EXPECT_EQ(TableOf(scene_.Scan("")), truth_);

@@ -1,4 +1,4 @@
-// What a cleaning writes into the log, and what follows from it: bytes and rules, without a partition.
+// The log entries of a compaction and the state derived from them: formats and rules, without a partition.
 #include "server/partition/compaction_state.h"
 
 #include <gmock/gmock.h>
@@ -58,7 +58,7 @@ TEST(CompactedRecordsTest, RecordsThatFollowEachOtherAreOneBatch) {
   EXPECT_EQ(compacted->runs[1].base_offset, Offset{15});
 }
 
-TEST(CompactedRecordsTest, DeletionsOfDifferentAgeAreApart) {
+TEST(CompactedRecordsTest, TombstonesOfDifferentAgeAreApart) {
   const Result<CompactedBatch> compacted =
       DecodeCompacted(PayloadOf(HeaderOf(0, 9), {{1, "a", "", 100}, {2, "b"}, {3, "c", "", 200}, {4, "d", "", 200}}));
   ASSERT_TRUE(compacted.ok()) << compacted.status();
@@ -98,7 +98,7 @@ Status Keep(CompactionState* state, uint64_t index, const CompactedHeader& heade
   return state->Keep(LogIndex{index}, *DecodeCompacted(payload), payload.size());
 }
 
-// Entries 7 to 9 have cleaned offsets 0 to 20. Entry 30 begins the next cleaning, up to offset 40.
+// Entries 7 to 9 have compacted offsets 0 to 20. Entry 30 begins the next compaction, up to offset 40.
 CompactionState CompactedOnce() {
   CompactionState state;
   state.Append(100, 1, 1000);
@@ -115,7 +115,7 @@ std::string BytesOf(const CompactionState& state) {
   return bytes;
 }
 
-TEST(CompactionStateTest, ACleaningCountsWhenItHasComeToItsEnd) {
+TEST(CompactionStateTest, ACompactionTakesEffectWhenItEnds) {
   CompactionState state;
   state.Begin(LogIndex{7}, Offset{20}, 2000);
   EXPECT_FALSE(End(&state, 2100).ok());
@@ -130,7 +130,7 @@ TEST(CompactionStateTest, ACleaningCountsWhenItHasComeToItsEnd) {
   EXPECT_EQ(state.compacted().front(), LogIndex{7});
 }
 
-TEST(CompactionStateTest, SegmentsTakeUpWhatStandsFirstAndTheLogMayBeCutBehindIt) {
+TEST(CompactionStateTest, SegmentsTakeTheEarliestEntriesSoTheLogCanBeTrimmed) {
   CompactionState state = CompactedOnce();
   ASSERT_TRUE(Keep(&state, 31, HeaderOf(0, 4, 30)).ok());
   ASSERT_TRUE(EndSegment(&state, 9).ok());
@@ -154,7 +154,7 @@ TEST(CompactionStateTest, SegmentsTakeUpWhatStandsFirstAndTheLogMayBeCutBehindIt
   EXPECT_EQ(state.oldest_tombstone_ms(), 4000) << "not since its segment ended: the key's value was still there";
 }
 
-TEST(CompactionStateTest, WhoBeganBeforeADeletionWasCleanAndMeetsItNoMoreHasMissedIt) {
+TEST(CompactionStateTest, AReaderThatStartedBeforeATombstoneWasRemovedMayHaveMissedIt) {
   CompactionState state;
   state.Append(100, 1, 1000);
   const int64_t early_ms = state.time_ms();
@@ -176,7 +176,7 @@ TEST(CompactionStateTest, WhoBeganBeforeADeletionWasCleanAndMeetsItNoMoreHasMiss
   EXPECT_FALSE(state.HasMissed(late_ms, Offset{0})) << "it began when nothing older was left";
 }
 
-TEST(CompactionStateTest, ItIsTheSameAfterItsBytes) {
+TEST(CompactionStateTest, EncodingRoundTrips) {
   CompactionState state = CompactedOnce();
   const auto travels = [&state] {
     const Result<CompactionState> again = CompactionState::Decode(BytesOf(state));

@@ -1,4 +1,4 @@
-// A partition that keeps keys, spoken to in keys and values.
+// A fixture for a compacted partition, driven by keys and values.
 #pragma once
 
 #include <map>
@@ -61,7 +61,7 @@ class Scene {
     CHECK(done.starts_with("OK at ")) << done;
     return std::stoull(done.substr(6));
   }
-  // What became of a call. A follower that was away is heard of with time alone.
+  // The outcome of a call. Time must pass for the leader to hear from a follower that was down.
   std::string Answered(uint64_t at, uint64_t token) {
     cluster.Settle();
     for (int ticks = 0; ticks < 100 && cluster.Produced(at, token) == "waiting"; ++ticks) cluster.Ticks(1);
@@ -147,7 +147,7 @@ class Scene {
     }
   }
 
-  // The topic begins or ceases to keep keys. Its leader acts on that with the next tick.
+  // Enables or disables compaction. The leader acts on that at the next tick.
   void ChangeCleanup() {
     PartitionConfig config = cluster.config();
     config.keeps_keys = !config.keeps_keys;
@@ -164,7 +164,7 @@ class Scene {
     cluster.Rounds(rounds);
   }
 
-  // Until the leader has cleaned all there is.
+  // Until the leader has compacted all there is.
   void Compact() {
     for (int tick = 0; tick < 1000; ++tick) {
       Partition& partition = cluster.partition(leader());

@@ -1,5 +1,4 @@
-// Scenes of partitions that keep the newest record of each key: what readers see, reading by key, conditions, and cleaning through all
-// that can happen to a group.
+// Compacted partitions: fetching, reading by key, conditions, and compaction under all faults of a group.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -35,7 +34,7 @@ TEST(KeysTest, OnlyTheNewestRecordOfEachKeyStaysAndKeepsItsOffset) {
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("2:a=2", "4:c=2", "5:d=1", "6:b=2"));
 }
 
-TEST(KeysTest, TheLogIsCutBehindACleaning) {
+TEST(KeysTest, TheLogIsTrimmedAfterACompaction) {
   Scene scene(1);
   for (int i = 0; i < 50; ++i) scene.Put("a", std::to_string(i));
   scene.Compact();
@@ -58,7 +57,7 @@ TEST(KeysTest, GapsAreBetweenBatches) {
   EXPECT_EQ(result.next_offset, Offset{5});
 }
 
-TEST(KeysTest, ADeletedKeyGoesAfterItsTimeAndTheEndIsReachedAllTheSame) {
+TEST(KeysTest, ATombstoneExpiresAndReadersStillReachTheEnd) {
   Scene scene(1);
   scene.Put("a", "1");
   scene.Put("b", "1");
@@ -66,7 +65,7 @@ TEST(KeysTest, ADeletedKeyGoesAfterItsTimeAndTheEndIsReachedAllTheSame) {
   EXPECT_EQ(scene.Lookup("b"), "none");
   scene.Compact();
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a=1", "2:b"));
-  scene.cluster.Ticks(80 * kSecond);  // its 10 s, and the pause of a minute between cleanings
+  scene.cluster.Ticks(80 * kSecond);  // its 10 s, and the pause of a minute between compactions
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a=1"));
   EXPECT_EQ(scene.Fetch(1).next_offset, Offset{3});
   EXPECT_THAT(scene.Scan(""), ElementsAre("0:a=1"));
@@ -75,7 +74,7 @@ TEST(KeysTest, ADeletedKeyGoesAfterItsTimeAndTheEndIsReachedAllTheSame) {
   EXPECT_EQ(scene.Put("b", "2"), 3u);  // no offset is given twice
 }
 
-TEST(KeysTest, WhoReadsForTooLongIsToldToBeginAnew) {
+TEST(KeysTest, ASlowReaderGetsReadTooLong) {
   Scene scene(1);
   scene.Put("a", "1");
   int64_t since_ms = 0;
@@ -85,7 +84,7 @@ TEST(KeysTest, WhoReadsForTooLongIsToldToBeginAnew) {
   scene.cluster.Ticks(80 * kSecond);
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("2:b=1"));
   EXPECT_THAT(scene.ReadFrom(1, &since_ms), ElementsAre("READ_TOO_LONG"));
-  EXPECT_THAT(scene.ReadFrom(1), ElementsAre("2:b=1"));  // who does not say since when reads on
+  EXPECT_THAT(scene.ReadFrom(1), ElementsAre("2:b=1"));  // a reader without a start time gets no error
   int64_t anew_ms = 0;
   scene.ReadFrom(0, &anew_ms);
   EXPECT_THAT(scene.ReadFrom(0, &anew_ms), ElementsAre("2:b=1"));
@@ -119,7 +118,7 @@ TEST(KeysTest, ARecordIsWrittenOnlyIfItsKeyIsAsItWasSeen) {
   EXPECT_EQ(scene.PutIf("a", "4", {}), "OK at 4");
 }
 
-TEST(KeysTest, OfTwoWhoChangeTheSameOnlyOneSucceeds) {
+TEST(KeysTest, OneOfTwoConflictingWritesSucceeds) {
   Scene scene(3);
   scene.Put("a", "0");
   const uint64_t leader = scene.leader();
@@ -150,7 +149,7 @@ TEST(KeysTest, KeyChangedShowsTheRecordThatTheConditionFailedOn) {
   EXPECT_EQ(scene.Lookup("a"), "none");
 }
 
-TEST(KeysTest, TimesAreFoundAmongWhatWasKept) {
+TEST(KeysTest, TimesAreFoundAmongCompactedRecords) {
   Scene scene(1);
   const int64_t begin = scene.cluster.clock.wall_ms;
   for (int i = 0; i < 6; ++i) {
@@ -168,7 +167,7 @@ TEST(KeysTest, TimesAreFoundAmongWhatWasKept) {
   EXPECT_EQ(at(begin + 51), 6u);
 }
 
-TEST(KeysTest, AReplicaThatWasAwayForSeveralCleaningsHasTheSame) {
+TEST(KeysTest, AReplicaThatWasAwayForSeveralCompactionsHasTheSame) {
   PartitionCluster::Options options = Compacting();
   options.keep_entries_for_followers = 0;
   Scene scene(3, options);
@@ -206,11 +205,11 @@ void PutNumbered(Scene& scene, int count, const std::string& value) {
 }
 
 std::vector<storage::LogReader::StateRow> RowsOf(Scene& scene, std::string_view prefix) {
-  scene.cluster.Ticks(5 * kSecond);  // rows wait for others to be written with
+  scene.cluster.Ticks(5 * kSecond);  // row writes are batched
   return *scene.cluster.node(1).store->ScanState(kGroup, prefix, "", limits::kMiB);
 }
 
-TEST(ManyKeysTest, ACleaningWritesRowsAgainOnlyForOlderPrograms) {
+TEST(ManyKeysTest, ACompactionWritesRowsAgainOnlyForOlderPrograms) {
   for (const bool rows_stay : {true, false}) {
     PartitionCluster::Options options = Compacting();
     options.config.rows_stay = rows_stay;
@@ -225,7 +224,7 @@ TEST(ManyKeysTest, ACleaningWritesRowsAgainOnlyForOlderPrograms) {
   }
 }
 
-TEST(ManyKeysTest, RowsOfPlacesGoWithTheirCleaning) {
+TEST(ManyKeysTest, RowsOfPositionsAreDeletedWithTheirCompaction) {
   Scene scene(1);
   for (int round = 0; round < 3; ++round) {
     PutNumbered(scene, 500, std::string(5000, 'v'));
@@ -234,7 +233,7 @@ TEST(ManyKeysTest, RowsOfPlacesGoWithTheirCleaning) {
   }
 }
 
-TEST(ManyKeysTest, WhatIsKeptIsCompressedAndCountsAsItIsStored) {
+TEST(ManyKeysTest, CompactedDataIsCompressedAndCountsAsItIsStored) {
   for (const Codec codec : {Codec::kLz4, Codec::kZstd}) {
     PartitionCluster::Options options = Compacting();
     options.config.compression = codec;
@@ -265,7 +264,7 @@ TEST(ManyKeysTest, ARecordOfTheLargestSizeIsKeptBehindSmallOnes) {
   EXPECT_EQ(scene.ReadFrom(0).size(), 2u);
 }
 
-TEST(ManyKeysTest, DeletionsThatAreKeptForEverStay) {
+TEST(ManyKeysTest, TombstonesThatAreKeptForEverStay) {
   PartitionCluster::Options options = Compacting();
   options.config.tombstone_retention_ms = std::numeric_limits<int64_t>::max();
   Scene scene(1, options);
@@ -286,7 +285,7 @@ PartitionCluster::Options Expiring(int64_t retention_ms, int64_t retention_bytes
   return options;
 }
 
-TEST(ExpiringKeysTest, AKeyGoesWhenItsNewestRecordIsOldAndItsRoomIsFree) {
+TEST(ExpiringKeysTest, AKeyExpiresWhenItsNewestRecordIsOldAndItsSpaceIsFree) {
   Scene scene(3, Expiring(10'000));
   scene.Put("old", std::string(50'000, 'x'));
   scene.Put("renewed", "1");
@@ -301,7 +300,7 @@ TEST(ExpiringKeysTest, AKeyGoesWhenItsNewestRecordIsOldAndItsRoomIsFree) {
   EXPECT_EQ(scene.PutIf("old", "anew", {}), "OK at 3");
 }
 
-TEST(ExpiringKeysTest, AppendTimesCountAfterARestartWhetherRecordsWereCleanedOrNot) {
+TEST(ExpiringKeysTest, AppendTimesCountAfterARestartWhetherRecordsWereCompactedOrNot) {
   for (const size_t compaction_bytes : {size_t{1}, limits::kMiB}) {
     PartitionCluster::Options options = Expiring(20'000);
     options.partition = {.compaction_bytes = compaction_bytes};
@@ -317,7 +316,7 @@ TEST(ExpiringKeysTest, AppendTimesCountAfterARestartWhetherRecordsWereCleanedOrN
   }
 }
 
-TEST(ExpiringKeysTest, AClockInDoubtLetsNoKeyGoEarly) {
+TEST(ExpiringKeysTest, ASuspectClockExpiresNoKeyEarly) {
   Scene scene(1, Expiring(10'000));
   scene.cluster.witness.doubtful_until_ms = std::numeric_limits<int64_t>::max();
   scene.Put("a", "1");
@@ -328,7 +327,7 @@ TEST(ExpiringKeysTest, AClockInDoubtLetsNoKeyGoEarly) {
   EXPECT_EQ(scene.Lookup("a"), "none");
 }
 
-TEST(ExpiringKeysTest, AReplicaThatWasFilledAnewTakesNoYoungKeyForOld) {
+TEST(ExpiringKeysTest, ASnapshotDoesNotExpireYoungKeys) {
   Scene scene(3, Expiring(60'000));
   scene.Put("old", "1");
   scene.cluster.Ticks(kSecond);
@@ -363,7 +362,7 @@ TEST(ExpiringKeysTest, TheSizeLimitCountsOnlyTheNewestRecords) {
 
 // --- Full disks
 
-TEST(KeysOnAFullDiskTest, DeletionsAndCleaningGoOn) {
+TEST(KeysOnAFullDiskTest, TombstonesAndCompactionContinue) {
   Scene scene(1);
   scene.Put("a", std::string(50'000, 'x'));
   scene.cluster.disks.refused = {Need::kRecords};
@@ -375,7 +374,7 @@ TEST(KeysOnAFullDiskTest, DeletionsAndCleaningGoOn) {
   EXPECT_LT(LogBytes(scene), 5000u);
 }
 
-TEST(KeysOnAFullDiskTest, ACleaningWithoutRoomSaysSoAndIsTriedAgain) {
+TEST(KeysOnAFullDiskTest, ACompactionWithoutSpaceSaysSoAndIsTriedAgain) {
   Scene scene(1);
   scene.cluster.disks.refused = {Need::kMaintenance};
   scene.Put("a", "1");
@@ -388,7 +387,7 @@ TEST(KeysOnAFullDiskTest, ACleaningWithoutRoomSaysSoAndIsTriedAgain) {
   EXPECT_EQ(compactor.counters().compactions, 1u);
 }
 
-TEST(KeysOnAFullDiskTest, WithoutSegmentsACleaningWritesNothingUntilEnoughIsDeletedThatItFits) {
+TEST(KeysOnAFullDiskTest, WithoutSegmentsACompactionWritesNothingUntilEnoughIsDeletedThatItFits) {
   PartitionCluster::Options options = Compacting();
   options.config.compacts_in_segments = false;
   Scene scene(1, options);
@@ -406,7 +405,7 @@ TEST(KeysOnAFullDiskTest, WithoutSegmentsACleaningWritesNothingUntilEnoughIsDele
 
 // --- Anything may happen
 
-// A client that builds a table by following the partition, and begins anew when it is told to.
+// A client that builds a map by consuming the partition, and restarts on READ_TOO_LONG.
 class Follower {
  public:
   void Follow(Scene& scene) {
@@ -457,7 +456,7 @@ void LiveThrough(uint64_t seed) {
   options.partition.compacted_entry_bytes = 1 + random.Below(400);
   options.partition.offset_map_offsets_max = 2 + random.Below(20);
   Scene scene(3, options);
-  if (seed % 2 == 0) scene.cluster.disks.spare_bytes = limits::kMiB;  // cleanings begin with a survey, or pause between segments
+  if (seed % 2 == 0) scene.cluster.disks.spare_bytes = limits::kMiB;  // compactions begin with a survey, or pause between segments
   std::map<std::string, std::string> truth;
   Follower often;
   Follower seldom;
@@ -522,7 +521,7 @@ void LiveThrough(uint64_t seed) {
   ASSERT_EQ(ValuesOf(seldom.table), expected) << "seed " << seed << ": who followed now and then";
 }
 
-TEST(KeysTest, WhoeverReadsBuildsTheSameTableWhateverHappens) {
+TEST(KeysTest, AllReadersBuildTheSameStateUnderFaults) {
   for (uint64_t seed = 1; seed <= 150 && !testing::Test::HasFatalFailure(); ++seed) LiveThrough(seed);
 }
 

@@ -27,7 +27,7 @@ class OffsetMapTest : public testing::Test {
   KeyIndex memory_;
 };
 
-TEST_F(OffsetMapTest, OnlyARowOfItsKeyCondemnsARecord) {
+TEST_F(OffsetMapTest, OnlyARowOfItsKeyReplacesARecord) {
   const OffsetMap offset_map = Taken({.from = Offset{0}, .end = Offset{6}});
   EXPECT_EQ(offset_map.Judge("a", Offset{0}), Verdict::kReplaced);
   EXPECT_EQ(offset_map.Judge("a", Offset{1}), Verdict::kStays);

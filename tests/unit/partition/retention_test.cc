@@ -1,4 +1,4 @@
-// Scenes of retention: what goes, what stays, and whose clock counts.
+// Retention: which records expire, and by which clock.
 #include "server/partition/retention.h"
 
 #include <gmock/gmock.h>
@@ -23,7 +23,7 @@ PartitionCluster::Options WithRetention(int64_t retention_ms, int64_t retention_
 
 uint64_t StartOf(PartitionCluster& cluster, uint64_t id = 1) { return cluster.partition(id).log_start().value(); }
 
-TEST(RetentionTest, RecordsGoWhenTheyAreOldAndAllReplicasBeginAtTheSameOffset) {
+TEST(RetentionTest, RecordsExpireWhenTheyAreOldAndAllReplicasBeginAtTheSameOffset) {
   PartitionCluster cluster(3, WithRetention(10'000));
   ASSERT_EQ(cluster.WaitForLeader(), 1u);
   cluster.Append(1, SetOf(2));
@@ -33,7 +33,7 @@ TEST(RetentionTest, RecordsGoWhenTheyAreOldAndAllReplicasBeginAtTheSameOffset) {
   EXPECT_EQ(StartOf(cluster), 0u);
   cluster.Ticks(3 * kSecond);
   for (uint64_t id : {1, 2, 3}) EXPECT_EQ(StartOf(cluster, id), 2u) << "node " << id;
-  // Nobody writes any more: the rest goes all the same, also from the disk.
+  // Without further writes the remaining records still expire, and their space is freed.
   cluster.Ticks(10 * kSecond);
   for (uint64_t id : {1, 2, 3}) {
     EXPECT_EQ(StartOf(cluster, id), 5u) << "node " << id;
@@ -42,7 +42,7 @@ TEST(RetentionTest, RecordsGoWhenTheyAreOldAndAllReplicasBeginAtTheSameOffset) {
   EXPECT_EQ(cluster.Append(1, SetOf(1)), 5u);
 }
 
-TEST(RetentionTest, NothingGoesUnlessSomebodyAskedForIt) {
+TEST(RetentionTest, NothingExpiresByDefault) {
   PartitionCluster cluster(1);
   cluster.WaitForLeader();
   cluster.Append(1, SetOf(2));
@@ -58,7 +58,7 @@ TEST(RetentionTest, NothingGoesUnlessSomebodyAskedForIt) {
   EXPECT_EQ(StartOf(cluster), 0u);
 }
 
-TEST(RetentionTest, TheTimeThatARecordBearsDoesNotCount) {
+TEST(RetentionTest, RecordTimestampsAreIgnored) {
   PartitionCluster cluster(1, WithRetention(10'000));
   cluster.WaitForLeader();
   cluster.Append(1, EncodeSet({{.value = "old", .timestamp_ms = cluster.clock.wall_ms - kYearMillis}}));
@@ -90,7 +90,7 @@ void ExpireAfterARestart(uint64_t checkpoint_entries) {
   EXPECT_LE(static_cast<int64_t>(StartOf(cluster)), old);
   EXPECT_GE(static_cast<int64_t>(StartOf(cluster)), old - 6);
 }
-TEST(RetentionTest, AfterARestartAppendTimesCountAndNothingYoungerGoes) { ExpireAfterARestart(4096); }
+TEST(RetentionTest, AfterARestartAppendTimesCountAndNothingYoungerExpires) { ExpireAfterARestart(4096); }
 TEST(RetentionTest, AlsoWhenNobodyAppliesWhatWasThere) { ExpireAfterARestart(10); }
 
 TEST(RetentionTest, WhereClocksAreInDoubtOnlyTheTimeThatWentByHereCounts) {
@@ -110,7 +110,7 @@ TEST(RetentionTest, WhereClocksAreInDoubtOnlyTheTimeThatWentByHereCounts) {
   EXPECT_EQ(StartOf(cluster), 3u);
 }
 
-TEST(RetentionTest, TheOldestGoWhileTheLogIsTooLarge) {
+TEST(RetentionTest, TheOldestAreDeletedWhileTheLogIsTooLarge) {
   PartitionCluster cluster(1, WithRetention(-1, 10'000));
   cluster.WaitForLeader();
   const std::string set = SetOf(1, std::string(90, 'x'));
@@ -143,7 +143,7 @@ TEST(RetentionTest, ALargeLogThatWasThereBeforeIsCutToItsLimit) {
   EXPECT_LE(bytes, 26'000u);
 }
 
-TEST(RetentionTest, TheLeaderTellsWhatGoesNext) {
+TEST(RetentionTest, TheLeaderReportsTheNextExpiry) {
   PartitionCluster cluster(1, WithRetention(100'000));
   cluster.WaitForLeader();
   EXPECT_EQ(cluster.partition(1).retention().outlook().oldest_append_ms, 0);

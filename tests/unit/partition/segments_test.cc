@@ -1,4 +1,4 @@
-// Cleaning in segments: the room that it needs, and what readers see of segments that stand in the log in another order than by offset.
+// Compaction in segments: the free space that it needs, and reading segments whose log order differs from their offset order.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -13,7 +13,7 @@ namespace {
 
 using testing::ElementsAre;
 
-// A record a step, and a segment a record or so. The test says when a cleaning may get on.
+// A record a step, and a segment a record or so. The test says when a compaction may get on.
 PartitionCluster::Options InSmallSegments(uint64_t segment_bytes = 1) {
   PartitionCluster::Options options = Compacting();
   options.partition.compaction_step_records = 1;
@@ -25,17 +25,17 @@ PartitionCluster::Options InSmallSegments(uint64_t segment_bytes = 1) {
 
 PartitionStatus StatusOf(Scene& scene) { return scene.cluster.partition(scene.leader()).status(); }
 
-// On a disk that is nearly full a cleaning pauses between its segments.
+// On a disk that is nearly full a compaction pauses between its segments.
 void CompactUntil(Scene& scene, Offset compaction_point) {
   scene.cluster.disks.spare_bytes = limits::kMiB;
   for (int ticks = 0; ticks < 10'000 && StatusOf(scene).compaction_point < compaction_point; ++ticks) scene.cluster.Ticks(1);
 }
 
-TEST(SegmentsTest, ACleaningNeedsNoRoomForACopyOfWhatStays) {
+TEST(SegmentsTest, ACompactionNeedsNoSpaceForACopyOfWhatStays) {
   constexpr int kKeys = 200;
   const std::string value(20'000, 'x');
   Scene scene(1, InSmallSegments(limits::kSegmentBytes));
-  // Keys are written while cleanings run, so that they stand between their entries.
+  // Keys are written while compactions run, so that they are between their entries.
   scene.cluster.disks.spare_bytes = 2 * limits::kMiB;
   for (int i = 0; i < 2 * kKeys; ++i) {
     scene.Put("k" + std::to_string(i), value);
@@ -61,7 +61,7 @@ TEST(SegmentsTest, ACleaningNeedsNoRoomForACopyOfWhatStays) {
   EXPECT_EQ(scene.ReadFrom(0).size(), 2U * kKeys);
 }
 
-TEST(SegmentsTest, ADeletionStaysWhileAnySegmentHasAValueOfItsKey) {
+TEST(SegmentsTest, ATombstoneStaysWhileAnySegmentHasAValueOfItsKey) {
   PartitionCluster::Options options = InSmallSegments();
   options.config.tombstone_retention_ms = 0;
   Scene scene(1, options);
@@ -80,7 +80,7 @@ TEST(SegmentsTest, ADeletionStaysWhileAnySegmentHasAValueOfItsKey) {
   EXPECT_THAT(scene.ReadFrom(3, &since_ms), ElementsAre("READ_TOO_LONG"));
 }
 
-TEST(SegmentsTest, AReplicaThatIsFilledInTheMiddleOfACleaningEndsIt) {
+TEST(SegmentsTest, AReplicaThatIsFilledInTheMiddleOfACompactionEndsIt) {
   Scene scene(3, InSmallSegments());
   ASSERT_EQ(scene.leader(), 1U);
   scene.cluster.Kill(3);
@@ -130,7 +130,7 @@ TEST(SegmentsTest, SmallOnesAreJoined) {
   EXPECT_EQ(scene.ReadFrom(0).size(), 68U);
 }
 
-TEST(SegmentsTest, ASizeLimitCountsNoKeyTwiceInTheMiddleOfACleaning) {
+TEST(SegmentsTest, ASizeLimitCountsNoKeyTwiceInTheMiddleOfACompaction) {
   PartitionCluster::Options options = InSmallSegments();
   options.config.retention_bytes = 11'300;  // ten records, and not eleven
   Scene scene(1, options);
