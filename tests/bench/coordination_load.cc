@@ -98,7 +98,7 @@ double Percentile(std::vector<double> values, size_t percent) {
   return values.at(values.size() * percent / 100);
 }
 
-// Each caller has one call on its way. An empty `value` is no field to either side.
+// Each caller has one call in flight. Both systems treat an empty `value` as an absent field.
 double CallsPerSecond(const Connections& nodes, const std::string& method, const std::string& value, Duration length) {
   const MonotonicTime begin = Now();
   std::atomic<size_t> calls = 0;

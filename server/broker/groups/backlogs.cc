@@ -26,7 +26,7 @@ size_t RecordsIn(const FetchedPartition& fetched) {
 size_t Backlogs::Known::BytesFor(Offset next, size_t records) const {
   if (record_bytes == 0) return 0;
   if (batch_first <= next && next + records <= batch_end) return 1;
-  // Batches come whole, and the records may begin and end in the middle of one. A quarter more is for larger records.
+  // Batches are fetched whole, and the records may start and end inside one. The extra quarter allows for larger records.
   const size_t bytes = (records * record_bytes + 2 * batch_bytes) * 5 / 4;
   return bytes < limits::kFetchBytesDefault ? bytes : 0;
 }
@@ -81,7 +81,7 @@ bool Suffices(const std::vector<PollRead>& reads, const FetchAnswer& answer, siz
     if (!fetched.status.ok()) continue;
     there += RecordsIn(fetched);
     if (there >= records) return true;
-    // More waits there. Either the guess was too small, or no fetch brings more.
+    // The partition has more records. Either the estimate was too small, or no fetch returns more.
     if (fetched.next_offset < fetched.high_watermark) return reads[i].bytes_max == 0 && there != 0;
   }
   return false;

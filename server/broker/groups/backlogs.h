@@ -1,12 +1,12 @@
-// What polls have learned of partitions: where they end, and how large their records are. A member with 60 full partitions that asks for
-// 100 records is served from a batch or two of one partition, instead of a mebibyte of each.
+// What polls have learned about partitions: their end offsets and record sizes. A member with 60 full partitions that asks for 100 records
+// is served from a batch or two of one partition, instead of a mebibyte of each.
 //
 //   std::vector<PollRead> few = backlogs.Narrow(all, 100);    // empty: fetch all
 //   ... fetch them ...
 //   backlogs.Learn(answer, 100);
 //   if (!Suffices(few, answer, 100)) ... fetch all ...
 //
-// These are guesses, and no records are kept: a wrong guess costs a second fetch, and changes no answer. Pure.
+// These are estimates, and no records are cached. A wrong estimate costs a second fetch and changes no response. Pure.
 #pragma once
 
 #include <cstddef>
@@ -21,15 +21,16 @@ namespace flotilla::broker {
 struct PollRead {
   groups::PartitionId partition;
   Offset next;
-  size_t bytes_max = 0;  // 0: as much as a fetch brings; one batch comes in any case
+  size_t bytes_max = 0;  // 0: the fetch default; at least one batch is returned
   int64_t since_ms = 0;  // FetchPartition.read_since_ms
 };
 
 class Backlogs {
  public:
-  // The first of `reads`, as many as have so many records together, each with the bytes that this takes. Empty: fewer are known to wait.
+  // Returns the shortest prefix of `reads` that has `records` records, each read with the bytes that it needs. Empty: the known backlog is
+  // smaller.
   std::vector<PollRead> Narrow(const std::vector<PollRead>& reads, size_t records) const;
-  // From a fetch for a poll of so many records.
+  // Learns from the fetch for a poll of `records` records.
   void Learn(const FetchAnswer& answer, size_t records);
   void Forget(const std::vector<PollRead>& reads);
   void Clear() { known_.clear(); }
@@ -49,7 +50,7 @@ class Backlogs {
   std::map<groups::PartitionId, Known> known_;
 };
 
-// Whether the answer to narrowed `reads` has all that a poll of so many records would take from a fetch of everything.
+// Whether the answer to narrowed `reads` has all that a poll of `records` records would take from a full fetch.
 bool Suffices(const std::vector<PollRead>& reads, const FetchAnswer& answer, size_t records);
 
 }  // namespace flotilla::broker

@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kReadBytes = 4 * flotilla::limits::kMiB;
 constexpr size_t kWriteBytes = 512 * flotilla::limits::kKiB;
 constexpr Duration kAttemptTimeout = std::chrono::seconds(10);
-// The log is cut when that takes away so many records, or when a quarter of its slack was written since the last cut.
+// The log is trimmed when that removes this many records, or when a quarter of its slack was written since the last trim.
 constexpr uint64_t kTrimAtLeast = 5000;
 
 Status NotHere() { return Status(Reason::kNoLeader, "this node does not lead the coordinator (any more); ask again shortly"); }
@@ -88,7 +88,7 @@ void Coordinator::OnAttempt(uint64_t token, AttemptAnswer answer) {
   for (const Then& then : std::exchange(waiting_for_groups_, {})) then({});
 }
 
-// --- Out of the log
+// --- Loading
 
 void Coordinator::Load(const partition::StartPosition& start) {
   token_ = next_token_++;
@@ -119,7 +119,7 @@ Status Coordinator::Replay(const partition::FetchResult& read) {
   return {};
 }
 
-// --- Into the log
+// --- Writing
 
 void Coordinator::WhenWritten(Then then) {
   waiting_for_write_.push_back({.then = std::move(then), .store_records = store_.log().decided()});
@@ -139,7 +139,7 @@ void Coordinator::Write() {
     for (const Waiter& waiter : std::exchange(waiting_for_write_, {})) waiter.then(NotHere());
     return;
   }
-  if (attempt_ != 0) return;  // its end leads back here
+  if (attempt_ != 0) return;  // Written() calls Write() again
   if (!groups_.changed() && !store_.changed()) {
     for (const Waiter& waiter : std::exchange(waiting_for_write_, {})) waiter.then({});
     return;
@@ -161,10 +161,10 @@ void Coordinator::Write() {
                                       token_, *this);
 }
 
-// The next write. Those who wait for nothing else go with it.
+// Builds the next write. Waiters whose records are all included complete with it.
 v1::RecordSet Coordinator::TakeRecords() {
   v1::RecordSet set;
-  // Where the paths make the log long in bytes, groups must not hold back its cut.
+  // If locks and keys make the log large in bytes, old group snapshots must not prevent trimming.
   const Offset rewrite_before = store_.log().needed_from().value_or(Offset{});
   for (const auto& change : groups_.TakeChanges({.first = end_, .bytes_max = kWriteBytes, .rewrite_before = rewrite_before})) {
     v1::Record& record = *set.add_records();
@@ -183,7 +183,7 @@ v1::RecordSet Coordinator::TakeRecords() {
 
 void Coordinator::Written(const AttemptAnswer& answer) {
   if (!answer.status.ok()) {
-    // The log went on without this keeper: what it said is from another time.
+    // Another leader appended, so our state is stale.
     const bool elsewhere = RefusalOf(answer.status) == Refusal::kOffsetMismatch;
     return Drop(elsewhere ? NotHere() : answer.status);
   }
@@ -209,7 +209,7 @@ void Coordinator::OnTrimmed(uint64_t, const Status& status, Offset) {
   trimming_ = false;
 }
 
-// What the groups decided and is not in the log has not been told to anybody.
+// No client has seen a decision that is not in the log, so dropping it is safe.
 void Coordinator::Drop(const Status& why) {
   const Status unknown(Reason::kOutcomeUnknown, "the coordinator lost its leader during a write, which may have been done");
   const Status outcome = attempt_ == 0 ? why : unknown;

@@ -1,12 +1,13 @@
-// The consumer groups and the paths (sessions, locks, keys) of one partition of system/coordinators, on the node that leads it: reads them
-// out of the log, and writes what they decide behind it. A record of a group has its name as the key; a record of the paths has no key.
+// The coordinator of one partition of system/coordinators, on the node that leads the partition. It loads consumer groups, sessions, locks
+// and keys from the log, and appends their changes. A group's record has the group's name as its key. A record of the lock store has no
+// key.
 //
-//   keeper.WhenReady([&](const Status& status) { ... keeper.groups().Make("billing").Poll(...) ... });
-//   keeper.WhenWritten([&](const Status& status) { ... tell the member ... });
+//   coordinator.WhenReady([&](const Status& status) { ... coordinator.groups().Make("billing").Poll(...) ... });
+//   coordinator.WhenWritten([&](const Status& status) { ... respond to the member ... });
 //
-// One write is on its way at a time and takes along everything that was decided meanwhile. Each is appended at the end that the keeper
-// knows and nowhere else: one that did not get there, or another leader's, makes the keeper forget everything and read the log again. So
-// what was told is in the log, and what is in memory is what the log says. Executor only.
+// One write is in flight at a time, and the next one batches everything decided meanwhile. Each write expects the log end that the
+// coordinator knows. If a write fails or another leader has appended, the coordinator drops its state and loads the log again. So every
+// response is backed by the log, and memory agrees with the log. Executor only.
 #pragma once
 
 #include <deque>
@@ -26,44 +27,44 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
  public:
   using Then = std::function<void(const Status&)>;
 
-  // `dropped`: the groups are not here any more.
+  // `dropped` is called when the coordinator drops its state.
   Coordinator(const MemberContext& member, const metadata::PartitionKey& partition, GroupId group, const flotilla::locks::Slack& slack,
               Random random, Then dropped);
   ~Coordinator() override;
 
-  // Calls `then` once the groups are here, perhaps at once; NO_LEADER, NOT_LEADER: this node does not lead the partition.
+  // Calls `then` once the state is loaded, perhaps at once. NO_LEADER, NOT_LEADER: this node does not lead the partition.
   void WhenReady(Then then);
   bool ready() const { return stage_ == Stage::kReady; }
-  // And this node leads since they were read: another leader would have written behind them.
+  // Ready, and this node has led since the load. Otherwise another leader may have appended.
   bool current() const {
     const Result<Term> term = Leading();
     return ready() && term.ok() && *term == term_;
   }
-  // When ready; what is changed in a turn has to be followed by a WhenWritten in it.
+  // Require ready(). A change must be followed by WhenWritten or WriteSoon in the same executor task.
   groups::GroupTable& groups() { return groups_; }
   flotilla::locks::Store& store() { return store_; }
-  // Calls `then`, in a later turn, once everything that was decided so far is committed. OUTCOME_UNKNOWN: it may be. Any other error: the
-  // last of it is not.
+  // Calls `then`, in a later task, once everything decided so far is committed. OUTCOME_UNKNOWN: it may be committed. Any other error: the
+  // last decision is not committed.
   void WhenWritten(Then then);
-  // The same when nobody waits.
+  // As WhenWritten, without a callback.
   void WriteSoon();
   GroupId group() const { return group_; }
   Term term() const { return term_; }
-  // Another number whenever the keeper has forgotten everything.
+  // Changes whenever the coordinator drops its state.
   uint64_t generation() const { return generation_; }
   groups::Now now() const {
     return {.monotonic = member_.time.clock().Now(),
             .wall_ms = member_.time.clock().WallMillis(),
             .epochs = member_.image().feature_level() >= feature::kSelfFetchingMembers.level};
   }
-  // Forgets the groups when this node does not lead any more.
+  // Drops the state if this node has lost the leadership.
   void Tick();
 
  private:
   enum class Stage : uint8_t { kIdle, kLoading, kReady };
   struct Waiter {
     Then then;
-    uint64_t store_records;  // that were decided when it came
+    uint64_t store_records;  // how many the store had decided when the waiter arrived
   };
 
   // The term in which this node leads the partition.
@@ -75,7 +76,7 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
   void Written(const AttemptAnswer& answer);
   void Trim();
   void Drop(const Status& why);
-  // The attempt's deadline is the only one: nothing else ends it.
+  // Only the attempt's deadline ends it.
   Attempt AttemptAt(std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation) const;
 
   void OnAttempt(uint64_t token, AttemptAnswer answer) override;
@@ -92,16 +93,16 @@ class Coordinator final : private AttemptSink, private partition::TrimSink {
   uint64_t generation_ = 0;
   partition::Decompressor decompressor_;
   Stage stage_ = Stage::kIdle;
-  Term term_;  // in which the groups were read
+  Term term_;  // in which the state was loaded
   Offset end_;
-  uint64_t attempt_ = 0;  // on its way
+  uint64_t attempt_ = 0;  // in flight
   uint64_t next_token_ = 1;
-  uint64_t token_ = 0;  // of `attempt_`; answers to others are of before
+  uint64_t token_ = 0;  // of `attempt_`; answers with other tokens are stale
   bool write_posted_ = false;
   bool trimming_ = false;
   size_t bytes_since_trim_ = 0;
   std::vector<Then> waiting_for_groups_;
-  std::deque<Waiter> waiting_for_write_;  // one of the next
+  std::deque<Waiter> waiting_for_write_;  // for a write that has not started yet
   std::vector<Then> being_written_;
 };
 

@@ -14,7 +14,7 @@
 namespace flotilla::broker {
 namespace {
 
-// Sessions are looked at twice a second, and so are topics that came.
+// Session timeouts and new topics are checked twice a second.
 constexpr Duration kCheckInterval = std::chrono::milliseconds(500);
 constexpr Duration kSweepInterval = std::chrono::hours(1);
 
@@ -41,7 +41,7 @@ void CoordinatorRegistry::WhenLevel(uint32_t level, const std::string& what, std
         .With("needed", level);
   };
   if (check().ok()) return then({});
-  // It may have been raised through another node a moment ago.
+  // The level may just have been raised through another node.
   member_.board.SyncMetadata([check, then = std::move(then)](const Status& synced) { then(synced.ok() ? check() : synced); });
 }
 
@@ -131,7 +131,7 @@ void CoordinatorRegistry::Tick() {
   }
 }
 
-// Groups that somebody is in take up topics that came.
+// Groups with members adopt new topics.
 void CoordinatorRegistry::FollowTopics(GroupId group, Coordinator& coordinator) {
   const metadata::Image& image = member_.image();
   std::vector<std::string> active;
@@ -140,7 +140,7 @@ void CoordinatorRegistry::FollowTopics(GroupId group, Coordinator& coordinator) 
   }
   for (const std::string& name : active) {
     groups::Group& found = *coordinator.groups().Find(name);
-    // One that would have too many partitions stays as it is; its members are told why with their next calls.
+    // A group that would have too many partitions stays unchanged. Its members get the error with their next calls.
     (void)found.Follow(ShapesOf(image, found.Subscriptions()), coordinator.now());
     listener_.OnGroupChanged(group, name);
   }

@@ -1,7 +1,7 @@
-// Which node keeps which consumer group, and the groups that this one keeps.
+// Finds the coordinator of a consumer group or a path, and owns the coordinators on this node.
 //
-// A group's name hashes to a partition of the topic system/coordinators, and the node that leads that partition keeps the group. The topic
-// is made with the first call that needs it.
+// A group's name hashes to a partition of the topic system/coordinators. The leader of that partition is the group's coordinator. The first
+// call that needs the topic creates it.
 #pragma once
 
 #include <functional>
@@ -18,11 +18,11 @@ namespace flotilla::broker {
 
 using TopicTexts = google::protobuf::RepeatedPtrField<std::string>;
 
-// What a member asks for, as far as this node knows.
+// How a subscription matches the topics that this node knows.
 struct SubscriptionMatch {
-  // The first text that no topic fits; nothing: each fits one.
+  // The first entry that matches no topic, if any.
   std::optional<std::string> missing;
-  // No topic fits any of them, and there may never be one: `missing` is a whole name.
+  // No entry matches a topic, and `missing` is a full name, not a pattern.
   bool nothing_there = false;
 };
 
@@ -31,9 +31,9 @@ class CoordinatorRegistry {
   class Listener {
    public:
     virtual ~Listener() = default;
-    // The groups of this partition are not here any more.
+    // The coordinator of this partition has dropped its state.
     virtual void OnDropped(GroupId group, const Status& why) = 0;
-    // Members of the group may have to call again.
+    // The consumer group has changed, so its pending calls may need a response.
     virtual void OnGroupChanged(GroupId group, const std::string& name) = 0;
   };
 
@@ -42,9 +42,9 @@ class CoordinatorRegistry {
 
   // COORDINATORS_MISSING: the cluster's feature level is too low.
   Status Supported() const;
-  // Calls `then` with OK if the cluster is at this feature level, else with UNSUPPORTED, which names `what` needs it. Perhaps at once.
+  // Calls `then`, perhaps at once: with OK if the cluster is at this feature level, else with UNSUPPORTED, which names `what`.
   void WhenLevel(uint32_t level, const std::string& what, std::function<void(const Status&)> then) const;
-  // The topic; null: not made yet, as far as this node knows.
+  // Returns system/coordinators; null if this node does not know it yet.
   const metadata::Topic* topic() const;
   // The Raft group that serves the consumer group, or one of the partitions; TOPIC_NOT_FOUND.
   Result<GroupId> GroupFor(std::string_view name) const;
@@ -52,28 +52,28 @@ class CoordinatorRegistry {
   // The first part of the path hashes as the name of a group does.
   Result<GroupId> GroupForPath(std::string_view path) const;
 
-  // Before the first keeper is made.
+  // Call before the first coordinator is created.
   void set_slack(const locks::Slack& slack) { slack_ = slack; }
-  // Of a partition of the topic; there for good.
+  // Returns the coordinator of a partition of the topic. It lives as long as the registry.
   Coordinator& CoordinatorOf(GroupId group);
-  // Those that are current.
+  // Returns the coordinators that are current().
   std::vector<Coordinator*> Ready() const;
 
   SubscriptionMatch MatchSubscription(const TopicTexts& topics) const;
-  // The group follows what the caller asks for, with what its members do. LIMIT_EXCEEDED.
+  // Makes the group follow the caller's `topics` and its members' subscriptions. LIMIT_EXCEEDED.
   Status FollowSubscription(const TopicTexts& topics, groups::Group* group, groups::Now now) const;
-  // When a call that wants to wait so long has to be answered.
+  // Returns when a long poll must be answered: after `wait`, or shortly before the call's deadline.
   raft::Tick WaitUntil(uint64_t call, Duration wait) const;
-  // Whoever waits for the group looks at it again.
+  // Makes the group's pending calls check it again.
   void NoteChange(GroupId group, const std::string& name) { listener_.OnGroupChanged(group, name); }
 
   void Tick();
 
  private:
-  // Sessions of locks end in time only if a new leader reads them without being asked.
+  // Lock sessions expire on time only if a new leader loads them without waiting for a request.
   void LoadLedPartitions();
   void FollowTopics(GroupId group, Coordinator& coordinator);
-  // Forgets topics that are gone, once that is sure: this node may know less than the groups.
+  // Drops the offsets of deleted topics. It syncs the metadata first, because this node's image may be older than the groups.
   void ForgetTopics(Coordinator& coordinator);
 
   const MemberContext member_;
@@ -86,7 +86,7 @@ class CoordinatorRegistry {
   LogIndex seen_;  // version of the metadata that groups have followed
 };
 
-// The topics of this image that somebody who asked for `wanted` means.
+// Returns the topics of the image that match the subscription `wanted`.
 template <typename Subscriptions>
 groups::TopicShapes ShapesOf(const metadata::Image& image, const Subscriptions& wanted) {
   groups::TopicShapes shapes;

@@ -1,4 +1,4 @@
-// Authorizes what the call of a group's member stands for without naming it: the member's subscription, and partitions by topic id.
+// Authorizes what a member's call implies but does not name: the member's subscription, and partitions by topic id.
 // Errors are those of Authorizer::Check. Executor only.
 #pragma once
 

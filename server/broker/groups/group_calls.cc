@@ -29,9 +29,9 @@ using groups::PartitionId;
 
 constexpr std::string_view kMakeCoordinators = "/flotilla.internal.v1.GroupService/MakeCoordinators";
 constexpr std::string_view kListOwn = "/flotilla.internal.v1.GroupService/ListOwnGroups";
-// How long the node that keeps a group is waited for, beyond what the call itself waits, before it is taken for frozen.
+// The timeout of one forwarded attempt, on top of the call's own wait. After it the coordinator counts as frozen.
 constexpr Duration kForwardTimeout = std::chrono::seconds(5);
-// A call that came to nothing is passed on again after so long.
+// The backoff before a failed attempt is retried.
 constexpr Duration kRetryAfter = std::chrono::milliseconds(100);
 constexpr Duration kLookupTimeout = std::chrono::seconds(1);
 
@@ -44,7 +44,7 @@ Duration LongestWaitOf(const Request&) {
   return {};
 }
 
-// Of members that read by themselves; else nothing that groups do not need anyway.
+// The feature level that a request needs beyond that of consumer groups; 0: none.
 uint32_t LevelOf(const v1::JoinGroupRequest&) { return feature::kSelfFetchingMembers.level; }
 uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : feature::kSelfFetchingMembers.level; }
 uint32_t LevelOf(const v1::GetOffsetsRequest&) { return feature::kOffsetCalls.level; }
@@ -54,7 +54,7 @@ uint32_t LevelOf(const Request&) {
   return 0;
 }
 
-// It did not arrive, or nobody knows: all calls of groups may be made twice.
+// The request did not arrive, or its outcome is unknown. Every group call is safe to retry.
 bool IsRetriable(const Status& status) {
   if (RefusalOf(status) == Refusal::kDeadlineExceeded) return true;
   if (RefusalOf(status) != Refusal::kNone) return false;
@@ -83,7 +83,8 @@ Status Fenced(const v1::CommitOffsetsRequest& request, const PartitionId& partit
 template <typename Request>
 void GroupCalls::Register(const Method& method, void (GroupCalls::*serve)(uint64_t, const Request&), bool repeatable) {
   member_.board.Register<Request>(method.outer, {.serve = [this, inner = method.inner](uint64_t id, const Request& request) {
-                                    // Here too: the node that keeps the group may be too old to say what to do.
+                                    // Checked here too, because the coordinator may run a version that cannot report the missing feature
+                                    // level.
                                     coordinators_.WhenLevel(
                                         LevelOf(request), std::string(inner.substr(inner.rfind('/') + 1)), [=, this](const Status& level) {
                                           if (!level.ok()) return member_.board.Fail(id, level);
@@ -105,7 +106,7 @@ GroupCalls::GroupCalls(const MemberContext& member, Decisions& decisions, raft::
       polls_(member_, workers, coordinators_, resolver_),
       joins_(member_, coordinators_, resolver_),
       lag_watch_(member_, coordinators_) {
-  // Those that wait do so for longer than calls that are asked for again: Enter sees to it.
+  // Long polls outlast the timeout of repeatable calls, so PassOn retries them.
   Register<v1::PollRequest>({"/flotilla.v1.GroupService/Poll", "/flotilla.internal.v1.GroupService/Poll"}, &GroupCalls::Poll, false);
   Register<v1::JoinGroupRequest>({"/flotilla.v1.GroupService/JoinGroup", "/flotilla.internal.v1.GroupService/JoinGroup"},
                                  &GroupCalls::JoinGroup, false);
@@ -152,7 +153,7 @@ void GroupCalls::Tick() {
   for (const Retry& retry : due) PassOn(retry.id, retry.inner, retry.request, retry.attempt_timeout);
 }
 
-// --- The way to the node that keeps the group
+// --- Forwarding to the coordinator
 
 void GroupCalls::Enter(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout) {
   if (Status status = coordinators_.Supported(); !status.ok()) return member_.board.Fail(id, status);
@@ -225,7 +226,7 @@ void GroupCalls::WhenLeaderConfirmed(uint64_t id, GroupId group, std::function<v
   });
 }
 
-// --- Members
+// --- Membership
 
 void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
@@ -255,7 +256,7 @@ void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
   });
 }
 
-// --- Places
+// --- Committed offsets
 
 void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
   if (request.member().empty()) return Commit(id, request, false);
@@ -277,7 +278,7 @@ void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bo
   for (const v1::GroupOffset& commit : request.offsets()) {
     const Result<metadata::PartitionKey> key = FindPartition(commit.topic(), commit.partition(), member_.image());
     if (!key.ok() && !synced) {
-      // It may have been made through another node a moment ago.
+      // The topic may just have been created through another node.
       return member_.board.SyncMetadata([this, id, request](const Status&) { Commit(id, request, true); });
     }
     if (!key.ok()) return member_.board.Fail(id, key.status());
@@ -394,7 +395,7 @@ void GroupCalls::Delete(uint64_t id, const v1::DeleteGroupRequest& request) {
   });
 }
 
-// --- Looks
+// --- Lookups, descriptions and lists
 
 void GroupCalls::LookUp(uint64_t id, const std::vector<OffsetLookup>& offsets, bool fetch,
                         std::function<void(std::map<PartitionId, ReadAnswer>)> then) {
@@ -414,7 +415,7 @@ void GroupCalls::LookUp(uint64_t id, const std::vector<OffsetLookup>& offsets, b
                         .max_wait = Duration::zero(),
                         .deadline = member_.time.In(kLookupTimeout)};
     if (fetch) {
-      member_.reads.Fetch(call, Caller{}, token, *this);  // the node looks at a time; the client gets no record
+      member_.reads.Fetch(call, Caller{}, token, *this);  // the node needs only the timestamp; the client gets no record
     } else {
       member_.reads.Locate(call, *caller, token, *this);
     }
@@ -509,7 +510,7 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coord
     row.set_session_left_ms(SessionLeftMillis(member, now));
     row.set_rack(member.row.rack());
   }
-  // The groups may have decided more since this node was sure: a place that is told may not be lost with its leader.
+  // The group may have changed since leadership was confirmed. A reported offset must survive the loss of this leader.
   coordinator.WhenWritten([this, id, offsets, response, now](const Status& written) {
     if (!written.ok()) return member_.board.Fail(id, written);
     LookUpWaiting(id, offsets, [this, id, response, now](const std::map<PartitionId, ReadAnswer>& found) mutable {

@@ -1,4 +1,4 @@
-// GroupService: takes calls on any node, finds the one that keeps the group, and answers there. Polls are in polls.h.
+// GroupService: accepts calls on any node, forwards them to the group's coordinator, and serves them there. Polls are in polls.h.
 #pragma once
 
 #include <cstdint>
@@ -28,18 +28,18 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
 
  private:
   struct Method;
-  // A public method, and the one by which it goes on to the node that keeps the group.
+  // Registers a public method, and the internal method that forwards it to the coordinator.
   template <typename Request>
   void Register(const Method& method, void (GroupCalls::*serve)(uint64_t, const Request&), bool repeatable);
-  // Passes the call of a client on to the node that keeps the group; makes the coordinators first where there are none.
+  // Forwards a client's call to the group's coordinator. Creates system/coordinators first if it is missing.
   void Enter(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
   void PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
-  // Calls `then` once it is sure that what the keeper has is what the log says, as of this call.
+  // Calls `then` once this node has confirmed that it still leads the coordinator, so that its state is current.
   void WhenLeaderConfirmed(uint64_t id, GroupId group, std::function<void()> then);
   void MakeCoordinators(uint64_t id);
-  // Calls `then` with the keeper of the group when that is ready, else answers why not.
+  // Calls `then` with the group's coordinator once that is ready. Otherwise fails the call.
   void WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then);
-  // The group without those whose session has ended, of which others are told. Null: there is none.
+  // Returns the group after removing expired members, and notifies its pending calls of that. Null: no such group.
   groups::Group* Current(Coordinator& coordinator, const std::string& name);
   template <typename Response>
   void AnswerWhenWritten(Coordinator& coordinator, uint64_t id, const Response& response);
@@ -62,14 +62,14 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   void AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& coordinator);
   void DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request);
   void AnswerDeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& coordinator);
-  // As WithGroups, once this node knows all topics and places that there were when the call came.
+  // As WithGroups, once this node knows all topics and committed offsets that existed when the call arrived.
   void WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then);
 
   void List(uint64_t id, const v1::ListGroupsRequest& request);
   void ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request);
   void ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& coordinator);
 
-  // Lookups in many partitions for one call: of a reset where to go on, of a description what waits.
+  // The offset lookups of one call: the new offsets of a reset, or the lag for a description.
   struct Lookups {
     size_t open = 0;
     std::map<groups::PartitionId, ReadAnswer> answers;
@@ -79,10 +79,10 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
     groups::PartitionId partition;
     partition::StartPosition start;
   };
-  // `fetch`: also the first record there.
+  // `fetch`: also fetches the first record at each position.
   void LookUp(uint64_t id, const std::vector<OffsetLookup>& offsets, bool fetch,
               std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then);
-  // What is at these places, or, where they were trimmed away, at the oldest record that is left.
+  // Fetches the record at each position, or the oldest record if the position was trimmed.
   void LookUpWaiting(uint64_t id, const std::vector<OffsetLookup>& offsets,
                      std::function<void(std::map<groups::PartitionId, ReadAnswer>)> then);
   void OnRead(uint64_t token, ReadAnswer answer) override;
@@ -106,7 +106,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   uint64_t next_token_ = 1;
   std::map<uint64_t, Lookups> lookups_;                                          // by call
   std::map<uint64_t, std::pair<uint64_t, groups::PartitionId>> lookup_targets_;  // by token
-  // Calls that are passed on once more in a moment.
+  // A call that is forwarded again after a backoff.
   struct Retry {
     raft::Tick at = 0;
     uint64_t id = 0;
@@ -115,7 +115,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
     Duration attempt_timeout{};
   };
   std::vector<Retry> retries_;
-  // Lists of groups that are put together, by call.
+  // A ListGroups call that collects the coordinators' answers.
   struct Listing {
     size_t open = 0;
     Status failed;

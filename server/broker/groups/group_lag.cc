@@ -9,12 +9,12 @@ namespace {
 
 // Shorter than the time between two scrapes, which is 15 s by default.
 constexpr Duration kCheckInterval = std::chrono::seconds(10);
-// While there is no group: the first one is seen soon.
+// The scan interval while there is no group, so that the first one appears soon.
 constexpr Duration kIdleInterval = std::chrono::seconds(1);
 constexpr Duration kTimeout = std::chrono::seconds(1);
-// So many questions in one tick: a look at many partitions keeps nobody waiting.
+// Limits the work of one tick, so that a scan of many partitions does not block the executor.
 constexpr size_t kRequestsPerTick = 20;
-// The ends, the ages, and once more the ages where a trim came between.
+// The offsets, the timestamps, and the timestamps again if a trim happened in between.
 constexpr int kRoundsMax = 3;
 
 }  // namespace
@@ -79,7 +79,7 @@ void GroupLagWatch::AddOffsets(Coordinator& coordinator, bool with_members) {
       continue;
     }
     for (const auto& [id, partition] : group->partitions()) {
-      // One without a place gets it with the next call of the member that has the partition.
+      // A partition without a committed offset gets one with its owner's next call.
       if (!partition.next || TopicInUse(member_.image(), id.topic) == nullptr) continue;
       if (offsets_.size() >= kGroupLagsMax) {
         ++left_out_;
@@ -107,7 +107,7 @@ void GroupLagWatch::DropUnusedPartitions() {
 }
 
 std::vector<GroupLagWatch::OffsetRequest> GroupLagWatch::AgesWanted() const {
-  std::map<std::pair<groups::PartitionId, Offset>, OffsetRequest> wanted;  // groups may stand at the same record
+  std::map<std::pair<groups::PartitionId, Offset>, OffsetRequest> wanted;  // groups may have the same committed offset
   for (const CommittedOffset& committed : offsets_) {
     const LogBounds& seen = seen_.at(committed.partition);
     const std::optional<Offset> next = seen.NextOf(committed.next);

@@ -1,11 +1,11 @@
-// How far consumer groups are behind, for those that this node keeps: looked at all the time, so that it is known also of a group whose
-// members have all died.
+// Measures the consumer lag of the groups that this node coordinates. It scans periodically, so the lag of a group without live members is
+// known too.
 //
 //   every tick: watch.Tick();
-//   std::shared_ptr<const GroupLags> lags = watch.lags();    // as of the last look; any thread may keep it
+//   std::shared_ptr<const GroupLags> lags = watch.lags();    // as of the last scan; any thread may keep it
 //
-// A look asks each partition once for its ends, whoever reads it, and for the age of a record only when a group came to stand at it: 10,000
-// groups that have nothing to do cost no more than their partitions. Executor only.
+// A scan requests each partition's start and end offsets once, however many groups read it. It requests a record's timestamp only when a
+// committed offset first points at it. So 10,000 idle groups cost no more than their partitions. Executor only.
 #pragma once
 
 #include <algorithm>
@@ -20,10 +20,10 @@
 
 namespace flotilla::broker {
 
-// Places of groups in partitions that one node tells of: three series each for whoever keeps them.
+// The most (group, partition) pairs that one node reports. Each pair is three metric series.
 inline constexpr size_t kGroupLagsMax = 1000;
 
-// Records that wait for whoever goes on at `place`. What was trimmed away waits for nobody.
+// The lag in records at the `committed` offset. Trimmed records do not count.
 inline uint64_t LagRecords(Offset committed, Offset log_start, Offset end) {
   const Offset next = std::max(committed, log_start);
   return next < end ? end - next : 0;
@@ -32,19 +32,20 @@ inline uint64_t LagRecords(Offset committed, Offset log_start, Offset end) {
 // NO_LEADER if this node knows of no leader of the partition. A read of its offsets would then only wait for its timeout.
 Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& partition);
 
-// A group in a partition.
+// The lag of one group in one partition.
 struct GroupLag {
   std::string group;
   std::string topic;
   uint32_t partition = 0;
   uint64_t records = 0;
-  // How long the next record has been there, and for how long the group has not moved although it was; nothing: its leader did not say.
+  // The age of the next record, and how long the group has not committed while that record existed. Nothing: the partition's leader did not
+  // answer.
   std::optional<int64_t> waiting_ms;
   std::optional<int64_t> standing_ms;
 };
 struct GroupLags {
   std::vector<GroupLag> partitions;
-  // Places beyond kGroupLagsMax. Groups in which somebody is come first.
+  // The pairs beyond kGroupLagsMax. Groups with members are reported first.
   uint64_t left_out = 0;
 };
 
@@ -63,14 +64,14 @@ class GroupLagWatch final : private ReadSink {
     Offset next;
     int64_t committed_at_ms = 0;
   };
-  // What its leaders said of a partition.
+  // What a partition's leaders have reported.
   struct LogBounds {
     bool known = false;
     Offset log_start;
     Offset end;
-    std::map<Offset, int64_t> appended_at_ms;  // of records at which groups stand
+    std::map<Offset, int64_t> appended_at_ms;  // of the records at committed offsets
 
-    // The next record for a group; nothing: none waits, as far as is known.
+    // The offset of a group's next record; nothing if no lag is known.
     std::optional<Offset> NextOf(Offset committed) const {
       const Offset next = std::max(committed, log_start);
       return known && next < end ? std::optional(next) : std::nullopt;
@@ -78,13 +79,13 @@ class GroupLagWatch final : private ReadSink {
   };
   struct OffsetRequest {
     groups::PartitionId partition;
-    std::optional<Offset> record;  // of which the age is wanted; nothing: both ends
+    std::optional<Offset> record;  // whose timestamp is wanted; nothing: the start and end offsets
   };
 
   void BeginScan();
   void AddOffsets(Coordinator& coordinator, bool with_members);
   void DropUnusedPartitions();
-  // For what is still to be known of the places.
+  // Returns the requests for the timestamps that are still unknown.
   std::vector<OffsetRequest> AgesWanted() const;
   void SendRequests();
   void Publish();
@@ -94,11 +95,11 @@ class GroupLagWatch final : private ReadSink {
   CoordinatorRegistry& coordinators_;
   std::shared_ptr<const GroupLags> lags_;
   raft::Tick check_at_ = 0;
-  // Of the look that is under way.
-  int rounds_ = 0;  // 0: none is
+  // State of the scan in progress.
+  int rounds_ = 0;  // 0: no scan is in progress
   std::vector<CommittedOffset> offsets_;
   uint64_t left_out_ = 0;
-  std::vector<OffsetRequest> requests_;        // not asked yet
+  std::vector<OffsetRequest> requests_;        // not sent yet
   std::map<uint64_t, OffsetRequest> waiting_;  // by token
   uint64_t next_token_ = 1;
   std::map<groups::PartitionId, LogBounds> seen_;

@@ -1,4 +1,4 @@
-// GroupService.GetOffsets and DeleteOffsets, on the node that keeps the group.
+// GroupService.GetOffsets and DeleteOffsets, on the group's coordinator.
 #include <algorithm>
 #include <optional>
 #include <set>
@@ -31,7 +31,7 @@ Status StillSubscribed(const Group& group, const Group::Member& member, const st
 
 }  // namespace
 
-// A place in a topic that this node has not heard of would be left out, and its reader would begin anew.
+// Without the sync, the committed offsets of a topic that this node does not know yet would be omitted, and its consumer would start over.
 void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then) {
   const auto when_sure = [this, id, group, then](Coordinator& coordinator) {
     WhenLeaderConfirmed(id, *coordinators_.GroupFor(group), [then, &coordinator] { then(coordinator); });

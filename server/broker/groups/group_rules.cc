@@ -20,7 +20,7 @@ Status TooMuch(const char* field, int64_t value, int64_t limit) {
       .With("value", std::to_string(value));
 }
 
-// The rules are those of topics; only the words are others.
+// Applies the rules of topic names, with a different message.
 Status CheckName(std::string_view name, const char* field, const std::string& what) {
   const Status status = metadata::CheckTopicName(name);
   if (status.ok()) return {};
@@ -53,7 +53,7 @@ Status CheckRack(std::string_view rack) {
   return Wrong("rack", "rack " + Quoted(rack) + " has a space or is not printable ASCII; write it as `flotilla node list` shows it");
 }
 
-// What Poll and JoinGroup say alike.
+// Checks the fields that Poll and JoinGroup share.
 template <typename Request>
 Status CheckMemberCall(const Request& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckGroupName(request.group()));
@@ -149,7 +149,7 @@ int64_t HeldUntilMillis(const groups::Group& group, groups::Now now) {
 }
 
 groups::ClusterView ViewOf(const metadata::MetadataMachine& metadata) {
-  // By the preferred leader, which stays the same while nodes restart.
+  // Uses the preferred leader, which does not change while nodes restart.
   const auto rack_of = [&metadata](const groups::PartitionId& id) {
     const auto& image = *metadata.image();
     const auto* topic = image.FindTopic(id.topic);

@@ -1,4 +1,4 @@
-// What requests about consumer groups may say, and what is said of groups.
+// Validation of consumer group requests, and helpers for their responses.
 #pragma once
 
 #include <algorithm>
@@ -22,17 +22,17 @@ Status CheckGroupName(std::string_view name);
 Status CheckMemberId(std::string_view id, const char* field);
 Status CheckPoll(const v1::PollRequest& request);
 Status CheckJoin(const v1::JoinGroupRequest& request);
-// "10.0.0.1:4711" out of "ipv4:10.0.0.1:4711": for people.
+// Returns "10.0.0.1:4711" for "ipv4:10.0.0.1:4711", for display.
 std::string AddressText(const Caller* caller);
-// Where a group can go on in several partitions at once.
+// Checks that the start position applies to several partitions at once. An absolute offset does not.
 Status CheckGroupStart(const v1::StartPosition& start, const char* field);
 
-// Of requests that were checked: Poll and JoinGroup.
+// The session timeout of a validated request.
 template <typename Request>
 Duration SessionOf(const Request& request) {
   return request.session_ms() == 0 ? groups::limits::kSessionTimeoutDefault : std::chrono::milliseconds(request.session_ms());
 }
-// How long it waits for something, half a session at most.
+// The long-poll wait of a request: at most half the session timeout.
 template <typename Request>
 Duration WaitOf(const Request& request) {
   constexpr int32_t kDefaultMillis = 5000;
@@ -54,15 +54,15 @@ groups::MemberCall MemberCallOf(const Request& request, const Caller* caller) {
 // `metadata` outlives the view.
 groups::ClusterView ViewOf(const metadata::MetadataMachine& metadata);
 
-// "a" at 10.0.0.1, "b" at 10.0.0.2 and 8 more: who has partitions.
+// Lists the members that own partitions: "a" at 10.0.0.1, "b" at 10.0.0.2 and 8 more.
 std::string HoldersOf(const groups::Group& group);
-// When the first session of a member with partitions ends, by the wall clock; 0: nobody has any.
+// The wall time of the earliest session timeout among the members that own partitions; 0: no member owns any.
 int64_t HeldUntilMillis(const groups::Group& group, groups::Now now);
 int64_t SessionLeftMillis(const groups::Group::Member& member, groups::Now now);
 Status NoSuchGroup(const std::string& name);
 Status NoSuchTopic(const std::string& name);
 
-// Null: there is none, or it was deleted and may come back; nobody reads it then.
+// Null: the topic does not exist, or is deleted and can still be restored. No group reads such a topic.
 const metadata::Topic* TopicInUse(const metadata::Image& image, const Uuid& id);
 
 }  // namespace flotilla::broker

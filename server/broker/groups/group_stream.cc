@@ -16,21 +16,21 @@ namespace {
 constexpr std::string_view kJoin = "/flotilla.v1.GroupService/JoinGroup";
 constexpr std::string_view kCommit = "/flotilla.v1.GroupService/CommitOffsets";
 constexpr std::string_view kLeave = "/flotilla.v1.GroupService/LeaveGroup";
-// Beyond what a call waits itself.
+// On top of the call's own wait.
 constexpr Duration kCallTimeout = std::chrono::seconds(10);
 constexpr Duration kRetryAfter = std::chrono::milliseconds(200);
-// How long one JoinGroup waits for news.
+// How long one JoinGroup waits for a change of the assignment.
 constexpr Duration kJoinWait = std::chrono::seconds(5);
-// A partition that cannot be read is tried again after so long.
+// The backoff before a failed partition is read again.
 constexpr Duration kReadAgainAfter = std::chrono::seconds(1);
-// Messages with commits that wait: the client is not read from until there are fewer.
+// The most pending commit messages. The stream stops reading from the client until there are fewer.
 constexpr size_t kCommitsMax = 64;
 
 bool EndsStream(const Status& status) { return ToError(status).retry() == v1::RETRY_NEVER; }
 
 Status Wrong(const std::string& message) { return Status(Reason::kInvalidArgument, message).With("field", "start"); }
 
-// The rest is looked at where the group is kept.
+// The coordinator validates the other fields.
 Status CheckFirst(const v1::ConsumeRequest& first) {
   if (!first.has_start()) return Wrong("the first message of a stream says who joins, in its field start");
   const v1::ConsumeStart& start = first.start();
@@ -75,7 +75,7 @@ void GroupStream::Call(std::string_view method, const google::protobuf::MessageL
                       });
 }
 
-// --- What the member has
+// --- Assignment
 
 void GroupStream::Join() {
   join_at_ = raft::kNever;
@@ -111,7 +111,7 @@ void GroupStream::OnJoined(const Result<std::string>& answer) {
     return;
   }
   if (joined.ParseFromString(*answer)) Take(joined);
-  // The next one goes out at once, so that news finds it; but not for a client that says nothing: its session shall end.
+  // The next JoinGroup is sent at once, to learn of a rebalance. It is not sent for a silent client, whose session must time out.
   if (ended_) return;
   if (around_.time.now() - heard_at_ <= around_.time.Ticks(session_ / 2)) Join();
 }
@@ -129,7 +129,7 @@ void GroupStream::Take(const v1::JoinGroupResponse& answer) {
     } else if (row.revoked() && !found->second.revoked) {
       Revoke(id, &found->second);
     } else if (!row.revoked() && found->second.revoked) {
-      // Nobody else wants it any more: it goes on where it was.
+      // The revocation was cancelled, so reading resumes where it stopped.
       v1::AssignedPartition again = row;
       again.set_offset(static_cast<int64_t>(found->second.stopped_at->value()));
       Assign(id, again);
@@ -153,7 +153,7 @@ void GroupStream::Assign(const PartitionId& id, const v1::AssignedPartition& row
   const Offset from{static_cast<uint64_t>(row.offset())};
   if (!row.revoked()) return Read(id, from);
   Held& held = partitions_.at(id);
-  held.stopped_at = from;  // the reader has no place for it, or that of an earlier epoch
+  held.stopped_at = from;  // the reader has no position for it, or one of an earlier epoch
   Revoke(id, &held);
 }
 
@@ -187,7 +187,7 @@ void GroupStream::SendNotices(const PollNotices& notices) {
   }
 }
 
-// --- What the client says
+// --- Messages from the client
 
 void GroupStream::Hear(const v1::ConsumeRequest& request, std::function<void()> read_on) {
   if (ended_) return;
@@ -204,7 +204,7 @@ void GroupStream::Hear(const v1::ConsumeRequest& request, std::function<void()> 
   if (!request.commits().empty()) commits_.push_back({.offsets = {request.commits().begin(), request.commits().end()}});
   const std::vector<v1::HeldPartition> released(request.released().begin(), request.released().end());
   if (!commits_.empty()) {
-    // Another member may have them as soon as the group hears of it: what was dealt with has to be committed before.
+    // Another member may get a partition as soon as it is released, so the pending commits must complete first.
     std::copy(released.begin(), released.end(), std::back_inserter(commits_.back().released));
   } else {
     Release(released);
@@ -328,7 +328,7 @@ void GroupStream::OnReadFailed(const v1::PartitionError& failed) {
   }
   held->stopped_at = StopReading(id);
   held->again_at = around_.time.In(kReadAgainAfter);
-  // This node may not have heard of the partition yet. Of a topic that is gone the group says so itself.
+  // This node may not know the partition yet. The coordinator reports a deleted topic itself.
   if (error.reason() == v1::ERROR_REASON_TOPIC_NOT_FOUND || error.reason() == v1::ERROR_REASON_PARTITION_NOT_FOUND) return;
   Send(std::move(event));
 }
@@ -338,7 +338,7 @@ void GroupStream::OnReadFailed(const v1::PartitionError& failed) {
 void GroupStream::NextCommit() {
   if (committing_ || ended_) return;
   commit_at_ = raft::kNever;
-  while (!commits_.empty() && commits_.front().offsets.empty()) Answer({});  // all of it was refused
+  while (!commits_.empty() && commits_.front().offsets.empty()) Answer({});  // all its offsets were refused
   if (commits_.empty()) return Leave();
   v1::CommitOffsetsRequest request;
   request.set_group(start_.group());
@@ -386,13 +386,13 @@ bool GroupStream::TakeOutRefused(const v1::Error& error, Commit* commit) const {
     return position.partition() == partition && named != error.metadata().end() && image.FindTopic(key->topic)->name == named->second;
   };
   const size_t taken = std::erase_if(commit->offsets, refused);
-  // This node may not know yet that it is gone, or what it is called: then nothing of it is kept, which is safe.
+  // This node may not know yet that the topic is deleted, or its name. Dropping the whole commit is safe then.
   if (taken == 0) commit->offsets.clear();
   commit->refused = error;
   return true;
 }
 
-// When all commits before it are answered.
+// Called once all earlier commits are answered.
 void GroupStream::Leave() {
   if (leaving_ == Leaving::kClosed) return End({});
   if (leaving_ != Leaving::kLeaves) return;
@@ -419,7 +419,7 @@ void GroupStream::OnEvent(SubscribeEvent event) {
     records_ = std::move(*fetched);
     return Pump();
   }
-  // One of the reader's messages is on its way at a time, and most of them say nothing here.
+  // The reader has one message in flight at a time, and most of its messages are not forwarded.
   around_.executor.Post([self = self_] {
     if (*self != nullptr && !(*self)->ended_) (*self)->reader_->Ready();
   });
@@ -473,7 +473,7 @@ void GroupStream::Tick() {
   }
   for (const PartitionId& id : again) Read(id, Offset{*partitions_.at(id).stopped_at});
   if (now - heard_at_ < around_.time.Ticks(session_)) return;
-  // Its session is over.
+  // The session timeout has passed.
   std::vector<PartitionId> lost;
   for (const auto& [id, held] : partitions_) lost.push_back(id);
   for (const PartitionId& id : lost) Lose(id);

@@ -1,7 +1,7 @@
-// GroupService.Consume: a member of a group on this node, whose client takes records from a stream. To the node that keeps the group it is
-// one that reads by itself: this joins, reads and commits for it, with the calls that clients have for that.
+// GroupService.Consume: a group member on this node that streams records to its client. To the coordinator it is a self-fetching member. It
+// joins, fetches and commits for the client, with the public calls.
 //
-// So nothing of a stream has to outlive its node: the member comes again through another one, and has the partitions that it had.
+// So no state of a stream must outlive its node. The member reconnects through another node and keeps its assignment.
 // Executor only.
 #pragma once
 
@@ -29,10 +29,10 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
     CallBoard& board;
     StreamOptions options;
   };
-  // What reads the partitions: a subscription that follows, with this credit.
+  // Opens the subscription that reads the partitions, with this credit.
   using OpenReader = std::function<std::unique_ptr<Subscription>(std::optional<int64_t> credit, SubscribeSink& sink)>;
 
-  // References outlive it. `on_gone` is told when the object dies.
+  // References must outlive the stream. The destructor calls `on_gone`.
   GroupStream(const Surroundings& around, const v1::ConsumeRequest& first, const Caller& caller, ConsumeSink& sink,
               const OpenReader& open_reader, std::function<void()> on_gone);
   ~GroupStream() override;
@@ -49,21 +49,21 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
     v1::AssignedPartition row;
     bool revoked = false;
     bool paused = false;
-    // Where its reader goes on that does not read at present: because of these, or because it failed.
+    // Where reading resumes. Set while the partition is revoked or paused, or after a read failed.
     std::optional<Offset> stopped_at = {};
     raft::Tick again_at = raft::kNever;
   };
   struct Commit {
     std::vector<v1::GroupOffset> offsets;
-    std::optional<v1::Error> refused = {};         // of others, which are not here any more
-    std::vector<v1::HeldPartition> released = {};  // once it is answered
+    std::optional<v1::Error> refused = {};         // the error for offsets that were removed from this commit
+    std::vector<v1::HeldPartition> released = {};  // released once the commit is answered
   };
   using Answered = std::function<void(const Result<std::string>&)>;
 
-  // A call as a client makes it. `answered` only while this lives.
+  // Makes a call as the client. `answered` is called only while the stream is open.
   void Call(std::string_view method, const google::protobuf::MessageLite& request, Duration wait, Answered answered);
 
-  // --- what the member has
+  // --- assignment
   void Join();
   void OnJoined(const Result<std::string>& answer);
   void Take(const v1::JoinGroupResponse& answer);
@@ -75,7 +75,7 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
 
   // --- reading
   void Read(const PartitionId& id, Offset from);
-  // Where the client is: behind what was handed over of the partition.
+  // Returns the client's position: the offset after the last record delivered to it.
   Offset StopReading(const PartitionId& id);
   void Pause(const v1::HeldPartition& partition);
   void Resume(const v1::HeldPartition& partition);
@@ -85,10 +85,10 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
 
   // --- commits, one after the other
   void NextCommit();
-  // The first one is answered: so is whoever waits for that.
+  // Completes the first commit: reports it to the client, and releases the partitions that waited for it.
   void Answer(v1::ConsumeCommitted committed);
   void OnCommitted(const Result<std::string>& answer);
-  // Takes out what the group refuses. False: nothing of it.
+  // Removes the offsets that the coordinator refused. False: the error is not about single offsets.
   bool TakeOutRefused(const v1::Error& error, Commit* commit) const;
   void Leave();
 
@@ -108,25 +108,25 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
   std::unique_ptr<Subscription> reader_;
 
   std::map<PartitionId, Held> partitions_;
-  uint64_t join_ = 0;  // the last one: answers to others are of before
+  uint64_t join_ = 0;  // the latest JoinGroup; answers to earlier ones are stale
   bool joining_ = false;
   raft::Tick join_at_ = raft::kNever;  // after an error
-  raft::Tick heard_at_ = 0;            // a message of the client
+  raft::Tick heard_at_ = 0;            // of the client's last message
   std::string last_notices_;
 
   std::deque<Commit> commits_;
   bool committing_ = false;
   raft::Tick commit_at_ = raft::kNever;  // after an error
-  std::function<void()> read_on_;        // of a client that is waited for, because it commits faster than is written
+  std::function<void()> read_on_;        // set under backpressure: the client commits faster than we write
   enum class Leaving : uint8_t { kNo, kClosed, kLeaves, kLeft } leaving_ = Leaving::kNo;
 
   std::deque<v1::ConsumeResponse> events_;  // to be sent before any records
   std::optional<FetchedPartition> records_;
-  bool busy_ = false;          // the client has an event that is not written yet
-  bool records_busy_ = false;  // and it is one of the reader's
+  bool busy_ = false;          // an event is being written to the client
+  bool records_busy_ = false;  // and that event came from the reader
   raft::Tick handed_at_ = 0;
   bool ended_ = false;
-  std::shared_ptr<GroupStream*> self_ = std::make_shared<GroupStream*>(this);  // null when it has died
+  std::shared_ptr<GroupStream*> self_ = std::make_shared<GroupStream*>(this);  // points to null after destruction
 };
 
 }  // namespace flotilla::broker

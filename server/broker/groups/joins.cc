@@ -16,10 +16,10 @@ using groups::Group;
 using groups::HeldPartition;
 using groups::PartitionId;
 
-// Partitions without a leader hold up nobody for longer; where the group begins in them is looked up again.
+// A partition without a leader delays a response by at most this long. Its start offset is looked up again later.
 constexpr Duration kSearchTimeout = std::chrono::milliseconds(500);
 constexpr Duration kSearchAgainAfter = std::chrono::seconds(1);
-// A member that still reads what others are to have may not have heard of it: it is told again after so long.
+// A member that still reads a revoked partition may have missed the response. The revocation is sent again after this long.
 constexpr Duration kResendRevocationAfter = std::chrono::seconds(1);
 
 groups::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& caller) {
@@ -48,13 +48,13 @@ void Joins::Begin(uint64_t id, const v1::JoinGroupRequest& request) {
 
 void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced) {
   const Caller* client = member_.board.CallerOf(id);
-  if (client == nullptr) return;  // its time ran out
+  if (client == nullptr) return;  // the call has timed out
   const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
   Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
   if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
   const SubscriptionMatch asked = coordinators_.MatchSubscription(request.topics());
   if (asked.missing && !synced) {
-    // It may have been made through another node a moment ago.
+    // The topic may just have been created through another node.
     return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
   }
   const Group* known = coordinator.groups().Find(request.group());
@@ -71,7 +71,7 @@ void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced)
   for (const auto& [partition, epoch] : join.call.reads) {
     if (Status status = AuthorizePartition(member_, client->principal, partition); !status.ok()) return member_.board.Fail(id, status);
   }
-  join.caller.require_leader = false;  // that was about the coordinator
+  join.caller.require_leader = false;  // it applied to the coordinator only
   if (asked.missing) AddMissing(*asked.missing, join.response.mutable_notices());
   Group& group = coordinator.groups().Make(request.group());
   const groups::Now now = coordinator.now();
@@ -102,7 +102,7 @@ void Joins::MaybeAnswer(uint64_t id) {
   const std::string& member = join.call.from.member;
   Coordinator& coordinator = coordinators_.CoordinatorOf(join.coordinator);
   Group* group = coordinator.ready() ? coordinator.groups().Find(join.group) : nullptr;
-  if (group == nullptr) return End(id, {}, nullptr);  // it was deleted: the next call makes a new one
+  if (group == nullptr) return End(id, {}, nullptr);  // the group was deleted; the next call creates it again
   if (Status status = group->CheckNotDeparted(member); !status.ok()) return Fail(id, status);
   group->Grant(member, coordinator.now());
   if (group->changed()) coordinator.WhenWritten([](const Status&) {});
@@ -151,7 +151,7 @@ void Joins::End(uint64_t id, const std::vector<HeldPartition>& held, Group* grou
   std::set<PartitionId> revoked;
   for (const HeldPartition& partition : held) {
     if (!IsReadable(partition)) continue;
-    member_.authorizer.Use(join.caller, partition.id.topic);  // its reads do not say for which group they are
+    member_.authorizer.Use(join.caller, partition.id.topic);  // the member's fetches do not name the group
     v1::AssignedPartition& row = *response.add_partitions();
     *row.mutable_topic() = RefOf(*member_.image().FindTopic(partition.id.topic));
     row.set_partition(static_cast<int32_t>(partition.id.partition));

@@ -1,9 +1,9 @@
-// GroupService.JoinGroup on the node that keeps the group: says which partitions are the member's, once these are others than those that it
-// reads, or its wait is over.
+// GroupService.JoinGroup on the group's coordinator. A long poll: it returns the member's assignment when that differs from the partitions
+// that the member is reading, or when the wait ends.
 //
 //   joins.Begin(id, request);          // of the board; answered there
 //
-// What a member reads stands in each of its calls, so a call that comes twice does no harm. Executor only.
+// Each request lists all partitions that the member reads, so a duplicate does no harm. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -37,29 +37,29 @@ class Joins {
     v1::StartPosition start;
     Caller caller;
     GroupId coordinator;
-    // What the client was told before that others are to have.
+    // The partitions that an earlier response reported as revoked.
     std::set<groups::PartitionId> notified_revoked;
     v1::JoinGroupResponse response;  // without partitions
     raft::Tick until = 0;
-    // Where the group begins is looked up, and when that may be done once more.
+    // Whether start offsets are being looked up, and when the next lookup may start.
     bool searching = false;
     raft::Tick search_at = 0;
-    bool ending = false;  // its answer waits for what it rests on
+    bool ending = false;  // the response waits for the write and the leadership check
   };
 
   void Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced);
-  // Answers if there is something to say.
+  // Responds if the assignment has changed or the wait has ended.
   void MaybeAnswer(uint64_t id);
   void Search(uint64_t id, const std::vector<groups::HeldPartition>& held);
   bool AssignmentChanged(const Join& join, const std::vector<groups::HeldPartition>& held) const;
-  // Says what there is, once it is committed and sure.
+  // Responds once the state is committed and leadership is confirmed.
   void End(uint64_t id, const std::vector<groups::HeldPartition>& held, groups::Group* group);
   void Fail(uint64_t id, const Status& status);
   // Fails the pending calls whose caller has lost a permission.
   void Reauthorize();
-  // Those for which `which` holds: what is done to one may end others.
+  // Returns the ids of the matching joins. Callers iterate over ids, because handling one join may end others.
   std::vector<uint64_t> Find(const std::function<bool(const Join&)>& which) const;
-  // The client can read it: the group has a place there, and this node knows the topic.
+  // Whether the client can read the partition: it has a committed offset, and this node knows the topic.
   bool IsReadable(const groups::HeldPartition& held) const;
 
   const MemberContext member_;

@@ -63,7 +63,7 @@ void OffsetResolver::WhenLeaderConfirmed(GroupId coordinator, const Caller& call
     if (own == nullptr) return then(Status(Reason::kNoLeader, "the coordinator has begun anew; ask again shortly"));
     const uint64_t token = next_token_++;
     proofs_[token] = {.coordinator = coordinator, .then = then};
-    // The end of its log is told by a leader that is sure to be one.
+    // A leader reports its log end only after it has confirmed its leadership.
     member_.reads.Locate({.partition = *own, .start = partition::Latest{}, .deadline = member_.time.In(kProofTimeout)}, caller, token,
                          *this);
   });
@@ -83,7 +83,7 @@ void OffsetResolver::OnRead(uint64_t token, ReadAnswer answer) {
   Finding& finding = *lookup.finding;
   Coordinator& coordinator = coordinators_.CoordinatorOf(finding.coordinator);
   groups::Group* group = coordinator.ready() ? coordinator.groups().Find(finding.group) : nullptr;
-  // One without a leader has to wait for the next call.
+  // A partition without a leader is looked up again by the next call.
   if (group != nullptr && answer.status.ok()) {
     group->Begin(lookup.partition, answer.result.start_offset, coordinator.now());
     coordinator.WhenWritten([](const Status&) {});

@@ -1,5 +1,5 @@
-// Where a group goes on, as the calls of its members find out: where it begins in partitions that are new to it, and where it was put back
-// because a partition lost its majority; and whether it is still kept here. Executor only.
+// Resolves a group's offsets for its members' calls: the start offset in a new partition, and the reset after an unsafe recovery. Also
+// confirms that this node is still the coordinator. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -16,10 +16,10 @@ namespace flotilla::broker {
 
 using PollNotices = google::protobuf::RepeatedPtrField<v1::PollNotice>;
 
-// With the partition's names; the rest is for the caller.
+// Adds a notice with its kind, topic and partition. The caller fills in the rest.
 v1::PollNotice& AddNotice(const metadata::Image& image, v1::PollNoticeKind kind, const groups::PartitionId& partition,
                           PollNotices* notices);
-// No topic that the member asks for is called so, yet.
+// Adds the notice that a subscribed topic does not exist yet.
 void AddMissing(const std::string& topic, PollNotices* notices);
 void AddNothingAssigned(const std::string& holders, PollNotices* notices);
 
@@ -32,18 +32,18 @@ class OffsetResolver final : private ReadSink {
     std::string group;
     v1::StartPosition start;
     Caller caller;
-    // Partitions without a leader are given up then.
+    // Lookups in partitions without a leader fail at this time.
     raft::Tick deadline = 0;
   };
-  // Looks up where the group begins in those partitions that have no place, and notes it. Calls `then` once they all have answered, at once
-  // where there are none.
+  // Looks up and commits the start offset of each partition that has no committed offset. Calls `then` when all lookups are done, or at
+  // once if there are none.
   void Find(const Search& search, const std::vector<groups::HeldPartition>& partitions, std::function<void()> then);
 
-  // What the group had of partitions beyond the end that they had when they lost their majority is not there.
+  // Resets a committed offset that is beyond the end of the log that survived an unsafe recovery.
   void FollowRecoveries(const std::vector<groups::HeldPartition>& partitions, groups::Group* group, groups::Now now, PollNotices* notices);
 
-  // Calls `then` in a later turn: with OK if what the keeper has is what the log says, as of this call. A leader that was deposed and has
-  // not heard of it knows less than the next one may have told.
+  // Calls `then` in a later task, with OK if this node still leads the coordinator and its state is committed. A deposed leader that has
+  // not noticed yet may have stale state.
   void WhenLeaderConfirmed(GroupId coordinator, const Caller& caller, std::function<void(const Status&)> then);
 
  private:

@@ -1,5 +1,5 @@
-// Records as PollResponse has them, out of batches as they are stored. A PolledRecord is the record's own bytes with a few fields behind
-// them, so that nothing is parsed. Pure, any thread.
+// Encodes stored batches as the records of a PollResponse. A PolledRecord is the record's own bytes followed by a few fields, so no record
+// is parsed. Pure, any thread.
 #pragma once
 
 #include <cstdint>
@@ -19,16 +19,15 @@ struct RecordSource {
 
 class PolledRecords {
  public:
-  // At most so many records, and bytes of answer.
+  // The limits of one response.
   PolledRecords(size_t records_max, size_t bytes_max) : records_left_(records_max), bytes_left_(bytes_max) {}
 
-  // What did not fit at all.
+  // A record that does not fit even into an empty response.
   struct TooLarge {
     Offset offset;
     size_t bytes = 0;
   };
-  // Takes the batch's records from `next` on, while there is room; the batch is not compressed. `next` is where to go on.
-  // False: there is no room for more.
+  // Takes records from the uncompressed batch, starting at `*next`, and advances `*next`. Returns false when a limit is reached.
   bool Take(const RecordSource& source, const partition::FetchedBatch& batch, Offset* next, size_t most, TooLarge* too_large);
 
   size_t size() const { return count_; }

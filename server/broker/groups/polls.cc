@@ -20,17 +20,17 @@ using groups::PartitionId;
 
 constexpr int32_t kRecordsDefault = 100;
 constexpr int32_t kRecordsMax = 10'000;
-// What an ordinary stub receives, and what an answer leaves of that for its token and notices.
+// The default receive limit of a gRPC stub, and the part of a response that is reserved for its token and notices.
 constexpr size_t kReceiveBytesDefault = 4 * flotilla::limits::kMiB;
 constexpr size_t kReceiveBytesMin = 64 * flotilla::limits::kKiB;
 constexpr size_t kBytesBesideRecords = 32 * flotilla::limits::kKiB;
-// An answer is made in memory and goes through another node, perhaps: nobody gets more at once, whatever he could receive.
+// The size limit of a response, unless the client asks for more. A response is built in memory and may pass through another node.
 constexpr size_t kAnswerBytesMax = 3 * flotilla::limits::kMiB;
-// An answer without records after an error is held back so long, so that a member does not ask a thousand times a second.
+// An empty response after an error is delayed this long, so that a member does not poll in a tight loop.
 constexpr Duration kAfterError = std::chrono::milliseconds(500);
-// A record that is too large for its member is not read again for so long; after that it may have been trimmed away.
+// A record that is too large for its member is not fetched again for this long. After that it may have been trimmed.
 constexpr Duration kNotReceivableFor = std::chrono::seconds(5);
-// What is known of partitions is dropped so often, with that of deleted ones. It costs each member one fetch of everything.
+// The backlog estimates are cleared at this interval, to drop those of deleted partitions. That costs each member one full fetch.
 constexpr Duration kBacklogsKept = std::chrono::minutes(10);
 
 size_t RecordsWanted(const v1::PollRequest& request) {
@@ -45,11 +45,11 @@ size_t AnswerBytes(const v1::PollRequest& request) {
 
 }  // namespace
 
-// What becomes of fetched batches: made by a worker, from its own copy of everything.
+// The records of a response. A worker thread builds them from its own copy of the fetched batches.
 struct Polls::Composed {
   std::string records;
   size_t count = 0;
-  std::map<PartitionId, Offset> next;  // of those that gave any
+  std::map<PartitionId, Offset> next;  // of the partitions that contributed records
   std::optional<std::pair<PartitionId, PolledRecords::TooLarge>> too_large;
 };
 
@@ -60,7 +60,7 @@ Polls::Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRe
       resolver_(resolver),
       fetches_({.executor = member.executor, .time = member.time, .metadata = member.metadata, .reads = member.reads}, totals_) {}
 
-// --- The turn
+// --- Membership and commit
 
 void Polls::Begin(uint64_t id, const v1::PollRequest& request) {
   if (Status status = CheckPoll(request); !status.ok()) return member_.board.Fail(id, status);
@@ -86,7 +86,7 @@ groups::PollCall Polls::CallOf(uint64_t id, const v1::PollRequest& request, cons
 
 void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   const Caller* caller = member_.board.CallerOf(id);
-  if (caller == nullptr) return;  // its time ran out
+  if (caller == nullptr) return;  // the call has timed out
   const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
   Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
   if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
@@ -97,7 +97,7 @@ void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   }
   const SubscriptionMatch asked = coordinators_.MatchSubscription(request.topics());
   if (asked.missing && !synced) {
-    // It may have been made through another node a moment ago.
+    // The topic may just have been created through another node.
     return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
   }
   if (asked.nothing_there && request.done().empty()) return member_.board.Fail(id, NoSuchTopic(*asked.missing));
@@ -107,14 +107,14 @@ void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   group.SetClusterView(ViewOf(member_.metadata));
   if (Status status = coordinators_.FollowSubscription(request.topics(), &group, now); !status.ok()) return member_.board.Fail(id, status);
   Result<groups::PollGrant> grant = group.Poll(CallOf(id, request, *done), now);
-  coordinator.WhenWritten([](const Status&) {});  // it may take its time while the partitions are read
+  coordinator.WhenWritten([](const Status&) {});  // the write runs while the partitions are fetched
   if (!grant.ok()) return member_.board.Fail(id, grant.status());
 
   Poll& poll = polls_[id];
   poll.request = request;
   poll.caller = client;
   poll.caller.group = request.group();
-  poll.caller.require_leader = false;  // that was about the coordinator
+  poll.caller.require_leader = false;  // it applied to the coordinator only
   poll.coordinator = coordinator_id;
   poll.grant = *std::move(grant);
   poll.until = coordinators_.WaitUntil(id, WaitOf(request));
@@ -137,7 +137,7 @@ void Polls::ResolveOffsets(uint64_t id, const Poll& poll) {
   });
 }
 
-// Of one member a single call waits.
+// A member has at most one pending poll.
 void Polls::EndOthersOf(uint64_t id, const Poll& poll) {
   std::vector<uint64_t> others;
   for (const auto& [other, waiting] : polls_) {
@@ -173,7 +173,7 @@ void Polls::Read(uint64_t id) {
   Poll& poll = polls_.at(id);
   groups::Group* group = GroupOf(poll);
   if (group == nullptr) return End(id);
-  // That a topic is missing can wait.
+  // The notice of a missing topic does not end the wait.
   const bool news = std::any_of(poll.response.notices().begin(), poll.response.notices().end(),
                                 [](const v1::PollNotice& notice) { return notice.kind() != v1::POLL_NOTICE_KIND_TOPIC_MISSING; });
   if (news || group->NeedsRebalance(poll.request.member())) poll.until = 0;
@@ -185,13 +185,13 @@ void Polls::Read(uint64_t id) {
     return;
   }
   poll.stage = Stage::kReading;
-  // Each answer begins with another partition, so that none waits behind a busy one.
+  // Each response starts with a different partition, so that a busy partition starves no other.
   std::rotate(reads.begin(), reads.begin() + static_cast<ptrdiff_t>(poll.grant.token.number % reads.size()), reads.end());
   if (reads.size() > limits::kRequestItemsMax) {
     reads.resize(limits::kRequestItemsMax);
-    poll.until = std::min(poll.until, member_.time.In(kAfterError));  // then the others get their turn
+    poll.until = std::min(poll.until, member_.time.In(kAfterError));  // the next poll reads the other partitions
   }
-  // Records that come alone take turns with the others, so that the answer is filled in another order.
+  // Suspected poison records alternate with other records, which changes the order in which the response is filled.
   const bool suspected_poison = std::any_of(poll.grant.partitions.begin(), poll.grant.partitions.end(),
                                             [](const HeldPartition& held) { return held.suspected_poison; });
   if (!suspected_poison) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(poll.request));
@@ -200,7 +200,7 @@ void Polls::Read(uint64_t id) {
   Fetch(id, poll.narrow, Duration::zero());
 }
 
-// What the turn said may have changed meanwhile: a place was looked up, or somebody reset the group.
+// The grant may be outdated: a start offset was resolved, or the offsets were reset.
 std::vector<PollRead> Polls::ReadsOf(Poll* poll, const groups::Group& group) {
   std::vector<PollRead> reads;
   const MonotonicTime now = member_.time.clock().Now();
@@ -264,7 +264,7 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
   poll.until = member_.time.In(kAfterError);
 }
 
-// A topic with keys lets go of records: what is not there any more does not wait for the group.
+// Compaction removes records. The committed offset skips the gap, so that the gap does not count as lag.
 void Polls::SkipCompactedGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched) {
   const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
   if (!topic || fetched.next_offset == fetched.start_offset) return;
@@ -319,7 +319,7 @@ void Polls::ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedParti
   }
 }
 
-// Records of a partition that some member went away with come one to an answer, in turn with those of other partitions.
+// A suspected poison record is delivered alone in its response. Such responses alternate with those for other partitions.
 void Polls::Compose(uint64_t id, FetchAnswer answer) {
   Poll& poll = polls_.at(id);
   poll.stage = Stage::kEnding;
@@ -392,7 +392,7 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
       group->NoteNotReceivable(partition, record.bytes, coordinators_.CoordinatorOf(poll.coordinator).now());
     }
   }
-  // With the marks of when it was read: where the group was reset meanwhile, the token commits nothing.
+  // The token has the marks from before the fetch, so it commits nothing where the offset was reset meanwhile.
   for (const HeldPartition& held : poll.grant.partitions) {
     const auto read = composed.next.find(held.id);
     if (read != composed.next.end()) poll.grant.token.offsets[held.id] = {.next = read->second, .mark = held.mark};
@@ -401,7 +401,7 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
   End(id);
 }
 
-// --- The end
+// --- Responding
 
 void Polls::End(uint64_t id) {
   Poll& poll = polls_.at(id);
@@ -489,12 +489,12 @@ void Polls::Tick() {
   std::vector<uint64_t> over;
   for (const auto& [id, poll] : polls_) {
     if (poll.stage == Stage::kReading && !poll.narrow.empty() && poll.narrow_until <= member_.time.now()) {
-      // A leader that does not answer shall not hold up the member's other partitions.
+      // An unresponsive leader must not delay the member's other partitions.
       fetches_.Cancel(poll.fetch);
       backlogs_.Forget(poll.narrow);
       FetchAll(id);
     }
-    // A read that outlasts its wait has found no leader anywhere.
+    // A fetch that outlasts its wait has found no leader for any partition.
     const raft::Tick until = poll.stage == Stage::kReading ? poll.until + member_.time.Ticks(kAfterError) : poll.until;
     if ((poll.stage == Stage::kWaiting || poll.stage == Stage::kReading) && until <= member_.time.now()) over.push_back(id);
   }

@@ -1,9 +1,9 @@
-// GroupService.Poll on the node that keeps the group: a turn of the coordinator's, then reads of the partitions that the member has,
-// wherever they are led, until there is something or its wait is over.
+// GroupService.Poll on the group's coordinator. A poll first updates the membership and commits its token. Then it fetches the member's
+// partitions from their leaders until there are records or the wait ends.
 //
 //   polls.Begin(id, request);          // of the board; answered there
 //
-// While a poll waits it ends, empty, as soon as its member should call again: a newer call of it came, or partitions are to change hands.
+// A pending poll returns empty as soon as its member should call again: a newer poll of the member arrived, or a rebalance affects it.
 // Executor only.
 #pragma once
 
@@ -27,7 +27,7 @@ class Polls final {
 
   void Begin(uint64_t id, const v1::PollRequest& request);
 
-  // The group is at other places than it was: its members call again.
+  // Ends the group's pending polls after its offsets were reset or deleted, so that its members call again.
   void EndAllOf(const std::string& group);
   void OnDropped(GroupId group, const Status& why);
   void OnGroupChanged(GroupId group, const std::string& name);
@@ -36,10 +36,10 @@ class Polls final {
 
  private:
   enum class Stage : uint8_t {
-    kResolvingOffsets,  // looks up where the group begins
+    kResolvingOffsets,  // looks up start offsets
     kReading,
     kWaiting,  // without anything to read
-    kEnding,   // its answer is being made, or waits for what it rests on
+    kEnding,   // the response is being built, or waits for the coordinator's write
   };
   struct Poll {
     v1::PollRequest request;
@@ -51,7 +51,7 @@ class Polls final {
     std::string records;        // as fields of the response
     raft::Tick until = 0;
     std::vector<PollRead> reads;  // in the order in which the answer is filled
-    // Not empty: only these are being fetched, and all others too unless they have answered by `narrow_until`.
+    // If not empty, only these are being fetched. All partitions are fetched if these have not answered by `narrow_until`.
     std::vector<PollRead> narrow;
     raft::Tick narrow_until = 0;
     uint64_t fetch = 0;  // its ticket
@@ -66,14 +66,14 @@ class Polls final {
   void Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait);
   void FetchAll(uint64_t id);
   void OnFetched(uint64_t id, Result<FetchAnswer> answer);
-  // The group's place is not in the log (any more).
+  // Handles a committed offset that is outside the log.
   void ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void SkipCompactedGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
-  // In a topic that keeps keys: keeps since when the group reads, and tells when that was too long.
+  // Compacted topics: records since when the group reads, and adds a notice if it may have missed tombstones.
   void FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void Compose(uint64_t id, FetchAnswer answer);
   void OnComposed(uint64_t id, const Composed& composed);
-  // Says what there is, once everything it rests on is committed.
+  // Responds once the coordinator's state is committed.
   void End(uint64_t id);
   void Answer(uint64_t id);
   void Fail(uint64_t id, const Status& status);

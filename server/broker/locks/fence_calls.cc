@@ -12,7 +12,7 @@ namespace {
 
 using internal::v1::RaiseOwnFenceRequest;
 
-// Appends wait at the gate for so long at most; then their own node sends them again.
+// The longest that an append waits at the fence gate. After that the node that received it retries.
 constexpr Duration kAskWithin = std::chrono::seconds(2);
 constexpr size_t kRequestsInFlightMax = 32;
 
@@ -38,7 +38,7 @@ FenceCalls::FenceCalls(const MemberContext& member, Relay& relay, LeadershipChec
 
 void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(const Status&)>& then) {
   if (const Status valid = locks::CheckFence(fence.name, fence.token); !valid.ok()) return then(valid);
-  // Produce is not read by generated code, which would have seen to this.
+  // Produce requests are not parsed by generated code, which would have checked this.
   if (!partition::IsUtf8(fence.name)) return then(Status(Reason::kInvalidArgument, "fence.name is not UTF-8").With("field", "fence.name"));
   relay_.AskWithin(kAskWithin, CheckFenceRequest(fence), [then](const Result<std::string>& answer) {
     const Refusal refusal = RefusalOf(answer.status());
@@ -47,7 +47,7 @@ void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(con
   });
 }
 
-// --- On the node that the client reached
+// --- On the node that the client called
 
 void FenceCalls::Raise(uint64_t call, const v1::RaiseFenceRequest& request) {
   if (const Status valid = locks::CheckFence(request.name(), request.token()); !valid.ok()) return member_.board.Fail(call, valid);
@@ -57,7 +57,7 @@ void FenceCalls::Raise(uint64_t call, const v1::RaiseFenceRequest& request) {
 
 void FenceCalls::OnChecked(uint64_t call, const v1::RaiseFenceRequest& request, const Result<std::string>& holds) {
   if (!holds.ok()) return member_.board.Fail(call, holds.status());
-  // A partition that is added after this look asks the coordinator, which knows the token by now.
+  // A partition that is added after this sync checks with the coordinator, which already knows the token.
   member_.board.SyncMetadata(std::bind_front(&FenceCalls::NotifyPartitions, this, call, request));
 }
 

@@ -1,5 +1,5 @@
-// What fences need of other nodes: a partition's question to the coordinator, and RaiseFence, on the node that the client reached and at
-// the leader of each partition. Executor only.
+// The calls between nodes that fencing needs. A partition leader checks a token with the lock's coordinator. RaiseFence runs on the node
+// that the client called and on each partition's leader. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -22,9 +22,9 @@ class FenceCalls {
   struct Raising {
     internal::v1::RaiseOwnFenceRequest request;
     std::vector<GroupId> unnotified;
-    size_t unanswered = 0;  // with the untold
+    size_t unanswered = 0;  // includes the unnotified
   };
-  // A partition that knows the token, and may still commit what earlier holders sent.
+  // A partition that knows the token, but may still commit appends of earlier holders.
   struct Draining {
     uint64_t call;
     GroupId group;

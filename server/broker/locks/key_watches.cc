@@ -13,7 +13,7 @@ namespace {
 using internal::v1::ReadChangesRequest;
 using internal::v1::ReadChangesResponse;
 
-// What the feeds of a node keep for watches whose last message is still being written: all together, and each at most.
+// The history that feeds keep for watches whose last message is still being written: the total, and the limit per feed.
 constexpr size_t kFeedsBytes = 64 * locks::limits::kMiB;
 constexpr size_t kFeedBytesMax = 4 * locks::limits::kMiB;
 
@@ -43,7 +43,7 @@ class KeyWatches::Watch final : public LockStream {
     return {};
   }
 
-  // The feed has moved. If the watch was idle, nothing before `quiet_before` concerns it.
+  // Called when the feed has advanced. No change before `quiet_before` matches an idle watch.
   void Wake(int64_t quiet_before) {
     if (!std::exchange(idle_, false) || ended()) return;
     SkipTo(quiet_before);
@@ -87,7 +87,7 @@ class KeyWatches::Watch final : public LockStream {
   Feed* feed_ = nullptr;
   ReadChangesRequest request_;
   bool greeted_ = false;
-  bool idle_ = false;  // it has told all that the feed has, and neither writes nor asks
+  bool idle_ = false;  // caught up with the feed, with no write or request in flight
 };
 
 std::unique_ptr<LockStream> KeyWatches::NewWatch(ByteSink& sink) { return std::make_unique<Watch>(*this, sink); }

@@ -1,6 +1,6 @@
-// The watches of this node's clients. However many there are, the node follows each watched root with one question at a time, its feed,
-// and a change wakes only the watches that it concerns. A watch has a revision and no queue: one that is behind the feed, because it is new
-// or its client is slow, asks the coordinator by itself until it has caught up. Executor only.
+// The key watches of this node's clients. The node follows each watched root with one long poll, its feed, however many watches there are.
+// A change wakes only the watches that it matches. A watch has a revision and no queue. A watch that is behind the feed, because it is new
+// or its client is slow, reads from the coordinator until it has caught up. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -18,14 +18,14 @@ class KeyWatches {
  public:
   explicit KeyWatches(LockStream::Registry& registry) : registry_(registry) {}
 
-  // This outlives the watch.
+  // The KeyWatches must outlive the watch.
   std::unique_ptr<LockStream> NewWatch(ByteSink& sink);
   size_t size() const { return size_; }
 
  private:
   class Watch;
   using Watches = std::map<uint64_t, Watch*>;                 // by number
-  using Index = std::map<std::string, Watches, std::less<>>;  // by what they watch
+  using Index = std::map<std::string, Watches, std::less<>>;  // by watched key or prefix
   struct Feed {
     locks::History history{0};
     bool asking = false;
@@ -40,7 +40,7 @@ class KeyWatches {
   static Watches Concerned(const Feed& feed, const v1::WatchResponse& news);
 
   LockStream::Registry& registry_;
-  std::map<std::string, Feed> feeds_;  // by root; each is asking or has watches
+  std::map<std::string, Feed> feeds_;  // by root; each has watches or a request in flight
   size_t size_ = 0;
 };
 

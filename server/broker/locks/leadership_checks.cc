@@ -16,13 +16,13 @@ void LeadershipChecks::BeginRound(GroupId group) {
   if (const Status asked = member_.host.ReadIndex(group, group.value(), *this); !asked.ok()) OnRead(group.value(), asked, {});
 }
 
-// Inside of the group, so the rest is posted.
+// Called from inside the Raft group, so the rest is posted.
 void LeadershipChecks::OnRead(uint64_t token, const Status& status, LogIndex /*index*/) {
   member_.executor.Post([this, token, confirmed = status.ok()] { EndRound(GroupId{token}, confirmed); });
 }
 
 void LeadershipChecks::EndRound(GroupId group, bool confirmed) {
-  // A read is also released when another node leads by then.
+  // A ReadIndex also completes if another node has become the leader.
   const std::optional<Term> term = confirmed ? TermLed(member_.replicas, group) : std::nullopt;
   const Status lost(Reason::kNoLeader, "this node lost the leadership while it made sure of it; ask again shortly");
   for (const Waiter& waiter : std::exchange(rounds_.at(group).present, {})) waiter.then(term == waiter.term ? Status() : lost);

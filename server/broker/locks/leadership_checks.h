@@ -1,5 +1,5 @@
-// Makes sure that this node still leads a partition: one that was frozen or cut off may have been replaced and not know it. One round of
-// ReadIndex is on its way for each partition at a time, and serves everybody who asked before it began. Executor only.
+// Confirms that this node still leads a partition. A paused or partitioned leader may have been deposed without knowing it. Each partition
+// has at most one ReadIndex round in flight, which serves all callers that asked before it started. Executor only.
 #pragma once
 
 #include <functional>
@@ -16,7 +16,7 @@ class LeadershipChecks final : private raft::ReadSink {
 
   explicit LeadershipChecks(const MemberContext& member) : member_(member) {}
 
-  // Calls `then` in a later turn: OK when this node led in `term` at some moment after this call, else NO_LEADER.
+  // Calls `then` in a later task: with OK if this node led in `term` at some moment after this call, else with NO_LEADER.
   void Confirm(GroupId group, Term term, Then then);
 
  private:

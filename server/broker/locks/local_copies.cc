@@ -9,7 +9,7 @@
 namespace flotilla::broker {
 namespace {
 
-// A copy is made anew after so long, so that one that nobody uses takes no memory.
+// A copy is dropped after this long, so that an unused one takes no memory.
 constexpr Duration kCopyTtl = std::chrono::minutes(5);
 
 Status Replay(const std::vector<storage::Entry>& entries, locks::Store* store) {
@@ -57,7 +57,7 @@ void LocalCopies::ReadOnReader(GroupId group, LogIndex next, LogIndex goal) {
 void LocalCopies::OnRead(GroupId group, const Result<std::vector<storage::Entry>>& entries) {
   Copy& copy = copies_.at(group);
   const bool read = entries.ok() && !entries->empty();
-  // The log was cut beyond what the copy has.
+  // The log was trimmed beyond the end of the copy.
   if (read && entries->front().index() != copy.next) copy.store = Copy().store;
   if (read && Replay(*entries, &copy.store).ok()) {
     copy.next = entries->back().index() + 1;

@@ -1,5 +1,5 @@
-// Keys as this node's own replica of a coordinator has them, for reads with `stale_ok`. A copy is made from the committed part of the
-// local log when somebody asks, is brought up to date with each question, and needs no other node. Executor only.
+// Serves `stale_ok` reads from this node's own replica of a coordinator's log. A copy of the store is built on demand from the committed
+// local log. Each read brings it up to date. No other node is needed. Executor only.
 #pragma once
 
 #include <functional>
@@ -13,7 +13,7 @@ namespace flotilla::broker {
 
 class LocalCopies {
  public:
-  // Null: this node has no replica, or none with all rows.
+  // Null: this node has no replica, or its replica lacks rows.
   using Then = std::function<void(const locks::Store*)>;
 
   LocalCopies(const MemberContext& member, const storage::LogReader& log, raft::Executor& readers)
@@ -29,7 +29,7 @@ class LocalCopies {
     LogIndex next;  // 0: the start of the log
     LogIndex goal;
     raft::Tick drop_at = 0;
-    std::vector<Then> waiting;  // not empty while a read is on its way
+    std::vector<Then> waiting;  // not empty while a log read is in flight
   };
 
   void ReadOn(GroupId group);

@@ -9,10 +9,10 @@
 namespace flotilla::broker {
 namespace {
 
-// Streams look at their clocks four times a second.
+// Streams check their timers four times a second.
 constexpr raft::Tick kStreamTicks = 5;
 
-// A late copy of these must not hit a later grant.
+// Without a token, a delayed duplicate could release a later grant.
 bool IsRepeatable(const v1::UnlockRequest& request) { return request.token() != 0; }
 bool IsRepeatable(const v1::ForceUnlockRequest& request) { return request.token() != 0; }
 bool IsRepeatable(const google::protobuf::MessageLite&) { return true; }

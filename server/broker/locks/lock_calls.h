@@ -1,5 +1,5 @@
-// CoordinationService: takes calls on any node, checks them, and passes them on to the coordinator of their path. Puts the parts of this
-// folder together; start reading here.
+// CoordinationService: accepts calls on any node, validates them, and forwards them to the coordinator of their path. It wires the parts of
+// this folder together; start reading here.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +26,7 @@ class LockCalls final : public CallService {
   // See ClientApi::OpenStream.
   std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller, ByteSink& sink);
   void Tick() override;
-  // The node stops: streams and calls that wait go to other nodes.
+  // For shutdown: ends streams and waiting calls, so that their clients move to other nodes.
   void EndAll(const Status& why);
   LockCounters counters() const;
 
@@ -39,7 +39,7 @@ class LockCalls final : public CallService {
 
   template <typename Request>
   void Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve);
-  // A call that the coordinator answers as it is.
+  // Registers a call that is forwarded to the coordinator unchanged.
   template <typename Request>
   void RegisterPassing(std::string_view method, std::string_view inner);
   // Get or Range.

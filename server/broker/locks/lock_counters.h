@@ -1,4 +1,4 @@
-// What a node tells of sessions, locks and keys: those of the coordinators that it leads, and the watches of its own clients.
+// A node's metrics of sessions, locks and keys: those of the coordinators that it leads, and the watches of its own clients.
 #pragma once
 
 #include <cstdint>

@@ -141,7 +141,7 @@ LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coord
   });
 }
 
-// --- Questions
+// --- Requests
 
 void LockHandler::OpenSession(const CallContext& context, v1::OpenSessionRequest request) {
   if (request.owner().empty()) request.set_owner(member_.board.CallerOf(context.call)->address);
@@ -151,7 +151,7 @@ void LockHandler::OpenSession(const CallContext& context, v1::OpenSessionRequest
 }
 
 void LockHandler::KeepAlive(const CallContext& context, const v1::KeepAliveRequest& request) {
-  // The session is not ended here: its holder counts on the lock until the TTL is over.
+  // The session is not ended here, because its holder relies on the lock until the TTL expires.
   if (Status allowed = AuthorizeRenewal(context, request); !allowed.ok()) return Reply(context, std::move(allowed));
   Reply(context, Encoded(locks::KeepAlive(context.coordinator.store(), request)));
 }
@@ -166,7 +166,7 @@ Status LockHandler::AuthorizeRenewal(const CallContext& context, const v1::KeepA
   };
   const locks::SessionResources& resources = store.rows().ResourcesOf(request.session());
   for (const auto& [name, claim] : resources.claims) {
-    // A waiter is authorized with each of its turns.
+    // A waiter is authorized with each of its Acquire requests.
     if (claim->held()) FLOTILLA_RETURN_IF_ERROR(may_write(claim->name()));
   }
   for (const std::string& key : resources.keys) FLOTILLA_RETURN_IF_ERROR(may_write(key));
@@ -184,7 +184,7 @@ void LockHandler::Acquire(const CallContext& context, const AcquireRequest& requ
 void LockHandler::Withdraw(const CallContext& context, const AcquireRequest& request) {
   const Status held = locks::HeldByOthers(context.coordinator.store(), PathOf(request));
   const std::optional<int64_t> freed = locks::Withdraw(context.coordinator.store(), request);
-  // The turn of this call ends, and so do those of other calls at its place: if their clients are still there, they queue again.
+  // Ends this call's long poll, and those of other calls at the freed position. Their clients, if still connected, enqueue again.
   std::erase_if(parked_[{context.coordinator.group(), request.lock().name()}], [&](const auto& entry) {
     const auto* claimant = std::get_if<Claimant>(&entry.second.query);
     if (claimant == nullptr || (claimant->request.call() != request.call() && claimant->position != freed)) return false;
@@ -217,7 +217,7 @@ bool LockHandler::TryAnswer(const CallContext& context, const ReadLeaderRequest&
 bool LockHandler::TryAnswer(const CallContext& context, const ReadChangesRequest& request, bool last) {
   const internal::v1::ReadChangesResponse response = locks::ReadChanges(context.coordinator.store(), request);
   if (!response.message().changes().empty()) {
-    // Committed changes are true whoever leads.
+    // Committed changes are valid under any leader, so no leadership check is needed.
     ReplyWhenWritten(context, response.SerializeAsString());
     return true;
   }
@@ -237,7 +237,7 @@ bool LockHandler::RetryParked(Coordinator& coordinator, uint64_t call, const Par
   return std::visit([&](const auto& query) { return TryAnswer(context, query, last); }, parked.query);
 }
 
-// --- Answers: always in a later turn, so that nobody calls back into a look at what is parked.
+// --- Responses: always sent in a later task, so that no callback runs during an iteration over the parked queries.
 
 Coordinator::Then LockHandler::Responder(uint64_t call, Result<std::string> answer) {
   return [this, call, result = std::move(answer)](const Status& sure) mutable {
@@ -263,7 +263,7 @@ void LockHandler::Reply(const CallContext& context, Result<std::string> answer) 
 void LockHandler::Advance(Coordinator& coordinator) {
   const auto* survival = member_.image().survivals.Find(coordinator.group());
   const metadata::Partition* partition = member_.image().FindPartition(coordinator.group());
-  // A partition that began anew has counted an incarnation; so has one whose replicas were moved, which does no harm.
+  // A partition that restarted with an empty log has a later incarnation. So has one whose replicas were moved, which does no harm.
   sessions_lost_ += locks::Advance(coordinator.store(), {.monotonic = member_.time.clock().Now(),
                                                          .wall_ms = member_.time.clock().WallMillis(),
                                                          .recovery = survival == nullptr ? 0 : (*survival)->next_life.incarnation,

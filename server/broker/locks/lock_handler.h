@@ -1,7 +1,7 @@
-// Answers questions about paths on the node that leads their coordinator, by the rules of server/coordinator/locks.
+// Serves session, lock and key-value requests on the node that leads their coordinator, by the rules of server/coordinator/locks.
 //
-// Every answer, also a refusal, leaves only when all that was decided before it is committed, and when it is sure that this node led after
-// the question came. A question that wrote a record has that proof with the record. Executor only.
+// A response, even an error, is sent only when all earlier decisions are committed and leadership was confirmed after the request arrived.
+// If the request wrote a record, the commit of that record is the confirmation. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@ namespace flotilla::broker {
 
 class LockHandler {
  public:
-  // `secret` draws numbers that nobody can guess.
+  // `secret` returns unguessable numbers.
   LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, LeadershipChecks& leadership,
               std::function<uint64_t()> secret);
 
@@ -27,21 +27,21 @@ class LockHandler {
   LockCounters counters() const;
 
  private:
-  // One question at a keeper that is ready.
+  // One request at a coordinator that is ready.
   struct CallContext {
     uint64_t call;
     Coordinator& coordinator;
-    uint64_t decided_before;  // records
+    uint64_t decided_before;  // the store's record count before the request
   };
   struct Claimant {
     internal::v1::AcquireRequest request;
     int64_t position;
   };
-  // A question that waits for a lock or a root to be touched.
+  // A long poll that waits for a change of a lock or a root.
   struct Parked {
     std::variant<Claimant, internal::v1::ReadLeaderRequest, internal::v1::ReadChangesRequest> query;
     raft::Tick until;
-    uint64_t generation;  // of the keeper
+    uint64_t generation;  // of the coordinator
   };
   using Subject = std::pair<GroupId, std::string>;
 
@@ -61,17 +61,17 @@ class LockHandler {
   void Acquire(const CallContext& context, const internal::v1::AcquireRequest& request);
   void Withdraw(const CallContext& context, const internal::v1::AcquireRequest& request);
 
-  // Answers the question, or parks it for at most `wait`.
+  // Answers the query, or parks it for at most `wait`.
   template <typename Query>
   void Await(const CallContext& context, std::string_view subject, const Query& query, Duration wait);
-  // Each answers and returns true, if there is news or this is the `last` look.
+  // Each responds and returns true if there is something new, or if this is the `last` try.
   bool TryAnswer(const CallContext& context, const Claimant& claimant, bool last);
   bool TryAnswer(const CallContext& context, const internal::v1::ReadLeaderRequest& request, bool last);
   bool TryAnswer(const CallContext& context, const internal::v1::ReadChangesRequest& request, bool last);
   bool RetryParked(Coordinator& coordinator, uint64_t call, const Parked& parked);
 
   void Advance(Coordinator& coordinator);
-  // Looks at the questions whose subject was touched, and has the changes written.
+  // Retries the parked queries whose lock or root changed, and schedules the write.
   void Settle(Coordinator& coordinator);
   void Reply(const CallContext& context, Result<std::string> answer);
   void ReplyWhenWritten(const CallContext& context, Result<std::string> answer);

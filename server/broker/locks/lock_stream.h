@@ -1,5 +1,5 @@
-// What the streams of CoordinationService have in common, and the two simple ones. A stream lives on the node that its client reached and
-// asks the coordinator by unary calls, so it outlives the coordinator's leaders. Executor only.
+// The base class of CoordinationService's streams, and the two simple streams. A stream lives on the node that its client called. It
+// reaches the coordinator by unary calls, so it survives a coordinator failover. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace flotilla::broker {
 
-// A node that gets no answer from a coordinator for so long sends its streams elsewhere. An election takes less.
+// A stream ends if the coordinator does not answer for this long, so that its client tries another node. An election takes less.
 inline constexpr Duration kCoordinatorSilenceMax = std::chrono::seconds(6);
 
 class LockStream : public ByteStream {
@@ -33,13 +33,13 @@ class LockStream : public ByteStream {
   virtual Status Start(const std::string& request) = 0;
   void Ready() final;
   void Tick();
-  // The first one counts.
+  // Only the first call has an effect.
   void End(const Status& status);
 
  protected:
-  // The last message was written.
+  // Called when the last message has been written.
   virtual void Continue() = 0;
-  // Nothing was sent for `heartbeat_`.
+  // Called when nothing was sent for `heartbeat_`.
   virtual void OnSilence() {}
 
   void Send(const google::protobuf::MessageLite& message);

@@ -13,7 +13,7 @@ using std::chrono::milliseconds;
 
 constexpr Duration kWithdrawWithin = std::chrono::seconds(15);
 
-// The client hears LOCK_HELD before its own deadline ends the call.
+// The client gets LOCK_HELD before its own deadline ends the call.
 Duration LongestWaitOf(const v1::LockRequest& request, Duration until_deadline) {
   if (request.try_once()) return Duration::zero();
   const Duration possible = until_deadline - std::min(limits::kLongPollMargin, until_deadline / 4);
@@ -52,13 +52,13 @@ void LockWaits::OnAcquireAnswer(uint64_t call, const Result<std::string>& answer
   internal::v1::AcquireRequest request = std::move(found->second.request);
   waits_.erase(found);
   if (wanted && answer.ok()) return member_.board.AnswerBytes(call, *answer);
-  // Also when Tick has withdrawn already: that may have overtaken this turn.
+  // Withdraws even if Tick already has, because that withdrawal may have overtaken this Acquire.
   Withdraw(call, std::move(request), answer.status());
 }
 
 void LockWaits::Withdraw(uint64_t call, internal::v1::AcquireRequest request, const Status& why) {
   if (request.lock().keep_place()) return member_.board.Fail(call, why);
-  // Only LOCK_HELD promises that the place is given up.
+  // Only LOCK_HELD promises that the claim is withdrawn, so only it waits for the withdrawal.
   if (RefusalOf(why) != Refusal::kLockHeld) member_.board.Fail(call, why);
   request.set_withdraw(true);
   relay_.AskWithin(kWithdrawWithin, {.method = lock_methods::kAcquire, .request = request.SerializeAsString()},

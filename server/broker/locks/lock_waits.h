@@ -1,5 +1,5 @@
-// Lock and Campaign on the node that the client reached: asks the coordinator turn after turn until the lock is granted. Only this node
-// sees the client give up, so it withdraws the claim then, also a grant that came too late to be told. Executor only.
+// Lock and Campaign on the node that the client called. It long-polls the coordinator until the lock is granted. Only this node sees the
+// client cancel, so it withdraws the claim then, and also a grant that came too late for the client. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@ class LockWaits {
   // `value`: what the caller publishes as a leader.
   void Begin(uint64_t call, const v1::LockRequest& request, const std::string& value);
   void Tick();
-  // Sends the callers to other nodes. They keep their places.
+  // Fails all waiting calls, so that their clients retry on other nodes. The clients keep their queue positions.
   void EndAll(const Status& why);
 
  private:
@@ -29,13 +29,13 @@ class LockWaits {
 
   void SendAcquire(uint64_t call);
   void OnAcquireAnswer(uint64_t call, const Result<std::string>& answer);
-  // Then the call fails with `why`, if it is still there.
+  // Afterwards fails the call with `why`, if it is still pending.
   void Withdraw(uint64_t call, internal::v1::AcquireRequest request, const Status& why);
 
   const MemberContext member_;
   Relay& relay_;
   Random random_;
-  std::map<uint64_t, Wait> waits_;  // by call; each has a turn on its way
+  std::map<uint64_t, Wait> waits_;  // by call; each has an Acquire in flight
 };
 
 }  // namespace flotilla::broker

@@ -57,7 +57,7 @@ void Relay::Try(uint64_t number) {
   PendingRequest& pending = pending_.at(number);
   Caller caller = pending.caller;
   if (pending.request.repeatable) caller.deadline = std::min(caller.deadline, member_.time.clock().Now() + pending.attempt_timeout);
-  // A coordinator that is only slow gets its time in the end.
+  // The timeout grows, so a coordinator that is merely slow eventually gets enough time.
   pending.attempt_timeout = std::min(pending.attempt_timeout + kLongPollTimeout, 2 * limits::kRepeatAfter);
   member_.board.Begin(0, pending.request.method, pending.request.request, caller,
                       [this, number](Result<std::string> answer) { OnAnswer(number, std::move(answer)); });

@@ -1,5 +1,5 @@
-// The way from the node that a client reached to the coordinator of a path. Makes sure of the feature level, has the coordinators made
-// where there are none, and asks again when a leader dies or freezes under a question that does no harm twice. Executor only.
+// Forwards requests from the node that a client called to the coordinator of a path. It checks the feature level and creates
+// system/coordinators if that is missing. It retries an idempotent request when the leader dies or freezes. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -31,7 +31,7 @@ inline constexpr std::string_view kRange = "/flotilla.internal.v1.PathService/Ra
 inline constexpr std::string_view kReadChanges = "/flotilla.internal.v1.PathService/ReadChanges";
 }  // namespace lock_methods
 
-// A question that waits for something is answered after so long in any case: silence means that the coordinator is frozen.
+// A long poll is answered after this long at the latest, so a longer silence means that the coordinator is frozen.
 inline constexpr Duration kLongPollTimeout = std::chrono::seconds(1);
 
 class Relay {
@@ -44,11 +44,12 @@ class Relay {
     bool repeatable = true;
     std::string principal = {};  // for AskWithin: the user on whose behalf the node asks
   };
-  // For a call of the board, within its deadline. `done` once, perhaps before this returns, also when that call is over by then.
+  // Sends a request for a pending call, within that call's deadline. Calls `done` once, perhaps before returning, even if the call has
+  // ended.
   void AskFor(uint64_t call, Request request, CallDone done);
-  // The same without a call of the board.
+  // As AskFor, without a pending call.
   void AskWithin(Duration timeout, Request request, CallDone done);
-  // AskFor, and the answer is that of the call.
+  // As AskFor, and answers the call with the response.
   void PassOn(uint64_t call, Request request);
   void Tick();
 
@@ -59,7 +60,7 @@ class Relay {
     uint64_t call = 0;
     CallDone done;
     Duration attempt_timeout = 2 * kLongPollTimeout;  // of the next attempt
-    Status failure = {};                              // of the last one
+    Status failure = {};                              // of the last attempt
   };
 
   void Begin(PendingRequest pending);
@@ -72,10 +73,10 @@ class Relay {
   const CoordinatorRegistry& coordinators_;
   uint64_t next_number_ = 1;
   std::map<uint64_t, PendingRequest> pending_;
-  std::vector<uint64_t> again_;  // at the next tick
+  std::vector<uint64_t> again_;  // retried at the next tick
 };
 
-// No coordinator answered; what it was asked may have been done.
+// Whether no coordinator answered. The request may have been applied.
 bool IsUnanswered(const Status& status);
 
 template <typename Response>

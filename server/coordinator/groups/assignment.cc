@@ -8,15 +8,15 @@
 namespace flotilla::groups {
 namespace {
 
-// Each pass brings shares closer; one is enough unless members ask for different topics.
+// Each pass improves the balance. One pass is enough unless subscriptions differ.
 constexpr int kPassesMax = 8;
-// So many partitions are tried as the other half of one swap.
+// The most partitions that are tried as the other half of one swap.
 constexpr int kSwapsTriedMax = 256;
 
-// An answer in the making.
+// Builds one assignment.
 class Assignor {
  public:
-  // Everybody keeps what it has and still asks for.
+  // Each member keeps the partitions that it owns and still subscribes to.
   explicit Assignor(const AssignmentInput& input) : input_(input), owners_(input.partitions.size(), kNobody), loads_(input.members) {
     for (size_t i = 0; i < owners_.size(); ++i) {
       if (IsEligible(i, HolderOf(i))) Give(i, HolderOf(i));
@@ -35,8 +35,8 @@ class Assignor {
     }
   }
 
-  // Brings partitions to members of their racks, and leaves the shares as even as they are. Unless `moves_more`, no more partitions change
-  // hands afterwards than before.
+  // Moves partitions to members in their racks, and keeps the balance. Unless `moves_more` is set, the number of moved partitions does not
+  // grow.
   void AlignRacks(bool moves_more) {
     OffRack off_rack;
     for (size_t i = 0; i < owners_.size(); ++i) {
@@ -53,7 +53,7 @@ class Assignor {
   const std::vector<uint32_t>& owners() const { return owners_; }
 
  private:
-  // By rack: the partitions that its members own and that are led elsewhere.
+  // By rack: the partitions that its members own and whose leader is in another rack.
   using OffRack = std::map<Rack, std::set<size_t>>;
 
   uint32_t HolderOf(size_t partition) const { return input_.partitions[partition].holder; }
@@ -67,12 +67,12 @@ class Assignor {
     return rack != kNoRack && rack == RackOf(member);
   }
   bool IsOffRack(size_t partition) const { return owners_[partition] != kNobody && !IsSameRack(partition, owners_[partition]); }
-  // How many more partitions change hands if the member gets this one: 1, 0 or -1.
+  // How the number of moved partitions changes if the member gets this one: 1, 0 or -1.
   int MovesAdded(size_t partition, uint32_t member) const {
     return (owners_[partition] == HolderOf(partition) ? 1 : 0) - (member == HolderOf(partition) ? 1 : 0);
   }
 
-  // Of several, one in the partition's rack.
+  // On a tie, prefers a member in the partition's rack.
   uint32_t LeastLoaded(size_t partition) const {
     uint32_t best = EligibleFor(partition).front();
     for (const uint32_t member : EligibleFor(partition)) {
@@ -88,8 +88,8 @@ class Assignor {
     ++loads_[member];
   }
 
-  // The members with the most give first, one partition each: so nobody gives away what it has to get back from another. Every partition
-  // is offered once at most. False: none was taken.
+  // The most loaded members give first, one partition each, so no member gives away a partition that it must get back. Each partition is
+  // offered at most once. Returns whether any partition moved.
   bool TakeFromMostLoaded() {
     if (loads_.empty()) return false;
     std::vector<std::deque<size_t>> offers(loads_.size());
@@ -106,7 +106,7 @@ class Assignor {
     return taken;
   }
 
-  // A partition moves only to a member that has two less, so that the sum of the squares of the loads falls each time.
+  // A partition moves only to a member that owns at least two fewer, so the sum of the squared loads falls each time.
   bool GiveOneAway(std::deque<size_t>* offers) {
     while (!offers->empty()) {
       const size_t partition = offers->front();
@@ -119,7 +119,7 @@ class Assignor {
     return false;
   }
 
-  // Trades the partition for a stranger in its rack. False: none fits.
+  // Swaps the partition with an off-rack partition of a member in its rack. Returns false if none fits.
   bool SwapIntoRack(size_t partition, bool moves_more, OffRack* off_rack) {
     const uint32_t giver = owners_[partition];
     int tried = 0;
@@ -155,7 +155,7 @@ std::vector<uint32_t> Assign(const AssignmentInput& input) {
   if (input.member_racks.empty()) return assignor.owners();
   assignor.AlignRacks(/*moves_more=*/false);
   if (input.moves_for_racks) assignor.AlignRacks(/*moves_more=*/true);
-  assignor.Balance();  // among members with different topics, a swap may have opened a way
+  assignor.Balance();  // with different subscriptions, a swap may allow a better balance
   return assignor.owners();
 }
 

@@ -1,10 +1,9 @@
-// Who gets which partition. Pure, and bounded: the same question has the same answer, found in a number of steps that depends on its
-// size alone.
+// The sticky, rack-aware partition assignor. It is deterministic, and the number of its steps depends only on the size of the input.
 //
 //   std::vector<uint32_t> owners = Assign({.members = 3, .partitions = {{.holder = 0, .eligible = &all}, ...}});
 //
-// Three aims, the strongest first. Members have equally many partitions, to within one, as far as they asked for the same topics. A
-// partition is with a member of its rack. A partition stays where it is.
+// Three goals, the strongest first. Members with the same subscription own equally many partitions, to within one. A partition goes to a
+// member in its rack. A partition stays with its current owner.
 #pragma once
 
 #include <cstdint>
@@ -19,9 +18,9 @@ using Rack = uint32_t;
 inline constexpr Rack kNoRack = 0;
 
 struct AssignedPartition {
-  // The member that has it, or last had it; kNobody.
+  // The current or last owner; kNobody if there is none.
   uint32_t holder = kNobody;
-  // Members that asked for its topic, ascending. Lives until the answer is there.
+  // The members that subscribe to the partition's topic, ascending. Must stay valid until Assign returns.
   const std::vector<uint32_t>* eligible = nullptr;
   Rack rack = kNoRack;
 };
@@ -30,11 +29,11 @@ struct AssignmentInput {
   std::vector<AssignedPartition> partitions;
   // By member; empty: none has a rack.
   std::vector<Rack> member_racks = {};
-  // Whether partitions change hands for the sake of racks alone. Else racks only decide which ones move, and to whom.
+  // Whether a rebalance may move partitions only to align racks. Otherwise racks only decide which partitions move, and to whom.
   bool moves_for_racks = false;
 };
 
-// For each partition its member; kNobody where none is eligible.
+// Returns the owner of each partition; kNobody where no member is eligible.
 std::vector<uint32_t> Assign(const AssignmentInput& input);
 
 }  // namespace flotilla::groups

@@ -61,7 +61,7 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
   for (const auto& [name, shape] : shapes) {
     const bool is_new = partitions_at_first_.emplace(shape.id, shape.partitions).second;
     if (is_new) changed_topics_.insert(shape.id);
-    // Producers may have found it before the group did: a group that begins at the end would skip what they wrote.
+    // Producers may have found the topic before the group did. A group that starts at the end would skip their records.
     const bool awaited = is_new && (SubscriberOf(name) != nullptr || SubscribesTo(row_.last_asked(), name));
     for (uint32_t i = 0; i < shape.partitions; ++i) {
       const PartitionId id{shape.id, i};
@@ -72,7 +72,7 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
       if (awaited) Begin(id, Offset{0}, now);
     }
   }
-  // A coordinator that has just read the group knows no topics yet, and that is no change.
+  // A coordinator that has just loaded the group knows no topics yet. That is no reason for a rebalance.
   std::string why = shapes_.empty() ? "" : "the topics that members ask for changed";
   if (fresh != 0) why = std::to_string(fresh) + " partitions came";
   shapes_ = shapes;
@@ -95,15 +95,15 @@ void Group::DeleteOffsets(std::string_view topic, const std::vector<PartitionId>
     const auto left = partitions_.lower_bound({id.topic, 0});
     if (left == partitions_.end() || left->first.topic != id.topic) ForgetTopic(id.topic);
   }
-  // Whoever asks for the topic again says where to begin.
+  // The next subscriber of the topic chooses the start position.
   shapes_.erase(std::string(topic));
   if (SubscribesTo(row_.last_asked(), topic)) row_.clear_last_asked();
-  // The 30 days of the other places may have counted from a commit to one of these.
+  // The retention of the remaining offsets may have counted from a commit to a deleted one.
   if (members_.empty()) row_.set_empty_since_ms(now.wall_ms);
   row_changed_ = true;
 }
 
-// --- Members
+// --- Membership
 
 Status Group::Replaced(const std::string& member, const std::string& by) const {
   const auto other = members_.find(by);
@@ -152,8 +152,8 @@ Result<PollGrant> Group::Poll(const PollCall& call, Now now) {
   if (!members_.contains(id)) {
     if (const Member* holder = HolderOf(call.from.instance, id); holder != nullptr && holder->row.member() != call.done.claims) {
       const std::string other = holder->row.member();
-      // Whoever begins asks first, so that a late call of a dead process takes nothing from its successor; and takes the place of
-      // the one that it was told of, and of nobody else.
+      // Static membership takes two calls, so that a delayed call of a dead process takes nothing from its successor. The second call
+      // replaces only the member that the first response named.
       if (call.done.number != 0) return Replaced(id, other);
       answered_[id] = {.number = token.number, .called_number = call.done.number, .called_stamp = call.done.stamp, .at = now.monotonic};
       token.claims = other;
@@ -212,8 +212,8 @@ void Group::Give(const PartitionId& id, Partition* partition, const std::string&
   changed_partitions_.insert(id);
 }
 
-// By the clock, so that none comes again when the group was deleted and is made anew. Where there is one already all nodes know epochs,
-// though this one may not have heard of it.
+// Epochs follow the wall clock, so none repeats after the group is deleted and created again. An existing epoch proves that all nodes
+// support epochs, even if this node has not seen the feature level yet.
 void Group::RaiseEpoch(Partition* partition, Now now) {
   if (now.epochs || partition->epoch != 0) partition->epoch = std::max(partition->epoch + 1, static_cast<Epoch>(now.wall_ms));
 }
@@ -262,7 +262,7 @@ void Group::Admit(const MemberCall& call, Now now) {
   row_changed_ = true;
   changed_members_.insert(call.member);
   if (const Member* before = HolderOf(call.instance, call.member)) {
-    // As long as the successor asks for the same, nothing is planned anew.
+    // No rebalance starts if the successor has the same subscription.
     *member.row.mutable_topics() = before->row.topics();
     member.row.set_rack(before->row.rack());
     const std::string replaced = before->row.member();
@@ -279,7 +279,7 @@ void Group::Update(Member* member, const MemberCall& call, bool self_fetching, N
     changed_members_.insert(call.member);
     member->uncommitted.clear();
     member->busy_since_ms = 0;
-    // What it has from before is another assignment for it, and may have no epoch yet.
+    // The member's partitions count as a new assignment, and may have no epoch yet.
     for (auto& [id, partition] : partitions_) {
       if (partition.holder == call.member) Give(id, &partition, call.member, now);
     }
@@ -347,7 +347,7 @@ void Group::MarkDelivered(const std::string& id, const PollToken& token, Now now
   member.uncommitted.clear();
   for (const auto& [partition_id, read] : token.offsets) member.uncommitted[partition_id] = read.next;
   member.busy_since_ms = member.uncommitted.empty() ? 0 : now.wall_ms;
-  // Its session is for handling what it got; one that got nothing shows that it lives with its next call.
+  // The session timeout restarts, to give the member time to process the records. An empty response does not restart it.
   if (!member.uncommitted.empty()) member.last_heartbeat = now.monotonic;
 }
 
@@ -384,7 +384,7 @@ void Group::Leave(const std::string& id, const PollToken& done, Now now) {
   changed_departed_.insert(id);
 }
 
-// --- Places
+// --- Committed offsets
 
 void Group::Move(const PartitionId& id, Partition* partition, Offset next, Now now) {
   partition->next = next;
@@ -469,7 +469,7 @@ void Group::Expire(Now now) {
     changed_departed_.insert(at->first);
     at = departed_.erase(at);
   }
-  // Of those that asked and never joined.
+  // Drops the state of callers that never joined.
   std::erase_if(answered_, [&](const auto& entry) {
     return !members_.contains(entry.first) && now.monotonic - entry.second.at > limits::kDepartedRetention;
   });

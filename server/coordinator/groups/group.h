@@ -1,15 +1,15 @@
-// One consumer group: who is in it, who has which partition, and how far they are.
+// One consumer group: its membership, its partition assignment and its committed offsets.
 //
-//   group.Follow(shapes, now);                        // topics as they are, before each call of a member
-//   Result<PollGrant> turn = group.Poll(call, now);    // what the member may read, and the token that its answer gets
-//   ... read from each turn->partitions[i].next on; add the places to turn->token ...
-//   group.HandOut(call.member, token, now);
-//   GroupChange change = group.TakeChange();          // what has to be durable before anybody is told
+//   group.Follow(shapes, now);                        // the current topics, before each call of a member
+//   Result<PollGrant> grant = group.Poll(call, now);  // what the member may read, and the token for the response
+//   ... fetch from each grant->partitions[i].next; add the offsets to grant->token ...
+//   group.MarkDelivered(member, token, now);
+//   GroupChange change = group.TakeChange(false);     // must be durable before the response is sent
 //
-// Members that read by themselves have Join instead: it says what they have, and they say what they let go of.
+// Self-fetching members call Join instead. Join updates their assignment, and they report the partitions that they have released.
 //
-// Decides, and remembers what it decided as rows (group_state.proto). What only calls need (numbers of answers, when a member was heard of)
-// is in memory: a new coordinator gives everybody a whole session. README.md has the rules of Poll, each with what goes wrong without it.
+// The group records its decisions as rows (group_state.proto). Response numbers and heartbeat times are only in memory, so a new
+// coordinator restarts every session timeout. README.md has the rules of Poll and the reason for each.
 #pragma once
 
 #include <cstdint>
@@ -33,11 +33,11 @@ namespace flotilla::groups {
 struct Now {
   MonotonicTime monotonic;
   int64_t wall_ms = 0;
-  // Whether assignments get epochs: not while a node may lead that would lose them.
+  // Whether assignments get epochs. False while an older node, which would drop them, may become the coordinator.
   bool epochs = true;
 };
 
-// A topic as it is at the moment.
+// A topic's id and current partition count.
 struct TopicShape {
   Uuid id;
   uint32_t partitions = 0;
@@ -45,22 +45,22 @@ struct TopicShape {
 };
 using TopicShapes = std::map<std::string, TopicShape, std::less<>>;
 
-// What a group may ask about the cluster. Unlike a change of topics, a change of these moves no partition.
+// What a group needs to know about the cluster. Unlike a change of topics, a change here starts no rebalance.
 struct ClusterView {
   uint32_t feature_level = 0;
   // The rack of the partition's preferred leader; empty: none.
   std::function<std::string(const PartitionId&)> rack_of = {};
 };
 
-// Whether a member that asked for `wanted`, a name or a beginning of names followed by '*', means the topic.
+// Whether `wanted`, a topic name or a prefix followed by '*', matches the topic.
 bool MatchesTopic(std::string_view wanted, std::string_view topic);
-// Whether any of them does.
+// Whether any entry of the subscription matches the topic.
 bool SubscribesTo(const google::protobuf::RepeatedPtrField<std::string>& wanted, std::string_view topic);
 
-// Names an assignment of a partition: larger with each new holder and with each reset. 0: there was none yet.
+// Identifies one assignment of a partition. It grows with each new owner and each offset reset. 0: no epoch yet.
 using Epoch = uint64_t;
 
-// Who calls, and what it asks for.
+// The calling member and its subscription. `instance` is its id for static membership; `session` is its session timeout.
 struct MemberCall {
   std::string member;
   std::string instance = {};
@@ -74,7 +74,7 @@ struct MemberCall {
 struct PollCall {
   MemberCall from;
   PollToken done = {};
-  // A record to go past, if it is the next one.
+  // A record to skip, if it is at the committed offset.
   struct Skip {
     PartitionId partition;
     Offset offset;
@@ -84,38 +84,38 @@ struct PollCall {
 
 struct JoinCall {
   MemberCall from;
-  // What it reads, by the epochs that it was told. It has let go of everything else.
+  // The partitions that the member is reading, with their epochs. The member has released all others.
   std::map<PartitionId, Epoch> reads = {};
 };
 
-// How far a member that reads by itself has dealt with a partition.
+// An offset that a self-fetching member commits, with the epoch of its assignment.
 struct OffsetCommit {
   Offset next;
   Epoch epoch = 0;
 };
 
-// A partition that the member has.
+// A partition that is assigned to the member.
 struct HeldPartition {
   PartitionId id;
-  // Nothing: the group has no place there yet. It begins where the member says, or, if the partition came `later` than the group asked
-  // for its topic first, at the beginning.
+  // The committed offset, if there is one. Without one the group starts at the member's start position. A partition that was added `later`
+  // than the group's first subscription to its topic starts at the earliest offset.
   std::optional<Offset> next;
   bool later = false;
   Mark mark = 0;
   uint64_t recovery = 0;
-  // Its next record comes alone: members went away with it in hand, so many as is known.
+  // The next record is a suspected poison record and is delivered alone. `lost_deliveries` members left without committing it.
   bool suspected_poison = false;
   uint32_t lost_deliveries = 0;
   Epoch epoch = 0;
-  // Another member is to have it.
+  // A rebalance moves the partition to another member.
   bool revoked = false;
 };
 
 struct PollGrant {
-  // Of the answer; its places are up to what is read.
+  // The token for the response. The caller adds the offsets that it has fetched.
   PollToken token;
   std::vector<HeldPartition> partitions;  // by id
-  // Another member has the caller's instance: it takes that one's place when it comes with this token.
+  // Static membership: the member that has the caller's instance id. The caller replaces that member when it returns with this token.
   std::string taken_by;
 };
 
@@ -126,15 +126,15 @@ class Group {
     MonotonicTime last_heartbeat;
     // The user of its last Poll or JoinGroup at this coordinator. Empty: not known.
     std::string principal;
-    // What it has in hand: one past the last record, by partition; since when, by the wall clock.
+    // Delivered and not committed: one past the last record, by partition. `busy_since_ms` is the wall time of the delivery.
     std::map<PartitionId, Offset> uncommitted;
     int64_t busy_since_ms = 0;
-    // Of one that reads by itself: the partitions of which it was last told that others are to have them.
+    // Self-fetching members only: the partitions that the last response reported as revoked.
     std::set<PartitionId> notified_revoked;
   };
   struct Partition {
     std::string holder;
-    std::string target;  // who should have it
+    std::string target;  // the owner once the rebalance is done
     std::optional<Offset> next;
     int64_t committed_at_ms = 0;
     Mark mark = 0;
@@ -142,85 +142,85 @@ class Group {
     Offset poison_suspected_until;
     uint32_t lost_deliveries = 0;
     Epoch epoch = 0;
-    int64_t read_since_ms = 0;  // in a topic that keeps keys; 0: not told yet
-    // The size of the next record, if a member could not receive it, and when that was.
+    int64_t read_since_ms = 0;  // compacted topics only; 0: not known yet
+    // The size of the next record if it was too large for a member, and when that happened.
     size_t not_receivable_bytes = 0;
     MonotonicTime not_receivable_at;
   };
 
   Group(std::string name, Random random) : name_(std::move(name)), random_(random) {}
 
-  // --- calls of members
+  // --- membership
   void SetClusterView(ClusterView cluster) { cluster_ = std::move(cluster); }
-  // Takes up topics that came, and partitions that were added. LIMIT_EXCEEDED: more partitions than a group may have; nothing changed.
+  // Adopts new topics and added partitions. LIMIT_EXCEEDED: the group would have too many partitions; nothing has changed.
   Status Follow(const TopicShapes& shapes, Now now);
   // MEMBER_REPLACED, LIMIT_EXCEEDED.
   Result<PollGrant> Poll(const PollCall& call, Now now);
-  // The token is on its way to the member, with records up to its places.
+  // Notes that the records up to the token's offsets are delivered to the member.
   void MarkDelivered(const std::string& member, const PollToken& token, Now now);
-  // What it does not read any more goes to others, and it gets what is free. MEMBER_REPLACED, LIMIT_EXCEEDED.
+  // Frees the revoked partitions that the member has released, and grants it free ones. MEMBER_REPLACED, LIMIT_EXCEEDED.
   Status Join(const JoinCall& call, Now now);
-  // Gives the member what is free by now and meant for it.
+  // Gives the member the free partitions whose target it is.
   void Grant(const std::string& member, Now now);
-  // What the member has, by id.
+  // The member's assignment, sorted by partition id.
   std::vector<HeldPartition> HeldBy(const std::string& member) const;
   void NoteRevocationsSent(const std::string& member, std::set<PartitionId> partitions);
-  // MEMBER_REPLACED: it left, or another one took its place.
+  // MEMBER_REPLACED: the member has left, or another member with its instance id has replaced it.
   Status CheckNotDeparted(const std::string& member) const;
-  // The member should call again rather than wait: it has to let go of a partition, or can have another one.
+  // Whether the member should call again instead of waiting: it must release a partition, or can take a free one.
   bool NeedsRebalance(const std::string& member) const;
   // CONSUMER_GROUP_NOT_FOUND: no such member (any more); MEMBER_REPLACED.
   Status Heartbeat(const std::string& member, Now now);
   void Leave(const std::string& member, const PollToken& done, Now now);
 
-  // --- places
-  // The first of these that the member does not have, or not by this epoch; null: it has them all.
+  // --- committed offsets
+  // Returns the first partition that the member does not own at the given epoch; null if it owns them all.
   const PartitionId* FirstFenced(const std::string& member, const std::map<PartitionId, OffsetCommit>& offsets) const;
-  // Of a member that has them all. Forward only, so that a late call does no harm.
+  // Requires that FirstFenced returned null. Offsets only move forward, so a delayed commit does no harm.
   void Commit(const std::map<PartitionId, OffsetCommit>& offsets, Now now);
-  // Where the group begins in a partition; nothing when it has a place already.
+  // Sets the first committed offset of a partition. Does nothing if there is one already.
   void Begin(const PartitionId& id, Offset offset, Now now);
-  // Goes on there, forward only; tokens stay good.
+  // Moves the committed offset forward, never back. Poll tokens stay valid.
   void AdvanceTo(const PartitionId& id, Offset offset, Now now);
-  // Goes on there, and tokens from before commit nothing. The partition need not be known.
+  // Resets the committed offset. Earlier poll tokens commit nothing afterwards. The partition may be new to the group.
   void ResetTo(const PartitionId& id, Offset offset, Now now);
-  // The place takes account of this unsafe recovery of the partition.
+  // Notes that the committed offset accounts for this unsafe recovery of the partition.
   void AcceptRecovery(const PartitionId& id, uint64_t recovery);
-  // Since when the group reads the partition, by its log's time; 0: it begins anew.
+  // Notes since when the group reads the partition, in the log's time. 0 clears the time.
   void NoteReadSince(const PartitionId& id, int64_t since_ms);
-  // The topic is gone.
+  // Drops the committed offsets of a deleted topic.
   void ForgetTopic(const Uuid& topic);
-  // Forgets the places in these partitions of a topic that no member asks for.
+  // Deletes the committed offsets of these partitions. No member may subscribe to the topic.
   void DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now);
-  // The next record of the partition has so many bytes, which is too much for its member.
+  // Notes that the partition's next record, of `bytes` bytes, is too large for its member.
   void NoteNotReceivable(const PartitionId& id, size_t bytes, Now now);
 
   // --- time
-  // Ends sessions that have run out.
+  // Removes the members whose session timeout has passed.
   void Expire(Now now);
-  // Nobody was in it and nothing was committed for so long that it is forgotten.
+  // Whether the group has had no member and no commit for the offset retention time.
   bool IsExpired(int64_t wall_ms) const;
 
   // --- views
   const std::string& name() const { return name_; }
   const std::map<std::string, Member>& members() const { return members_; }
   const std::map<PartitionId, Partition>& partitions() const { return partitions_; }
-  // When partitions were last given to others, and why.
+  // Holds the time and the reason of the last rebalance.
   const internal::v1::GroupRow& row() const { return row_; }
-  // All that members asked for.
+  // The union of all members' subscriptions.
   std::set<std::string> Subscriptions() const;
-  // A member that asks for the topic; null: none.
+  // Returns a member that subscribes to the topic; null if there is none.
   const Member* SubscriberOf(std::string_view topic) const;
-  // How many partitions are on their way to another member.
+  // The number of partitions that have not reached their target member yet.
   size_t PartitionsRebalancing() const;
 
   // --- rows
   bool changed() const;
-  // What changed since the last time, or all of it; nothing has changed then.
+  // Returns the rows that changed since the last call, or all rows. Afterwards changed() is false.
   internal::v1::GroupChange TakeChange(bool everything);
-  // A change of another life of this group, as it was taken. CORRUPT_MESSAGE.
+  // Replays a change that TakeChange returned, perhaps on another node. CORRUPT_MESSAGE.
   Status Apply(const internal::v1::GroupChange& change);
-  // The coordinator is a new one: everybody has a whole session.
+  // Restarts every member's session timeout. A new coordinator calls this after loading.
   void BeginSessions(Now now);
 
  private:
@@ -238,19 +238,19 @@ class Group {
 
   Status Replaced(const std::string& member, const std::string& by) const;
   const Member* HolderOf(const std::string& instance, const std::string& but) const;
-  // LIMIT_EXCEEDED: the group could not be written with this member, or with what it asks for.
+  // LIMIT_EXCEEDED: the group would not fit into one record with this member or its subscription.
   Status CheckLimits(const MemberCall& call) const;
   void Admit(const MemberCall& call, Now now);
   void Update(Member* member, const MemberCall& call, bool self_fetching, Now now);
-  // `by`: takes its place, and its partitions.
+  // `by`, if not empty, replaces the member and inherits its partitions.
   void Remove(const std::string& member, const std::string& by, const std::string& why, Now now);
   void Commit(const PollToken& done, Now now);
   void Give(const PartitionId& id, Partition* partition, const std::string& holder, Now now);
   static void RaiseEpoch(Partition* partition, Now now);
   void Move(const PartitionId& id, Partition* partition, Offset next, Now now);
-  // Who should have what; nothing changes hands here. An empty `why` carries on with the change of before.
+  // Computes each partition's target; no partition changes its owner here. An empty `why` continues the previous rebalance.
   void Rebalance(const std::string& why, Now now);
-  // Notes when the last partition of a change has arrived.
+  // Records the end of a rebalance once the last partition has reached its target.
   void NoteRebalanceDone(Now now);
 
   const std::string name_;
@@ -262,7 +262,7 @@ class Group {
   std::map<Uuid, uint32_t> partitions_at_first_;
   TopicShapes shapes_;
   ClusterView cluster_;
-  // Members came or went, and their partitions have not all arrived. Only then do partitions move for the sake of racks.
+  // The membership changed and the rebalance is not done. Only then may partitions move just to align racks.
   bool membership_changed_ = false;
   std::map<std::string, Answered> answered_;
 

@@ -1,4 +1,4 @@
-// Who should have which partition of a group, and how long it takes until they do.
+// Rebalancing: computes the target assignment of a group, and records how long the rebalance takes.
 #include <algorithm>
 
 #include "server/coordinator/groups/assignment.h"

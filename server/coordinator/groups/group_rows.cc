@@ -1,4 +1,4 @@
-// What a group decided as rows, and back.
+// Converts a group's state to rows of the log, and back.
 #include <optional>
 
 #include "server/coordinator/groups/group.h"
@@ -68,7 +68,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
   }
   for (const std::string& id : changed_departed_) {
     const auto found = departed_.find(id);
-    if (found == departed_.end()) continue;  // whoever replays it forgets it by itself
+    if (found == departed_.end()) continue;  // the entry also expires on a node that replays the log
     if (static_cast<size_t>(change.gone_size()) == limits::kDepartedWrittenMax) break;
     internal::v1::GoneMember& row = *change.add_gone();
     row.set_member(id);

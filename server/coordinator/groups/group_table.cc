@@ -5,9 +5,9 @@
 namespace flotilla::groups {
 namespace {
 
-// Records beyond those that the groups need, before any is written again for the sake of the log: they load in a moment.
+// The log may have this many extra records before snapshots are renewed. They load quickly.
 constexpr uint64_t kLogSlack = 10'000;
-// Groups written whole for the log's sake with one write.
+// The most snapshots that one write renews.
 constexpr size_t kSnapshotsPerWrite = 50;
 
 }  // namespace
@@ -66,7 +66,7 @@ Status GroupTable::Apply(const internal::v1::GroupChange& change, Offset at) {
 
 void GroupTable::BeginSessions(Now now) {
   for (auto& [name, group] : groups_) group->BeginSessions(now);
-  // Replaying touched every group: changed() would look at all the idle ones until the next write.
+  // Replay touched every group, and changed() would check all the idle ones until the next write.
   std::erase_if(touched_, [this](const std::string& name) { return !groups_.contains(name) || !groups_.at(name)->changed(); });
 }
 
@@ -104,7 +104,7 @@ std::vector<internal::v1::GroupChange> GroupTable::TakeChanges(const WriteBudget
     changes.push_back(std::move(change));
   };
   for (auto at = deleted_.begin(); at != deleted_.end(); at = deleted_.erase(at)) {
-    if (groups_.contains(*at)) continue;  // made anew, and written whole below
+    if (groups_.contains(*at)) continue;  // created again; its snapshot follows below
     internal::v1::GroupChange change;
     change.set_group(*at);
     change.set_deleted(true);

@@ -6,8 +6,8 @@
 //   std::vector<GroupChange> changes = table.TakeChanges({.first = end, .bytes_max = 512 KiB});    // to append at `end`
 //   log.Trim(table.needed_from());                            // once these are committed
 //
-// What changed is written as rows that replace those of before. So that the log can be cut, the groups that were written whole longest ago
-// are written whole again, a few with each write: the log stays about as long as twice the groups.
+// A change is written as rows that replace earlier rows. A snapshot is a record with all rows of a group. Each write renews a few of the
+// oldest snapshots, so that the log can be trimmed. The log stays at about two records a group, plus some slack.
 #pragma once
 
 #include <cstdint>
@@ -27,35 +27,35 @@ class GroupTable {
  public:
   explicit GroupTable(Random random) : random_(random) {}
 
-  // Null: none. To be changed in this turn: TakeChanges looks at those that were asked for.
+  // Null: no such group. Change the group before the next TakeChanges, which checks only the groups that were looked up.
   Group* Find(std::string_view name);
   Group& Make(const std::string& name);
   void Delete(const std::string& name);
-  // By name, from `after` (exclusive) on.
+  // By name.
   const std::map<std::string, std::unique_ptr<Group>, std::less<>>& groups() const { return groups_; }
 
   // --- the log
-  // Replays a record. What is of a group before it was written whole is left out: it comes again.
+  // Replays a record. Records before the group's first snapshot are skipped, because the snapshot contains them.
   Status Apply(const internal::v1::GroupChange& change, Offset at);
   void BeginSessions(Now now);
 
   // --- time
-  // Ends sessions that have run out. The groups in which somebody is.
+  // Removes the members whose session timeout has passed. Returns the groups that had members.
   std::vector<std::string> Expire(Now now);
-  // Deletes groups that are to be forgotten.
+  // Deletes the groups whose offset retention has expired.
   void Sweep(int64_t wall_ms);
 
   struct WriteBudget {
     Offset first;          // of the first record
     size_t bytes_max = 0;  // of all records, unless the first one alone is larger
-    // Groups that were last written whole before this are written whole again, however few records the log has.
+    // A snapshot before this offset is renewed, however short the log is.
     Offset rewrite_before = {};
   };
-  // What has changed, as one record each; and, where the log is long, groups that are written whole for its sake.
+  // Returns one record for each changed group. If the log is long, adds snapshots that allow trimming it.
   std::vector<internal::v1::GroupChange> TakeChanges(const WriteBudget& budget);
   // Whether something is to be written.
   bool changed() const;
-  // Records before this are not needed, once all that was taken is committed.
+  // Records before this offset can be trimmed once all taken changes are committed.
   Offset needed_from(Offset end) const { return snapshots_by_offset_.empty() ? end : snapshots_by_offset_.begin()->first; }
 
  private:
@@ -66,7 +66,7 @@ class GroupTable {
   std::map<std::string, std::unique_ptr<Group>, std::less<>> groups_;
   std::set<std::string> touched_;  // may have changed
   std::set<std::string> deleted_;  // not yet in the log
-  // Where each group was last written whole.
+  // The offset of each group's latest snapshot.
   std::set<std::pair<Offset, std::string>> snapshots_by_offset_;
   std::map<std::string, Offset> snapshot_offsets_;
 };

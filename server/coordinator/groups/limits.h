@@ -9,32 +9,32 @@
 
 namespace flotilla::groups::limits {
 
-// A group's name stands beside names of topics in metrics and commands.
+// Group names appear beside topic names in metrics and commands.
 inline constexpr size_t kGroupNameBytesMax = flotilla::limits::kTopicNameBytesMax;
 // A UUID in any notation fits.
 inline constexpr size_t kMemberIdBytesMax = 64;
-// Each partition has one member: more members than this would mostly wait.
+// Each partition has one owner, so more members than this would mostly be idle.
 inline constexpr size_t kMembersMax = 1000;
 inline constexpr size_t kTopicsPerMemberMax = 100;
 
 // A group is written as one record of the coordinators' topic. The limits below keep all its rows within that.
 inline constexpr size_t kRecordBytesMax = size_t{8} << 20;
 inline constexpr size_t kPartitionsMax = 10'000;
-// The names that all members ask for, together.
+// The topic names in all members' subscriptions together.
 inline constexpr size_t kSubscriptionBytesMax = size_t{2} << 20;
-// Of more members that are gone, the next coordinator does not hear: a late call of one of them costs a session.
+// Further departed members are not written. After a failover, a delayed call of such a member costs one session timeout.
 inline constexpr size_t kDepartedWrittenMax = 5000;
-// With the row of its topic.
+// Includes the row of the partition's topic.
 inline constexpr size_t kPartitionRowBytesMax = 200;
-// Without the letters of the names that it asks for.
+// Excludes the bytes of the subscribed topic names.
 inline constexpr size_t kMemberRowBytesMax = 2 * kMemberIdBytesMax + flotilla::limits::kRackBytesMax + 3 * kTopicsPerMemberMax + 192;
 inline constexpr size_t kDepartedRowBytesMax = 2 * kMemberIdBytesMax + 32;
 
 inline constexpr std::chrono::milliseconds kSessionTimeoutDefault{60'000};
-// Twice what an election takes: a coordinator that was deposed and does not know it yet ends nobody's session.
+// Twice the duration of an election, so a deposed coordinator steps down before it expires a session.
 inline constexpr std::chrono::milliseconds kSessionTimeoutMin{5'000};
 inline constexpr std::chrono::milliseconds kSessionTimeoutMax{3'600'000};
-// Who left or was replaced stays away for so long at least: longer than a call can be late.
+// A member that left or was replaced cannot rejoin for this long, which is longer than a call can be delayed.
 inline constexpr std::chrono::milliseconds kDepartedRetention{120'000};
 // Offsets are kept for 30 days after the last member or the last commit.
 inline constexpr int64_t kOffsetRetentionMillis = int64_t{30} * 24 * 60 * 60 * 1000;

@@ -1,4 +1,4 @@
-// What a token of GroupService.Poll says: which answer it stands for, and what is done when it comes back. Clients keep it as bytes.
+// The token of GroupService.Poll. It identifies a response, and holds the offsets that the next call commits. It is opaque to clients.
 #pragma once
 
 #include <compare>
@@ -19,7 +19,7 @@ struct PartitionId {
   auto operator<=>(const PartitionId&) const = default;
 };
 
-// Of the last reset of a partition's place.
+// Identifies the last reset of a partition's committed offset.
 using Mark = uint64_t;
 
 struct PollToken {
@@ -28,12 +28,12 @@ struct PollToken {
     Mark mark = 0;
     bool operator==(const Position&) const = default;
   };
-  // One more than that of the call it answers; 0: the call before the first answer.
+  // One more than the number of the request's token. 0: the member has had no response yet.
   uint64_t number = 0;
-  // Tells two answers with one number apart.
+  // Distinguishes two responses with the same number.
   uint64_t stamp = 0;
   std::map<PartitionId, Position> offsets = {};
-  // The member whose place the bearer takes.
+  // Static membership: the member that the token's bearer replaces.
   std::string claims = {};
   bool operator==(const PollToken&) const = default;
 };

@@ -1,4 +1,4 @@
-// What a path is, and whether a request is well formed. Needs no state, so the node that a client reached does it.
+// The syntax of paths, and the validation of requests. No state is needed, so the node that the client called validates.
 // Errors: INVALID_ARGUMENT and LIMIT_EXCEEDED, with the field.
 #pragma once
 

@@ -12,7 +12,7 @@ namespace flotilla::locks {
 
 class History {
  public:
-  // The oldest changes go when all take more memory than this.
+  // The oldest changes are dropped when all together take more than `bytes_max` of memory.
   explicit History(size_t bytes_max) : bytes_max_(bytes_max) {}
   void set_bytes_max(size_t bytes_max) { bytes_max_ = bytes_max; }
 

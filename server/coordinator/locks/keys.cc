@@ -80,7 +80,7 @@ Status Decide(const Store& store, const v1::TransactRequest& request) {
   return CheckLimits(store.rows(), request);
 }
 
-// --- Do
+// --- Apply
 
 void SetKey(Store& store, const v1::KeyWrite& write, int64_t revision) {
   const Shared<KeyRow> old = Find(store.rows().keys, write.key());
@@ -124,7 +124,7 @@ void Remember(Store& store, ReceiptRow receipt) {
   store.Set(std::move(row));
 }
 
-// A page of the watched keys that have not changed from `watch.start_revision` on. The others come as changes.
+// Returns a page of the watched keys that have not changed since `watch.start_revision`. The other keys are sent as changes.
 ReadChangesResponse ReadState(const Store& store, const v1::WatchRequest& watch, const std::string& after) {
   v1::RangeResponse page;
   if (watch.key().empty()) {

@@ -1,4 +1,4 @@
-// The rules of small keys and their watches. Requests have passed checks.h.
+// The rules of the key-value store and its watches. Requests have passed checks.h.
 #pragma once
 
 #include "server/coordinator/locks/store.h"
@@ -13,7 +13,7 @@ Result<v1::TransactResponse> Transact(Store& store, const v1::TransactRequest& r
 
 Result<v1::GetResponse> Get(const Store& store, const v1::GetRequest& request);
 Result<v1::RangeResponse> Range(const Store& store, const v1::RangeRequest& request);
-// The next message of a watch: changes, or a page of the state when the watch asks for that or its changes are gone.
+// Returns the next message of a watch: changes, or a page of the state if the watch asked for it or its changes were dropped.
 internal::v1::ReadChangesResponse ReadChanges(const Store& store, const internal::v1::ReadChangesRequest& request);
 
 }  // namespace flotilla::locks

@@ -1,5 +1,5 @@
-// The limits of sessions, locks, keys and watches. A coordinator keeps everything in memory, and a new leader reads all of it before it
-// answers: that is what keeps them small.
+// The limits of sessions, locks, keys and watches. They are small because a coordinator keeps everything in memory, and a new leader loads
+// all of it before it answers.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +12,7 @@ namespace flotilla::locks::limits {
 using flotilla::limits::kKiB;
 using flotilla::limits::kMiB;
 
-// --- Of a request
+// --- Per request
 inline constexpr size_t kPathBytesMax = 512;
 inline constexpr size_t kValueBytesMax = 64 * kKiB;
 inline constexpr size_t kLeaderValueBytesMax = 1 * kKiB;
@@ -31,32 +31,32 @@ inline constexpr int32_t kTtlMsMax = 60'000;
 inline constexpr int32_t kHeartbeatMsMin = 1'000;
 inline constexpr int32_t kHeartbeatMsMax = 10'000;
 
-// --- Of a session: its end is one record of the log, and one message of a watch.
+// --- Per session: its end must fit into one log record and one watch message.
 inline constexpr size_t kSessionKeysMax = 1'000;
 inline constexpr size_t kSessionClaimsMax = 1'000;
 
-// --- Of a lock: holders and waiters are described in one answer.
+// --- Per lock: its holders and waiters must fit into one response.
 inline constexpr size_t kLockClaimsMax = 2'000;
-// A waiter that nobody asks for loses its place after so long.
+// A waiter loses its queue position when no call has asked for the lock for this long.
 inline constexpr int64_t kWaiterTimeoutMs = 10'000;
 
-// --- Of a coordinator, for all roots that it keeps
+// --- Per coordinator, for all its roots together
 inline constexpr size_t kKeysMax = 100'000;
 // Paths and values.
 inline constexpr size_t kKeyBytesMax = 32 * kMiB;
 inline constexpr size_t kSessionsMax = 10'000;
 inline constexpr size_t kClaimsMax = 20'000;
 inline constexpr size_t kReceiptsMax = 20'000;
-// Decided and not yet handed to the log; further writes are refused with OVERLOADED.
+// Decided and not yet appended to the log. Further writes are refused with OVERLOADED.
 inline constexpr size_t kUnwrittenBytesMax = 16 * kMiB;
-// How far back a watch can begin: the log keeps at least so much.
+// How far back a watch can start: the log keeps at least this much.
 inline constexpr size_t kHistoryBytes = 16 * kMiB;
 inline constexpr uint64_t kHistoryRecords = 50'000;
 
-// --- Of a node
+// --- Per node
 inline constexpr size_t kWatchesMax = 10'000;
 
-// --- Of a partition: the locks whose highest token it remembers.
+// --- Per partition: the locks whose highest fencing token it remembers.
 inline constexpr size_t kFencesMax = 1'024;
 
 static_assert(kPathBytesMax + kValueBytesMax < kTransactionBytesMax, "every Put is a transaction");
@@ -68,10 +68,10 @@ static_assert(kLockClaimsMax * (kOwnerBytesMax + 64) < 4 * kMiB, "a stub receive
 
 namespace flotilla::locks {
 
-// What the log keeps beyond twice the rows.
+// How much the log keeps beyond twice the live rows.
 struct Slack {
   size_t bytes = limits::kHistoryBytes;
-  uint64_t records = limits::kHistoryRecords;  // with those of consumer groups between them
+  uint64_t records = limits::kHistoryRecords;  // includes the records of consumer groups in between
 };
 
 }  // namespace flotilla::locks

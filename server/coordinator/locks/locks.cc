@@ -13,7 +13,7 @@
 namespace flotilla::locks {
 namespace {
 
-// A grant that was told to more calls than this is not withdrawn any more.
+// A grant that was returned to more calls than this can no longer be withdrawn.
 constexpr int kGrantedCallsMax = 64;
 constexpr uint64_t kNeverWithdrawn = 0;
 
@@ -49,7 +49,7 @@ const ClaimRow* HolderOf(const Store& store, std::string_view name) {
 bool MayHold(const Store& store, const ClaimRow& claim) {
   const Queue& queue = store.rows().QueueOf(claim.name());
   if (claim.mode() == v1::LOCK_MODE_SHARED) {
-    // To join revoked holders would make their token valid again.
+    // Joining revoked holders would make their token valid again.
     return std::none_of(queue.begin(), queue.end(), [&](const auto& entry) {
       const ClaimRow& other = *entry.second;
       return other.mode() == v1::LOCK_MODE_SHARED ? other.held() && IsRevoked(store, other) : other.place() < claim.place();

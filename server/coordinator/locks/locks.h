@@ -1,10 +1,10 @@
 // The rules of locks, semaphores and elections. Requests have passed checks.h.
 //
-// A lock is a queue of claims. A claim may hold when it can share the lock with every claim before it. It is granted only to a call that
-// asks for it at that moment, so a caller that has gone is never made a holder:
+// A lock is a queue of claims. A claim may hold the lock when it is compatible with every claim before it. The lock is granted only to a
+// pending call, so a caller that has disappeared never becomes a holder:
 //
-//   place = Enqueue(store, request);
-//   token = TryGrant(store, request, *place);      // at once, and whenever the lock was touched
+//   position = Enqueue(store, request);
+//   token = TryGrant(store, request, *position);  // at once, and whenever the lock's queue changes
 #pragma once
 
 #include <cstdint>
@@ -17,16 +17,16 @@ namespace flotilla::locks {
 
 using internal::v1::AcquireRequest;
 
-// Finds or makes the caller's claim and returns its place. SESSION_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED; LOCK_HELD for one that
-// tries once and would have to wait.
+// Finds or creates the caller's claim and returns its queue position. SESSION_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED; LOCK_HELD if the
+// request has `try_once` and would have to wait.
 Result<int64_t> Enqueue(Store& store, const AcquireRequest& request);
-// The token; nothing: the claim has to wait. SESSION_NOT_FOUND; CANCELLED: the claim was given up.
+// Returns the fencing token, or nothing if the claim must wait. SESSION_NOT_FOUND; CANCELLED: the claim was withdrawn.
 Result<std::optional<int64_t>> TryGrant(Store& store, const AcquireRequest& request, int64_t position);
-// The call is over and its client knows of no grant. Ends the claim unless another call has taken it up. Returns the place that was freed.
+// For a call that ended without its client seeing a grant. Removes the claim unless another call uses it. Returns the freed position.
 std::optional<int64_t> Withdraw(Store& store, const AcquireRequest& request);
-// Ends the waiting claims that nobody has asked for in limits::kWaiterTimeoutMs.
+// Removes the waiting claims that no call has asked for within limits::kWaiterTimeoutMs.
 void DropAbsentWaiters(Store& store);
-// LOCK_HELD, naming who is first.
+// LOCK_HELD, with the owner of the first claim.
 Status HeldByOthers(const Store& store, std::string_view name);
 
 // SESSION_NOT_FOUND.

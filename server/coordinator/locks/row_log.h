@@ -1,7 +1,7 @@
-// Which records of the log hold the rows that are in force, and so where the log may be cut.
+// Tracks which log records hold the live rows, and so where the log may be trimmed.
 //
-// The log keeps a window: twice the rows, and the history that watches are promised. Rows whose record has left the window are overdue,
-// and the store writes them again. A record is needed until the record that replaces its last row has been handed to the log.
+// The log keeps a window: twice the live rows, plus the history for watches. A row whose record has left the window is overdue, and the
+// store writes it again. A record is needed until the record that replaces its last row has been appended.
 #pragma once
 
 #include <cstdint>
@@ -31,13 +31,13 @@ class RowLog {
   // Records to be appended at `first`: about `bytes_max`, and at least one if any waits.
   std::vector<std::string> Take(Offset first, size_t bytes_max);
 
-  // Moves the window up to the log's `end`. Returns the rows for one more record; nothing: none has to be written. The rows may be none,
+  // Moves the window up to the log's `end`. Returns the rows for one more record, or nothing if no record is needed. The list may be empty
   // when the last record itself has left the window.
   std::optional<std::vector<Shared<PathRow>>> Overdue(Offset end, size_t bytes_max);
-  // Records before this are not needed once all that was taken is committed. Nothing: none was ever written.
+  // Records before this offset can be trimmed once all taken records are committed. Nothing: no record was ever written.
   std::optional<Offset> needed_from() const { return appended_.empty() ? std::nullopt : std::optional(appended_.front().at); }
 
-  // Records are numbered from 0. So many were replayed or enqueued, and so many of them replayed or taken.
+  // Records are numbered from 0. decided() counts the replayed and enqueued ones, taken() the replayed and taken ones.
   uint64_t decided() const { return taken() + waiting_.size(); }
   uint64_t taken() const { return first_appended_ + appended_.size(); }
   size_t waiting_bytes() const { return waiting_bytes_; }

@@ -1,5 +1,4 @@
-// The rows of a coordinator, with the indexes that the rules look them up by. No row needs another one to be applied, so a log that was
-// cut may bring them in any order.
+// The rows of a coordinator, with their indexes. No row depends on another one, so a trimmed log may replay them in any order.
 #pragma once
 
 #include <cstdint>
@@ -27,10 +26,10 @@ using Shared = std::shared_ptr<const Row>;
 template <typename Value>
 using ByName = std::map<std::string, Value, std::less<>>;
 
-// The holders and waiters of one lock, by place.
+// The holders and waiters of one lock, by queue position.
 using Queue = std::map<int64_t, Shared<ClaimRow>>;
 
-// What ends with a session.
+// The ephemeral keys and the claims that are deleted when a session ends.
 struct SessionResources {
   std::set<std::string> keys;
   std::map<std::pair<std::string, std::string>, Shared<ClaimRow>> claims;  // by lock and claim
@@ -61,13 +60,13 @@ typename Map::mapped_type Find(const Map& rows, const Key& key) {
   return found == rows.end() ? nullptr : found->second;
 }
 
-// Where a page of the names with `prefix` begins, behind the name `after`.
+// Returns the start of a page: the first name after `after` that may have `prefix`.
 template <typename Value>
 auto PageStart(const ByName<Value>& rows, const std::string& prefix, const std::string& after) {
   return after < prefix ? rows.lower_bound(prefix) : rows.upper_bound(after);
 }
 
-// What a key counts for in limits.
+// The size of a key, as the limits count it.
 inline size_t BytesOf(const v1::KeyValue& entry) { return entry.key().size() + entry.value().size(); }
 
 }  // namespace flotilla::locks

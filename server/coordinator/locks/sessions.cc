@@ -9,24 +9,24 @@
 namespace flotilla::locks {
 namespace {
 
-// While there are sessions the clock is written so often: a change of leaders adds at most this much to their lives.
+// The clock is written at this interval while sessions exist. A leader change extends a session by at most this much.
 constexpr int64_t kClockRecordMs = 500;
-// More than a coordinator gives out. Revisions stay below 2^53, which JSON and JavaScript keep exact, until the year 2255.
+// More than a coordinator can issue. Revisions stay below 2^53, which JSON and JavaScript keep exact, until the year 2255.
 constexpr int64_t kRevisionsPerMs = 1'000;
 
 Status NotFound(const SessionRef& ref, const std::string& message) {
   return Refuse(Refusal::kSessionNotFound, message).With("path", std::string(RootOf(ref.path)));
 }
 
-// The lost records may have given out revisions, and may have given any lock to somebody else.
+// The lost records may have issued revisions, and may have granted any lock to another session.
 void BeginAfterLoss(Store& store, const Now& now) {
-  // The recovery is noted last, so that a leader who gets only some of these records does it again.
+  // The recovery is recorded last, so a leader that gets only some of these records repeats it.
   const int64_t beyond_the_lost = std::max(store.revision() + 1, now.wall_ms * kRevisionsPerMs);
   const Rows& rows = store.rows();
   store.SkipTo(beyond_the_lost, store.recovery());
   store.Commit();
   while (!rows.sessions.empty()) EndSession(store, rows.sessions.begin()->first);
-  // A replica that was still being filled may have a session's rows without the session.
+  // A replica that was still catching up may have a session's rows without the session.
   while (!rows.resources.empty()) EndSession(store, rows.resources.begin()->first);
   store.SkipTo(store.revision() + 1, now.recovery);
   store.Commit();

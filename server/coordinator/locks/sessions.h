@@ -1,7 +1,7 @@
 // The rules of sessions. Requests have passed checks.h.
 //
-// A session ends by the coordinator's clock, which is in the log, and so is every renewal. A new leader therefore knows how much time each
-// session has left, and a replaced leader can neither renew nor end one.
+// A session expires by the coordinator's clock. The clock and every renewal are in the log. So a new leader knows how much time each
+// session has left, and a deposed leader can neither renew nor expire a session.
 #pragma once
 
 #include <cstdint>
@@ -17,11 +17,11 @@ struct Now {
   int64_t wall_ms = 0;
   // The last unsafe recovery of the log; 0: none.
   uint64_t recovery = 0;
-  // The log has not taken the place of one that was lost.
+  // False if this log replaces one that was lost.
   bool first_log = true;
 };
 
-// Moves the clock, takes account of a loss of the log, and ends the sessions whose time is over. Returns how many it ended.
+// Advances the clock, handles a loss of the log, and ends the expired sessions. Returns the number of sessions ended.
 size_t Advance(Store& store, const Now& now);
 
 // `id` is new and cannot be guessed. LIMIT_EXCEEDED.
@@ -35,9 +35,9 @@ struct SessionRef {
   std::string_view path;
   std::string_view id;
 };
-// SESSION_NOT_FOUND: it has ended, or is of another root.
+// SESSION_NOT_FOUND: the session has ended, or belongs to another root.
 Result<Shared<SessionRow>> FindSession(const Store& store, const SessionRef& ref);
-// The same, and also when a lock was taken from it by force.
+// As FindSession, and also fails if one of the session's locks was released by force.
 Result<Shared<SessionRow>> FindLiveSession(const Store& store, const SessionRef& ref);
 // Removes the session with its claims and keys, as one decision.
 void EndSession(Store& store, std::string id);

@@ -7,7 +7,7 @@
 namespace flotilla::locks {
 namespace {
 
-// A longer step means that the process stood still or its clock jumped. Nobody could renew meanwhile, so it does not count.
+// A longer step means that the process was paused or its clock jumped. No client could renew meanwhile, so the excess does not count.
 constexpr Duration kClockStepMax = std::chrono::milliseconds(500);
 
 }  // namespace
@@ -23,7 +23,7 @@ Status Store::Replay(std::string_view record, Offset at) {
   if (!change.ParseFromArray(record.data(), static_cast<int>(record.size()))) {
     return Status(Reason::kDataLoss, "the change of locks or keys at offset " + std::to_string(at.value()) + " does not decode");
   }
-  // The log was cut here, or revisions were skipped.
+  // The log was trimmed here, or revisions were skipped.
   if (change.revision_before() != revision_) history_.StartAt(change.revision_before() + 1);
   for (PathRow& row : *change.mutable_rows()) Apply(std::make_shared<const PathRow>(std::move(row)), change.rewritten());
   revision_ = change.revision();

@@ -1,5 +1,5 @@
-// Everything that one coordinator keeps under paths, and its part of the log. The rules (sessions.h, locks.h, keys.h) read the rows and
-// say what changes; a change is in force here at once, and may be told to a client when its record is committed.
+// The sessions, locks and keys of one coordinator, and their records in the log. The rules (sessions.h, locks.h, keys.h) read the rows and
+// make changes. A change applies here at once, but a client may see it only after its record is committed.
 //
 //   store.Replay(record, offset);                  // for each record of the log, from its start
 //   Advance(store, now);                           // before each call, and now and then
@@ -39,16 +39,16 @@ class Store {
   // --- the log
   // DATA_LOSS: the record does not decode.
   Status Replay(std::string_view record, Offset at);
-  // The replayed records brought every row that was in force after the last of them. A replica that is being filled lacks some.
+  // Whether the replayed records contained every live row. A replica that is still catching up lacks some.
   bool whole() const { return whole_; }
   bool changed() const { return log_.taken() < log_.decided(); }
-  // What was committed, and rows that are written again for the log's sake: to be appended at `first`.
+  // Returns the records to append at `first`: the decisions, and rows that are rewritten so that the log can be trimmed.
   std::vector<std::string> TakeRecords(Offset first, size_t bytes_max);
 
   // --- one decision: rows, then Commit
-  // For a change of keys, a token, or a place in a queue.
+  // For a change of keys, a fencing token, or a queue position.
   int64_t NextRevision() { return ++revision_; }
-  // Leaves a gap up to `revision`, which watches cannot cross. First in its decision.
+  // Skips to `revision`; watches cannot cross the gap. Must be the first step of its decision.
   void SkipTo(int64_t revision, uint64_t recovery);
   void Set(PathRow row);
   void RemoveClaim(const ClaimRow& claim);
@@ -56,18 +56,18 @@ class Store {
   void Commit();
 
   // --- time
-  // The time for which the coordinator has been led, by all its leaders together. It never runs faster than theirs.
+  // The total time for which the coordinator has had a leader. It never runs faster than the leaders' clocks.
   int64_t clock_ms() const { return std::chrono::duration_cast<std::chrono::milliseconds>(clock_).count(); }
   int64_t committed_clock_ms() const { return committed_clock_ms_; }
   void AdvanceClock(MonotonicTime now);
 
-  // --- what only the present leader knows
-  // When each waiter was last asked for, by place.
+  // --- state of the current leader, not in the log
+  // When a call last asked for each waiting claim, by queue position.
   std::map<int64_t, int64_t>& asked_at_ms() { return asked_at_ms_; }
-  // The latest calls for a lock that are over. A copy of one that was delayed between nodes must not queue again.
+  // The most recently finished lock calls. A delayed duplicate of such a call must not enqueue again.
   void NoteCallFinished(uint64_t call);
   bool IsCallFinished(uint64_t call) const { return finished_calls_.contains(call); }
-  // The locks whose queue may move, and the roots in which keys changed, since the last call of this.
+  // Returns the locks whose queue may advance and the roots whose keys changed, since the last call.
   std::set<std::string> TakeTouched() { return std::exchange(touched_, {}); }
 
  private:

@@ -13,9 +13,9 @@ constexpr Time kTimeout = 8 * kSecond;
 constexpr Time kHandling = 50 * kMillisecond;
 constexpr int32_t kSessionMillis = 5000;
 constexpr int32_t kRecordsAfterwards = 500;
-// How many empty answers show that nothing is left: partitions may change hands meanwhile.
+// This many empty responses show that nothing is left. One is not enough, because a rebalance may be in progress.
 constexpr int kEmptyEnough = 3;
-// A member has something so long after things became calm, unless there are more members than partitions.
+// A member has a partition this long after the faults stop, unless there are more members than partitions.
 constexpr Time kSoon = 30 * kSecond;
 
 }  // namespace
@@ -40,7 +40,7 @@ bool GroupMember::Refused(const char* call, const CallOutcome& outcome) {
   const v1::ErrorReason reason = outcome.error->reason();
   // The cluster stays at an older feature level.
   if (reason == v1::ERROR_REASON_COORDINATORS_MISSING || reason == v1::ERROR_REASON_UNSUPPORTED) return true;
-  // Nobody else has this id, so whoever is replaced was taken for dead.
+  // No other process has this id, so a member that is replaced was considered dead.
   if (reason == v1::ERROR_REASON_MEMBER_REPLACED) {
     world_.verdict().Violated("a member with an id of its own is not replaced", member_, ": ", outcome.ToString());
   } else if (outcome.error->retry() == v1::RETRY_NEVER) {
@@ -57,7 +57,7 @@ void GroupMember::NoteHolder(const v1::AssignedPartition& row) {
                             " is with ", member_, " and with ", told->second);
 }
 
-// --- Those that poll
+// --- Polling members
 
 void GroupWorker::BeginAnew() {
   GroupMember::BeginAnew();
@@ -83,7 +83,7 @@ void GroupWorker::Poll() {
   request.set_done(done_);
   request.set_session_ms(kSessionMillis);
   request.set_max_wait_ms(static_cast<int32_t>(random_.Below(1000)));
-  // Few while things break, so that many answers meet many faults; afterwards what has piled up has to go.
+  // Few records during faults, so that many responses meet many faults. Afterwards the backlog has to drain.
   request.set_max_records(stopped_ ? kRecordsAfterwards : static_cast<int32_t>(1 + random_.Below(30)));
   asking_ = true;
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.GroupService/Poll", request.SerializeAsString(), kTimeout,
@@ -111,7 +111,7 @@ void GroupWorker::Take(const v1::PollResponse& answer, uint64_t life) {
     }
     before->second = record.offset();
   }
-  // It dies with them in hand, now and then.
+  // Sometimes the member dies before it commits the records.
   if (!stopped_ && !answer.records().empty() && random_.OneIn(30)) {
     world_.tally().Add("group worker died with records in hand");
     return BeginAnew();
@@ -124,7 +124,7 @@ void GroupWorker::Take(const v1::PollResponse& answer, uint64_t life) {
 
 void GroupWorker::Handle(const v1::PolledRecord& polled) {
   const TopicFacts& topic = world_.ledger().topics()[polled.topic()];
-  if (topic.id.empty()) return;  // nobody was told what it is
+  if (topic.id.empty()) return;  // no client learned the topic's id
   v1::Record record;
   record.ParseFromString(polled.SerializeAsString());
   const PartitionName partition(topic.id, polled.partition());
@@ -139,12 +139,12 @@ void GroupMember::Handle(const char* how, const std::string& topic, const Partit
   if (world_.ledger().topics()[topic].id == partition.first) {
     if (!TakeFetched(world_, how, partition, fetched, position)) return;
   } else {
-    *position = static_cast<int64_t>(fetched.next_offset.value());  // nobody was told of this topic, nor what is in it
+    *position = static_cast<int64_t>(fetched.next_offset.value());  // no client knows this topic or its records
   }
   for (int64_t offset = from; offset < *position; ++offset) facts_.handled[partition].insert(offset);
 }
 
-// --- Those that read by themselves
+// --- Self-fetching members
 
 void GroupReader::BeginAnew() {
   GroupMember::BeginAnew();
@@ -165,7 +165,7 @@ void GroupReader::Work() {
   });
   const bool leaves = stopped_ && done && empty_ >= kEmptyEnough && !asking_ && !fetching_ && !committing_;
   if (leaves) {
-    asking_ = true;  // until it has looked at what it left
+    asking_ = true;  // until it has checked the group after leaving
     reads_.clear();
     Leave("");
   }
@@ -199,7 +199,7 @@ void GroupReader::Join() {
                             });
 }
 
-// `known`: when it was asked for.
+// `known`: the state when the request was sent.
 void GroupReader::Take(const v1::JoinGroupResponse& answer, const GroupFacts::Told& known) {
   world_.tally().Add("group joined by a reader");
   std::map<PartitionName, Reading> reads;
@@ -223,7 +223,7 @@ void GroupReader::Take(const v1::JoinGroupResponse& answer, const GroupFacts::To
     furthest = std::max(furthest, row.offset());
     const auto before = reads_.find(partition);
     const bool same = before != reads_.end() && before->second.epoch == row.epoch();
-    if (!same && row.revoked()) continue;  // it has let go of it meanwhile
+    if (!same && row.revoked()) continue;  // the member has released it meanwhile
     news |= !same || row.revoked();
     Reading& reading = reads[partition];
     reading = same ? before->second : Reading{.epoch = row.epoch(), .position = row.offset(), .committed = row.offset()};
@@ -260,11 +260,11 @@ void GroupReader::Fetch() {
     if (life != life_) return;
     fetching_ = false;
     if (outcome.broken || outcome.error) return;
-    // It dies with them in hand, now and then.
+    // Sometimes the member dies before it commits the records.
     if (!stopped_ && random_.OneIn(60)) return BeginAnew();
     for (size_t i = 0; i < asked.size() && i < outcome.answer.partitions.size(); ++i) {
       const auto now = reads_.find(asked[i].first);
-      // What is not its own any more, or was begun anew meanwhile, it leaves alone.
+      // The member skips partitions that it has lost, or that were assigned again meanwhile.
       if (now != reads_.end() && now->second.epoch == asked[i].second.epoch) TakeFetched(asked[i].first, outcome.answer.partitions[i]);
     }
   });
@@ -275,7 +275,7 @@ void GroupReader::TakeFetched(const PartitionName& partition, const flotilla::br
   reading.at_end = fetched.status.ok() && fetched.caught_up;
   const auto start = static_cast<int64_t>(fetched.log_start_offset.value());
   if (fetched.status.reason() == Reason::kOffsetOutOfRange && reading.position < start) {
-    reading.position = start;  // the others were trimmed away
+    reading.position = start;  // the earlier records were trimmed
     return;
   }
   if (!fetched.status.ok()) return;
@@ -295,7 +295,7 @@ void GroupReader::Commit() {
   for (auto at = reads_.begin(); at != reads_.end();) {
     const auto& [partition, reading] = *at;
     if (reading.position == reading.committed) {
-      // With nothing in hand it lets go of what others are to have; what is on its way of it is left alone.
+      // With everything committed, the member releases its revoked partitions. It ignores their fetches in flight.
       at = reading.revoked ? reads_.erase(at) : std::next(at);
       continue;
     }
@@ -314,7 +314,7 @@ void GroupReader::Commit() {
                               committing_ = false;
                               const v1::ErrorReason reason = outcome.error ? outcome.error->reason() : v1::ERROR_REASON_UNSPECIFIED;
                               if (reason == v1::ERROR_REASON_FENCED) return world_.tally().Add("commit of a reader fenced");
-                              if (reason == v1::ERROR_REASON_TOPIC_NOT_FOUND) return;  // it is told with the next answer
+                              if (reason == v1::ERROR_REASON_TOPIC_NOT_FOUND) return;  // the next response reports it
                               if (!outcome.ok()) return (void)Refused("CommitOffsets", outcome);
                               world_.tally().Add("places committed by a reader");
                               for (const auto& [partition, reading] : committed) {
@@ -326,7 +326,7 @@ void GroupReader::Commit() {
                             });
 }
 
-// --- Those on a stream
+// --- Streaming members
 
 void GroupStreamer::BeginAnew() {
   GroupMember::BeginAnew();
@@ -364,7 +364,7 @@ void GroupStreamer::Work() {
     if (stream_ == 0) {
       Open();
     } else if (world_.now() - quiet_since_ > 20 * kSecond) {
-      Close();  // it is given up without a heartbeat
+      Close();  // the stream is abandoned without a heartbeat
     } else {
       Speak();
     }
@@ -395,7 +395,7 @@ void GroupStreamer::Speak() {
     held.set_epoch(place.epoch());
     at = reads_.erase(at);
   }
-  // Things may be on their way: it leaves when nothing came for a while.
+  // Records may be in flight, so the member leaves only after a quiet period.
   said.set_leave(stopped_ && !leaving_ && done && world_.now() - quiet_since_ > 2 * kSecond);
   leaving_ |= said.leave();
   if (said.ByteSizeLong() == 0 && world_.now() - spoke_at_ < kSecond) return;
@@ -554,7 +554,7 @@ void GroupMember::Judge(const v1::GetGroupResponse& group, const std::map<Partit
     }
     int64_t& place = facts_.told.place[partition];
     place = std::max(place, row.offset());
-    // What was trimmed away need not be handled, nor what was written with less than a majority and lost.
+    // Trimmed records need not be processed, nor lost records that were written without a majority.
     for (const auto& [offset, record] : world_.ledger().Known(partition)) {
       if (offset >= row.offset()) break;
       if (offset < world_.ledger().trim_asked(partition) || facts_.handled[partition].contains(offset)) continue;

@@ -1,6 +1,6 @@
-// Members of one consumer group that do what proto/flotilla/v1/group.proto tells them, die with records in hand, and come back as others.
-// Some poll, others join and read by themselves. What they know together shows what a coordinator must not do: give a partition to two at
-// once, commit what nobody handled, go back, or leave a record out.
+// Members of one consumer group that follow proto/flotilla/v1/group.proto, die with uncommitted records, and return with new ids. Some
+// poll, others are self-fetching. Their shared state detects what a coordinator must not do: assign a partition to two members at once,
+// commit an unprocessed record, move a committed offset back, or skip a record.
 #pragma once
 
 #include <map>
@@ -13,17 +13,17 @@
 
 namespace flotilla::sim::broker {
 
-// Of one group, all its members together.
+// The state that all members of one group share.
 struct GroupFacts {
   std::map<PartitionName, std::set<int64_t>> handled;
   struct Told {
-    // The furthest place that anybody was told of.
+    // The highest committed offset that any member has seen.
     std::map<PartitionName, int64_t> place;
     // The newest epoch.
     std::map<PartitionName, int64_t> epoch;
   };
   Told told;
-  // Who was told which epoch.
+  // Which member got which epoch.
   std::map<std::pair<PartitionName, int64_t>, std::string> holder;
 };
 
@@ -31,12 +31,12 @@ class GroupMember : public Client {
  public:
   GroupMember(World& world, GroupFacts& facts) : Client(world), facts_(facts) {}
   void Start() override { Work(); }
-  // Goes on until nothing is left, then leaves.
+  // Consumes until nothing is left, then leaves.
   void Stop() override;
   std::string Waiting() const override { return missing_; }
 
  protected:
-  // A partition of one that reads by itself.
+  // A partition of a self-fetching member.
   struct Reading {
     std::string topic;
     int64_t epoch = 0;
@@ -51,14 +51,14 @@ class GroupMember : public Client {
   // True: nothing more is to be done with it.
   bool Refused(const char* call, const CallOutcome& outcome);
   void Leave(const std::string& done);
-  // Records that came of a partition, and moves on behind them.
+  // Processes a partition's fetched records, and advances the position past them.
   void Handle(const char* how, const std::string& topic, const PartitionName& partition, const flotilla::broker::FetchedPartition& fetched,
               int64_t* position);
-  // Why somebody looks at the group.
+  // Why a member describes the group.
   enum class Look : uint8_t {
     kPassing,
-    kStarving,  // it had nothing for long, and is to have something if there is enough
-    kLast,      // it has left: whatever waits for the group now waits for nobody, and it comes back for that
+    kStarving,  // it has long had no partition, and must get one if there are enough
+    kLast,      // it has left, and rejoins if the group still has lag
   };
   void LookAtGroup(Look why);
   // Rule: a partition has one holder in an epoch.
@@ -66,9 +66,9 @@ class GroupMember : public Client {
 
   GroupFacts& facts_;
   std::string member_;
-  uint64_t life_ = 0;  // answers to earlier ones are for the dead
+  uint64_t life_ = 0;  // responses to earlier incarnations are ignored
   bool asking_ = false;
-  int empty_ = 0;  // answers, one after the other
+  int empty_ = 0;  // consecutive empty responses
   std::string missing_;
 
  private:
@@ -76,7 +76,7 @@ class GroupMember : public Client {
   void JudgeShares(const v1::GetGroupResponse& group);
 };
 
-// Asks, handles, and says so with the next call.
+// Polls, processes the records, and commits them with the next poll.
 class GroupWorker final : public GroupMember {
  public:
   GroupWorker(World& world, GroupFacts& facts) : GroupMember(world, facts) { BeginAnew(); }
@@ -86,13 +86,13 @@ class GroupWorker final : public GroupMember {
   void BeginAnew() override;
   void Poll();
   void Take(const v1::PollResponse& answer, uint64_t life);
-  // Rule: a group is told of each record behind the other, and of the right one.
+  // Rule: a group gets records in order, with the right content.
   void Handle(const v1::PolledRecord& record);
 
   std::string done_;
 };
 
-// Is told which partitions are its own, fetches from them, and commits.
+// Gets its assignment from JoinGroup, fetches, and commits.
 class GroupReader final : public GroupMember {
  public:
   GroupReader(World& world, GroupFacts& facts) : GroupMember(world, facts) { BeginAnew(); }
@@ -109,7 +109,7 @@ class GroupReader final : public GroupMember {
   std::map<PartitionName, Reading> reads_;
   bool fetching_ = false;
   bool committing_ = false;
-  Time nothing_since_ = 0;  // since things are calm; 0: it has something
+  Time nothing_since_ = 0;  // counted after the faults stop; 0: it has a partition
 };
 
 // Takes records from a stream, commits them there, and opens it again through another machine when it breaks.
@@ -124,7 +124,7 @@ class GroupStreamer final : public GroupMember, private ConsumeListener {
   void Close();
   void TakeRecords(const flotilla::broker::FetchedPartition& fetched);
   void Take(const v1::ConsumeResponse& event);
-  // Commits what was handled, lets go of what others are to have, or shows that it lives.
+  // Commits processed records, releases revoked partitions, or sends a heartbeat.
   void Speak();
 
   Time OnEvent(uint64_t stream, flotilla::broker::ConsumeEvent event) override;

@@ -27,7 +27,7 @@ void Locker::Start() {
   CreateTopic();
 }
 
-// --- One turn
+// --- Acquiring and releasing
 
 void Locker::OpenSession() {
   busy_ = !stopped_;
@@ -79,7 +79,7 @@ void Locker::CheckGrant(int64_t token) {
   const auto [known, is_new] = facts_.shared.emplace(token, own_.shared);
   if (!is_new && !(known->second && own_.shared))
     world_.verdict().Violated("exclusive holders have tokens of their own", token, " came twice");
-  // An answer that was long on its way says nothing about the present.
+  // A response that was long in flight says nothing about the present.
   if (own_.lives_until <= world_.now()) return;
   if (token != facts_.shared.rbegin()->first)
     world_.verdict().Violated("tokens only grow", token, " after ", facts_.shared.rbegin()->first);
@@ -113,7 +113,7 @@ void Locker::Hold(int64_t token) {
 void Locker::Leave() {
   const bool close = !random_.OneIn(8);
   const std::string session = std::exchange(own_.session, "");
-  // One that only stops renewing holds on for the rest of its TTL.
+  // A client that only stops renewing holds the lock for the rest of its TTL.
   if (close) own_ = {};
   AwaitEnd(session, close);
 }
@@ -130,7 +130,7 @@ void Locker::AwaitEnd(const std::string& session, bool close) {
   closing.set_path(kRoot);
   closing.set_session(session);
   if (close) return Call<v1::CloseSessionResponse>("CloseSession", closing, look);
-  // Tells whether the session is there without renewing it.
+  // Checks whether the session exists without renewing it.
   v1::UnlockRequest probe;
   probe.set_name("/workers/never-held");
   probe.set_session(session);

@@ -1,5 +1,5 @@
-// Clients that take turns at one lock and write to one partition under it. Some fall asleep while they hold it, and all go on writing with
-// their last token for ever.
+// Clients that compete for one lock and write to one partition under it. Some pause while they hold the lock, and all keep writing with
+// their last fencing token forever.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@ struct LockFacts {
     bool shared = false;
     Time opened_at = 0;
     Time lives_until = 0;
-    Time queued_at = 0;  // since when it has had its place without a break
+    Time queued_at = 0;  // since when it has had its queue position without a break
     Time queued_until = 0;
     int64_t token = 0;  // 0: it does not hold
   };
@@ -46,7 +46,7 @@ class Locker final : public LockClient, private ProduceListener {
   void CheckGrant(int64_t token);
   void Hold(int64_t token);
   void Leave();
-  // Closes the session, or waits for it to run out; then its key has to be gone.
+  // Closes the session, or waits for it to expire. Its key must be deleted then.
   void AwaitEnd(const std::string& session, bool close);
   void CheckKeyIsGone(const std::string& session);
 

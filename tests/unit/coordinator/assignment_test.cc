@@ -100,7 +100,7 @@ TEST(AssignmentTest, NobodyGetsWhatHeDidNotAskFor) {
               ElementsAre(0, 1, kNobody));
 }
 
-// Sticky assignments that are improved until they are good have kept others busy for ever.
+// Guards against a sticky assignor that improves its result without ever terminating.
 TEST(AssignmentTest, LargeGroupsWithUnequalTopicsAreEvenAndStable) {
   Random random(7);
   for (int round = 0; round < 20; ++round) {

@@ -1,4 +1,4 @@
-// What was decided is in the log, whoever reads it, and wherever it was cut.
+// Any node that replays the log gets the same groups, wherever the log was trimmed.
 #include "server/coordinator/groups/group_table.h"
 
 #include <gmock/gmock.h>
@@ -11,7 +11,7 @@ class GroupTableTest : public testing::Test {
  protected:
   GroupTableTest() { shapes_["orders"] = {.id = topic_, .partitions = 3}; }
 
-  // What a coordinator does: the changes are behind the log.
+  // Appends the changes to the log, as a coordinator does.
   void Write(size_t bytes_max = 1 << 20) {
     for (internal::v1::GroupChange& change : table_.TakeChanges({.first = Offset{log_.size()}, .bytes_max = bytes_max})) {
       log_.push_back(std::move(change));
@@ -59,7 +59,7 @@ TEST_F(GroupTableTest, WhoeverReadsTheLogKnowsTheSame) {
 }
 
 TEST_F(GroupTableTest, ADeletedGroupStaysDeletedAndItsNameCanBeUsedAgain) {
-  Commit("older", 1);  // keeps the log from being cut behind the deletion
+  Commit("older", 1);  // keeps the log from being trimmed past the deletion
   Write();
   Commit("a", 7);
   Write();

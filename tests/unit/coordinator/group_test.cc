@@ -26,7 +26,7 @@ class GroupTest : public testing::Test {
   ClusterView Cluster(uint32_t level) {
     return {.feature_level = level, .rack_of = [this](const PartitionId& id) { return led_in_.at(id.partition); }};
   }
-  // Both call until each has what it should.
+  // Both members poll until the rebalance is done.
   void Settle(const std::string& one, const std::string& other) {
     for (const std::string& member : {one, other, one, other}) Join(member, ReadableBy(member), "instance of " + member);
   }
@@ -39,7 +39,7 @@ class GroupTest : public testing::Test {
         {.from = {.member = member, .instance = instance, .address = "10.0.0.1", .topics = {"orders"}, .session = kSession}, .done = done},
         now_);
   }
-  // Calls, begins where there is no place yet, and gets `records` of each partition.
+  // Polls, sets missing committed offsets, and gets `records` of each partition.
   PollToken Poll(const std::string& member, const PollToken& done = {}, uint64_t records = 0, const std::string& instance = "") {
     Result<PollGrant> turn = Call(member, done, instance);
     EXPECT_TRUE(turn.ok()) << turn.status();
@@ -52,7 +52,7 @@ class GroupTest : public testing::Test {
     group_.MarkDelivered(member, token, now_);
     return token;
   }
-  // Joins with what it reads, and returns what it has then.
+  // Joins with the partitions that the member reads, and returns its new assignment.
   using Reads = std::map<PartitionId, Epoch>;
   Reads Join(const std::string& member, const Reads& reads = {}, const std::string& instance = "") {
     EXPECT_TRUE(group_.Follow(shapes_, now_).ok());
@@ -67,7 +67,7 @@ class GroupTest : public testing::Test {
     EXPECT_TRUE(status.ok()) << status;
     return ReadableBy(member);
   }
-  // Without those that others are to have: what a client reads that does as it is told.
+  // Without the revoked partitions: what a well-behaved client reads.
   Reads ReadableBy(const std::string& member) {
     Reads reads;
     for (const HeldPartition& held : group_.HeldBy(member)) {
@@ -151,7 +151,7 @@ TEST_F(GroupTest, WhoWasSilentForASessionLosesItsPartitionsAndMayComeBack) {
   Pass(kSession + std::chrono::seconds(1));
   Poll("b", {}, 5);
   EXPECT_THAT(HeldBy("b"), SizeIs(4));
-  // What it did late was done.
+  // The late commit still counts.
   Poll("a", first);
   EXPECT_EQ(NextOf(0), 10U);
 }
@@ -286,14 +286,14 @@ TEST_F(GroupTest, MorePartitionsThanAGroupMayHaveAreRefused) {
   EXPECT_THAT(group_.partitions(), IsEmpty());
 }
 
-// --- Members that read by themselves
+// --- Self-fetching members
 
 TEST_F(GroupTest, APartitionChangesHandsWhenItsReaderHasLetGoOfIt) {
   Reads a = Join("a");
   EXPECT_THAT(a, SizeIs(4));
   EXPECT_THAT(Join("b"), IsEmpty());
   EXPECT_THAT(HeldBy("a"), SizeIs(4)) << "it has not heard of b yet";
-  // It hears of it, and still deals with what it read.
+  // The member learns of the revocation, and still processes the records that it has read.
   const Reads left = Join("a", a);
   EXPECT_THAT(left, SizeIs(2));
   EXPECT_THAT(HeldBy("a"), SizeIs(4));
@@ -370,7 +370,7 @@ TEST_F(GroupTest, BelowTheirFeatureLevelThereAreNoEpochs) {
   group_.ResetTo(PartitionAt(1), Offset{2}, now_);
   const internal::v1::GroupChange written = group_.TakeChange(true);
   for (const internal::v1::GroupPartitionRow& row : written.partitions()) EXPECT_EQ(row.epoch(), 0U);
-  // Raised, what somebody has already gets one when it is needed.
+  // After the level is raised, an existing assignment gets an epoch when it needs one.
   now_.epochs = true;
   const Reads reads = Join("a");
   EXPECT_TRUE(Commit("a", 1, 5, reads.at(PartitionAt(1))));
@@ -381,7 +381,7 @@ TEST_F(GroupTest, BelowTheirFeatureLevelThereAreNoEpochs) {
   EXPECT_FALSE(Commit("a", 1, 9, reads.at(PartitionAt(1))));
 }
 
-// --- Changes of hands
+// --- Rebalances
 
 TEST_F(GroupTest, AChangeLastsUntilTheLastPartitionHasArrived) {
   Join("a");

@@ -1,4 +1,4 @@
-// A coordinator with a log that is cut as far as it allows, and a clock.
+// A lock store with a clock, and a log that is trimmed as far as the store allows.
 #pragma once
 
 #include <gmock/gmock.h>
