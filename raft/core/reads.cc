@@ -41,8 +41,7 @@ void RaftCore::OnReadIndexReply(const Message& message, const ReadIndexReply& re
   }
   const uint64_t id = read->id;
   forwarded_reads_.erase(read);
-  output_.reads.push_back(
-      {id, reply.ok ? Status() : Status(Reason::kNoLeader, "the leader could not take the read; ask again"), reply.index});
+  output_.reads.push_back({id, reply.ok ? Status() : Status(Reason::kNoLeader, "the leader could not take the read; retry"), reply.index});
 }
 
 // Reads that wait for their leader until `until` or longer are given up: the answer may be lost.
@@ -51,7 +50,7 @@ void RaftCore::RefuseForwardedReads(Tick until) {
   const auto expired = std::stable_partition(forwarded_reads_.begin(), forwarded_reads_.end(),
                                              [&](const ForwardedRead& read) { return read.deadline > until; });
   for (auto read = expired; read != forwarded_reads_.end(); ++read) {
-    output_.reads.push_back({read->id, Status(Reason::kNoLeader, "the leader did not answer; ask again"), LogIndex{0}});
+    output_.reads.push_back({read->id, Status(Reason::kNoLeader, "the leader did not answer; retry"), LogIndex{0}});
   }
   forwarded_reads_.erase(expired, forwarded_reads_.end());
 }
@@ -81,7 +80,7 @@ void RaftCore::AnswerRead(const PendingRead& read, bool ok) {
   if (read.from.valid()) {
     Send(read.from, ReadIndexReply{.sequence = read.id, .ok = ok, .index = read.index});
   } else {
-    output_.reads.push_back({read.id, ok ? Status() : Status(Reason::kNotLeader, "leadership was lost; ask again"), read.index});
+    output_.reads.push_back({read.id, ok ? Status() : Status(Reason::kNotLeader, "leadership was lost; retry"), read.index});
   }
 }
 

@@ -28,7 +28,7 @@ bool RaftCore::LostData(LogIndex acknowledged) {
   EnterFault(Status(Reason::kDataLoss, "replica " + ToString(options_.self) + " of group " + std::to_string(options_.group.value()) +
                                            " acknowledged index " + std::to_string(acknowledged.value()) + " but its log ends at " +
                                            std::to_string(log_.last().value()) +
-                                           ": its disk lost data; remove this replica and add it anew"));
+                                           ": its disk lost data; remove this replica and add it again"));
   return true;
 }
 
@@ -275,7 +275,7 @@ void RaftCore::LogRead(const LogFetch& fetch, Result<std::vector<Entry>> entries
     EnterFault(Status(Reason::kDataLoss, "entry " + std::to_string(entry.index().value()) + " of group " +
                                              std::to_string(options_.group.value()) + " was read back with term " +
                                              std::to_string(entry.term().value()) +
-                                             ", which is not that of the log; remove this replica and add it anew"));
+                                             ", which is not that of the log; remove this replica and add it again"));
     return;
   }
   SendEntries(progress, std::move(*entries));

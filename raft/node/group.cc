@@ -14,7 +14,7 @@ Status DamagedRows(GroupId group, LogIndex applied, const storage::LogBounds& bo
   return Status(Reason::kDataLoss, "the rows of group " + std::to_string(group.value()) + " reflect index " +
                                        std::to_string(applied.value()) + ", its log holds (" +
                                        std::to_string(bounds.start.last.index.value()) + ", " +
-                                       std::to_string(bounds.last_index().value()) + "]; remove this replica and add it anew");
+                                       std::to_string(bounds.last_index().value()) + "]; remove this replica and add it again");
 }
 
 }  // namespace

@@ -60,7 +60,7 @@ void Group::AnswerProposal(const WaitingProposals::Answer& answer) {
     case ProposalFate::kUnknown:
       return proposal.sink->OnProposal(
           proposal.token,
-          Status(Reason::kOutcomeUnknown, "a snapshot replaced the log before the outcome was known; look whether it took effect"), {});
+          Status(Reason::kOutcomeUnknown, "a snapshot replaced the log before the outcome was known; check whether it took effect"), {});
   }
 }
 

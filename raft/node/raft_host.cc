@@ -117,7 +117,7 @@ Status RaftHost::Impl::Open(GroupId group, StateMachine& machine, bool fresh) {
   if (Find(group) != nullptr) return GroupIsHere(group, "is open already");
   if (creating_.contains(group)) return GroupIsHere(group, "is being created");
   if (leaving_.contains(group)) {
-    return GroupIsHere(group, "was closed and writes of it are on their way; open it again when they are done");
+    return GroupIsHere(group, "was closed and its writes are in flight; open it again when they are done");
   }
   if (!node_.storage_failure.ok()) return node_.storage_failure;
   Result<std::unique_ptr<Group>> opened = Group::Open(node_, group, ++last_opening_, machine, fresh);
@@ -181,21 +181,21 @@ Status RaftHost::Impl::Destroy(GroupId id, GroupSink& sink) {
 }
 
 Status RaftHost::Impl::GoOnAlone(GroupId id, ReplicaId next_life, GroupSink& sink) {
-  if (creating_.contains(id)) return GroupIsHere(id, "is being created; it has nothing to go on with");
+  if (creating_.contains(id)) return GroupIsHere(id, "is being created; it has no log to recover from");
   // What is on its way to the disk belongs to what it has.
   Close(id);
-  if (leaving_.contains(id)) return GroupIsHere(id, "was closed and writes of it are on their way; let it go on alone when they are done");
+  if (leaving_.contains(id)) return GroupIsHere(id, "was closed and its writes are in flight; recover it when they are done");
   const Result<storage::GroupState> state = node_.store.Load(id);
   if (!state.ok()) return state.status();
   const ReplicaId self = state->identity.self;
   if (next_life.node != self.node || next_life.incarnation <= self.incarnation) {
     return Status(Reason::kInvalidArgument, "replica " + ToString(next_life) + " of group " + std::to_string(id.value()) +
-                                                " is no later life of " + ToString(self) + ", which is here");
+                                                " is not a later incarnation of " + ToString(self) + ", which is here");
   }
   storage::WriteTask task = SurvivorTask(*state, next_life);
   task.token = node_.NextToken();
   const Leaving leaving{.last_token = task.token, .sink = &sink};
-  LOG(WARNING) << "a replica goes on alone: group=" << id << " label=" << state->identity.label << " replica=" << self
+  LOG(WARNING) << "a replica continues as the only voter: group=" << id << " label=" << state->identity.label << " replica=" << self
                << " becomes=" << next_life << " last_index=" << state->bounds.last_index()
                << " end_offset=" << state->bounds.end.end_offset;
   FLOTILLA_RETURN_IF_ERROR(node_.store.Submit(std::move(task), node_.sink));

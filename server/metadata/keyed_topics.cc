@@ -47,20 +47,19 @@ Topic WithSettings(Topic topic, const std::map<std::string, std::string>& set, c
 
 std::vector<std::string> WhenCompactionIsEnabled(const Topic& topic) {
   std::vector<std::string> sentences = {
-      "Only the newest record of each key stays. Older ones go for good, and a record without a value deletes its key.",
-      "New records without a key are refused. Those that are there stay until they are trimmed or expire.",
-      "Reading by key begins when the records that are there have been indexed."};
+      "Compaction keeps only the newest record of each key. Older ones are deleted permanently, and a tombstone deletes its key.",
+      "New records without a key are refused. Existing ones stay until they are trimmed or expire.",
+      "Reading by key begins when the existing records have been indexed."};
   if (topic.partitions.size() > 1) {
     sentences.emplace_back(
-        "If partitions were added, or chosen by producers, a key may stand in another partition than its own. Its newest record there "
+        "If partitions were added, or chosen by producers, a key may be in another partition than its own. Its newest record there "
         "stays for readers, but is not found by key, and new records do not replace it.");
   }
   return sentences;
 }
 
 std::vector<std::string> WhenCompactionIsDisabled() {
-  return {"Every record stays from now on, whatever its key. Those that were replaced do not come back.",
-          "Reading by key and conditions on keys are refused."};
+  return {"Compaction stops. Records that it has already deleted are not restored.", "Reading by key and conditions on keys are refused."};
 }
 
 }  // namespace
@@ -87,13 +86,13 @@ Status CheckKeySettings(const std::map<std::string, std::string>& configs, const
 Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const Image& image) {
   const std::string_view cleanup = ValueIn(configs, kCleanup, kDelete);
   if (cleanup != kDelete && ValueIn(configs, "compression", "none") != "none") {
-    FLOTILLA_RETURN_IF_ERROR(CheckLevel("compression in a topic that keeps keys", feature::kSegmentedCompaction.level, image));
+    FLOTILLA_RETURN_IF_ERROR(CheckLevel("compression in a compacted topic", feature::kSegmentedCompaction.level, image));
   }
   for (const char* name : {"retention_ms", "retention_bytes"}) {
     if (cleanup != kCompact || ValueIn(configs, name, "-1") == "-1") continue;
     return Refused(name, std::string(name) +
                              " is not for a topic with cleanup compact: it keeps the newest record of each key, however "
-                             "old; unset it, or let old keys go with cleanup=delete,compact");
+                             "old; unset it, or expire old keys with cleanup=delete,compact");
   }
   return {};
 }
@@ -102,9 +101,8 @@ Status CheckCleanupChange(const std::map<std::string, std::string>& set, const s
                           const Image& image) {
   const Topic after = WithSettings(topic, set, reset);
   if (IsCompacted(after) != IsCompacted(topic)) {
-    if (topic.topic_namespace != kDefaultNamespace)
-      return Refused(kCleanup, "the cluster's own topics do not keep keys; leave cleanup as it is");
-    FLOTILLA_RETURN_IF_ERROR(CheckLevel("changing whether a topic keeps keys", feature::kSegmentedCompaction.level, image));
+    if (topic.topic_namespace != kDefaultNamespace) return Refused(kCleanup, "system topics cannot be compacted; leave cleanup as it is");
+    FLOTILLA_RETURN_IF_ERROR(CheckLevel("enabling or disabling compaction", feature::kSegmentedCompaction.level, image));
   }
   return CheckFitsCleanup({after.configs.begin(), after.configs.end()}, image);
 }
@@ -117,9 +115,9 @@ std::vector<std::string> CleanupConsequences(const std::map<std::string, std::st
   for (const char* name : {"retention_ms", "retention_bytes"}) {
     const std::string value = EffectiveSetting(image, after, name).value;
     if (value != "-1") {
-      sentences.push_back("The oldest records go by " + std::string(name) + "=" + value + ", also the only record of a key.");
+      sentences.push_back("The oldest records expire by " + std::string(name) + "=" + value + ", also the only record of a key.");
     } else if (EffectiveSetting(image, topic, name).value != "-1") {
-      sentences.push_back("Records no longer go by " + std::string(name) + ".");
+      sentences.push_back("Records no longer expire by " + std::string(name) + ".");
     }
   }
   return sentences;
@@ -127,10 +125,9 @@ std::vector<std::string> CleanupConsequences(const std::map<std::string, std::st
 
 Status CheckMayGrow(const Topic& topic) {
   if (!IsCompacted(topic)) return {};
-  return Status(Reason::kInvalidArgument,
-                "topic " + Quoted(topic.name) +
-                    " keeps the newest record of each key, and keys would move to other partitions; create another "
-                    "one with more partitions and copy the records")
+  return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) +
+                                              " is compacted, and keys would move to other partitions; create another "
+                                              "one with more partitions and copy the records")
       .With("field", "partition_count");
 }
 

@@ -47,7 +47,7 @@ Status Corrupt(const std::string& what) {
 
 Status CrcMismatch(uint32_t sent, uint32_t found) {
   return Refuse(Refusal::kCrcMismatch, "the records' CRC-32C is " + std::to_string(found) + " and the batch says " + std::to_string(sent) +
-                                           "; they changed on their way, send them again")
+                                           "; they were corrupted in transit, send them again")
       .With("expected", sent)
       .With("actual", found);
 }

@@ -38,7 +38,7 @@ bool IsAbout(const storage::Entry& entry, const Segment& segment, Offset offset)
 }
 
 Status NothingCompacted(GroupId group, Offset offset) {
-  return Status(Reason::kDataLoss, "nothing in the log of group " + std::to_string(group.value()) + " says what is kept at offset " +
+  return Status(Reason::kDataLoss, "nothing in the log of group " + std::to_string(group.value()) + " covers the compacted offset " +
                                        std::to_string(offset.value()));
 }
 

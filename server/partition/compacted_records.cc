@@ -14,7 +14,7 @@ constexpr uint8_t kVersion = 2;
 constexpr uint8_t kVersionWhereRowsStay = 3;
 
 Status Corrupt(const std::string& what) {
-  return Status(Reason::kCorruptMessage, "kept records: " + what + "; these bytes are of no format known here");
+  return Status(Reason::kCorruptMessage, "compacted records: " + what + "; the format is unknown");
 }
 
 // Where the records of a run are in the payload.

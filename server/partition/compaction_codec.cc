@@ -15,9 +15,7 @@ constexpr uint8_t kHasRunning = 2;
 constexpr uint8_t kHasList = 4;
 constexpr uint8_t kHasOpen = 8;
 
-Status Unknown(const std::string& what) {
-  return Status(Reason::kCorruptMessage, "cleaning: " + what + "; these bytes are of no format known here");
-}
+Status Unknown(const std::string& what) { return Status(Reason::kCorruptMessage, "compaction state: " + what + "; the format is unknown"); }
 
 // A segment without `from` and `front`, and the end offset of its compaction.
 struct Written {

@@ -6,7 +6,9 @@
 namespace flotilla::partition {
 namespace {
 
-Status Unexpected(const std::string& what) { return Status(Reason::kDataLoss, what + " does not follow what the cleaning did before"); }
+Status Unexpected(const std::string& what) {
+  return Status(Reason::kDataLoss, what + " is inconsistent with the compaction's earlier entries");
+}
 
 }  // namespace
 
@@ -92,7 +94,7 @@ Status CompactionState::Keep(LogIndex index, const CompactedBatch& compacted, si
   const CompactedHeader& header = compacted.header;
   Segment* open = running_ && running_->open ? &*running_->open : nullptr;
   if (open == nullptr || open->begin != header.pass || open->end != header.from || header.to > running_->end) {
-    return Unexpected("what is kept of offsets " + std::to_string(header.from.value()) + " to " + std::to_string(header.to.value()));
+    return Unexpected("the compacted entry of offsets " + std::to_string(header.from.value()) + " to " + std::to_string(header.to.value()));
   }
   if (open->marks.empty() || open->bytes / Segment::kBytesPerMark != (open->bytes + bytes) / Segment::kBytesPerMark) {
     open->marks.push_back({.from = header.from, .index = index, .before_ms = open->max_timestamp_ms});

@@ -180,7 +180,7 @@ void Compactor::Rest() {
 }
 
 void Compactor::Fail(const Status& why) {
-  LOG_IF(WARNING, obstacle_.ok()) << "cleaning waits group=" << context_.around.group << " reason=" << why;
+  LOG_IF(WARNING, obstacle_.ok()) << "compaction is stalled group=" << context_.around.group << " reason=" << why;
   ++counters_.failures;
   obstacle_ = why;
   Rest();

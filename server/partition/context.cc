@@ -9,14 +9,14 @@ namespace flotilla::partition {
 Status GroupHandle::Stopped(const Status& why) const {
   if (alone()) return why;
   return Status(Reason::kNoLeader,
-                "the replica on this node has stopped, and another one takes its place; try again shortly: " + std::string(why.message()));
+                "the replica on this node has stopped, and another one replaces it; try again shortly: " + std::string(why.message()));
 }
 
 Status Context::MayServe() const {
   if (!machine.fault().ok()) return handle.Stopped(machine.fault());
   const raft::StateMachine::Leadership& leadership = machine.leadership();
   if (leadership.role == raft::Role::kLeader && leadership.surely) {
-    return config.shelved ? Refuse(Refusal::kTopicNotFound, "the topic was deleted; until it is undeleted nobody reads or writes it")
+    return config.shelved ? Refuse(Refusal::kTopicNotFound, "the topic was deleted; it cannot be read or written until it is undeleted")
                           : Status();
   }
   if (leadership.role == raft::Role::kLeader) {
@@ -34,10 +34,10 @@ Status Context::KnowsKeys() const {
   const KeyMode& mode = machine.key_mode();
   if (mode.on()) return {};
   if (mode.off() && !(KeyChangeDue() && config.keeps_keys)) {
-    return Refuse(Refusal::kUnsupported, "the topic does not keep keys; reading by key and conditions on a key need cleanup compact");
+    return Refuse(Refusal::kUnsupported, "the topic is not compacted; reading by key and conditions on a key need cleanup compact");
   }
   const uint64_t left = mode.indexing() ? mode.end - mode.next : machine.high_watermark() - machine.log_start();
-  return Status(Reason::kNotCaughtUp, "the topic has just begun to keep keys, and " + std::to_string(left) +
+  return Status(Reason::kNotCaughtUp, "compaction was just enabled for the topic, and " + std::to_string(left) +
                                           " records of this partition are not indexed yet; try again shortly")
       .With("lag", left);
 }

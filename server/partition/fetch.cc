@@ -176,7 +176,7 @@ void FetchPath::OnRead(uint64_t token, const Status& status, LogIndex /*index*/)
   const auto found = rows_.find(token);
   if (found == rows_.end()) return;
   if (status.reason() == Reason::kNotLeader) {
-    return Fail(token, Status(Reason::kNoLeader, "this replica lost the leadership while it made sure of it; ask again"));
+    return Fail(token, Status(Reason::kNoLeader, "this replica lost the leadership while confirming it; retry"));
   }
   if (!status.ok()) return Fail(token, status);
   found->second.stage = Stage::kStarting;
@@ -296,9 +296,9 @@ bool FetchPath::AmongKept(const Row& row) const { return row.offset < context_.m
 Status FetchPath::CheckMissed(const Row& row) const {
   if (row.call.read_since_ms == 0) return {};
   if (!context_.machine.compaction().HasMissed(row.call.read_since_ms, row.offset)) return {};
-  return Refuse(Refusal::kReadTooLong, "it has been read for longer than deletions are kept (" +
-                                           std::to_string(context_.config.tombstone_retention_ms) +
-                                           " ms), and some went before they were read; begin anew with an empty table")
+  return Refuse(Refusal::kReadTooLong,
+                "it has been read for longer than tombstones are retained (" + std::to_string(context_.config.tombstone_retention_ms) +
+                    " ms), and some were removed before they were read; discard your state and read from the beginning")
       .With("read_since_ms", std::to_string(row.call.read_since_ms))
       .With("tombstone_retention_ms", std::to_string(context_.config.tombstone_retention_ms));
 }
@@ -321,7 +321,7 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
   const Segment& segment = *segments.Find(row->offset);
   if (entries.empty()) {
     Fail(number, Status(Reason::kDataLoss, "nothing in the log of group " + std::to_string(context_.around.group.value()) +
-                                               " says what is kept at offset " + std::to_string(row->offset.value())));
+                                               " covers the compacted offset " + std::to_string(row->offset.value())));
     return true;
   }
   FetchResult result = Empty(*row);

@@ -7,7 +7,7 @@ namespace {
 constexpr char kKeyChangeTag = 2;
 constexpr char kFoundKeysTag = 3;
 
-Status Unreadable(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; these bytes are of no format known here"); }
+Status Unreadable(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; the format is unknown"); }
 
 }  // namespace
 
@@ -25,7 +25,7 @@ Result<KeyMode> TakeKeyMode(ByteReader* in) {
                      .since = LogIndex{in->Little<uint64_t>()},
                      .next = Offset{in->Little<uint64_t>()},
                      .end = Offset{in->Little<uint64_t>()}};
-  if (!in->ok() || mode.stage > KeyMode::Stage::kOn || mode.epoch == 0) return Unreadable("whether keys are kept");
+  if (!in->ok() || mode.stage > KeyMode::Stage::kOn || mode.epoch == 0) return Unreadable("whether the partition is compacted");
   return mode;
 }
 

@@ -272,10 +272,10 @@ void KeyReads::OnRead(uint64_t token, const Status& status, LogIndex /*index*/) 
   if (found == rows_.end()) return;
   if (!status.ok()) {
     const bool lost = status.reason() == Reason::kNotLeader;
-    return Answer(
-        token, {.status = lost ? Status(Reason::kNoLeader, "this replica lost the leadership while it made sure of it; ask again") : status,
-                .records = {},
-                .upto = {}});
+    return Answer(token,
+                  {.status = lost ? Status(Reason::kNoLeader, "this replica lost the leadership while confirming it; retry") : status,
+                   .records = {},
+                   .upto = {}});
   }
   found->second.stage = Stage::kApplying;
   Run(token);
@@ -285,7 +285,7 @@ void KeyReads::Run(uint64_t number) {
   Row& row = rows_.at(number);
   Status status = context_.MayServe();
   if (status.ok() && context_.machine.leadership().term != row.term) {
-    status = Status(Reason::kNoLeader, "this replica lost the leadership meanwhile; ask again");
+    status = Status(Reason::kNoLeader, "this replica lost the leadership meanwhile; retry");
   }
   if (status.ok()) status = context_.KnowsKeys();
   if (status.reason() == Reason::kNotCaughtUp && context_.now < row.came_at + kIndexWaitTicks) return;  // Advance checks again

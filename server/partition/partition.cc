@@ -232,7 +232,7 @@ void Partition::OnRead(uint64_t token, const Status& status, LogIndex /*index*/)
   if (found == trims_.end()) return;
   const bool led = status.ok() && context_.MayServe().ok() && machine_.leadership().term == found->second.term;
   if (!led) {
-    return AnswerTrim(token, Status(Reason::kNoLeader, "this replica lost the leadership while it made sure of it; nothing was trimmed"));
+    return AnswerTrim(token, Status(Reason::kNoLeader, "this replica lost the leadership while confirming it; nothing was trimmed"));
   }
   const Offset log_start = found->second.log_start;
   if (log_start <= machine_.high_watermark()) return ProposeTrim(token);
@@ -290,7 +290,7 @@ void Partition::OnCutPlace(Offset log_start, const Result<storage::EntryHeader>&
   } else if (header.status().reason() == Reason::kDataLoss && !context_.handle.alone()) {
     return context_.handle.Fail(header.status());
   } else if (header.status().reason() != Reason::kOffsetOutOfRange || log_start < machine_.high_watermark()) {
-    LOG(WARNING) << "the place of a trim was not found group=" << context_.around.group << " log_start=" << log_start
+    LOG(WARNING) << "the log position of a trim was not found group=" << context_.around.group << " log_start=" << log_start
                  << " reason=" << header.status();
     cut_retry_at_ = context_.now + context_.options.cut_retry_ticks;
     return;

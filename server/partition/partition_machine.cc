@@ -16,7 +16,7 @@ constexpr uint8_t kCheckpointWithKeysVersion = 2;
 constexpr uint8_t kCheckpointWithKeyModeVersion = 3;
 constexpr char kCheckpointKey[] = "checkpoint";
 
-Status Corrupt(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; these bytes are of no format known here"); }
+Status Corrupt(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; the format is unknown"); }
 
 // The oldest that can say it: older programs read what they could have written.
 uint8_t VersionOf(const Checkpoint& checkpoint) {
@@ -162,7 +162,7 @@ Status PartitionMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsh
                                          ", before its anchor " + std::to_string(meta.anchor.last.index.value()));
   }
   if (!Fits(*checkpoint)) {
-    return Status(Reason::kDataLoss, "a partition's snapshot is of one that keeps its records in another way");
+    return Status(Reason::kDataLoss, "a partition's snapshot has another cleanup policy");
   }
   StartAt(meta.anchor);
   state_.applied = checkpoint->applied;
@@ -278,7 +278,7 @@ Status PartitionMachine::ApplyCompactionStep(const storage::Entry& entry) {
   if (!step.ok()) return step.status();
   if (step->kind != CompactionStep::Kind::kBegin) kept_places_.EndList();
   if (IsReplayed(entry)) return {};
-  if (!key_mode().on()) return Corrupt("a cleaning in a partition that does not keep keys");
+  if (!key_mode().on()) return Corrupt("a compaction in a partition that is not compacted");
   std::vector<LogIndex> spent;
   FLOTILLA_RETURN_IF_ERROR(state_.compaction->Step(*step, entry.index(), entry.header.base_offset, &spent));
   kept_places_.Forget(spent);
@@ -290,7 +290,7 @@ Status PartitionMachine::ApplyCompacted(const storage::Entry& entry) {
   const Result<CompactedBatch> compacted = DecodeCompacted(entry.payload);
   if (!compacted.ok()) return compacted.status();
   if (!IsReplayed(entry)) {
-    if (!key_mode().on()) return Corrupt("kept records in a partition that does not keep keys");
+    if (!key_mode().on()) return Corrupt("compacted records in a partition that is not compacted");
     FLOTILLA_RETURN_IF_ERROR(state_.compaction->Keep(entry.index(), *compacted, entry.payload.size()));
   }
   if (!NotesKeysOf(entry)) return {};

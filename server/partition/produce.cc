@@ -40,7 +40,7 @@ Status KeyChanged(const KeyOffsets& offsets) {
   const std::string expected = offsets.expected ? std::to_string(offsets.expected->value()) : "none";
   const std::string actual = offsets.actual ? std::to_string(offsets.actual->value()) : "none";
   return Refuse(Refusal::kKeyChanged, "the key's newest record is " + (offsets.actual ? "at offset " + actual : actual) + ", and not " +
-                                          (offsets.expected ? "at " + expected : expected) + " as expected; look at it and decide anew")
+                                          (offsets.expected ? "at " + expected : expected) + " as expected; read it again before you retry")
       .With("expected", expected)
       .With("actual", actual);
 }
@@ -151,7 +151,7 @@ SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_
   if (call.expected_next_offset && *call.expected_next_offset != end) {
     return Refused(Refuse(Refusal::kOffsetMismatch, "the batch expects to get offset " +
                                                         std::to_string(call.expected_next_offset->value()) + ", and " +
-                                                        std::to_string(end.value()) + " is next; read what came between and decide anew")
+                                                        std::to_string(end.value()) + " is next; read the new records before you retry")
                        .With("expected", call.expected_next_offset->value())
                        .With("actual", end.value()));
   }
@@ -362,7 +362,7 @@ void ProducePath::OnCompared(uint64_t number, const Result<bool>& same) {
   const bool led = context_.MayServe().ok() && context_.machine.leadership().term == call->second.term;
   if (!led) {
     ++counters_.outcomes_unknown;
-    return Fail(call, OutcomeUnknown("the leader lost its place while it looked for the first attempt"));
+    return Fail(call, OutcomeUnknown("the leader lost the leadership while it searched for the first attempt"));
   }
   if (same.ok() && !*same) {
     ++counters_.refused;
@@ -427,7 +427,7 @@ void ProducePath::OnLeadership() {
     const auto call = calls_.find(number);
     if (call != calls_.end() && !call->second.answered) {
       ++counters_.outcomes_unknown;
-      Fail(call, OutcomeUnknown("the leader lost its place before the first attempt was committed"));
+      Fail(call, OutcomeUnknown("the leader lost the leadership before the first attempt was committed"));
     }
   }
   if (!calls_.empty() && fate_at_ == raft::kNever) fate_at_ = context_.now + context_.options.outcome_ticks;
@@ -439,11 +439,11 @@ void ProducePath::OnTick() {
   if (fate_at_ <= context_.now) {
     fate_at_ = raft::kNever;
     FailWhere([&](const Waiting& call) { return call.index != LogIndex{} && call.term != pending_term_; },
-              OutcomeUnknown("the leader lost its place"));
+              OutcomeUnknown("the leader lost the leadership"));
   }
   if (deadline_ <= context_.now) {
     FailWhere([&](const Waiting& call) { return call.deadline <= context_.now; },
-              OutcomeUnknown("the time for this call is over and the batch is not committed"));
+              OutcomeUnknown("the call timed out and the batch is not committed"));
     deadline_ = raft::kNever;
     for (const auto& [number, call] : calls_) deadline_ = std::min(deadline_, call.deadline);
   }
@@ -490,7 +490,7 @@ void ProducePath::OnRead(uint64_t token, const Status& status, LogIndex /*index*
   // A read that began on a leader is also released when another one leads by then: OK alone does not say who we are.
   const bool led = context_.MayServe().ok() && context_.machine.leadership().term == call->second.term;
   if (status.ok() && led) return Fail(call, call->second.refusal);
-  Fail(call, Status(Reason::kNoLeader, "this replica lost the leadership while it made sure of it; nothing was appended"));
+  Fail(call, Status(Reason::kNoLeader, "this replica lost the leadership while confirming it; nothing was appended"));
 }
 
 void ProducePath::RefuseChangedKey(Calls::iterator call, const ProduceCall& refused) {

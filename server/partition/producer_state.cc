@@ -38,7 +38,7 @@ SequenceVerdict Fenced(const SequencedBatch& batch, uint32_t epoch) {
 SequenceVerdict Unknown(const SequencedBatch& batch) {
   return Refused(Refuse(Refusal::kUnknownProducer, Who(batch) + " is not known here (any more), and base_sequence " +
                                                        std::to_string(batch.producer.base_sequence) +
-                                                       " is not its first; if all before was acknowledged, call InitProducer and go on")
+                                                       " is not its first; if all before was acknowledged, call InitProducer and continue")
                      .With("producer_id", batch.producer.producer_id));
 }
 

@@ -133,10 +133,11 @@ Status CheckHardState(GroupId group, const HardState& old, const HardState& next
 }
 
 Status CheckNextLife(const GroupState* group, const WriteTask& task) {
-  if (group == nullptr) return Refuse(Reason::kInvalidArgument, task.group, "begins and has no life before ", *task.next_life);
+  if (group == nullptr) return Refuse(Reason::kInvalidArgument, task.group, "is new and has no incarnation before ", *task.next_life);
   const ReplicaId self = group->identity.self;
   if (task.next_life->node == self.node && task.next_life->incarnation > self.incarnation) return {};
-  return Refuse(Reason::kInvalidArgument, task.group, "is of replica ", self, ", of which ", *task.next_life, " is no later life");
+  return Refuse(Reason::kInvalidArgument, task.group, "is of replica ", self, ", of which ", *task.next_life,
+                " is not a later incarnation");
 }
 
 void MoveStart(const LogBounds& bounds, GroupState* group) {

@@ -169,8 +169,8 @@ Status MemoryStore::ApplyAndRemember(WriteTask& task) {
 }
 
 void MemoryStore::Latch(const char* what) {
-  failure_ = Status(Reason::kStorageFailed,
-                    std::string("a ") + what + " failed: what it held may be lost; stop this process and look at the disk");
+  failure_ =
+      Status(Reason::kStorageFailed, std::string("a ") + what + " failed: what it held may be lost; stop this process and check the disk");
   LOG(ERROR) << "storage failed status=" << failure_;
   counters_.failed = true;
   syncing_ = false;

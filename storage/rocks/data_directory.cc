@@ -137,7 +137,7 @@ Result<DirectoryIdentity> DecodeIdentity(std::string_view text) {
   uint32_t known = kFormatMax;
   while (known != 0 && *format != std::to_string(known)) --known;
   if (known == 0) {
-    return Status(Reason::kDirectoryMismatch, "data directory is of format \"" + *format + "\", this program reads up to \"" +
+    return Status(Reason::kDirectoryMismatch, "data directory is of format \"" + *format + "\", this version reads up to \"" +
                                                   std::to_string(kFormatMax) + "\"; run the version that wrote it")
         .With("found", *format)
         .With("wanted", uint64_t{kFormatMax});
@@ -170,14 +170,14 @@ Result<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::string& pa
     if (!found.ok() && found.status().reason() == Reason::kDirectoryMismatch) return found.status();
     if (!found.ok()) {
       return Status(Reason::kDataLoss, file_path + ": " + std::string(found.status().message()) +
-                                           "; restore the file, or empty the directory and let this node join anew");
+                                           "; restore the file, or empty the directory and let this node join again");
     }
     FLOTILLA_RETURN_IF_ERROR(Compare(path, *found, expected));
     identity = *found;
   } else if (PathExists(path + "/EVIDENCE") || PathExists(path + "/db")) {
     return Status(Reason::kDataLoss, file_path +
                                          " is missing although data is there; restore the file, or empty the "
-                                         "directory and let this node join anew");
+                                         "directory and let this node join again");
   } else if (identity.node_uuid.empty()) {
     identity.node_uuid = MakeUuid();
   }

@@ -55,7 +55,7 @@ Result<std::optional<uint64_t>> Evidence::Read(const std::string& path, const st
   if (!first && !second) {
     return Status(Reason::kDataLoss, path +
                                          " is damaged or of another node: what was synced cannot be known; restore it, "
-                                         "or empty the data directory and let this node join anew")
+                                         "or empty the data directory and let this node join again")
         .With("file", path);
   }
   return std::optional(std::max(first.value_or(0), second.value_or(0)));

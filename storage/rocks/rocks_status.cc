@@ -12,7 +12,7 @@ bool IsMissingFile(const rocksdb::Status& status) {
 Status FromOpen(const rocksdb::Status& status, const std::string& path) {
   const std::string what = "database " + path + ": " + status.ToString() + "; ";
   if (status.IsIOError() && !IsMissingFile(status)) {
-    return Status(Reason::kDirectoryUnusable, what + "look at permissions, free space and the system's log");
+    return Status(Reason::kDirectoryUnusable, what + "check permissions, free space and the system log");
   }
   return Status(Reason::kDataLoss, what + kAfterDataLoss).With("path", path);
 }

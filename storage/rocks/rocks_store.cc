@@ -267,7 +267,7 @@ Result<uint64_t> ReadEvidence(const DataDirectory& directory, rocksdb::Env& env)
     return Status(Reason::kDataLoss, directory.evidence_path() +
                                          " is missing although a database is there: what was "
                                          "synced cannot be known; restore the file, or empty the data directory and let "
-                                         "this node join anew")
+                                         "this node join again")
         .With("file", directory.evidence_path());
   }
   if (!*evidence) {

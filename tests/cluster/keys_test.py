@@ -155,7 +155,7 @@ class KeysTest(ClusterTest):
             self.assert_written(self.put(b"abc", value))
         self.assert_written(self.put(None, b"without a key", partition=0))
         self.assert_written(self.put(b"abc", b"astray", partition=1))
-        self.assertIn("Older ones go for good", self.alter("cleanup=compact", "--dry-run"))
+        self.assertIn("Older ones are deleted permanently", self.alter("cleanup=compact", "--dry-run"))
         self.assertRegex(self.alter("cleanup=compact", code=2), "(?s)another partition than its own.*add --yes")
         self.assertIn("UNSUPPORTED", self.flotilla("get", self.topic, "abc", code=1).stderr)
 
@@ -164,7 +164,7 @@ class KeysTest(ClusterTest):
         self.assertEqual(self.scan(), {b"abc": b"2"})
         self.assert_written(self.put(b"abc", b"3", expected_key_offset=1))
 
-        self.assertIn("Every record stays", self.alter("cleanup=delete", "--yes"))
+        self.assertIn("Compaction stops", self.alter("cleanup=delete", "--yes"))
         self.flotilla("topic", "add-partitions", self.topic, "4")
         wait_until("it takes records without a key", lambda: not self.put(None, b"new", partition=3).HasField("error"))
         values = [record.value for records in self.client.read(self.topic).values() for _, record in records]

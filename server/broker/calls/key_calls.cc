@@ -126,13 +126,12 @@ Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref) {
   const Result<const metadata::Topic*> topic = FindTopic(ref, member_.image());
   if (!topic.ok()) return topic.status();
   if (!metadata::IsCompacted(**topic)) {
-    return Refuse(Refusal::kUnsupported,
-                  "topic " + Quoted((*topic)->name) +
-                      " does not keep the newest record of each key; to change that: flotilla topic alter NAME --set cleanup=compact")
+    return Refuse(Refusal::kUnsupported, "topic " + Quoted((*topic)->name) +
+                                             " is not compacted; to enable compaction: flotilla topic alter NAME --set cleanup=compact")
         .With("topic", (*topic)->name);
   }
   const Caller* caller = member_.board.CallerOf(id);
-  if (caller == nullptr) return Status(Reason::kCancelled, "the call is over");
+  if (caller == nullptr) return Status(Reason::kCancelled, "the call has ended");
   Call call{.caller = *caller, .topic = (*topic)->id, .one_partition = member_.board.Forwarded(id)};
   // The forwarding node waits a little longer than the leader.
   call.deadline = member_.time.At(caller->deadline - limits::kAnswerMargin);
@@ -187,9 +186,9 @@ void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
   }
   const std::optional<ScanPlace> place = PlaceOf(request.page_token());
   if (!place || place->partition.has_value() != call->one_partition) {
-    return member_.board.Fail(id, Status(Reason::kInvalidArgument,
-                                         "page_token " + Quoted(request.page_token()) + " was in no answer; use next_page_token as it came")
-                                      .With("field", "page_token"));
+    return member_.board.Fail(
+        id, Status(Reason::kInvalidArgument, "page_token " + Quoted(request.page_token()) + " is not valid; pass next_page_token unchanged")
+                .With("field", "page_token"));
   }
   call->scan = request;
   call->after = place->after;
@@ -334,7 +333,7 @@ void KeyCalls::OnReplicaClosing(GroupId group) {
     if (part.here && part.group == group && part.wait == 0) lost.push_back(token);
   }
   for (const uint64_t token : lost) {
-    OnAnswer(token, {.status = Status(Reason::kNoLeader, "this node closed the partition; ask again"), .records = {}, .upto = {}});
+    OnAnswer(token, {.status = Status(Reason::kNoLeader, "this node closed the partition; retry"), .records = {}, .upto = {}});
   }
 }
 
@@ -378,7 +377,7 @@ void KeyCalls::Tick() {
     if (part == parts_.end()) continue;
     if (part->second.wait != 0) waits_.Cancel(std::exchange(part->second.wait, 0));
     OnAnswer(token,
-             {.status = Status(Reason::kNoLeader, "the partition's leader did not answer in time; ask again"), .records = {}, .upto = {}});
+             {.status = Status(Reason::kNoLeader, "the partition's leader did not answer in time; retry"), .records = {}, .upto = {}});
   }
 }
 

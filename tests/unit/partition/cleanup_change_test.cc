@@ -35,7 +35,7 @@ TEST(CleanupChangeTest, OldRecordsAreFoundByKeyAndCompacted) {
   scene.Put("a", "1");
   scene.Append(PreparedCompressed(Codec::kZstd, EncodeSet({{.key = "a", .value = "2"}, {.key = "b", .value = "1"}}), 2));
   scene.Delete("b");
-  EXPECT_THAT(scene.Lookup("a"), HasSubstr("does not keep keys"));
+  EXPECT_THAT(scene.Lookup("a"), HasSubstr("is not compacted"));
   scene.ChangeCleanup();
   EXPECT_EQ(scene.Lookup("a"), "1:a=2");
   EXPECT_EQ(scene.Lookup("b"), "none");
