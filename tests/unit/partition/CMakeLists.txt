@@ -10,9 +10,11 @@ flotilla_test(
           codec_test.cc
           compaction_state_test.cc
           fetch_test.cc
+          joined_batches_test.cc
           keys_test.cc
           offset_map_test.cc
           partition_machine_test.cc
+          produce_failover_test.cc
           produce_test.cc
           producer_state_test.cc
           record_set_test.cc
