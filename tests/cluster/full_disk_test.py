@@ -1,4 +1,4 @@
-"""Disks that are really full, each a small file system in memory: what is refused, what goes on, and how the room comes back."""
+"""Disks that are really full, each a small file system in memory: what is refused, what continues, and how space is freed."""
 import os
 import pathlib
 import random
@@ -131,7 +131,7 @@ class FullDiskTest(ClusterTest):
         backup.unlink()
         wait_until("it is retried", lambda: "RECLAIM_STALLED" not in problems(self.cluster), timeout_s=60)
 
-    def test_room_comes_back_within_a_minute_where_there_is_plenty(self):
+    def test_space_is_freed_within_a_minute_where_there_is_plenty(self):
         self.create_topic()
         for _ in range(120):
             self.assert_written(self.put(0, VALUE))
@@ -173,7 +173,7 @@ class FullDiskTest(ClusterTest):
             return table
 
         table = write(range(keys))
-        self.fill()  # so that nothing is left to clean
+        self.fill()  # so that nothing is left to compact
         wait_until("only what lives is left", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
         for disk in self.disks:
             disk.empty()
@@ -185,13 +185,13 @@ class FullDiskTest(ClusterTest):
         self.assertTrue(flotilla(self.cluster, "scan", self.topic) == "".join(sorted(f"{key}\t{value}\n" for key, value in table.items())))
         self.wait_until_it_takes_records()
 
-    def test_a_table_is_cleaned_without_room_for_a_copy(self):
+    def test_a_topic_is_compacted_without_space_for_a_copy(self):
         self.clean_without_room_for_a_copy(12_000, batch_records=100)
 
     def test_so_is_one_whose_batches_are_too_small_to_stay_in_the_wal(self):
         self.clean_without_room_for_a_copy(21_000, batch_records=4, compression="zstd")
 
-    def test_a_log_that_has_no_room_for_its_index_says_so_and_becomes_a_table_later(self):
+    def test_a_conversion_without_space_for_the_key_index_is_reported_and_finishes_later(self):
         self.create_topic()
         self.assert_written(self.put(0, b"first"))
         self.fill()
@@ -203,7 +203,7 @@ class FullDiskTest(ClusterTest):
         wait_until("it goes on", lambda: "CLEANING_STALLED" not in problems(self.cluster))
         self.assertEqual(flotilla(self.cluster, "get", self.topic, "0"), "first\n")
 
-    def test_room_comes_back_while_a_replica_is_away(self):
+    def test_space_is_freed_while_a_replica_is_away(self):
         self.create_topic()
         away = self.cluster.others(self.cluster.leader_of(self.topic))[0]
         away.kill()
@@ -212,7 +212,7 @@ class FullDiskTest(ClusterTest):
         flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
         wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
 
-    def test_retention_frees_a_follower_that_has_no_room_for_the_trim(self):
+    def test_retention_frees_a_follower_that_has_no_space_for_the_trim(self):
         self.create_topic()
         self.cluster.wait_until_healthy()
         small = self.cluster.others(self.cluster.leader_of(self.topic))[0]
@@ -224,7 +224,7 @@ class FullDiskTest(ClusterTest):
         wait_until("its room is back", lambda: disk_bytes(small) < 10 * MIB, timeout_s=60)
         self.cluster.wait_until_healthy()
 
-    def test_a_leader_with_room_refuses_when_its_followers_have_none(self):
+    def test_a_leader_with_free_space_refuses_when_its_followers_have_none(self):
         self.create_topic()
         self.assert_written(self.put(0, b"first"))
         followers = self.cluster.others(self.cluster.leader_of(self.topic))
@@ -235,7 +235,7 @@ class FullDiskTest(ClusterTest):
         followers[0].place.empty()
         self.wait_until_it_takes_records()
 
-    def test_after_a_restart_everybody_names_the_disk(self):
+    def test_after_a_restart_every_node_reports_the_full_disk(self):
         self.create_topic()
         self.assert_written(self.put(0, b"first"))
         self.cluster.wait_until_healthy()  # a replica cannot be made on a full disk
@@ -254,8 +254,8 @@ class FullDiskTest(ClusterTest):
         self.assertEqual(self.client.values(self.topic), [b"first"])
         self.assertGreater(metric(self.cluster, "flotilla_log_refused_disk_full_total"), 0)
 
-    def test_readers_hear_that_deletions_went_before_they_met_them(self):
-        """Here because a full disk does not wait a minute between cleanings."""
+    def test_readers_get_an_error_when_tombstones_were_removed_before_they_read_them(self):
+        """Here because a full disk does not wait a minute between compactions."""
         self.create_topic(config={"cleanup": "compact", "tombstone_retention_ms": "0"})
         for key in range(60):
             self.assert_written(self.put(key, VALUE))

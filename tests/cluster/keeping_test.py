@@ -1,4 +1,4 @@
-"""What a topic's settings do to its records: compression, keys that expire, and readers who come too late."""
+"""Topic settings: compression, expiring keys, and subscriptions that fall behind the log start offset."""
 import time
 
 from calls import TIMEOUT_S
@@ -46,7 +46,7 @@ class KeepingTest(ClusterTest):
             self.assert_error(self.client.write(self.topic, *reversed(TEXTS), **who).error, "SEQUENCE_REUSED")
         self.assertEqual(self.client.values(self.topic), TEXTS)
 
-    def test_a_table_lets_old_keys_go_once_it_is_told_to(self):
+    def test_a_compacted_topic_expires_old_keys_once_retention_is_set(self):
         self.addCleanup(flotilla, self.cluster, "cluster", "config", "--unset", "topic.compression")
         flotilla(self.cluster, "cluster", "config", "--set", "topic.compression=lz4")  # which passes tables by
         self.create_topic(config={"cleanup": "compact"})
@@ -56,12 +56,12 @@ class KeepingTest(ClusterTest):
         self.alter("--set", "cleanup=delete,compact", "--retention", "1h")
         expiry = wait_until("it is told", lambda: metric(self.cluster, "flotilla_partition_next_expiry_timestamp_seconds", self.topic))
         self.assertAlmostEqual(expiry, time.time() + 3600, delta=60)
-        wait_until("cleaning is counted", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic))
+        wait_until("compaction is counted", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic))
         self.alter("--retention", "1s")
         wait_until("the keys are gone", lambda: flotilla(self.cluster, "scan", self.topic) == "")
         self.assertEqual(self.client.values(self.topic), [])
 
-    def test_a_subscription_may_go_on_behind_what_was_trimmed(self):
+    def test_a_subscription_may_skip_trimmed_records(self):
         self.create_topic()
         for number in range(12):
             self.client.write(self.topic, b"%02d" % number * 150_000)

@@ -1,4 +1,4 @@
-"""Topics that keep the newest record of each key: reading by key, conditions, and cleaning while nodes are killed."""
+"""Compacted topics: reading by key, conditions, and compaction while nodes are killed."""
 import json
 import random
 import subprocess
@@ -23,7 +23,7 @@ class KeysTest(ClusterTest):
         self.create_topic(partitions, config={"cleanup": "compact", **config})
 
     def put(self, key, value=None, node=None, **item):
-        """One record; without a value it deletes the key. The ProduceResult."""
+        """One record; without a value it is a tombstone. Returns the ProduceResult."""
         record = records_pb2.Record(key=key, value=value)
         request = produce_pb2.ProduceRequest(
             topic={"name": self.topic},
@@ -54,7 +54,7 @@ class KeysTest(ClusterTest):
                 return found
 
     def table(self):
-        """What a reader makes of all partitions, from the beginning."""
+        """The state that a consumer builds from all partitions, from the beginning."""
         found = {}
         for records in self.client.read(self.topic).values():
             for _, record in records:
@@ -132,7 +132,7 @@ class KeysTest(ClusterTest):
             self.lookup(b"k")
         self.assert_error(failure.error, "UNSUPPORTED", "--set cleanup=compact")
 
-    def test_the_program_gets_and_scans(self):
+    def test_the_cli_gets_and_scans(self):
         self.flotilla("topic", "create", self.topic, "--set", "cleanup=compact")
         for key, value in ((b"color", b"red"), (b"color", b"blue"), (b"size", b"7")):
             self.assert_written(self.put(key, value))
@@ -144,12 +144,12 @@ class KeysTest(ClusterTest):
         self.assertEqual(self.flotilla("scan", self.topic).stdout, "color\tblue\nsize\t7\n")
         self.assertEqual(self.flotilla("scan", self.topic, "--prefix", "s", "-f", "%k\\n").stdout, "size\n")
 
-    # --- changing what a topic keeps
+    # --- changing the cleanup policy
 
     def alter(self, setting, *more, code=0):
         return self.flotilla("topic", "alter", self.topic, "--set", setting, *more, code=code).stderr
 
-    def test_a_log_becomes_a_table_and_a_log_again(self):
+    def test_compaction_is_enabled_and_disabled_again(self):
         self.create_topic(3)
         for value in (b"1", b"2"):
             self.assert_written(self.put(b"abc", value))
@@ -160,7 +160,7 @@ class KeysTest(ClusterTest):
         self.assertIn("UNSUPPORTED", self.flotilla("get", self.topic, "abc", code=1).stderr)
 
         self.alter("cleanup=compact", "--yes")
-        wait_until("it is cleaned", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic) == 3)
+        wait_until("it is compacted", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic) == 3)
         self.assertEqual(self.scan(), {b"abc": b"2"})
         self.assert_written(self.put(b"abc", b"3", expected_key_offset=1))
 
@@ -203,7 +203,7 @@ class KeysTest(ClusterTest):
         self.cluster.heal()
         return interrupted
 
-    def test_the_leader_is_killed_while_a_compressed_log_becomes_a_table(self):
+    def test_the_leader_is_killed_while_a_compressed_topic_is_converted_to_compacted(self):
         attempts = (self.kill_the_leader_of_a_new_topic_during_its_conversion() for _ in range(5))
         self.assertTrue(any(attempts), "no kill came while the conversion was running")
         expected = {b"%d" % (number % 30_000): b"%0100d" % number for number in range(120_000, 150_000)}
@@ -223,9 +223,9 @@ class KeysTest(ClusterTest):
             brief = records_pb2.RecordBatch(record_count=1, append_timestamp_ms=whole.append_timestamp_ms, records=whole.records)
             self.assertEqual([*fetched.partitions[0].batches, *streamed], [brief, brief])
 
-    # --- cleaning
+    # --- compaction
 
-    def test_the_size_of_a_table_is_not_all_that_was_ever_written(self):
+    def test_the_size_of_a_compacted_topic_excludes_replaced_records(self):
         self.create_table()
         for _ in range(40):
             self.assert_written(self.put(b"k", b"x" * 500_000))
@@ -243,8 +243,8 @@ class KeysTest(ClusterTest):
 
         return wait_until("the leader compacts", compacting, timeout_s=120)
 
-    def test_nodes_are_killed_while_they_clean(self):
-        """Many changes to four hundred keys: what stays is a part of them, and has everything."""
+    def test_nodes_are_killed_during_compaction(self):
+        """Many changes to four hundred keys: compaction removes some records, and retains the newest of each key."""
         self.create_table()
         truth, unclear, stop, problems = {}, {}, threading.Event(), []
         value = b"x" * 10_000

@@ -1,4 +1,4 @@
-"""Data that does not grow for ever: records go when they are old, whatever the clocks do, and deleted topics can come back."""
+"""Retention: records expire by age and size, even with wrong clocks, and deleted topics can be restored."""
 import contextlib
 import itertools
 import json
@@ -43,7 +43,7 @@ class RetentionTest(ClusterTest):
         return done
 
     def details(self):
-        """A partition is described without numbers until its new leader is asked, and a leadership may go home at any time."""
+        """A partition is described without numbers until its new leader is asked, and leadership may return to the preferred leader at any time."""
         return wait_until("the leader answers", lambda: (found := self.op.partition(self.topic)).leader_answered and found)
 
     def lead(self, node):
@@ -72,7 +72,7 @@ class RetentionTest(ClusterTest):
 
         wait_until("the log is trimmed for its size", trimmed)
 
-    def test_records_go_for_their_age_and_an_idle_partition_is_emptied(self):
+    def test_records_expire_by_age_and_an_idle_partition_is_emptied(self):
         self.flotilla("topic", "create", self.topic, "-p", "1", "--retention", "5s")
         sent = []  # by offset, the time before the write
 
@@ -92,14 +92,14 @@ class RetentionTest(ClusterTest):
 
         wait_until("the oldest record is deleted while new ones arrive", write_and_check)
         wait_until("the others are deleted, too", lambda: log_start() == len(sent))
-        # Whoever leads next says the same.
+        # The next leader reports the same.
         for node in self.nodes:
             self.lead(node)
             wait_until("it is known what the leader has", lambda: self.details().high_watermark == len(sent))
             self.assertEqual(self.details().log_start_offset, len(sent))
         self.assert_written(self.client.write(self.topic, b"next"), base_offset=len(sent))
 
-    def test_the_clusters_setting_holds_for_topics_that_say_nothing(self):
+    def test_the_clusters_setting_applies_to_topics_without_their_own(self):
         self.flotilla("topic", "create", self.topic, "-p", "1", "--retention", "forever")
         other = self.topic + ".short"
         self.flotilla("topic", "create", other, "-p", "1")
@@ -113,7 +113,7 @@ class RetentionTest(ClusterTest):
             self.assertIn("7d", self.flotilla("topic", "alter", other, "--retention", wrong, code=2).stderr)
         self.flotilla("topic", "alter", other, "--set", "retention_ms=0", code=2)
 
-    def test_a_log_that_is_too_large_is_cut(self):
+    def test_a_log_that_is_too_large_is_trimmed(self):
         self.flotilla("topic", "create", self.topic, "-p", "1", "--retention-bytes", "5MiB")
         for _ in range(40):
             self.client.write(self.topic, *[b"x" * 1000] * 500)
@@ -138,7 +138,7 @@ class RetentionTest(ClusterTest):
                 wrong.start()
                 wrong.wait_until_it_answers()
                 self.cluster.wait_until_healthy()
-                for leader in (wrong, self.nodes[0]):  # which goes by what the other one wrote
+                for leader in (wrong, self.nodes[0]):  # each uses the append times that the other wrote
                     self.lead(leader)
                     for _ in range(2):
                         self.wait_for_a_retention_check()
@@ -157,14 +157,14 @@ class RetentionTest(ClusterTest):
         self.assert_error(failure.error, "TOPIC_NOT_FOUND", text="undelete")
         listed = json.loads(self.flotilla("-o", "json", "topic", "list", "--deleted", "--prefix", self.topic).stdout)
         self.assertEqual([topic["topic"]["name"] for topic in listed["topics"]], [self.topic])
-        # Its name is free at once, and taken when it wants to come back.
+        # Its name is free at once, and is in use when the topic is to be restored.
         self.flotilla("topic", "create", self.topic, "-p", "1")
         self.assertIn("--as", self.flotilla("topic", "undelete", self.topic, code=5).stderr)
         self.flotilla("topic", "undelete", self.topic, "--as", self.topic + ".old")
         self.assertEqual(self.client.values(self.topic + ".old"), [b"first", b"second"])
         self.assertEqual(self.client.values(self.topic), [])
 
-    def test_now_is_for_good(self):
+    def test_immediate_deletion_is_permanent(self):
         self.flotilla("topic", "create", self.topic, "-p", "1")
         self.flotilla("topic", "delete", self.topic, "--yes")
         self.flotilla("topic", "delete", self.topic, "--now", "--yes")
