@@ -329,10 +329,9 @@ void KeyReads::OnDone(uint64_t number, KeyAnswer answer) {
   if (found == rows_.end()) return;
   Row& row = found->second;
   context_.machine.keys().EndRead(*std::exchange(row.pin, std::nullopt));
-  // A segment ended and the log was trimmed during the read: the records are in that segment now. Or the rows were deleted during the read:
-  // compaction was disabled, or this replica was deposed and installed a snapshot.
+  // A segment ended and the log was trimmed during the read: the records are in that segment now.
   const bool moved = answer.status.reason() == Reason::kTrimmed && ++row.times < kTimesMax;
-  // Or the rows were deleted under the reader: the topic ceased to keep keys, or this replica was deposed and filled anew.
+  // Or the rows were deleted during the read: compaction was disabled, or this replica was deposed and installed a snapshot.
   const bool voided = row.keys_since != context_.machine.key_mode().since || row.term != context_.machine.leadership().term;
   if (moved || voided) {
     row.stage = Stage::kApplying;

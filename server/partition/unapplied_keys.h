@@ -1,5 +1,5 @@
 // The keys of records that a leader has proposed and not yet applied. Decisions that depend on a key's newest record must include them.
-// Proposing records nothing here: the log's tail is read on demand, each entry once.
+// Nothing is tracked when they are proposed: the log's tail is read on demand, each entry once.
 //
 //   if (!unapplied.Read(context)) return ...;              // a part of it is not in memory: try again shortly
 //   const KeyPosition* newest = unapplied.Find("user-7");     // null: use the applied state

@@ -48,13 +48,13 @@ class KeepingTest(ClusterTest):
 
     def test_a_compacted_topic_expires_old_keys_once_retention_is_set(self):
         self.addCleanup(flotilla, self.cluster, "cluster", "config", "--unset", "topic.compression")
-        flotilla(self.cluster, "cluster", "config", "--set", "topic.compression=lz4")  # which passes tables by
+        flotilla(self.cluster, "cluster", "config", "--set", "topic.compression=lz4")  # before feature level 5 compacted topics ignore it
         self.create_topic(config={"cleanup": "compact"})
         flotilla(self.cluster, "produce", self.topic, "--key-delimiter", "=", stdin=f"a={'1' * 500}\nb=2\nc=3\n")
         self.assertEqual(flotilla(self.cluster, "scan", self.topic, "--after", "a"), "b\t2\nc\t3\n")
         self.assertIn("cleanup=delete,compact", self.alter("--retention", "1h", fails=True))
         self.alter("--set", "cleanup=delete,compact", "--retention", "1h")
-        expiry = wait_until("it is told", lambda: metric(self.cluster, "flotilla_partition_next_expiry_timestamp_seconds", self.topic))
+        expiry = wait_until("the expiry is reported", lambda: metric(self.cluster, "flotilla_partition_next_expiry_timestamp_seconds", self.topic))
         self.assertAlmostEqual(expiry, time.time() + 3600, delta=60)
         wait_until("compaction is counted", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic))
         self.alter("--retention", "1s")

@@ -43,7 +43,7 @@ class RetentionTest(ClusterTest):
         return done
 
     def details(self):
-        """A partition is described without numbers until its new leader is asked, and leadership may return to the preferred leader at any time."""
+        """A partition is described without numbers until its new leader is asked, and leadership may move at any time."""
         return wait_until("the leader answers", lambda: (found := self.op.partition(self.topic)).leader_answered and found)
 
     def lead(self, node):
