@@ -54,7 +54,7 @@ class KeepingTest(ClusterTest):
         self.assertEqual(flotilla(self.cluster, "scan", self.topic, "--after", "a"), "b\t2\nc\t3\n")
         self.assertIn("cleanup=delete,compact", self.alter("--retention", "1h", fails=True))
         self.alter("--set", "cleanup=delete,compact", "--retention", "1h")
-        expiry = wait_until("the expiry is reported", lambda: metric(self.cluster, "flotilla_partition_next_expiry_timestamp_seconds", self.topic))
+        expiry = wait_until("an expiry", lambda: metric(self.cluster, "flotilla_partition_next_expiry_timestamp_seconds", self.topic))
         self.assertAlmostEqual(expiry, time.time() + 3600, delta=60)
         wait_until("compaction is counted", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic))
         self.alter("--retention", "1s")
