@@ -21,7 +21,8 @@ constexpr Duration kBackoffMax = std::chrono::milliseconds(500);
 constexpr std::array<std::string_view, 7> kTargetKinds = {"dns:", "unix:", "unix-abstract:", "ipv4:", "ipv6:", "vsock:", "xds:"};
 
 Error NoBroker(const std::string& broker, const std::string& why) {
-  return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, "'" + broker + "' is no address of a broker: " + why);
+  return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever,
+               "'" + broker + "' is not a valid broker address: " + why);
 }
 
 Result<std::string> ParseBroker(const std::string& broker) {
@@ -201,7 +202,7 @@ Error Client::Call(const std::string& method, const google::protobuf::MessageLit
   const MonotonicTime deadline = clock_.Now() + timeout;
   const std::string bytes = request.SerializeAsString();
   Duration backoff = kBackoffMin;
-  Error last(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, "the time was over before the call was sent");
+  Error last(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, "the deadline expired before the call was sent");
   Error said;  // by a broker, lately
   std::map<std::string, Error> unreachable;
   while (true) {

@@ -65,16 +65,16 @@ Error DecompressLz4(std::string_view frame, char* out, size_t bytes) {
     read += in;
     written += capacity;
     if (hint == 0) break;
-    if (in == 0 && capacity == 0) return Corrupt("it ends too early, or holds more than it says");
+    if (in == 0 && capacity == 0) return Corrupt("it ends too early, or exceeds its declared size");
   }
-  if (read != frame.size() || written != bytes) return Corrupt("it does not have the size that it says");
+  if (read != frame.size() || written != bytes) return Corrupt("its size differs from the declared size");
   return {};
 }
 
 Error DecompressZstd(std::string_view frame, char* out, size_t bytes) {
   const size_t written = ZSTD_decompressDCtx(Zstd().to_decompress.get(), out, bytes, frame.data(), frame.size());
   if (ZSTD_isError(written)) return Corrupt(ZSTD_getErrorName(written));
-  if (written != bytes) return Corrupt("it does not have the size that it says");
+  if (written != bytes) return Corrupt("its size differs from the declared size");
   return {};
 }
 

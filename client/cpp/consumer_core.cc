@@ -62,7 +62,7 @@ ConsumerCore::ConsumerCore(Client& client, ConsumerOptions options) : client_(cl
 
 Result<ConsumerEvent> ConsumerCore::Next(Duration wait) {
   const MonotonicTime until = client_.clock().Now() + wait;
-  ReadOn();  // what was dropped made room, too
+  ReadOn();  // dropped records freed queue space, too
   ConsumerEvent event;
   {
     std::unique_lock lock(mutex_);
@@ -156,7 +156,7 @@ std::vector<std::pair<int32_t, int64_t>> ConsumerCore::Positions() const {
   return positions;
 }
 
-// --- Partitions that come and go
+// --- Dynamic assignment
 
 void ConsumerCore::Add(const TopicPartition& partition, const Source& source) {
   const std::lock_guard lock(mutex_);
@@ -259,7 +259,7 @@ v1::SubscribeRequest ConsumerCore::RequestFor(const std::vector<TopicPartition>&
   v1::SubscribeRequest request;
   request.set_until_end(options_.until_end);
   request.set_skip_trimmed(options_.skip_trimmed);
-  // A member of a group cannot begin anew by itself.
+  // A group member cannot restart from the earliest offset on its own.
   request.set_check_read_time(!options_.topic.empty());
   request.set_receive_bytes_max(ReceiveBytesMax(client_.options().connection));
   request.add_accepted_codecs(v1::CODEC_LZ4);

@@ -60,10 +60,10 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   class Subscription;
   struct Partition {
     Source source;
-    int64_t received = -1;      // where to go on after what is in the queue; -1: from the start position
+    int64_t received = -1;      // the next offset to fetch; -1: from the start position
     int64_t returned = -1;      // after what Next has returned; -1: not known
     int64_t end = -1;           // with until_end: where it was when the consumer was opened
-    int64_t read_since_ms = 0;  // as the broker told it
+    int64_t read_since_ms = 0;  // as the broker reported it
     bool finished = false;
     bool at_end = false;  // finished by until_end, not by an error
     bool paused = false;

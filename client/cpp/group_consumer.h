@@ -44,9 +44,9 @@ struct GroupNotice {
   // With the numbers of flotilla.v1.PollNoticeKind.
   enum class Kind {
     kOther = 0,            // read the message
-    kTrimmed = 1,          // records from `offset` to `next_offset` were trimmed away before the group had them
+    kTrimmed = 1,          // records from `offset` to `next_offset` were deleted before the group read them
     kNotReceivable = 2,    // the record at `offset` is too large for this client; the partition waits for a Seek
-    kLogCut = 3,           // the log lost its end, and the group goes on at `next_offset`
+    kLogCut = 3,           // the log was truncated, and the group continues at `next_offset`
     kNothingAssigned = 4,  // others have all partitions
     kTopicMissing = 5,     // no topic has this name yet
     kWaiting = 100,        // the client's own: the member has been waiting for partitions or for the cluster for a few seconds

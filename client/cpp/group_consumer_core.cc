@@ -144,9 +144,9 @@ Error GroupConsumerCore::TakeError(const ConsumerEvent& event) {
     const bool trimmed = place->position < *log_start;
     notice.kind = trimmed ? GroupNotice::Kind::kTrimmed : GroupNotice::Kind::kLogCut;
     notice.next_offset = trimmed ? *log_start : *log_end;
-    notice.message = Name(partition) + (trimmed ? ": records from offset " : ": the log has lost its end; the group was at offset ") +
+    notice.message = Name(partition) + (trimmed ? ": records from offset " : ": the log was truncated; the group was at offset ") +
                      std::to_string(notice.offset) +
-                     (trimmed ? " on were trimmed away before the group had them; it goes on at " : ", and goes on at ") +
+                     (trimmed ? " on were deleted before the group read them; it continues at " : ", and continues at ") +
                      std::to_string(notice.next_offset);
     places_.Seek(place, notice.next_offset);
   } else if (event.error.reason() == kRecordNotReceivable) {
@@ -236,22 +236,22 @@ Error GroupConsumerCore::WaitForCommit(std::unique_lock<std::mutex>& lock, Durat
   to_keep_.notify_one();
   const auto done = [&] { return commits_done_ >= asked || !final_error_.ok(); };
   if (!committed_.wait_until(lock, client_.clock().Now() + timeout, done)) {
-    return Error(
-        ErrorCode::kDeadlineExceeded, reasons::kTimedOut, Retry::kSafe,
-        "not committed yet, it is tried on" + (commit_error_.ok() ? "" : "; the last attempt ended with " + commit_error_.ToString()));
+    return Error(ErrorCode::kDeadlineExceeded, reasons::kTimedOut, Retry::kSafe,
+                 "not committed yet; the commit is being retried" +
+                     (commit_error_.ok() ? "" : "; the last attempt ended with " + commit_error_.ToString()));
   }
   return commits_done_ >= asked ? commit_error_ : final_error_;
 }
 
 Error GroupConsumerCore::NotHere(const TopicPartition& partition) const {
   return Error(ErrorCode::kNotFound, reasons::kPartitionNotFound, Retry::kNever,
-               Name(partition) + " is not with this member of group " + options_.group);
+               Name(partition) + " is not assigned to this member of group " + options_.group);
 }
 
 Error GroupConsumerCore::Seek(const TopicPartition& partition, int64_t offset) {
   if (offset < 0) {
     return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever,
-                 "offset " + std::to_string(offset) + " is none; they begin at 0");
+                 "offset " + std::to_string(offset) + " is negative; offsets begin at 0");
   }
   const std::lock_guard lock(mutex_);
   GroupPlaces::Place* place = places_.Find(partition);
@@ -339,7 +339,7 @@ Error GroupConsumerCore::Close(Duration timeout) {
   if (IsDenial(fenced_)) return fenced_.Prefixed("the last records are not committed");
   if (!places_.HasToCommit() || !final_error_.ok()) return final_error_;
   return Error(ErrorCode::kDeadlineExceeded, reasons::kTimedOut, Retry::kSafe,
-               "the last records are not committed, another member gets them again; " + commit_error_.ToString());
+               "the last records are not committed and will be redelivered; " + commit_error_.ToString());
 }
 
 void GroupConsumerCore::Stop(Duration timeout) {

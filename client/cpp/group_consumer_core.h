@@ -115,7 +115,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   bool waiting_reported_ = false;
 
   uint64_t commits_asked_ = 0;  // by Commit
-  uint64_t commits_done_ = 0;   // so many of them were dealt with
+  uint64_t commits_done_ = 0;   // how many of them are finished
   Error commit_error_;          // of the last one, or of the last attempt
   Error fenced_;                // some were refused since
   Error lost_uncommitted_;      // for the next Commit: a partition was lost with records that were returned and not committed

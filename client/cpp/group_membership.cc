@@ -34,7 +34,7 @@ GroupNotice NoticeOf(const v1::PollNotice& notice) {
 }
 
 Error Silent(const std::string& address) {
-  return Error(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kSafe, address + ": no answer about the group");
+  return Error(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kSafe, address + ": no response from the group coordinator");
 }
 
 }  // namespace

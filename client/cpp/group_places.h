@@ -2,7 +2,7 @@
 //
 //   GroupPlaces::Changes changes = places.OnJoined(answer);     // begin to read, stop reading
 //   places.OnReturned(partition, next_offset);                  // to the program
-//   places.Settle();                                            // it has dealt with it
+//   places.Settle();                                            // it has processed them
 //   for (const GroupPlaces::Commit& commit : places.ToCommit()) ...
 //
 // No clock, no lock, no network.
@@ -26,12 +26,12 @@ class GroupPlaces {
     std::string topic_id;
     int64_t epoch = 0;
     int64_t position = 0;   // of the next record to return to the program
-    int64_t settled = 0;    // all before it was dealt with
+    int64_t settled = 0;    // all records before it are processed
     int64_t committed = 0;  // as the group has it
     int32_t lost_deliveries = 0;
-    int64_t careful = 0;  // so many records are still returned one by one
+    int64_t careful = 0;  // suspected poison records still to be returned one at a time
     bool revoked = false;
-    bool let_go = false;  // once it is committed
+    bool let_go = false;  // release it once it is committed
     bool fenced = false;  // commits are refused, until JoinGroup says whose it is
     bool caught_up = false;
     bool paused = false;

@@ -108,7 +108,7 @@ void ProduceLane::OnSequenceRefused(size_t index, const Error& error, MonotonicT
   if (!forgotten && failures_ < kSequenceRefusalsMax) return Rewind(error, now);
   // All before it were acknowledged. What was certainly never appended goes on under a new id.
   if (!batch.maybe_applied) return NeedNewIdentity();
-  FailForGood(index, OutcomeUnknown("an attempt ended without an answer, and the partition cannot tell any more: " + error.ToString()),
+  FailForGood(index, OutcomeUnknown("an attempt got no response, and the partition can no longer deduplicate it: " + error.ToString()),
               settled);
 }
 
@@ -125,7 +125,7 @@ void ProduceLane::OnRefused(size_t index, const Error& error, MonotonicTime now,
   SettleRefused(settled);
 }
 
-// The topic came back with fewer. What is on its way will be told the same.
+// The topic was recreated with fewer partitions. Batches in flight will get the same error.
 void ProduceLane::OnPartitionGone(size_t index, const Error& error, std::vector<SettledBatch>* settled) {
   FailForGood(index, error, settled);
   for (size_t i = 0; i < batches_.size();) {
@@ -166,7 +166,7 @@ void ProduceLane::SetIdentity(ProducerIdentity identity, std::vector<SettledBatc
     ProduceBatch& batch = *batches_[i];
     if (batch.maybe_applied || batch.waiting() == 0) {
       SettleWithError(
-          i, OutcomeUnknown("it may or may not be appended: a batch before it failed for good, and " + batch.last_error.ToString()),
+          i, OutcomeUnknown("it may or may not be appended: an earlier batch failed permanently, and " + batch.last_error.ToString()),
           settled);
       continue;
     }
@@ -191,7 +191,7 @@ bool ProduceLane::MayBeApplied(const ProduceBatch& batch) const {
 bool ProduceLane::IsNeeded(size_t index) const {
   if (MayBeApplied(*batches_[index])) return true;
   if (batches_[index]->base_sequence < 0) return false;
-  // A gap would cost those behind it that may be appended: they could not be sent again.
+  // After a sequence gap, later batches that may have been appended could not be retried.
   return std::any_of(batches_.begin() + static_cast<std::ptrdiff_t>(index) + 1, batches_.end(),
                      [this](const std::unique_ptr<ProduceBatch>& later) { return MayBeApplied(*later); });
 }
@@ -199,7 +199,7 @@ bool ProduceLane::IsNeeded(size_t index) const {
 void ProduceLane::Expire(MonotonicTime now, std::vector<SettledBatch>* settled) {
   const bool retry_in_flight = stalled_by_.reason() == reasons::kDiskFull && !outstanding_.empty() && !batches_.empty();
   if (retry_in_flight && now - kDiskFullResponseWait < batches_.front()->deadline) return;
-  // From the youngest on: as long as somebody waits it is found at once.
+  // Newest first, so that a record that has not timed out is found at once.
   const bool all_due = std::all_of(batches_.rbegin(), batches_.rend(), [now](const std::unique_ptr<ProduceBatch>& batch) {
     return !batch->refusal.ok() || batch->DueAt(now) == batch->waiting();
   });
@@ -221,7 +221,7 @@ void ProduceLane::Expire(MonotonicTime now, std::vector<SettledBatch>* settled) 
   }
 }
 
-// Of a batch with others whose time is not over, or that is sent on.
+// Timed-out records of a batch that also has live records, or that is still retried.
 void ProduceLane::FailFirst(ProduceBatch* batch, int32_t due, bool needed, std::vector<SettledBatch>* settled) {
   const Error error = TimeIsOver(stalled_by_, needed);
   if (!needed && batch->told > 0) SettlePart(batch->CutTold(), {}, settled);

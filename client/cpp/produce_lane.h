@@ -27,7 +27,7 @@ namespace flotilla::client {
 
 struct SettledBatch {
   std::unique_ptr<ProduceBatch> batch;
-  Delivery delivery;  // without tags; of no records when all senders were told before
+  Delivery delivery;  // without tags; of no records when all outcomes were reported before
 };
 
 struct ProduceLaneOptions {

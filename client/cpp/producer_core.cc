@@ -97,7 +97,7 @@ Error ProducerCore::Send(const RecordView& record, const SendOptions& options, b
     Lane& lane = *lanes_[number];
     const bool fresh = lane.open == nullptr || lane.open->size() + size > batch_bytes_;
     const bool eager = at_once || options_.linger == Duration::zero();
-    // Else the timer has looked at it a moment ago.
+    // Else the timer has read the clock a moment ago.
     MonotonicTime now = fresh || eager ? Now() : clock_.LastSeen();
     Append(number, record, size, options, now);
     if (at_once) lane.open_until = now;
@@ -179,15 +179,15 @@ void ProducerCore::Complete(Lane& lane) {
   if (&lane == lanes_[sticky_].get()) sticky_ = (sticky_ + 1) % static_cast<size_t>(partition_count_);
 }
 
-// --- When partitions come and go
+// --- Changes of the partition count
 
 void ProducerCore::LearnPartitionCount(int32_t told, const Error& error) {
-  // Metadata travel: another node may not have heard of new partitions yet. That there are fewer says who looked for one in vain.
+  // A node may have stale metadata, so a smaller count is accepted only with PARTITION_NOT_FOUND.
   if (told > partition_count_ || (told > 0 && error.reason() == reasons::kPartitionNotFound)) GoOverTo(told);
 }
 
 void ProducerCore::GoOverTo(int32_t partition_count) {
-  if (partition_count == partition_count_ || records_before_ > 0) return;  // it is told again with the next answer
+  if (partition_count == partition_count_ || records_before_ > 0) return;  // the next response reports it again
   for (const auto& lane : lanes_) {
     if (lane->open) Complete(*lane);
   }
@@ -450,7 +450,7 @@ std::vector<Bytes> ProducerCore::Encode(Outgoing what) const {
   return EncodeProduce(what.correlation_id, target, what.batch);
 }
 
-// One thread at a time, so that everybody is told in the order in which things were settled.
+// One thread at a time, so that callbacks run in the order in which records were settled.
 void ProducerCore::Deliver() {
   std::unique_lock lock(mutex_);
   if (delivers_ != std::thread::id()) return;
@@ -465,7 +465,7 @@ void ProducerCore::Deliver() {
     CountSettled(settled, &todo);
     lock.unlock();
     room_.notify_all();
-    Do(std::move(todo));  // comes back here, and finds that somebody delivers
+    Do(std::move(todo));  // re-enters here, and finds a delivery in progress
     lock.lock();
   }
   delivers_ = {};
@@ -540,7 +540,7 @@ void ProducerCore::Stop() {
   timer_.join();
   std::unique_lock lock(mutex_);
   if (delivers_ == std::this_thread::get_id()) return;
-  room_.wait(lock, [this] { return settled_.empty() && delivers_ == std::thread::id(); });  // nobody is told anything afterwards
+  room_.wait(lock, [this] { return settled_.empty() && delivers_ == std::thread::id(); });  // no callback runs afterwards
 }
 
 // --- What takes time, on the client's thread

@@ -148,8 +148,8 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   size_t sticky_ = 0;
   size_t buffered_bytes_ = 0;
   size_t unsettled_records_ = 0;
-  std::vector<SettledBatch> settled_;  // whose senders are to be told
-  std::thread::id delivers_;           // who tells them at the moment
+  std::vector<SettledBatch> settled_;  // whose outcomes are not reported yet
+  std::thread::id delivers_;           // the thread that is reporting them
   uint32_t wave_ = 0;                  // of what is sent now; another one begins when the number of partitions changes
   size_t records_before_ = 0;          // of earlier waves, not settled
   int flushing_ = 0;

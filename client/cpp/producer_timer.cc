@@ -43,7 +43,7 @@ void ProducerCore::CheckTimes(MonotonicTime now, Todo* todo) {
   for (size_t number = 0; number < lanes_.size(); ++number) {
     Lane& lane = *lanes_[number];
     if (lane.batches.unsettled() == 0 && !lane.open) continue;
-    if (lane.open && lane.open_batch->deadline <= now) Complete(lane);  // it stays open while the lane is full
+    if (lane.open && lane.open_batch->deadline <= now) Complete(lane);  // it may stay open past its linger time
     lane.batches.Expire(now, &settled_);
     Pump(number, now, todo);
   }
@@ -66,7 +66,7 @@ void ProducerCore::CheckStream(const std::shared_ptr<NodeStream>& stream, Monoto
   }
   if (now - stream->probed_at < options_.silence_max - quiet) return;
   const Error silent(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kIfIdempotent,
-                     stream->address + ": says nothing any more, not even that it is there; is it frozen?");
+                     stream->address + ": does not respond, not even to a probe; is it frozen?");
   EndStream(stream, silent, now, todo);
   todo->cancelled.push_back(stream);
 }

@@ -44,7 +44,7 @@ struct FetchedMessage {
   std::vector<BatchView> batches;  // views into `bytes` and `unpacked`
   Bytes bytes;
   std::vector<Bytes> unpacked;
-  int64_t read_since_ms = 0;  // in a topic that keeps keys: since when this reader reads
+  int64_t read_since_ms = 0;  // in a compacted topic: when this consumer started reading
 };
 
 // Parses a serialized flotilla.v1.FetchedPartition, which is a part of `bytes`. CORRUPT_MESSAGE if it is malformed or, with `verify_crc`, a

@@ -31,7 +31,8 @@ std::string TlsTrouble(std::string_view said, const TlsKeys* keys) {
   if (has("wrong version number"))
     return "it speaks plain text, and we speak TLS: leave out the authority's certificate (--ca, FLOTILLA_CA)";
   if (has("certificate verify failed")) {
-    return "its certificate was not signed by the authority that we were given (--ca), or it is out of date, or none for servers";
+    return "its certificate was not signed by the authority that we were given (--ca), or it has expired, or it is not a server "
+           "certificate";
   }
   if (has("is not in peer certificate")) {
     return "its certificate does not carry the name " + (keys->server_name.empty() ? "of its address" : keys->server_name) +

@@ -152,7 +152,7 @@ func (o *Options) identity() (grpc.DialOption, error) {
 	case strings.ContainsFunc(key, func(r rune) bool { return r < '!' || r > '~' }):
 		return nil, errors.New("flotilla: the API key has a space or a character that is not ASCII; copy it again")
 	case o.APIKey == "" && o.Cert != "":
-		slog.Warn("flotilla: FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as APIKey if that is intended")
+		slog.Warn("flotilla: FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as APIKey if that is intended")
 	}
 	return grpc.WithPerRPCCredentials(apiKey(key)), nil
 }
@@ -240,7 +240,7 @@ func parseAddresses(list string) ([]string, error) {
 	for _, text := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
 		address, err := parseAddress(text)
 		if err != nil {
-			return nil, fmt.Errorf("flotilla: %q is no address of a node: %w", text, err)
+			return nil, fmt.Errorf("flotilla: %q is not a valid broker address: %w", text, err)
 		}
 		addresses = append(addresses, address)
 	}

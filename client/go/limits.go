@@ -51,7 +51,7 @@ func (l *recordLimits) check(record *flotillav1.Record, bytes int) error {
 	}
 	if l.keyed && record.Key == nil {
 		return newError(flotillav1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
-			"a record has no key; topic %q keeps the newest record of each key, give it one", l.topic)
+			"a record has no key; topic %q is compacted and needs one", l.topic)
 	}
 	if ahead := record.GetTimestampMs() - time.Now().UnixMilli(); ahead > l.aheadMs || record.GetTimestampMs() < 0 {
 		return newError(flotillav1.ErrorReason_ERROR_REASON_TIMESTAMP_OUT_OF_RANGE,

@@ -111,7 +111,7 @@ Status CheckName(const std::string& name) {
       !name.empty() && name.size() <= kNameBytesMax && IsLetterOrDigit(name.front()) && std::all_of(name.begin(), name.end(), allowed);
   if (good) return {};
   return Unusable("'" + name.substr(0, kNameBytesMax) +
-                  "' is no name for a certificate; use letters, digits, '.', '_' and '-', at most 64, a letter or a digit first");
+                  "' is not a valid certificate name; use letters, digits, '.', '_' and '-', at most 64, a letter or a digit first");
 }
 
 Status CheckHost(const std::string& host) {
@@ -125,7 +125,7 @@ Status CheckHost(const std::string& host) {
                     std::all_of(labels.begin(), labels.end(), allowed);
   if (good) return {};
   const bool has_port = host.find(':') != std::string::npos;
-  return Unusable("'" + host.substr(0, kHostBytesMax) + "' is no address of a machine; write its name or its IP address" +
+  return Unusable("'" + host.substr(0, kHostBytesMax) + "' is not a valid host; write its name or its IP address" +
                   (has_port ? ", without a port" : ""));
 }
 
@@ -148,7 +148,7 @@ Result<Issued> MakeCertificate(const Issued& authority, const Subject& subject, 
   }
   FLOTILLA_RETURN_IF_ERROR(CheckKey(authority.certificate, authority.key));
   const Certificate issuer = ParseCertificates(authority.certificate)->front();
-  if (!issuer.is_authority) return Unusable("'" + issuer.name + "' is no authority: it may not sign others");
+  if (!issuer.is_authority) return Unusable("'" + issuer.name + "' is not a CA: it may not sign certificates");
   if (issuer.end_s <= validity.now_s)
     return Unusable("the authority '" + issuer.name + "' ended on " + DateText(issuer.end_s) + "; make a new one");
   const Result<std::vector<CertificatePtr>> issuers = ReadCertificates(authority.certificate);

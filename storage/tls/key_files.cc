@@ -64,7 +64,7 @@ class Reader {
       std::snprintf(mode.data(), mode.size(), "%04o", status.st_mode & 07777);
       Add(file, Kind::kWrong,
           std::string("may be read by everybody on this machine (mode ") + mode.data() +
-              "); chmod o= takes that away, and for a Kubernetes secret `defaultMode: 0440` with the pod's fsGroup");
+              "); fix it with chmod o=, or for a Kubernetes secret `defaultMode: 0440` with the pod's fsGroup");
     }
     return text;
   }
@@ -80,7 +80,7 @@ class Reader {
     }
     if (last == nullptr) {
       return Add(File::kAuthorities, Kind::kWrong,
-                 "holds the certificate of '" + found->front().name + "', which is no authority; the file is called ca.crt as a rule");
+                 "holds the certificate of '" + found->front().name + "', which is not a CA; the file is usually called ca.crt");
     }
     if (last->end_s <= now_s_)
       Add(File::kAuthorities, Kind::kUntimely, "ended on " + DateText(last->end_s) + "; flotilla cert init makes a new one");

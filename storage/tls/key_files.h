@@ -43,7 +43,7 @@ struct KeyProblem {
   enum class Kind : uint8_t {
     kWrong,
     kDenied,    // to this user
-    kUntimely,  // it has ended, or has not begun
+    kUntimely,  // expired, or not valid yet
   };
   File file = File::kAuthorities;
   Kind kind = Kind::kWrong;

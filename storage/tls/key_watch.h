@@ -42,7 +42,7 @@ class KeyWatch {
   const KeyFiles names_;
   const Clock& clock_;
   std::atomic<bool> up_to_date_{true};
-  std::string told_;  // of the thread that looks
+  std::string told_;  // of the thread that calls Look
 
   mutable Mutex mutex_;
   std::shared_ptr<const KeyMaterial> keys_ FLOTILLA_GUARDED_BY(mutex_);

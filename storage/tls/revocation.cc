@@ -20,7 +20,8 @@ Result<IntegerPtr> ParseSerial(const std::string& text) {
   std::string digits = text.substr(text.starts_with("0x") ? 2 : 0);
   std::erase(digits, ':');
   if (digits.empty() || digits.size() > kSerialDigitsMax || digits.find_first_not_of("0123456789abcdefABCDEF") != std::string::npos) {
-    return NoList("'" + text.substr(0, 2 * kSerialDigitsMax) + "' is no serial number; flotilla cert inspect shows that of a certificate");
+    return NoList("'" + text.substr(0, 2 * kSerialDigitsMax) +
+                  "' is not a serial number; flotilla cert inspect shows that of a certificate");
   }
   BIGNUM* number = nullptr;
   CHECK_GT(BN_hex2bn(&number, digits.c_str()), 0);

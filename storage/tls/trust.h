@@ -65,7 +65,7 @@ class Trust {
   const std::string revocations_file_;
   const Clock& clock_;
   std::atomic<bool> up_to_date_{true};
-  std::string revocations_;  // of the thread that looks: the last good content of the file
+  std::string revocations_;  // of the thread that calls Look: the last good content of the file
 
   mutable Mutex mutex_;
   std::shared_ptr<const Rules> rules_ FLOTILLA_GUARDED_BY(mutex_);

@@ -42,7 +42,7 @@ class FaultsTest(OnNodes):
                 self.count(language)
 
     def round(self, name, fault):
-        """The fault comes while records are on their way: a round's second half begins just before it."""
+        """The fault comes while records are in flight: a round's second half begins just before it."""
         self.sent += [f"{name}/{task}/{i}" for task in range(TASKS) for i in range(RECORDS_OF_A_TASK)]
         for producer in self.producers.values():
             producer.say(name)

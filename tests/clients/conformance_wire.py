@@ -63,7 +63,7 @@ class WireTest(unittest.TestCase):
                 environment = {"FLOTILLA_API_KEY": "of-environment\r\n", **option, **self.tls}
                 driver = self.start(broker.address, "send", *[BATCH] * 6, **environment)
                 driver.finish()
-            self.assertEqual("FLOTILLA_API_KEY outranks the certificate" in driver.errors(), not option, driver.errors())
+            self.assertEqual("FLOTILLA_API_KEY takes precedence" in driver.errors(), not option, driver.errors())
             self.assertLessEqual({"InitProducer", "ProduceStream"}, {name for name, _ in broker.calls})
             self.assertEqual({value for _, value in broker.calls}, {f"Bearer {key}"})
 
@@ -96,7 +96,7 @@ class WireTest(unittest.TestCase):
         self.assertEqual(self.start(typed, "send", 1).finish(), ["written"])
         wrong = self.start(f"http://{broker.address}", "send", 1)
         self.assertEqual(wrong.end(), 1)
-        self.assertIn("is no address", wrong.errors())
+        self.assertIn("is not a valid broker address", wrong.errors())
 
     @in_each_language(but=set(drivers.TOOLS) - {"java"})
     def test_a_shaded_jar_connects_as_the_assembled_one_does(self):

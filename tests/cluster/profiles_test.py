@@ -244,7 +244,7 @@ class RevokeCommandTest(Scene):
     def test_mistakes_revoke_nothing(self):
         Certificates(self.home / "others").make("client", "app")
         self.assertIn("certs/n2.crt cannot be read", self.flotilla("cert revoke n1 n2 --dir certs", status=5))
-        for words, why in {"others/app.crt": "not issued by that", "ca": "cannot revoke itself", "--serial n1": "no serial"}.items():
+        for words, why in {"others/app.crt": "not issued by that", "ca": "cannot revoke itself", "--serial n1": "not a serial"}.items():
             self.assertIn(why, self.flotilla(f"cert revoke n1 {words} --dir certs", status=2))
         self.assertEqual(self.serials("ca.crl"), [])
 

@@ -60,7 +60,7 @@ const same = (bytes: Buffer): Buffer => bytes;
 export function parseAddresses(addresses: string | readonly string[]): string[] {
   const given = typeof addresses === "string" ? [addresses] : [...addresses];
   const list = given.flatMap((some) => String(some).split(/[\s,;]+/)).filter(Boolean);
-  if (list.length === 0) throw invalid('no address of a broker; write connect("HOST:PORT,HOST:PORT")');
+  if (list.length === 0) throw invalid('no broker address is given; write connect("HOST:PORT,HOST:PORT")');
   return [...new Set(list.map(parseAddress))];
 }
 
@@ -69,7 +69,7 @@ function parseAddress(address: string): string {
   const parts = /^(\[[^\]/]+\]|[^:/[\]]+)(?::(\d{1,5}))?$/.exec(address);
   const port = Number(parts?.[2] ?? PORT);
   if (!parts || port < 1 || port > 65535) {
-    throw invalid(`'${address}' is no address of a broker; write HOST:PORT, without http:// or a path`);
+    throw invalid(`'${address}' is not a valid broker address; write HOST:PORT, without http:// or a path`);
   }
   return `${parts[1]}:${port}`;
 }
@@ -108,7 +108,7 @@ function metadataOf(options: ConnectOptions): grpc.Metadata {
   if (options.ca === undefined) throw invalid("an API key (apiKey or FLOTILLA_API_KEY) is not sent without TLS; give ca");
   if (!/^[!-~]+$/.test(secret)) throw invalid("the API key has a space or a character that is not ASCII; copy it again");
   if (options.apiKey === undefined && options.cert !== undefined) {
-    warn("FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as apiKey if that is intended");
+    warn("FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as apiKey if that is intended");
   }
   metadata.set("authorization", `Bearer ${secret}`);
   return metadata;
@@ -317,7 +317,8 @@ export class Brokers {
   // The last attempt only hit the deadline, so the previous error is more informative.
   private withWhatWasSaid(error: FlotillaError, said: FlotillaError | undefined): FlotillaError {
     if (said === undefined || error.reason !== "TIMED_OUT") return error;
-    return new FlotillaError(error.reason, `no answer in time; before, it was ${said.message}`, { retry: error.retry, hint: said.hint });
+    const text = `no answer in time; the last error was ${said.message}`;
+    return new FlotillaError(error.reason, text, { retry: error.retry, hint: said.hint });
   }
 }
 

@@ -17,7 +17,7 @@ export interface ErrorDetails {
 
 // What to do, where the message of the broker leaves it open.
 const HINTS: { [reason: string]: string } = {
-  BUFFER_FULL: "await the sends, or use sendAll, which waits for room; bufferBytes is the limit",
+  BUFFER_FULL: "await the sends, or use sendAll, which waits for buffer space; bufferBytes is the limit",
   CONNECTION_LOST: "if it happens at once: is this the client port (9650), and does the cluster want TLS?",
   NOT_INITIALIZED: "run: flotilla cluster init",
   NO_LEADER: "run: flotilla cluster health",

@@ -133,7 +133,7 @@ export class Fetcher {
     const { fenced } = this;
     if (!fenced) return;
     this.fenced = undefined;
-    const text = `${nameOf(fenced)} was lost, because the session expired or its offset was reset; its uncommitted records come again`;
+    const text = `${nameOf(fenced)} was lost, because the session expired or its offset was reset; its uncommitted records are redelivered`;
     throw new FlotillaError("FENCED", text, { metadata: { topic: fenced.topic, partition: String(fenced.partition) } });
   }
 
@@ -263,7 +263,7 @@ export class Fetcher {
       this.membership.notice({ kind, topic, partition, offset, nextOffset, message, heldUntilMs: 0n });
     };
     if (error.reason === "OFFSET_OUT_OF_RANGE" && offset < fetched.logStartOffset) {
-      const text = `the records from offset ${offset} were trimmed away; continuing at the log start offset ${fetched.logStartOffset}`;
+      const text = `the records from offset ${offset} were deleted; continuing at the log start offset ${fetched.logStartOffset}`;
       goOn(fetched.logStartOffset, "POLL_NOTICE_KIND_TRIMMED", text);
     } else if (error.reason === "OFFSET_OUT_OF_RANGE") {
       const text = `offset ${offset} is beyond the end of the log; continuing at the high watermark ${fetched.highWatermark}`;

@@ -54,7 +54,7 @@ def connect(
     cooperate_with_gevent()
     metadata = _metadata(api_key, encrypted=ca is not None)
     if metadata and api_key is None and cert is not None:
-        log.warning("FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as api_key if that is intended")
+        log.warning("FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as api_key if that is intended")
     return Client(Transport(_addresses(addresses), _credentials(ca, cert, key), tls_name, metadata, timeout))
 
 
@@ -68,10 +68,10 @@ def _addresses(given: str | Iterable[str]) -> list[str]:
             address = f"[{address}]"  # IPv6
         match = re.fullmatch(r"(\[[^][/]+\]|[^][:/]+)(?::(\d{1,5}))?", address, re.ASCII)
         if match is None or not 0 < int(match[2] or PORT) < 65536:
-            raise ValueError(f"{address!r} is no address of a broker; write HOST:PORT")
+            raise ValueError(f"{address!r} is not a valid broker address; write HOST:PORT")
         found.append(f"{match[1]}:{match[2] or PORT}")
     if not found:
-        raise ValueError("no address of a broker is given; write HOST:PORT, several with commas between")
+        raise ValueError("no broker address is given; write HOST:PORT, several with commas between")
     return found
 
 

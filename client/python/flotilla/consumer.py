@@ -150,7 +150,7 @@ class Consumer(RecordSource):
 
     def _fill(self, wait: float) -> None:
         self._active = True  # also if the first call is interrupted: the member may have joined
-        self._abandoned.clear()  # those records come again
+        self._abandoned.clear()  # those records are redelivered
         try:
             self._commit_and_fetch(wait, self._backoff.attempt_s)
         except Error:

@@ -239,7 +239,7 @@ class RecordSource(abc.ABC):
 
     @abc.abstractmethod
     def _fill(self, wait: float) -> None:
-        """Commits the processed records, and appends to the buffer if it is empty."""
+        """Commits what is due, if anything, and appends to the buffer if it is empty."""
 
     @abc.abstractmethod
     def _release(self) -> None:

@@ -35,12 +35,12 @@ export function start(command, args, options = {}) {
   return child;
 }
 
-export async function until(what, holds, patienceMs = 30_000) {
-  for (const end = Date.now() + patienceMs; Date.now() < end; await sleep(20)) {
+export async function until(what, holds, timeoutMs = 30_000) {
+  for (const end = Date.now() + timeoutMs; Date.now() < end; await sleep(20)) {
     const found = await holds();
     if (found) return found;
   }
-  throw new Error(`after ${patienceMs} ms still not so: ${what}`);
+  throw new Error(`after ${timeoutMs} ms still not so: ${what}`);
 }
 
 const givenPorts = new Set();

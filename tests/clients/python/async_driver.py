@@ -22,7 +22,7 @@ async def tell(outcome):
 
 
 async def produce(client, topic):
-    async with client.producer(topic, batch_bytes=500, buffer_bytes=1 << 20) as producer:  # senders wait for room
+    async with client.producer(topic, batch_bytes=500, buffer_bytes=1 << 20) as producer:  # senders wait for buffer space
 
         async def half(name, task, first):
             for i in range(first, first + 10):

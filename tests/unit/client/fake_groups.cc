@@ -17,8 +17,8 @@ int64_t FakeGroups::Committed(const std::string& group, const std::string& topic
   const std::lock_guard lock(mutex_);
   const auto found = groups_.find(group);
   if (found == groups_.end()) return -1;
-  const auto place = found->second.places.find({topic, partition});
-  return place == found->second.places.end() ? -1 : place->second.offset.value_or(-1);
+  const auto progress = found->second.partitions.find({topic, partition});
+  return progress == found->second.partitions.end() ? -1 : progress->second.offset.value_or(-1);
 }
 
 size_t FakeGroups::members(const std::string& group) const {
@@ -34,18 +34,18 @@ int FakeGroups::waiting() const {
 
 void FakeGroups::Reset(const std::string& group, const std::string& topic, int32_t partition, int64_t offset) {
   const std::lock_guard lock(mutex_);
-  Place& place = groups_[group].places[{topic, partition}];
-  place.offset = offset;
-  ++place.epoch;
+  PartitionState& progress = groups_[group].partitions[{topic, partition}];
+  progress.offset = offset;
+  ++progress.epoch;
   changed_.notify_all();
 }
 
 void FakeGroups::EndSessions(const std::string& group, int32_t lost_deliveries) {
   const std::lock_guard lock(mutex_);
   groups_[group].members.clear();
-  for (auto& [id, place] : groups_[group].places) {
-    if (!place.holder.empty()) place.lost_deliveries = lost_deliveries;
-    place.holder.clear();
+  for (auto& [id, progress] : groups_[group].partitions) {
+    if (!progress.holder.empty()) progress.lost_deliveries = lost_deliveries;
+    progress.holder.clear();
   }
   changed_.notify_all();
 }
@@ -77,25 +77,25 @@ bool FakeGroups::Answer(Group& group, const std::string& member, const v1::JoinG
   std::set<PartitionId> revoked;
   bool news = false;
   response->Clear();
-  for (auto& [id, place] : group.places) {
+  for (auto& [id, progress] : group.partitions) {
     const std::string wanted = WantedHolder(group, id);
-    if (place.holder.empty() && wanted == member) {
-      place.holder = member;
-      ++place.epoch;
+    if (progress.holder.empty() && wanted == member) {
+      progress.holder = member;
+      ++progress.epoch;
     }
-    if (place.holder != member) continue;
+    if (progress.holder != member) continue;
     told.insert(id);
     if (wanted != member) revoked.insert(id);
     const auto known = held.find(id);
-    news |= known == held.end() || known->second != place.epoch;
+    news |= known == held.end() || known->second != progress.epoch;
     v1::AssignedPartition& assigned = *response->add_partitions();
     assigned.mutable_topic()->set_name(id.first);
     assigned.mutable_topic()->set_topic_id("id-of-" + id.first);
     assigned.set_partition(id.second);
-    assigned.set_epoch(place.epoch);
-    assigned.set_offset(place.offset.value_or(0));
+    assigned.set_epoch(progress.epoch);
+    assigned.set_offset(progress.offset.value_or(0));
     assigned.set_revoked(wanted != member);
-    assigned.set_lost_deliveries(place.lost_deliveries);
+    assigned.set_lost_deliveries(progress.lost_deliveries);
   }
   Member& state = group.members[member];
   news |= told.size() != held.size() || revoked != state.told_revoked;
@@ -115,12 +115,12 @@ grpc::Status FakeGroups::JoinGroup(grpc::ServerContext* context, const v1::JoinG
   Member& member = group.members[name];
   for (const std::string& topic : request->topics()) {
     member.topics.insert(topic);
-    for (int32_t number = 0; number < log_->PartitionCount(topic); ++number) group.places.try_emplace({topic, number});
+    for (int32_t number = 0; number < log_->PartitionCount(topic); ++number) group.partitions.try_emplace({topic, number});
   }
   std::set<PartitionId> held;
   for (const v1::HeldPartition& one : request->held()) held.emplace(one.topic().name(), one.partition());
-  for (auto& [id, place] : group.places) {
-    if (place.holder == name && member.told.contains(id) && !held.contains(id)) place.holder.clear();
+  for (auto& [id, progress] : group.partitions) {
+    if (progress.holder == name && member.told.contains(id) && !held.contains(id)) progress.holder.clear();
   }
   changed_.notify_all();
   const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(request->max_wait_ms());
@@ -142,8 +142,8 @@ grpc::Status FakeGroups::CommitOffsets(grpc::ServerContext* context, const v1::C
   const std::lock_guard lock(mutex_);
   Group& group = groups_[request->group()];
   for (const v1::GroupOffset& offset : request->offsets()) {
-    const Place& place = group.places[{offset.topic().name(), offset.partition()}];
-    const bool own = request->member().empty() || (place.holder == request->member() && place.epoch == offset.epoch());
+    const PartitionState& progress = group.partitions[{offset.topic().name(), offset.partition()}];
+    const bool own = request->member().empty() || (progress.holder == request->member() && progress.epoch == offset.epoch());
     if (own) continue;
     v1::Error error = MakeError(v1::ERROR_REASON_FENCED, 9, v1::RETRY_NEVER, "not yours");
     (*error.mutable_metadata())["topic"] = offset.topic().name();
@@ -152,9 +152,9 @@ grpc::Status FakeGroups::CommitOffsets(grpc::ServerContext* context, const v1::C
     return {grpc::StatusCode::FAILED_PRECONDITION, "not yours"};
   }
   for (const v1::GroupOffset& offset : request->offsets()) {
-    Place& place = group.places[{offset.topic().name(), offset.partition()}];
-    place.offset = std::max(place.offset.value_or(0), offset.offset());
-    place.lost_deliveries = 0;
+    PartitionState& progress = group.partitions[{offset.topic().name(), offset.partition()}];
+    progress.offset = std::max(progress.offset.value_or(0), offset.offset());
+    progress.lost_deliveries = 0;
   }
   return {};
 }
@@ -163,8 +163,8 @@ grpc::Status FakeGroups::LeaveGroup(grpc::ServerContext*, const v1::LeaveGroupRe
   const std::lock_guard lock(mutex_);
   Group& group = groups_[request->group()];
   group.members.erase(request->member());
-  for (auto& [id, place] : group.places) {
-    if (place.holder == request->member()) place.holder.clear();
+  for (auto& [id, progress] : group.partitions) {
+    if (progress.holder == request->member()) progress.holder.clear();
   }
   changed_.notify_all();
   return {};
@@ -179,11 +179,11 @@ grpc::Status FakeGroups::GetGroup(grpc::ServerContext* context, const v1::GetGro
   }
   response->set_group(request->group());
   for (const auto& [name, member] : found->second.members) response->add_members()->set_member(name);
-  for (const auto& [id, place] : found->second.places) {
+  for (const auto& [id, progress] : found->second.partitions) {
     v1::GroupPartition& row = *response->add_partitions();
     row.mutable_topic()->set_name(id.first);
     row.set_partition(id.second);
-    if (place.offset) row.set_offset(*place.offset);
+    if (progress.offset) row.set_offset(*progress.offset);
   }
   return {};
 }
@@ -191,15 +191,15 @@ grpc::Status FakeGroups::GetGroup(grpc::ServerContext* context, const v1::GetGro
 grpc::Status FakeGroups::ResetOffsets(grpc::ServerContext*, const v1::ResetOffsetsRequest* request, v1::ResetOffsetsResponse* response) {
   const std::lock_guard lock(mutex_);
   for (const int32_t number : request->partitions()) {
-    Place& place = groups_[request->group()].places[{request->topic().name(), number}];
+    PartitionState& progress = groups_[request->group()].partitions[{request->topic().name(), number}];
     v1::OffsetChange& change = *response->add_changes();
     *change.mutable_topic() = request->topic();
     change.set_partition(number);
-    if (place.offset) change.set_old_offset(*place.offset);
+    if (progress.offset) change.set_old_offset(*progress.offset);
     change.set_new_offset(request->position().offset());
     if (request->validate_only()) continue;
-    place.offset = request->position().offset();
-    ++place.epoch;
+    progress.offset = request->position().offset();
+    ++progress.epoch;
   }
   changed_.notify_all();
   return {};

@@ -22,7 +22,7 @@ class FakeGroups final : public v1::GroupService::Service {
 
   explicit FakeGroups(std::shared_ptr<FakeLog> log) : log_(std::move(log)) {}
 
-  // -1: the group has no place there.
+  // -1: the group has no committed offset there.
   int64_t Committed(const std::string& group, const std::string& topic, int32_t partition) const;
   size_t members(const std::string& group) const;
   // JoinGroup calls that wait.
@@ -44,7 +44,7 @@ class FakeGroups final : public v1::GroupService::Service {
                             v1::ResetOffsetsResponse* response) override;
 
  private:
-  struct Place {
+  struct PartitionState {
     std::string holder;
     int64_t epoch = 0;
     std::optional<int64_t> offset;
@@ -57,7 +57,7 @@ class FakeGroups final : public v1::GroupService::Service {
   };
   struct Group {
     std::map<std::string, Member> members;
-    std::map<PartitionId, Place> places;
+    std::map<PartitionId, PartitionState> partitions;
   };
   // Who is to have the partition. Empty: nobody.
   static std::string WantedHolder(const Group& group, const PartitionId& partition);

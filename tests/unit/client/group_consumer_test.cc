@@ -22,7 +22,7 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 using ::testing::UnorderedElementsAre;
 
-constexpr Duration kPatience = std::chrono::seconds(20);
+constexpr Duration kWaitTimeout = std::chrono::seconds(20);
 constexpr Duration kMoment = std::chrono::milliseconds(300);
 
 // As group_consumer.h has it.
@@ -60,9 +60,9 @@ class GroupConsumerTest : public ::testing::Test {
     return values;
   }
   // Until so many values have come.
-  std::vector<std::string> Read(GroupConsumer& consumer, size_t count, Duration patience = kPatience) {
+  std::vector<std::string> Read(GroupConsumer& consumer, size_t count, Duration wait_timeout = kWaitTimeout) {
     std::vector<std::string> values;
-    const MonotonicTime give_up = client.clock().Now() + patience;
+    const MonotonicTime give_up = client.clock().Now() + wait_timeout;
     while (values.size() < count && client.clock().Now() < give_up) {
       const auto records = consumer.Next(std::chrono::milliseconds(50));
       if (!records.ok()) {
@@ -75,7 +75,7 @@ class GroupConsumerTest : public ::testing::Test {
   }
   template <typename Condition>
   bool WaitUntil(Condition condition) {
-    const MonotonicTime give_up = client.clock().Now() + kPatience;
+    const MonotonicTime give_up = client.clock().Now() + kWaitTimeout;
     while (!condition() && client.clock().Now() < give_up) std::this_thread::sleep_for(std::chrono::milliseconds(5));
     return condition();
   }
@@ -86,7 +86,7 @@ class GroupConsumerTest : public ::testing::Test {
   Client client{{.brokers = {broker.address()}}};
 };
 
-TEST_F(GroupConsumerTest, WhoComesBackGoesOnBehindWhatWasDealtWith) {
+TEST_F(GroupConsumerTest, ARejoiningMemberResumesAtTheCommittedOffset) {
   Write(0, {"a", "b"});
   Write(1, {"c"});
   const auto first = Open();
@@ -112,7 +112,7 @@ TEST_F(GroupConsumerTest, TheExampleOfTheManualWorks) {
   EXPECT_EQ(Committed(0), 2);
 }
 
-TEST_F(GroupConsumerTest, WhatWasDealtWithIsCommittedSoonAfter) {
+TEST_F(GroupConsumerTest, ProcessedRecordsAreAutoCommitted) {
   Write(0, {"a", "b"});
   const auto consumer = Open({.commit_every = std::chrono::milliseconds(10)});
   Read(*consumer, 2);
@@ -121,7 +121,7 @@ TEST_F(GroupConsumerTest, WhatWasDealtWithIsCommittedSoonAfter) {
   EXPECT_TRUE(WaitUntil([&] { return Committed(0) == 2; }));
 }
 
-TEST_F(GroupConsumerTest, WhoFailsAtARecordGetsItAgain) {
+TEST_F(GroupConsumerTest, AFailedRecordIsRedelivered) {
   Write(0, {"a", "b", "c"});
   try {
     const auto consumer = Open({.records_max = 1});
@@ -149,7 +149,7 @@ TEST_F(GroupConsumerTest, StopEndsRunAndWhatWasHandledIsCommitted) {
   EXPECT_EQ(Committed(0), 2);
 }
 
-TEST_F(GroupConsumerTest, ANewMemberGetsItsShareOnceTheFirstHasDealtWithIt) {
+TEST_F(GroupConsumerTest, ARebalanceWaitsUntilDeliveredRecordsAreProcessed) {
   Write(0, {"a", "b"});
   Write(1, {"c", "d"});
   std::vector<GroupPlace> revoked;
@@ -199,7 +199,7 @@ TEST_F(GroupConsumerTest, PartitionsArePausedAndSought) {
   EXPECT_EQ(consumer->Seek("orders", 7, 1).reason(), reasons::kPartitionNotFound);
 }
 
-TEST_F(GroupConsumerTest, APartIsCommittedByHand) {
+TEST_F(GroupConsumerTest, APartOfABatchIsCommittedManually) {
   Write(0, {"a", "b", "c"});
   auto consumer = Open();
   EXPECT_EQ(Read(*consumer, 3).size(), 3U);
@@ -208,7 +208,7 @@ TEST_F(GroupConsumerTest, APartIsCommittedByHand) {
   EXPECT_EQ(Committed(0), 2);
 }
 
-TEST_F(GroupConsumerTest, CaughtUpIsSaidWhenAllWasReturned) {
+TEST_F(GroupConsumerTest, CaughtUpIsReportedWhenAllWasReturned) {
   Write(0, {"a"});
   const auto consumer = Open();
   EXPECT_FALSE(consumer->caught_up());
@@ -219,7 +219,7 @@ TEST_F(GroupConsumerTest, CaughtUpIsSaidWhenAllWasReturned) {
   EXPECT_THAT(values, ElementsAre("a"));
 }
 
-TEST_F(GroupConsumerTest, AfterItsSessionEndedAMemberIsToldWhatItLostAndGoesOn) {
+TEST_F(GroupConsumerTest, AnExpiredSessionReportsLostPartitionsAndRejoins) {
   Write(0, {"a", "b", "c"});
   std::vector<GroupPlace> lost;
   GroupConsumerOptions options;
@@ -227,14 +227,14 @@ TEST_F(GroupConsumerTest, AfterItsSessionEndedAMemberIsToldWhatItLostAndGoesOn) 
   const auto consumer = Open(options);
   EXPECT_EQ(Read(*consumer, 3).size(), 3U);
   broker.groups().EndSessions("billing", 1);
-  const auto records = consumer->Next(kPatience);
+  const auto records = consumer->Next(kWaitTimeout);
   ASSERT_TRUE(records.ok()) << records.error();
   EXPECT_EQ(lost.size(), 2U);
   EXPECT_THAT(ValuesOf(*records), ElementsAre("a")) << "it may have killed its worker: it comes alone";
   EXPECT_THAT(Read(*consumer, 2), ElementsAre("b", "c"));
 }
 
-TEST_F(GroupConsumerTest, WhoWasReplacedIsTold) {
+TEST_F(GroupConsumerTest, AReplacedMemberGetsAnError) {
   const auto consumer = Open();
   broker.groups().RefuseJoins(MakeError(v1::ERROR_REASON_MEMBER_REPLACED, 9, v1::RETRY_NEVER, "another process has this place"));
   Result<FetchedMessage> records = FetchedMessage{};
@@ -247,7 +247,7 @@ TEST_F(GroupConsumerTest, AMemberThatIsDeniedGetsTheErrorInsteadOfRecords) {
   broker.groups().RefuseJoins(MakeError(v1::ERROR_REASON_PERMISSION_DENIED, 7, v1::RETRY_NEVER, "no grant"));
   Write(0, {"a"});
   ASSERT_TRUE(WaitUntil([&] { return !consumer->refusal().ok(); }));
-  EXPECT_EQ(consumer->Next(kPatience).error().reason(), "PERMISSION_DENIED");
+  EXPECT_EQ(consumer->Next(kWaitTimeout).error().reason(), "PERMISSION_DENIED");
 }
 
 TEST_F(GroupConsumerTest, AnOffsetFromBeforeAResetIsNotCommitted) {
@@ -285,7 +285,7 @@ TEST_F(GroupConsumerTest, AHandlerThatHangsLosesItsPartitions) {
   EXPECT_THAT(Read(*consumer, 1), ElementsAre("a")) << "and the record comes again";
 }
 
-TEST_F(GroupConsumerTest, AnOlderClusterSaysSo) {
+TEST_F(GroupConsumerTest, AnOlderClusterIsReportedAsUnsupported) {
   broker.groups().RefuseJoins(MakeError(v1::ERROR_REASON_UNSUPPORTED, 12, v1::RETRY_NEVER, "raise the feature level"));
   const auto consumer = GroupConsumer::Open(client, {.group = "billing", .topics = {"orders"}});
   EXPECT_EQ(consumer.error().reason(), "UNSUPPORTED");

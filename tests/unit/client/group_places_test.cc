@@ -51,7 +51,7 @@ class GroupPlacesTest : public ::testing::Test {
   OffsetResolver places{2};
 };
 
-TEST_F(GroupPlacesTest, OnlyWhatWasDealtWithIsCommitted) {
+TEST_F(GroupPlacesTest, OnlyProcessedRecordsAreCommitted) {
   EXPECT_EQ(Join({{.partition = 0, .offset = 5}, {.partition = 1}}), "+0+1");
   places.OnReturned(kFirst, 8);
   EXPECT_THAT(ToCommit(), IsEmpty()) << "it is in hand";
@@ -62,7 +62,7 @@ TEST_F(GroupPlacesTest, OnlyWhatWasDealtWithIsCommitted) {
   EXPECT_THAT(ToCommit(), IsEmpty());
 }
 
-TEST_F(GroupPlacesTest, APartitionIsLetGoOfOnceItIsCommitted) {
+TEST_F(GroupPlacesTest, APartitionIsReleasedOnceItIsCommitted) {
   Join({{.partition = 0}, {.partition = 1}});
   places.OnReturned(kFirst, 3);
   places.Settle();
@@ -75,7 +75,7 @@ TEST_F(GroupPlacesTest, APartitionIsLetGoOfOnceItIsCommitted) {
   EXPECT_EQ(places.Held().size(), 1U);
 }
 
-TEST_F(GroupPlacesTest, WhoGetsAPartitionBackBeforeItWasLetGoReadsOn) {
+TEST_F(GroupPlacesTest, APartitionReassignedBeforeItsReleaseIsResumed) {
   Join({{.partition = 0}});
   places.OnReturned(kFirst, 3);
   EXPECT_EQ(Join({{.partition = 0, .revoked = true}}), "-0");
@@ -119,12 +119,12 @@ TEST_F(GroupPlacesTest, ARefusedCommitLeavesTheOthers) {
   EXPECT_THAT(ToCommit(), ElementsAre(1, 2)) << "it is this member's after all: a node did not know yet";
 }
 
-TEST_F(GroupPlacesTest, APartitionThatWasNeverReadIsGivenBackWithoutAWord) {
+TEST_F(GroupPlacesTest, AnUnreadPartitionIsReleasedWithoutACallback) {
   EXPECT_EQ(Join({{.partition = 0, .revoked = true}}), "");
   EXPECT_TRUE(places.Release());
 }
 
-TEST_F(GroupPlacesTest, AfterALostDeliveryAFewRecordsComeAlone) {
+TEST_F(GroupPlacesTest, SuspectedPoisonRecordsAreDeliveredOneAtATime) {
   Join({{.partition = 0, .lost_deliveries = 1}});
   EXPECT_TRUE(places.IsCareful());
   places.OnReturned(kFirst, 1);

@@ -34,7 +34,7 @@ TEST_F(ProduceClockTest, ASuspendedProcessHasNoTimeWhileItHasWork) {
   EXPECT_EQ(After(milliseconds(10), true), milliseconds(10));
 }
 
-TEST_F(ProduceClockTest, WithoutWorkNobodyLooksAndTimePasses) { EXPECT_EQ(After(minutes(1), false), minutes(1)); }
+TEST_F(ProduceClockTest, IdleTimeIsNotTakenForASuspension) { EXPECT_EQ(After(minutes(1), false), minutes(1)); }
 
 TEST_F(ProduceClockTest, SleepEndsByTheSystemsTime) {
   After(minutes(1), true);

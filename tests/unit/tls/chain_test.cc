@@ -100,7 +100,7 @@ class ChainTest : public testing::Test {
   const Wish team_{.name = "team", .authority = true};
 };
 
-TEST_F(ChainTest, TheEarliestEndInTheChainCounts) {
+TEST_F(ChainTest, TheEarliestExpiryInTheChainCounts) {
   Install({.name = "team", .authority = true, .days = 5});
   EXPECT_THAT(Problems(), IsEmpty());
   EXPECT_EQ(ReadKeyFiles(files_, Use::kPeers, kToday).keys.end_s, kToday + 5 * kOneDay);

@@ -68,7 +68,7 @@ TEST_F(IssueTest, NamesAndAddressesAreChecked) {
   EXPECT_THAT(std::string(CheckHost("10.0.0.1:9650").message()), HasSubstr("without a port"));
 }
 
-TEST(ParseCertificatesTest, WhatIsNoneIsSaid) {
+TEST(ParseCertificatesTest, TextWithoutACertificateIsAnError) {
   EXPECT_THAT(std::string(ParseCertificates("").status().message()), HasSubstr("holds no certificate"));
   const std::string whole = MakeAuthority("a", {kNow, 1}).certificate;
   EXPECT_THAT(std::string(ParseCertificates(whole + whole.substr(0, 200)).status().message()), HasSubstr("is the file whole?"));

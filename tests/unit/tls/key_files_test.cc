@@ -60,7 +60,7 @@ class KeyFilesTest : public testing::Test {
   FixedClock clock_;
 };
 
-TEST_F(KeyFilesTest, WhatFitsIsTaken) {
+TEST_F(KeyFilesTest, MatchingFilesAreAccepted) {
   EXPECT_THAT(Problems(Use::kPeers), IsEmpty());
   EXPECT_THAT(Problems(Use::kServer), IsEmpty());
   const KeyMaterial keys = ReadKeyFiles(files_, Use::kPeers, kNow).keys;
@@ -82,17 +82,17 @@ TEST_F(KeyFilesTest, AGroupMayReadAKeyAndEverybodyMayNot) {
     EXPECT_THAT(Problems(Use::kPeers), IsEmpty()) << mode;
   }
   ASSERT_EQ(::chmod(files_.key.c_str(), 0644), 0);
-  EXPECT_THAT(Problems(Use::kPeers), ElementsAre("tls.key may be read by everybody on this machine (mode 0644); chmod o= takes that away, "
-                                                 "and for a Kubernetes secret `defaultMode: 0440` with the pod's fsGroup"));
+  EXPECT_THAT(Problems(Use::kPeers), ElementsAre("tls.key may be read by everybody on this machine (mode 0644); fix it with chmod o=, "
+                                                 "or for a Kubernetes secret `defaultMode: 0440` with the pod's fsGroup"));
 }
 
-TEST_F(KeyFilesTest, AClientsCertificateIsNoneOfANode) {
+TEST_F(KeyFilesTest, AClientCertificateIsRejectedForANode) {
   Put(Make({.name = "app"}));
   EXPECT_THAT(Problems(Use::kPeers), ElementsAre(HasSubstr("tls.cert is a certificate for clients, not for a node")));
   EXPECT_THAT(Problems(Use::kClient), IsEmpty());
 }
 
-TEST_F(KeyFilesTest, TimeRunsOut) {
+TEST_F(KeyFilesTest, ExpiryIsReported) {
   EXPECT_THAT(Problems(Use::kPeers, kNow + 60 * kDay), ElementsAre(HasSubstr("tls.cert ended on 2027-03-06")));
   EXPECT_THAT(Problems(Use::kPeers, kNow - kDay), ElementsAre(HasSubstr("is the clock right?")));
   EXPECT_TRUE(ReadKeyFiles(files_, Use::kPeers, kNow + 60 * kDay).usable());
@@ -131,7 +131,7 @@ TEST_F(KeyFilesTest, ARunningNodeDoesNotTakeWhatOthersWouldRefuse) {
   EXPECT_TRUE((*watch)->up_to_date());
 }
 
-TEST_F(KeyFilesTest, ANodeStartsWithWhatHasEndedAndNotWithWhatIsMissing) {
+TEST_F(KeyFilesTest, ANodeStartsWithExpiredFilesButNotWithMissingOnes) {
   clock_.now_s = kNow + 60 * kDay;
   EXPECT_TRUE(Watch().ok());
   ASSERT_EQ(::unlink(files_.key.c_str()), 0);

@@ -50,21 +50,21 @@ class TrustTest : public testing::Test, private Clock {
   int64_t WallMillis() const override { return now_s_ * 1000; }
 };
 
-TEST_F(TrustTest, ARevokedCertificateStopsCountingAndOthersGoOn) {
+TEST_F(TrustTest, OnlyTheRevokedCertificateIsRejected) {
   EXPECT_EQ(Objection(app_), "");
   Put("ca.crl", ListOf(ours_, app_));
   EXPECT_THAT(Objection(app_), AllOf(HasSubstr("'app'"), HasSubstr(SerialOf(app_)), HasSubstr("was revoked")));
   EXPECT_EQ(Objection(job_), "");
 }
 
-TEST_F(TrustTest, BeingUsedDoesNotKeepACertificateFromEnding) {
+TEST_F(TrustTest, ACertificateInUseStillExpires) {
   now_s_ += 10 * kOneDay - 1;
   EXPECT_EQ(Objection(app_), "");
   ++now_s_;
   EXPECT_THAT(Objection(app_), HasSubstr("ended on 2027-01-25"));
 }
 
-TEST_F(TrustTest, ACertificateGoesWithItsAuthority) {
+TEST_F(TrustTest, ACertificateIsRejectedOnceItsAuthorityIsRemoved) {
   EXPECT_EQ(Objection(app_), "");
   Put("ca.crt", namesake_.certificate);
   EXPECT_THAT(Objection(app_), HasSubstr("no longer trusted"));
@@ -101,7 +101,7 @@ TEST_F(TrustTest, AListGrowsAndNamesEachCertificateOnce) {
   Put("ca.crl", list);
   EXPECT_THAT(Objection(app_), HasSubstr("was revoked"));
   EXPECT_THAT(Objection(job_), HasSubstr("was revoked"));
-  EXPECT_THAT(std::string(Revoke(ours_, list, {"-1"}, now_s_).status().message()), HasSubstr("is no serial number"));
+  EXPECT_THAT(std::string(Revoke(ours_, list, {"-1"}, now_s_).status().message()), HasSubstr("is not a serial number"));
   EXPECT_THAT(std::string(Revoke(namesake_, list, {"01"}, now_s_).status().message()), HasSubstr("another authority"));
 }
 

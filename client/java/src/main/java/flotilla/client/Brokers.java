@@ -181,7 +181,7 @@ final class Brokers {
     List<String> addresses =
         Arrays.stream(given.split("[\\s,;]+")).filter(one -> !one.isEmpty()).map(Brokers::parseAddress).toList();
     if (addresses.isEmpty()) {
-      throw new IllegalArgumentException("no address of a broker is given; write HOST:PORT,HOST:PORT");
+      throw new IllegalArgumentException("no broker address is given; write HOST:PORT,HOST:PORT");
     }
     return addresses;
   }
@@ -195,7 +195,7 @@ final class Brokers {
         return parts.group(1) + ":" + port;
       }
     }
-    throw new IllegalArgumentException("'" + given + "' is no address of a broker; write HOST:PORT");
+    throw new IllegalArgumentException("'" + given + "' is not a valid broker address; write HOST:PORT");
   }
 
   /** Several of gRPC's jars have service files of the same name, and tools that pack one jar keep only one of each. */

@@ -88,7 +88,7 @@ public final class ConnectOptions {
     }
     if (!apiKeyGiven && cert != null) {
       Brokers.LOG.log(System.Logger.Level.WARNING,
-          "FLOTILLA_API_KEY outranks the certificate; unset it, or pass the key as apiKey if that is intended");
+          "FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as apiKey if that is intended");
     }
     headers.put(Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER), "Bearer " + secret);
     return headers;
