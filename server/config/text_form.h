@@ -1,12 +1,12 @@
-// A configuration file as people save it, as the plain text that they mean: with tabs, in UTF-16, with Windows' line ends, with the
-// spaces and quotes of a web page or a word processor.
+// Normalizes a configuration file to plain UTF-8. Handles tabs, UTF-16, Windows line endings, and the spaces and quotes of a web page or a
+// word processor.
 //
 //   const PlainText plain = ToPlainText(bytes);
 //   plain.text        "cluster:\n  name: \"orders\"\n"
 //   plain.changed     {"tabs", "typographic quotes"}
 //
-// Only what separates and encloses values is changed. What stands within a value, in quotes or in a comment stays, but for letters in
-// comments that are not UTF-8.
+// Only separators and enclosing quotes are changed. Text within a value, quotes or a comment is preserved, except for invalid UTF-8 in
+// comments.
 #pragma once
 
 #include <string>
@@ -21,14 +21,14 @@ inline constexpr std::string_view kTabs = "tabs";
 
 struct PlainText {
   std::string text;  // UTF-8
-  // What was there and is not in `text`, for people: each kind once, in the order in which it is found. kTabs is one of them.
+  // The kinds of characters that were replaced, for messages: each kind once, in order of appearance. kTabs is one of them.
   std::vector<std::string> changed;
   YamlPlace first;  // of `changed`
-  // What cannot be read, and what to do. Then `text` is nothing to go by.
+  // What cannot be read, and how to fix it. If there are errors, `text` is not usable.
   std::vector<YamlError> errors;
 };
 
-// Any bytes, in time that grows with their number.
+// Accepts any bytes. Runs in linear time.
 PlainText ToPlainText(std::string_view bytes);
 
 }  // namespace flotilla::config

@@ -27,7 +27,7 @@ int ResetAdmin(const std::string& directory, const Talk& talk) {
   internal::v1::AdminReset reset;
   reset.set_key_id(key.kept.key_id());
   reset.set_hash(key.kept.hash());
-  // Shown first: a key that nobody has must not take the place of the others.
+  // Print the key first: a key that nobody has seen must not replace the existing ones.
   if (!(talk.out << key.text << std::endl))
     return Fail(Status(Reason::kInvalidArgument, "the key cannot be printed; nothing was done"), talk);
   const Status written = storage::WriteFileAtomically(AdminResetPath(directory), reset.SerializeAsString());

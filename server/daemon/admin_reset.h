@@ -1,7 +1,7 @@
 // `flotillad reset-admin`: a new key for the user "admin", for people who are locked out and can stop a node.
 //
-// The command leaves the key's hash in the file ADMIN_RESET of the data directory. After its next start the node brings that to the leader
-// of the metadata, and deletes the file.
+// The command writes the key's hash to the file ADMIN_RESET in the data directory. After its next start the node submits the hash to the
+// metadata leader and deletes the file.
 #pragma once
 
 #include <string>

@@ -68,7 +68,7 @@ void FailureNote::Write(const Status& why, int64_t now_ms) {
   std::replace(text.begin(), text.end(), '\n', ' ');
   std::string note = NameOf(why) + " " + std::to_string(now_ms) + "\n" + text + "\n";
   note.resize(kFileBytes, ' ');
-  // Whoever writes may never come back from it, and is left behind.
+  // The write may hang forever, so its thread is abandoned after the timeout.
   auto written = std::make_shared<std::promise<void>>();
   std::future<void> done = written->get_future();
   std::thread([written, note = std::move(note), file = ::dup(file_.get())] {

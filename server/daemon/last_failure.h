@@ -1,5 +1,5 @@
-// What a node stopped for, the last time that it stopped by itself. It is gone a moment after that, long before anybody reads its
-// metrics: so it leaves a note in its data directory, and tells after its next start.
+// Records why the node last stopped with a fatal error. The process exits before its metrics are scraped, so it writes the reason to its
+// data directory and reports it after the next start.
 //
 //   FailureNote note(config.node.data_dir);     // the directory is this node's
 //   ... note.last() ...                         // of a run before this one
@@ -7,7 +7,7 @@
 //
 //   file FAILURE = reason " " milliseconds-since-1970 "\n" text "\n", and blanks up to 4096 bytes
 //
-// The file has its size from the start on, so that there is room for the note when the disk is full.
+// The file is preallocated, so that the note can be written when the disk is full.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ struct Failure {
 
 class FailureNote {
  public:
-  // Without the file, and with one that cannot be written, the node does as well.
+  // A missing or unwritable file is not an error.
   explicit FailureNote(const std::string& directory);
 
   const std::optional<Failure>& last() const { return last_; }

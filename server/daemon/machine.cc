@@ -66,7 +66,7 @@ class MachineCheck {
                                  (check.denied ? "the one that runs flotillad has to be able to" : std::string(what_to_do))});
   }
 
-  // The node makes it when the one that it is in is there.
+  // The node creates the directory if its parent exists.
   void CheckDataDirectory() {
     const std::string& path = config_.node.data_dir;
     DirectoryCheck check = CheckDirectory(path);
@@ -109,7 +109,7 @@ class MachineCheck {
     const Result<std::string> text = tls::ReadRevocationsFile(path);
     const Status usable = text.ok() ? tls::ParseRevocations(*text).status() : text.status();
     if (usable.ok()) return;
-    const bool denied = ::access(path.c_str(), R_OK) != 0 && errno == EACCES;  // to who checks, perhaps not to the service
+    const bool denied = ::access(path.c_str(), R_OK) != 0 && errno == EACCES;  // denied to this user, perhaps not to the service
     findings_.push_back(
         {.warning = denied, .section = "tls", .name = "crl", .text = "tls.crl is " + path + ", which " + std::string(usable.message())});
   }
@@ -129,7 +129,7 @@ Status CheckLogDirectory(const config::LogConfig& log) {
 }
 
 Status TakeFreePorts(config::ListenConfig* listen) {
-  // All are held until each has its own.
+  // All sockets stay open until every listener has a distinct port.
   std::vector<std::unique_ptr<rpc::Listener>> held;
   for (config::Address* address : {&listen->client, &listen->peer}) {
     if (address->port != 0) continue;

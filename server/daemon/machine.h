@@ -1,4 +1,4 @@
-// What of a configuration depends on the machine that it is for.
+// The configuration checks that depend on the local machine.
 #pragma once
 
 #include <vector>
@@ -8,14 +8,14 @@
 
 namespace flotilla {
 
-// What a start here would stumble over, as far as it can be known before, also while the node runs. Warnings: what is right if the file is
-// for another machine, or for another user. Opens nothing that others see; names of listeners are looked up.
+// Finds what would make a start on this machine fail; safe while the node runs. Findings that may be fine on another machine or for another
+// user are warnings. Opens nothing that other processes can see, but resolves the listeners' host names.
 std::vector<config::Finding> CheckMachine(const config::Config& config);
 
 // log.to: file, and its directory cannot be written. OK: it can, or is not needed.
 Status CheckLogDirectory(const config::LogConfig& log);
 
-// Ports that are free now in the place of port 0: others are told them before they are open.
+// Replaces port 0 with currently free ports, because the addresses are advertised before the listeners open.
 Status TakeFreePorts(config::ListenConfig* listen);
 
 }  // namespace flotilla

@@ -15,9 +15,9 @@ using config::TlsMode;
 // A few small files.
 constexpr auto kLookEvery = std::chrono::seconds(2);
 constexpr int64_t kDay = 24 * 60 * 60;
-// Who is told so long before has time to do it.
+// This much notice leaves the operator time to renew.
 constexpr int64_t kWarnDays = 30;
-// A new authority means new files for every node and every client.
+// A new CA means new files for every node and every client.
 constexpr int64_t kAuthorityWarnDays = 90;
 
 std::string Either(const std::string& own, const std::string& common) { return own.empty() ? common : own; }

@@ -1,4 +1,4 @@
-// What the ports of a node speak, as `tls:` in its configuration says, with keys that may be replaced while it runs.
+// The TLS credentials of a node's ports, as configured in `tls:`. Key files can be replaced while the node runs.
 //
 //   Result<std::unique_ptr<NodeSecurity>> security = NodeSecurity::Start(config, clock);
 //   ... (*security)->client_port() ...      // credentials of a server's port
@@ -30,19 +30,19 @@ std::vector<NamedKeyFiles> KeyFilesOf(const config::TlsConfig& config);
 // Outlives the servers and connections that are made with it.
 class NodeSecurity final : public http::MetricSource {
  public:
-  // Looks after the files on a thread of its own. INVALID_ARGUMENT: they cannot be used; the text names key, file and what to do.
+  // Watches the files on its own thread. INVALID_ARGUMENT: they are unusable; the message names the key, the file and the fix.
   static Result<std::unique_ptr<NodeSecurity>> Start(const config::Config& config, const Clock& clock);
   ~NodeSecurity() override;
 
-  // Null where nobody speaks so.
+  // A credential is null if the port does not accept that transport.
   struct Port {
     std::shared_ptr<grpc::ServerCredentials> plain;
     std::shared_ptr<grpc::ServerCredentials> tls;
     // For every call, and again while it is open.
     rpc::CertificateCheck check = nullptr;
-    // Of the client port, where nodes have an authority of their own: for their certificates.
+    // Checks node certificates on the client port, if nodes have their own CA.
     rpc::CertificateCheck node_check = nullptr;
-    // The handshake may let strangers in, and the configuration does not want them served.
+    // The handshake admits unauthenticated callers, but the configuration forbids serving them.
     bool identity_demanded = false;
   };
   // For one server each.
@@ -50,7 +50,7 @@ class NodeSecurity final : public http::MetricSource {
   Port peer_port() const;
   std::shared_ptr<rpc::ChannelSecurity> to_peers() const;
 
-  // Any thread, here and below. "CERTIFICATE_ENDS: ...", when little time is left; "INSECURE: ...", for as long as it is so.
+  // Any thread, here and below. "CERTIFICATE_ENDS: ..." when a certificate expires soon; "INSECURE: ..." while a port is unprotected.
   std::vector<std::string> Warnings() const;
   void Collect(http::MetricWriter& writer) override;
 

@@ -1,5 +1,5 @@
-// Old files of `log.to: file`. glog begins new ones by itself and deletes none, and nobody else can tell which of them are written to:
-// one for warnings may be quiet for weeks.
+// Deletes old files of `log.to: file`. glog rotates files but never deletes them, and an external tool cannot know which are in use: a
+// warnings file may be idle for weeks.
 #pragma once
 
 #include <chrono>
@@ -9,8 +9,8 @@ namespace flotilla {
 
 inline constexpr std::chrono::hours kLogsAge = std::chrono::hours(14 * 24);
 
-// Deletes this program's log files in `directory` that were not written to for `age`, but the newest of a severity of each process that
-// lives. How many.
+// Deletes the daemon's log files in `directory` that were not written for `age`, except the newest per severity of each running process.
+// Returns the number deleted.
 int RemoveOldLogs(const std::string& directory, std::chrono::hours age);
 
 }  // namespace flotilla

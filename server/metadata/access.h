@@ -1,4 +1,4 @@
-// Changes of users, grants and quotas. The metadata keeps their rows and does each request once; server/security knows what they mean.
+// Changes of users, grants and quotas. The metadata stores them and deduplicates requests; server/security interprets them.
 #pragma once
 
 #include <cstdint>
@@ -13,10 +13,10 @@ struct ChangeAccess {
   // Pure.
   std::function<Result<std::vector<Record>>(const Image& image, const Context& context)> decide;
   RequestTag tag = {};
-  // Of the request without its secrets: it is stored.
+  // The fingerprint is stored, so it covers the request without its secrets.
   uint64_t fingerprint = 0;
 };
-// UNSUPPORTED below feature::kAccessControl.level; what `decide` says.
+// UNSUPPORTED below the level of feature::kAccessControl; otherwise the errors of `decide`.
 Result<Decision> DecideAccessChange(const ChangeAccess& request, const Image& image, const Context& context);
 
 Record RecordOf(record::Subject subject);

@@ -7,7 +7,7 @@
 namespace flotilla::metadata {
 namespace {
 
-// Until the files of a topic that went are deleted, and the disks looked at once more.
+// Long enough to delete a purged topic's files and measure the disks again.
 constexpr Duration kBetweenPurges = std::chrono::seconds(10);
 
 bool HasReplicaOn(const Topic& topic, const std::set<NodeId>& nodes) {
@@ -31,7 +31,7 @@ Result<Decision> Undelete(const UndeleteTopic& request, const Image& image) {
   }
   const Topic* topic = FindSoftDeleted(selector, image);
   if (topic == nullptr) {
-    // It is back already.
+    // The topic is already undeleted.
     const Topic* in_use = selector.id.nil() ? nullptr : image.FindTopic(selector.id);
     const std::string& name = request.new_name.empty() ? selector.name : request.new_name;
     const bool is_it = in_use != nullptr && in_use->topic_namespace == kDefaultNamespace && (name.empty() || in_use->name == name);

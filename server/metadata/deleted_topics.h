@@ -1,9 +1,10 @@
-// Topics that were deleted and are kept for a while (Topic::shelved): how they come back, and when they go for good.
+// Soft-deleted topics (Topic::shelved): how they are undeleted, and when they are purged.
 //
 //   const UndeleteTopic request{.topic = {.name = "orders"}};
 //   Result<Decision> decided = DecideUndeletion(request, image, context);
 //
-// A shelved topic keeps its id, its settings and its groups; its replicas are moved, drained and repaired as all others. Its name is free.
+// A soft-deleted topic keeps its id, settings and groups. Its replicas are moved, drained and repaired like any others. Its name can be
+// reused.
 #pragma once
 
 #include <map>
@@ -19,30 +20,31 @@ namespace flotilla::metadata {
 
 struct UndeleteTopic {
   TopicSelector topic;
-  std::string new_name = {};  // empty: its own
+  std::string new_name = {};  // empty: the original name
   RequestTag tag = {};
 };
-// Outcome::topic. TOPIC_NOT_FOUND, TOPIC_EXISTS, INVALID_ARGUMENT, LIMIT_EXCEEDED. Done twice by its id is done once.
+// Outcome::topic. TOPIC_NOT_FOUND, TOPIC_EXISTS, INVALID_ARGUMENT, LIMIT_EXCEEDED. Idempotent if the topic is selected by id.
 Result<Decision> DecideUndeletion(const UndeleteTopic& request, const Image& image, const Context& context);
 
-// All of them, by id.
+// Ordered by id.
 std::vector<const Topic*> SoftDeletedTopics(const Image& image);
 // By its id, or the one of that name that was deleted last. Null: there is none.
 const Topic* FindSoftDeleted(const TopicSelector& selector, const Image& image);
 
-// Which of them go for good, by and by. One decides while it leads the metadata.
+// Decides when soft-deleted topics are purged. Used by the metadata leader.
 class PurgeScheduler {
  public:
   struct View {
     const Image& image;
     MonotonicTime now;
     int64_t wall_ms = 0;
-    // Clocks agree. Else a topic stays for as long as it should by the monotonic clock, counted from when this object saw it first.
+    // Whether the nodes' clocks agree. If not, the grace period is measured on the monotonic clock, from when this object first saw the
+    // topic.
     bool clock_is_sure = true;
-    std::set<NodeId> nearly_full = {};  // nodes that need room
+    std::set<NodeId> nearly_full = {};  // nodes that are low on disk space
   };
-  // Those whose time is over, and one of those with replicas on a node that needs room, the one deleted longest ago; the next one a little
-  // later, when its space is free.
+  // Returns the topics whose grace period is over, plus the earliest deleted topic with a replica on a nearly full node. The next such
+  // topic follows after a delay, once the space is reclaimed.
   std::vector<Uuid> Due(const View& view);
 
  private:

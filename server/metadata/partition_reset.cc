@@ -34,7 +34,7 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
       .With("node_id", node);
 }
 
-// As many replicas as its topic has; where too few nodes live, one: it gets the others when they do (replication.h).
+// The topic's replication factor, or one replica if too few nodes are alive; the others are added later (replication.h).
 std::vector<NodeId> PlacesFor(const Topic& topic, const Image& image, uint64_t seed) {
   for (const uint32_t replicas : {topic.replication_factor, 1U}) {
     const Placement placement = PlaceReplicas(

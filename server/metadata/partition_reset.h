@@ -1,6 +1,6 @@
-// A partition of a system topic of which no copy is left. Nobody can delete such a topic and make it again, so the partition begins anew,
-// empty, as another Raft group (PartitionBegunAnew). The id of that group was never given before: what the old one has said can be told
-// from what the new one says, and replicas of the old one that come back are deleted like those of a topic that is gone.
+// Resets a system topic's partition that has lost all replicas. System topics cannot be deleted and recreated, so the partition restarts
+// empty as a new Raft group (PartitionBegunAnew). The group id is new: messages of the old group cannot be confused with the new one's, and
+// returning replicas of the old group are deleted like those of a deleted topic.
 #pragma once
 
 #include <cstdint>
@@ -14,12 +14,12 @@ namespace flotilla::metadata {
 struct ResetPartition {
   TopicSelector topic;
   int64_t partition = 0;
-  // Replicas that were asked just now and are sound.
+  // Replicas that were just queried and are healthy.
   std::vector<ReplicaId> sound = {};
   RequestTag tag = {};
 };
-// NOT_INITIALIZED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, INVALID_ARGUMENT (a topic of users), UNSUPPORTED (the feature level),
-// REPLICA_EXISTS (there is a sound one), NOT_ENOUGH_NODES (none lives that takes replicas).
+// NOT_INITIALIZED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, INVALID_ARGUMENT (not a system topic), UNSUPPORTED (the feature level),
+// REPLICA_EXISTS (a healthy replica exists), NOT_ENOUGH_NODES (no live node accepts replicas).
 Result<Decision> DecidePartitionReset(const ResetPartition& request, const Image& image, const Context& context);
 
 }  // namespace flotilla::metadata

@@ -41,7 +41,7 @@ Status CheckLevel(const Image& image) {
       .With("needed", feature::kReplicationFactorChange.level);
 }
 
-// Nobody would notice that the places of all groups have one copy, until the disk is lost.
+// Nobody would notice that all committed offsets have a single replica until its disk is lost.
 Status CheckSystemTopic(const Topic& topic, int64_t replication_factor, const Image& image) {
   if (topic.topic_namespace != kSystemNamespace || replication_factor >= int64_t{DefaultFactor(image)}) return {};
   return Status(Reason::kInvalidArgument,
@@ -75,7 +75,7 @@ Result<Decision> Change(const SetReplicationFactor& request, const Image& image)
   if (!choice.ok()) return choice.status();
   const Topic& topic = *choice->topic;
   const bool grows = request.replication_factor > int64_t{topic.replication_factor};
-  // Fewer replicas are no matter of nodes.
+  // Lowering the factor needs no additional nodes.
   const Status possible = CheckReplicationFactor(request.replication_factor, image);
   if (!possible.ok() && (grows || RefusalOf(possible) != Refusal::kNotEnoughNodes)) return possible;
   FLOTILLA_RETURN_IF_ERROR(CheckLevel(image));
@@ -102,10 +102,10 @@ class Resizer {
   void Resize(const Topic& topic, const Partition& partition) {
     const size_t wanted = topic.replication_factor;
     if (partition.replicas.size() == wanted) return;
-    // What moves for another reason follows when it has moved. A change of its size may be changed again.
+    // A partition that is being reassigned for another reason is resized afterwards. A resize in progress may be retargeted.
     if (partition.movement && partition.movement->settled.size() == partition.replicas.size()) return;
     const auto cannot = [&](const char* why) { plan_.obstacles.push_back(PartitionName(topic, partition) + ": " + why); };
-    if (!HasLivingMajority(*after_, partition)) return;  // nothing can be changed before that is mended
+    if (!HasLivingMajority(*after_, partition)) return;  // a reassignment needs a quorum
     if (!partition.movement && running_ >= options_.running_max) return;
     const bool grows = partition.replicas.size() < wanted;
     const std::vector<NodeId> nodes =
@@ -229,7 +229,7 @@ std::vector<NodeId> NodesToKeep(const Image& image, const Partition& partition, 
     const Node* node = image.FindNode(id);
     return node == nullptr ? std::string() : node->description.rack;
   };
-  // The larger, the sooner it goes.
+  // Replicas with a larger value are removed first.
   const auto rank = [&](NodeId id) {
     const Node* node = image.FindNode(id);
     const bool is_new = std::any_of(fresh.begin(), fresh.end(), [id](const ReplicaId& replica) { return replica.node == id; });

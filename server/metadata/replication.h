@@ -1,8 +1,8 @@
-// How many replicas topics have, when that changes. The factor is one record (ReplicationFactorChanged); the partitions follow by
-// themselves, some at a time, each by a target like any other (moves.h). So whoever dies meanwhile, the next leader of the metadata sees
-// which partitions are not as their topic wants them, and goes on.
+// Changes of a topic's replication factor. The new factor is one record (ReplicationFactorChanged). The partitions are then reassigned a
+// few at a time, by ordinary targets (moves.h). After a failover the next metadata leader finds the partitions that differ from their
+// topic's factor, and continues.
 //
-// System topics were made with as many replicas as the cluster had nodes for. They grow by themselves to what topics have by default.
+// System topics are created with as many replicas as the cluster's nodes allow. They grow automatically to the default factor.
 #pragma once
 
 #include <string>
@@ -15,12 +15,12 @@
 namespace flotilla::metadata {
 
 struct SetReplicationFactor {
-  TopicSelector topic;  // also one of the cluster's own
+  TopicSelector topic;  // may be a system topic
   int64_t replication_factor = 0;
   RequestTag tag = {};
 };
-// NOT_INITIALIZED, TOPIC_NOT_FOUND, INVALID_ARGUMENT (not 1, 3 or 5; fewer for a system topic than topics have by default), UNSUPPORTED
-// (the feature level), NOT_ENOUGH_NODES, LIMIT_EXCEEDED (nodes have no room). No records when the topic has this factor.
+// NOT_INITIALIZED, TOPIC_NOT_FOUND, INVALID_ARGUMENT (not 1, 3 or 5; below the default factor for a system topic), UNSUPPORTED (the feature
+// level), NOT_ENOUGH_NODES, LIMIT_EXCEEDED (the nodes are at their replica limit). No records if the factor is unchanged.
 Result<Decision> DecideReplicationFactor(const SetReplicationFactor& request, const Image& image, const Context& context);
 
 struct ResizePlan {
@@ -29,20 +29,20 @@ struct ResizePlan {
   // Partitions that cannot get as many replicas as they should have now, for people: "orders/3: why".
   std::vector<std::string> obstacles;
 };
-// What may begin now for partitions that have more or fewer replicas than their topic wants, given what is under way. Those that went on
-// alone are not among them while they grow back (survivors.h).
+// The reassignments that may start now, given those in progress, for partitions whose replica count differs from their topic's factor.
+// Partitions that are growing back after an unsafe recovery are excluded (survivors.h).
 ResizePlan PlanResizing(const Image& image, const Context& context, const MovePlanOptions& options);
 
-// Factors of system topics that can be larger by now.
+// Records that raise the factor of system topics, where that has become possible.
 std::vector<Record> PlanSystemGrowth(const Image& image);
 // Why system topics have fewer replicas than topics have by default, for people; empty: they do not, or there is one node.
 std::string SystemGrowthObstacle(const Image& image);
 
-// The partition's nodes and so many others that there are `replicas`; those that are leaving are taken back first. None: there are not
-// enough nodes with room.
+// Returns the partition's nodes plus enough others to make `replicas`, preferring nodes that the partition is leaving. Empty: too few nodes
+// have capacity.
 std::vector<NodeId> NodesToGrow(const Image& image, const Topic& topic, Partition partition, size_t replicas, uint64_t seed);
-// Those that stay when there shall be `replicas`, fewer than now: first who was there before the change under way, then who lives, then
-// other racks, then who should lead, then who carries less.
+// Returns the nodes that remain when the partition shrinks to `replicas`. In order of preference: replicas from before the current
+// reassignment, live nodes, distinct racks, the preferred leader, less loaded nodes.
 std::vector<NodeId> NodesToKeep(const Image& image, const Partition& partition, size_t replicas);
 
 }  // namespace flotilla::metadata

@@ -1,4 +1,4 @@
-// Fields of produce requests that must not be skipped by who does not know them: the write would be done without what they say.
+// Fields of produce requests that a broker must not skip if it does not know them, because the append would ignore their meaning.
 //
 //   default: RefuseUnknown(Unskippable::kCondition, in.field(), "ProduceItem", &item->refusal); in.Skip();
 //

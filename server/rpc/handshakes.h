@@ -1,7 +1,7 @@
-// Which TLS connections may begin their handshake. One that stops in the middle holds some 70 KiB until gRPC's time for it is over, so only
-// so many are let in at once; the others wait in the listener, where they cost a descriptor.
+// Limits concurrent TLS handshakes. A stalled handshake holds about 70 KiB until gRPC times it out. Connections above the limit wait in the
+// listener, where they cost only a file descriptor.
 //
-// gRPC does not tell when a handshake is done. A connection counts until its first call, or until that time is over.
+// gRPC does not report the end of a handshake. A connection counts until its first call or until the handshake timeout.
 #pragma once
 
 #include <algorithm>
@@ -16,7 +16,7 @@ namespace flotilla::rpc {
 
 struct HandshakeLimits {
   size_t count_max = 512;
-  // After so long a connection gives way to one that waits: three round trips around the world, and half of what our clients wait.
+  // After this long a waiting connection may evict this one: three worldwide round trips, and half of our clients' timeout.
   Duration turn = std::chrono::seconds(1);
   // gRPC has closed it by then, unless the handshake was done.
   Duration time_max = std::chrono::seconds(10);
@@ -28,7 +28,7 @@ class Handshakes {
 
   struct Room {
     bool found = false;
-    std::optional<std::string> displaced = {};  // the connection to break off for it
+    std::optional<std::string> displaced = {};  // the connection to close in exchange
   };
   Room MakeRoom(MonotonicTime now) {
     while (!open_.empty() && now - open_.front().since >= limits_.time_max) open_.pop_front();
@@ -39,7 +39,7 @@ class Handshakes {
     return room;
   }
   void Begin(std::string peer, MonotonicTime now) { open_.push_back({.peer = std::move(peer), .since = now}); }
-  // It has made a call, or is gone.
+  // The connection has made a call or has closed.
   void End(const std::string& peer) {
     std::erase_if(open_, [&peer](const Open& open) { return open.peer == peer; });
   }

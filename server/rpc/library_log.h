@@ -3,8 +3,8 @@
 
 namespace flotilla::rpc {
 
-// Into ours. A handshake that failed is the other side's business as a rule, and anybody can make a thousand of them: they get a line in
-// ten seconds.
+// Redirects gRPC's log to the node's log. Failed handshakes are usually the remote side's fault and anyone can cause thousands, so they are
+// limited to one line per ten seconds.
 void TakeLibraryLog();
 
 }  // namespace flotilla::rpc

@@ -1,4 +1,4 @@
-// Events on their way to the audit log. Nobody ever waits for that log: what does not fit here is counted and dropped. Any thread.
+// Buffers events for the audit log. No call blocks on that log: events that do not fit are counted and dropped. Any thread.
 #pragma once
 
 #include <cstddef>
@@ -25,9 +25,9 @@ class AuditQueue {
   // `clock` outlives this.
   explicit AuditQueue(const Clock& clock) : clock_(clock) {}
 
-  // The event gets its time and count here. Of equal refusals the first one is queued at once, and the others of its minute as one.
+  // Sets the event's time and count. The first of identical denials is queued immediately; the rest of that minute are merged into one.
   void Add(v1::AuditEvent event);
-  // The oldest events, and one for those that were lost. `hurry`: the minute is over now.
+  // Returns the oldest events, plus one that reports dropped events. `hurry` ends the current minute early.
   std::vector<v1::AuditEvent> Take(size_t count_max, bool hurry);
   Totals totals() const;
 
@@ -39,9 +39,9 @@ class AuditQueue {
   const Clock& clock_;
   mutable Mutex mutex_;
   std::deque<v1::AuditEvent> events_ FLOTILLA_GUARDED_BY(mutex_);
-  std::map<std::string, v1::AuditEvent> repeats_ FLOTILLA_GUARDED_BY(mutex_);  // by all that they say
+  std::map<std::string, v1::AuditEvent> repeats_ FLOTILLA_GUARDED_BY(mutex_);  // keyed by the event's content
   MonotonicTime minute_ends_ FLOTILLA_GUARDED_BY(mutex_);
-  int64_t lost_ FLOTILLA_GUARDED_BY(mutex_) = 0;  // and not told yet
+  int64_t lost_ FLOTILLA_GUARDED_BY(mutex_) = 0;  // dropped and not yet reported
   Totals totals_ FLOTILLA_GUARDED_BY(mutex_);
 };
 

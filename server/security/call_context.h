@@ -1,4 +1,4 @@
-// One call of a client, from its first byte to its last, as the port for clients asks about it.
+// The security state of one client call. The client port uses it for authentication, authorization, throttling and auditing.
 //
 //   std::unique_ptr<CallContext> call_context = api.NewCallContext({.method = ..., .address = ..., .authorization = ...});
 //   call_context->Admit()                      // before the request is received
@@ -24,15 +24,15 @@ namespace flotilla::security {
 // With the numbers of flotilla.v1.Action.
 enum class Action : uint8_t { kRead = 1, kWrite, kDescribe, kCreate, kDelete, kAlter, kAdmin };
 
-// What a call shows before its request.
+// What is known about a call before its request arrives.
 struct CallInfo {
   std::string_view method;  // "/flotilla.v1.AdminService/CreateTopic"
   std::string address;      // of the connection, with its port
   bool encrypted = false;
-  std::string authorization = {};  // the metadata of that name
+  std::string authorization = {};  // the "authorization" header
   // The names in the certificate that TLS has verified: "cn:app", "dns:app.example.org".
   std::vector<std::string> certificate = {};
-  // Whether that certificate still holds. Any thread. Null: it does.
+  // Checks that the certificate is still valid. Any thread. Null: it is always valid.
   std::function<Status()> check_certificate = nullptr;
 };
 
@@ -42,34 +42,35 @@ struct NamedTopic {
   std::string_view id;
 };
 
-// Any thread, unless it says otherwise; destroyed on the broker's executor. As it is here, it lets everybody do everything.
+// Any thread unless noted; destroyed on the broker's executor. This base class allows everything.
 class CallContext {
  public:
   virtual ~CallContext() = default;
 
   virtual std::string user() const { return {}; }
-  // UNAUTHENTICATED, QUOTA_EXCEEDED (connections); NO_LEADER while the node does not know who may come in. Once, before all below.
+  // Authenticates the caller. Called once, before the methods below. UNAUTHENTICATED, QUOTA_EXCEEDED (connections); NO_LEADER while the
+  // node's permissions may be stale.
   virtual Status Admit() { return {}; }
-  // Of the call's first request, serialized. PERMISSION_DENIED, CORRUPT_MESSAGE, and as Admit.
+  // Authorizes the call's first request, which is serialized. PERMISSION_DENIED, CORRUPT_MESSAGE, and the errors of Admit.
   virtual Status Authorize(std::string_view /*request*/) { return {}; }
-  // The same for Produce and Fetch, whose requests the port takes apart itself.
+  // The same for Produce and Fetch, whose requests the port parses itself.
   virtual Status AuthorizeTopic(Action /*action*/, const NamedTopic& /*topic*/) { return {}; }
-  // Whether all that was allowed so far still is. Cheap.
+  // Checks that everything authorized so far is still allowed. Cheap.
   virtual Status Recheck() { return {}; }
 
-  // Counts a request, and tells how long it has to wait. QUOTA_EXCEEDED: too long; it is not counted.
+  // Charges a request to the quota and returns its throttle time. QUOTA_EXCEEDED: the delay would be too long; nothing is charged.
   virtual Result<Duration> Throttle(size_t /*bytes*/) { return Duration::zero(); }
-  // Throttle for calls that are served by name. A Poll does not wait: it becomes one that asks for no records.
+  // Throttle for calls that are dispatched by method name. A Poll is not delayed; it is rewritten to ask for no records.
   virtual Result<Duration> ThrottleCall(std::string* request) { return Throttle(request->size()); }
   virtual void Sent(size_t /*bytes*/) {}
-  // Whether a stream has to keep its records for now.
+  // Whether a stream must pause sending records.
   virtual bool IsThrottled() { return false; }
-  // For how long the call was slowed so far.
+  // The total throttle time of the call so far.
   virtual Duration slowed() const { return Duration::zero(); }
-  // Executor: calls `then` there after the pause, unless this is gone by then. One at a time.
+  // Executor only. Calls `then` after the pause, unless this object is destroyed first. At most one pause is pending.
   virtual void After(Duration /*pause*/, const std::function<void()>& then) { then(); }
 
-  // Of a unary call.
+  // Reports the result of a unary call.
   virtual void Ended(const Status& /*status*/) {}
 };
 

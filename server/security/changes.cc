@@ -55,7 +55,7 @@ metadata::Record Removal(const std::string& name) {
   return out;
 }
 
-// A role, and "*", are there as long as they have anything.
+// A role or "*" exists only while it has content.
 Records RecordsOf(const Image& image, Subject subject) {
   if (IsUser(subject.name()) || !subject.grants().empty() || !subject.limits().empty()) return {RecordOf(std::move(subject))};
   return image.subjects.Contains(subject.name()) ? Records{Removal(subject.name())} : Records{};
@@ -317,7 +317,7 @@ Result<SubjectGrant> GrantOf(const v1::Grant& grant) {
   if (cluster && !name.empty()) return Invalid("name", "the cluster has no name in a grant; leave out " + Quoted(name));
   if (!cluster && name.empty() && !grant.prefix()) return Invalid("name", "a grant needs a name; an empty prefix stands for all");
   FLOTILLA_RETURN_IF_ERROR(CheckCount(name.size(), limits::kResourceBytesMax, "bytes in the name of a resource"));
-  // A denial of what cannot exist would protect nothing, without a word.
+  // Denying a resource that cannot exist would silently protect nothing.
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_TOPIC) FLOTILLA_RETURN_IF_ERROR(metadata::CheckTopicName(name));
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_USER) FLOTILLA_RETURN_IF_ERROR(CheckName(name, "name"));
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_PATH && name.front() != '/') {

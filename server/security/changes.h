@@ -1,4 +1,4 @@
-// The changes of SecurityService as requests to the metadata. What they refuse stands in flotilla/v1/security.proto. Pure.
+// Converts SecurityService requests to metadata changes. Their errors are documented in flotilla/v1/security.proto. Pure.
 //
 //   decisions.Submit(security::ChangeOf(request), ...);
 #pragma once
@@ -15,7 +15,7 @@
 
 namespace flotilla::security {
 
-// Whom `flotillad reset-admin` gives a key.
+// The user that gets a key from `flotillad reset-admin`.
 inline constexpr std::string_view kFirstAdministrator = "admin";
 
 metadata::ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std::string& caller);
@@ -28,7 +28,7 @@ metadata::ChangeAccess ChangeOf(const v1::DeleteApiKeyRequest& request);
 metadata::ChangeAccess ChangeOf(const v1::AddGrantsRequest& request);
 metadata::ChangeAccess ChangeOf(const v1::RemoveGrantsRequest& request);
 metadata::ChangeAccess ChangeOf(const v1::SetQuotaRequest& request);
-// kFirstAdministrator begins anew, with this key alone. A grant that denies everything to everybody goes.
+// Recreates kFirstAdministrator with only this key. Removes a grant that denies everything to everybody.
 metadata::ChangeAccess AdminReset(const HashedKey& key);
 
 // INVALID_ARGUMENT, LIMIT_EXCEEDED.

@@ -28,7 +28,7 @@ Status NotKnownYet() {
       "this node has not heard the leader of the metadata since it started, and does not know who may do what; ask again shortly");
 }
 Status NoUsersYet(const CallInfo& call_info) {
-  // Who has a key may be of a cluster that this node is about to join, and is well served elsewhere.
+  // A caller with a key may belong to the cluster that this node is about to join, and another node can serve it.
   return Refuse(call_info.authorization.empty() ? Refusal::kUnauthenticated : Refusal::kNotInitialized,
                 "this node is in no cluster yet, and knows no users; call with a certificate (flotilla cert client)");
 }
@@ -86,7 +86,7 @@ class Gate::OpenCall final : public CallContext {
   Status Authorize(std::string_view request) override {
     const Shared<Image> image = gate_.options_.image();
     if (image == nullptr || rule_->Has(kOpen)) return {};
-    // A call that waits for records may still be open when permissions come into force.
+    // A call that waits for records may still be open when access control is enabled.
     if (ModeOf(*image) != Mode::kOff || rule_->Has(kStream) || rule_->Has(kOut)) {
       Result<std::set<Need>> needs = NeedsOf(*image, *rule_, request);
       if (!needs.ok()) return needs.status();
@@ -119,7 +119,7 @@ class Gate::OpenCall final : public CallContext {
   }
 
   Status Recheck() override {
-    // What was written or changed is answered, whatever its caller has lost since.
+    // A completed write or change gets its response even if the caller has lost the permission since.
     if (rule_ == nullptr || (!rule_->Has(kStream) && !rule_->Has(kOut))) return {};
     if (call_info_.check_certificate) FLOTILLA_RETURN_IF_ERROR(call_info_.check_certificate());
     const Shared<Image> image = gate_.options_.image();
@@ -128,7 +128,7 @@ class Gate::OpenCall final : public CallContext {
     {
       const MutexLock lock(mutex_);
       const bool news = std::exchange(rechecked_as_of_, image->version) != image->version;
-      // A trial has told of a unary call already.
+      // In trial mode a unary call has already been audited.
       if (news && (ModeOf(*image) == Mode::kOn || rule_->Has(kStream))) needs.assign(needs_.begin(), needs_.end());
     }
     return Check(*image, needs);
@@ -194,11 +194,11 @@ class Gate::OpenCall final : public CallContext {
     bool audited = false;  // when it began
   };
 
-  // Whether the caller still is who it was, and has all of `needs`, as the mode wants it.
+  // Checks that the caller's identity is still valid and has all of `needs`, according to the auth mode.
   Status Check(const Image& image, const std::vector<Need>& needs) {
     Status refusal = StillIdentified(image);
     if (!refusal.ok() && needs_identity()) return Refused(image, std::string(refusal.message()), refusal);
-    // Whoever has shown who it is may ask what is wrong with a cluster that has no leader.
+    // Any authenticated caller may ask for the health of a cluster that has no leader.
     if (!rule_->Has(kForNodes) || (!refusal.ok() && call_info_.certificate.empty())) FLOTILLA_RETURN_IF_ERROR(gate_.CheckKnown(image));
     if (ModeOf(image) == Mode::kOff) return {};
     const bool stranger = !refusal.ok();
@@ -271,7 +271,7 @@ class Gate::OpenCall final : public CallContext {
   const Rule* const rule_;
   // As of the call's beginning.
   Identity identity_{.user = std::string(kNobody)};
-  Status stranger_;  // why it is nobody
+  Status stranger_;  // why authentication failed
   bool entered_ = false;
   std::optional<Change> change_;
   std::atomic<bool> told_of_stranger_{false};

@@ -1,4 +1,4 @@
-// What every call of a client passes at the node that it reached: who it is, whether it may, whether it has to wait, and who hears of it.
+// Authenticates, authorizes, throttles and audits every client call at the node that received it.
 //
 //   Gate gate({.image = ..., .encrypts = true}, clock);
 //   std::unique_ptr<CallContext> call_context = gate.Begin(call_info);      // call_context.h
@@ -22,15 +22,15 @@
 
 namespace flotilla::security {
 
-// Any thread, unless it says otherwise. Outlives its visits.
+// Any thread unless noted. Outlives the call contexts that it creates.
 class Gate {
  public:
   struct Options {
-    // The node's newest. Null: it is in no cluster.
+    // Returns the node's latest metadata image. Null: the node is in no cluster.
     std::function<metadata::Shared<metadata::Image>()> image;
-    // The node speaks TLS, so permissions may have come into force while it was away.
+    // The node uses TLS, so access control may have been enabled while it was down.
     bool encrypts = false;
-    // In every mode, a caller has to show a certificate, a key or a token.
+    // The caller must present a certificate, an API key or a token in every auth mode.
     bool demands_identity = false;
   };
   // `clock` outlives this.
@@ -38,15 +38,15 @@ class Gate {
 
   std::unique_ptr<CallContext> Begin(CallInfo call_info);
 
-  // Once: the image has all that was decided before the node started.
+  // Called once, when the image contains everything committed before the node started.
   void Confirm() { confirmed_ = true; }
-  // NO_LEADER: the image says that permissions are not in force, and may be too old to know.
+  // NO_LEADER: the image has access control disabled, but may be stale.
   Status CheckKnown(const metadata::Image& image) const;
-  // What to tell a user whom the image refuses: before Confirm a newer image may allow it, so it is told to ask again.
+  // Returns the error for a denied call. Before Confirm a newer image may allow the call, so the error is retriable.
   Status Final(const Status& refusal) const;
-  // Calls that are open with a token of this session last as long as this one.
+  // Extends the open calls of this token's session until the token expires.
   void Renew(const Token& token);
-  // Executor: ends pauses.
+  // Executor only. Resumes throttled calls whose pause is over.
   void Tick();
 
   Quotas& quotas() { return quotas_; }
@@ -70,7 +70,7 @@ class Gate {
   MonotonicTime forget_renewals_at_;
 
   mutable Mutex mutex_;
-  std::map<std::string, int64_t> renewals_ FLOTILLA_GUARDED_BY(mutex_);  // until when, by session
+  std::map<std::string, int64_t> renewals_ FLOTILLA_GUARDED_BY(mutex_);  // expiry time, by session
 };
 
 }  // namespace flotilla::security

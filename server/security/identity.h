@@ -1,4 +1,4 @@
-// Which user a caller is. Pure.
+// Authentication: maps a caller's credentials to a user. Pure.
 #pragma once
 
 #include <optional>
@@ -14,15 +14,15 @@ namespace flotilla::security {
 
 struct Identity {
   std::string user;                 // or kNode
-  std::optional<Token> token = {};  // by which it is; whether that has ended is for who knows the time
+  std::optional<Token> token = {};  // set if the caller used a token; its expiry is not checked here
 };
 
-// UNAUTHENTICATED, which does not tell whether a user exists.
+// UNAUTHENTICATED, which does not reveal whether a user exists.
 Result<Identity> Identify(const metadata::Image& image, const CallInfo& call_info);
 
 // INVALID_ARGUMENT: not "PART:PATTERN" with one "*".
 Status CheckCertificateRule(std::string_view rule);
-// NO_ADMINISTRATOR: the caller is `user` by its certificate, and would not be by the request's rules, with permissions in force.
+// NO_ADMINISTRATOR: access control is on, and the request's rules would no longer map the caller's certificate to `user`.
 Status CheckCallerStaysMapped(const metadata::Image& image, const CallInfo& call_info, std::string_view user,
                               const v1::UpdateAuthRequest& request);
 

@@ -10,7 +10,7 @@
 
 namespace flotilla::security::limits {
 
-// Every node keeps all subjects in memory, and a change of one looks at all for an administrator.
+// Every node keeps all subjects in memory, and each change scans them to check that an administrator remains.
 inline constexpr size_t kSubjectsMax = 10'000;
 // A name travels in keys and tokens, and is a label of metrics.
 inline constexpr size_t kNameBytesMax = 128;
@@ -30,10 +30,11 @@ inline constexpr size_t kPasswordBytesMin = 8;
 inline constexpr size_t kPasswordBytesMax = 1'024;
 // Within what clients of Kafka's SCRAM accept (4,096 to 16,384); a login takes some milliseconds.
 inline constexpr uint32_t kPasswordIterations = 8'192;
-// Logins that wait for their turn at a node: a few seconds of work.
+// Logins queued at a node: a few seconds of work.
 inline constexpr size_t kLoginsWaitingMax = 512;
-// A wrong password is answered so late. While so many such answers are pending for one user name and host, that pair's logins are refused
-// untried. The limit of the whole host is against guessing across names; workers with an old password do not reach it.
+// The response to a wrong password is delayed by this long. While the maximum of such responses is pending for one user name and host,
+// further logins of that pair are rejected unchecked. The per-host limit stops guessing across names; workers with an outdated password do
+// not reach it.
 inline constexpr Duration kFailedLoginPause = std::chrono::seconds(1);
 inline constexpr size_t kFailedLoginsPerUserMax = 8;
 inline constexpr size_t kFailedLoginsPerHostMax = 64;
@@ -46,10 +47,10 @@ inline constexpr int64_t kTokenLifetimeMsMin = 1'000;
 inline constexpr int64_t kTokenLifetimeMsDefault = kDayMs / 24;
 inline constexpr int64_t kTokenLifetimeMsMax = 7 * kDayMs;
 
-// A user may be ahead of its rate by so much before it is slowed, and by so much more before it is refused.
+// A user may exceed its rate by kBurst before it is throttled, and by kPauseMax more before its requests are rejected.
 inline constexpr Duration kBurst = std::chrono::seconds(1);
 inline constexpr Duration kPauseMax = std::chrono::seconds(5);
-// Nodes tell each other so often what users got; the report of a node that fell silent counts for so long.
+// How often nodes exchange usage reports, and how long a report stays valid.
 inline constexpr Duration kQuotaReportEvery = std::chrono::seconds(1);
 inline constexpr Duration kQuotaReportKept = 3 * kQuotaReportEvery;
 // Users with metrics of their own; the others are summed up.
@@ -57,12 +58,12 @@ inline constexpr size_t kUsersInMetricsMax = 100;
 
 inline constexpr int64_t kAuditRetentionMsDefault = 90 * kDayMs;
 inline constexpr int64_t kAuditRetentionMsMax = 36'500 * kDayMs;
-// Events that wait at a node while the log cannot be written, and what each says of its request: 40 MiB at most.
+// The events that a node buffers while the audit log cannot be written, and the request text of each: 40 MiB at most.
 inline constexpr size_t kAuditQueueMax = 10'000;
 inline constexpr size_t kAuditDetailBytesMax = 4 * flotilla::limits::kKiB;
-// Different refusals that a node tells apart in a minute: strangers cannot fill the disk through the audit log.
+// Distinct denials that a node records per minute, so that unauthenticated callers cannot fill the disk through the audit log.
 inline constexpr size_t kRefusalKindsMax = 200;
-// Users, groups and hosts by topic that a node tells apart in an hour.
+// Distinct combinations of topic, user, group and host that a node records per hour.
 inline constexpr size_t kUsageRowsMax = 20'000;
 
 }  // namespace flotilla::security::limits

@@ -36,12 +36,12 @@ bool Applies(const SubjectGrant& grant, const Need& need) {
   if (kind != need.kind) return false;
   const bool implied = need.action == Action::kDescribe && !grant.deny();
   if (action != need.action && action != Action::kAdmin && !implied) return false;
-  // One denied resource spoils a need for all of them; one allowed resource meets a need for some.
+  // One denied resource fails a need for all resources; one allowed resource satisfies a need for some.
   const bool one_is_enough = grant.deny() != (need.extent == Extent::kSome);
   return one_is_enough ? Overlaps(grant, need) : Includes(grant, need);
 }
 
-// A denial stays; the first grant that allows stays until one comes.
+// A denial is final. Otherwise the first allowing grant decides.
 void Consult(const Subject* subject, const Need& need, Verdict* verdict) {
   if (subject == nullptr || (verdict->grant != nullptr && verdict->grant->deny())) return;
   for (const SubjectGrant& grant : subject->grants()) {
@@ -191,7 +191,7 @@ std::vector<Need> NeedsOfDeleted(const Image& image, Action action, const NamedT
   std::vector<Need> needs;
   if (is_id) needs = NeedsOf(image, action, {.name = "", .id = topic.name});
   if (!is_id || IsTopicName(image, topic.name)) {
-    // Refused in the same words as an id, so that the refusal does not tell whether it is one.
+    // The error is the same as for an id, so that it does not reveal whether the text is one.
     needs.push_back({.action = action, .kind = Kind::kTopic, .name = std::string(topic.name), .topic_id = std::string(topic.name)});
   }
   if (!topic.id.empty()) {

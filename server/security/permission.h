@@ -20,7 +20,7 @@ using metadata::record::SubjectGrant;
 
 inline constexpr std::string_view kEverybody = "*";
 inline constexpr std::string_view kRolePrefix = "role:";
-// Names that no user can have: a caller that is no user; one with a node's certificate; all that are not told apart.
+// Reserved names: an anonymous caller, a caller with a node certificate, and the sum of users that are not reported separately.
 inline constexpr std::string_view kNobody = "(nobody)";
 inline constexpr std::string_view kNode = "(node)";
 inline constexpr std::string_view kOthers = "(others)";
@@ -41,22 +41,22 @@ struct Need {
   Kind kind = Kind::kCluster;
   std::string name = {};
   Extent extent = Extent::kOne;
-  // The request named a topic by this id: a refusal must not tell the name.
+  // The request named the topic by this id, so a denial must not reveal its name.
   std::string topic_id = {};
   auto operator<=>(const Need&) const = default;
 };
 
 struct Verdict {
   bool allowed = false;
-  // The grant that decides, and whose it is; they live as long as the image. Null: none does.
+  // The deciding grant and its subject, valid as long as the image. Null: no grant matches.
   const Subject* subject = nullptr;
   const SubjectGrant* grant = nullptr;
 };
 
-// With defaults, where nothing was ever set.
+// Returns the defaults if nothing was ever set.
 const metadata::record::AccessSettings& SettingsOf(const metadata::Image& image);
 Mode ModeOf(const metadata::Image& image);
-// Somebody has begun to use users, grants or quotas. Until then calls pass unseen.
+// Whether users, grants or quotas were ever configured. Until then calls are not checked.
 bool InUse(const metadata::Image& image);
 
 bool IsUser(std::string_view subject);
@@ -64,21 +64,21 @@ bool IsUser(std::string_view subject);
 const Subject* FindSubject(const metadata::Image& image, std::string_view name);
 const Subject* FindUser(const metadata::Image& image, std::string_view name);
 
-// Whatever the mode is.
+// Evaluates the grants regardless of the auth mode.
 Verdict Judge(const metadata::Image& image, std::string_view user, const Need& need);
-// Judge as a refusal: PERMISSION_DENIED; UNAUTHENTICATED for who is no user.
+// Judge as a Status: PERMISSION_DENIED, or UNAUTHENTICATED if the caller is not a user.
 Status Permit(const metadata::Image& image, std::string_view user, const Need& need);
 // Whether a list may show the resource to the user, in the image's mode. An empty user is the node itself.
 bool Sees(const metadata::Image& image, std::string_view user, Kind kind, std::string_view name);
 bool Sees(const metadata::Image& image, std::string_view user, const metadata::Topic& topic);
-// True: the user sees the same by both images. False: perhaps not.
+// True: both images give the user the same grants. False: they may differ.
 bool SameGrants(const metadata::Image& a, const metadata::Image& b, std::string_view user);
 bool IsAdministrator(const metadata::Image& image, std::string_view user);
 // Whether the grants of `subject` apply to the user: its own, those of its roles, and those of "*".
 bool Inherits(const Subject& user, std::string_view subject);
 std::vector<std::string> Administrators(const metadata::Image& image);
 
-// What it takes to do something with a topic that a request names by name, by id, or by both.
+// The permissions needed for an action on a topic that a request names by name, by id, or by both.
 std::vector<Need> NeedsOf(const metadata::Image& image, Action action, const NamedTopic& topic);
 // The same for a deleted topic, whose name in a request may also be its id.
 std::vector<Need> NeedsOfDeleted(const metadata::Image& image, Action action, const NamedTopic& topic);

@@ -1,7 +1,7 @@
-// How much each user gets at this node. Any thread.
+// Enforces user quotas at this node. Any thread.
 //
-// What a user takes becomes a debt, which is paid off at this node's share of the user's rate. The share is what the other nodes leave
-// unused, and at least an equal part among the nodes that the user is busy at.
+// Usage accumulates as a debt, which drains at this node's share of the user's rate. The share is what the other nodes leave unused, and at
+// least an equal part among the nodes where the user is active.
 #pragma once
 
 #include <array>
@@ -18,27 +18,27 @@
 
 namespace flotilla::security {
 
-// The places in Subject.limits. The first three are rates.
+// Indexes into Subject.limits. The first three are rates.
 enum Limit : uint8_t { kBytesIn, kBytesOut, kCalls, kConnections };
 inline constexpr int kLimits = 4;
 inline constexpr size_t kRates = 3;
 inline constexpr int64_t kNotSet = -1;
 
-// A user, and its limits: its own, else the default ones. 0: none.
+// A user's effective limits: its own, or else the defaults. 0: unlimited.
 struct UserQuota {
   std::string_view user;
   std::array<int64_t, kLimits> limits = {};
 };
 UserQuota UserQuotaOf(const metadata::Image& image, std::string_view user);
 
-// What a user gets at one node.
+// A user's usage at one node.
 struct Use {
   std::array<double, kRates> rates = {};
   uint64_t connections = 0;
 };
 using Uses = std::map<std::string, Use, std::less<>>;
 
-// Since the node began.
+// Counted since the node started.
 struct UserTotals {
   std::array<uint64_t, kRates> taken = {};
   Duration slowed{};
@@ -54,14 +54,14 @@ class Quotas {
   Status Enter(const UserQuota& who, const std::string& connection);
   void Leave(std::string_view user, const std::string& connection);
 
-  // How long until the user may take more of it.
+  // The throttle time before the user may use more of `rate`.
   Duration Wait(const UserQuota& who, Limit rate);
   void Take(const UserQuota& who, Limit rate, uint64_t amount);
   void RecordThrottleTime(std::string_view user, Duration pause);
   // QUOTA_EXCEEDED, for a request that would have to wait so long.
   Status RateExceeded(const UserQuota& who, Limit rate, Duration wait);
 
-  // What users with limits got here since the last report: for the other nodes.
+  // The usage of users with quotas at this node since the last report, to be sent to the other nodes.
   Uses Report(const metadata::Image& image);
   void OnReport(NodeId node, Uses uses);
   // Of the first limits::kUsersInMetricsMax users, and of kOthers.
@@ -75,7 +75,7 @@ class Quotas {
   };
   struct Account {
     std::array<Debt, kRates> debts;
-    std::map<std::string, size_t> calls;  // that are open, by connection
+    std::map<std::string, size_t> calls;  // open calls, by connection
   };
   struct PeerReport {
     MonotonicTime at;

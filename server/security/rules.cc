@@ -131,7 +131,7 @@ constexpr Rule kRules[] = {
     {"CoordinationService/Range", kOut, {Path(kRead, "prefix", Absent::kAll, Form::kPrefix)}},
     {"CoordinationService/Transact", kIn, {Path(kRead, "conditions.key", kIfAny), Path(kWrite, "writes.key", kIfAny)}},
     {"CoordinationService/Watch", kOut | kStream, {Path(kRead, "key", kIfAny), Path(kRead, "prefix", kIfAny, Form::kPrefix)}},
-    // The same as nodes pass them on to the coordinator. A Put is a Transact there, and its expected revision a condition.
+    // The same calls as nodes forward them to the coordinator. There a Put is a Transact, and its expected revision is a condition.
     {"PathService/Acquire", 0, {Path(kWrite, "lock.name")}},
     {"PathService/Unlock", 0, {Path(kWrite, "name")}},
     {"PathService/ForceUnlock", 0, {Path(kAdmin, "name")}},
@@ -202,7 +202,7 @@ class TermReader {
     const std::optional<Uuid> id = Uuid::FromText(topic.topic_id());
     const metadata::Topic* known = id ? image_.FindTopic(*id) : nullptr;
     const bool own = known != nullptr && known->topic_namespace == metadata::kSystemNamespace;
-    // A grant on a user's topic of the same name is none on the cluster's own.
+    // A grant on a user topic does not apply to the system topic of the same name.
     if (own || topic.topic_namespace() == metadata::kSystemNamespace) Add({.action = term_.action, .kind = Kind::kCluster});
     const NamedTopic named{.name = topic.name(), .id = topic.topic_id()};
     const bool deleted = term_.form == Form::kDeleted || topic.topic_namespace() == metadata::kDeletedNamespace;

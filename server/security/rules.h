@@ -1,4 +1,4 @@
-// What each call of clients takes: the table in rules.cc. A call without a rule is refused, and a test finds it. Pure.
+// The permissions that each client call requires: the table in rules.cc. A call without a rule is denied, and a test detects it. Pure.
 //
 //   const Rule* rule = FindRule("/flotilla.v1.AdminService/DeleteTopic");
 //   Result<std::set<Need>> needs = NeedsOf(image, *rule, request);      // delete topic "orders"
@@ -14,24 +14,24 @@
 
 namespace flotilla::security {
 
-// What a call is like.
+// Properties of a call.
 enum Trait : uint16_t {
-  kOpen = 1U << 0U,         // for callers that are no user, too
-  kSecret = 1U << 1U,       // its answer is a secret: over TLS only
-  kIdentity = 1U << 2U,     // it takes a user in every mode
-  kChange = 1U << 3U,       // it stands in the audit log
-  kUnthrottled = 1U << 4U,  // no quota slows it
+  kOpen = 1U << 0U,         // allowed without authentication
+  kSecret = 1U << 1U,       // the response contains a secret: TLS only
+  kIdentity = 1U << 2U,     // requires a user in every auth mode
+  kChange = 1U << 3U,       // recorded in the audit log
+  kUnthrottled = 1U << 4U,  // never throttled
   kIn = 1U << 5U,           // its requests count as bytes in
-  kOut = 1U << 6U,          // its answers count as bytes out
-  kStream = 1U << 7U,       // it may be open when permissions come into force
-  kForNodes = 1U << 8U,     // a node's certificate is enough: what an upgrade of the package asks
+  kOut = 1U << 6U,          // its responses count as bytes out
+  kStream = 1U << 7U,       // may still be open when access control is enabled
+  kForNodes = 1U << 8U,     // a node certificate is enough: a package upgrade makes this call
 };
 
 // How the text of a field names resources.
 enum class Form : uint8_t {
   kName,
   kPattern,  // a name, or a prefix and "*"
-  kDeleted,  // a deleted topic, whose id may stand in the place of its name
+  kDeleted,  // a deleted topic, by name or by id
   kPrefix,   // all that begin with it
   kRoot,     // any in the path's first part
 };
@@ -42,7 +42,7 @@ enum class Absent : uint8_t { kAll, kSome, kCluster, kNothing };
 struct Term {
   Action action = {};  // none: the rule has no further term
   Kind kind = Kind::kCluster;
-  // The way to a string or TopicRef of the request, "items.topic". Empty: it is always absent.
+  // The field path to a string or TopicRef in the request, such as "items.topic". Empty: the field is always absent.
   std::string_view field = {};
   Absent absent = Absent::kAll;
   Form form = Form::kName;
@@ -51,18 +51,18 @@ struct Term {
 struct Rule {
   std::string_view call;  // "AdminService/DeleteTopic"
   unsigned traits = 0;
-  // All of them are needed. None: any user may call, and is shown what it may see.
+  // All terms are required. Without terms any user may call, and the response is filtered by the user's grants.
   std::array<Term, 3> terms = {};
   bool Has(Trait trait) const { return (traits & trait) != 0; }
 };
 
-// By "/package.Service/Method", whatever the package is: nodes pass some calls on under their own. Null: there is none.
+// Looks up "/package.Service/Method" ignoring the package, because nodes forward some calls under an internal one. Null: no rule.
 const Rule* FindRule(std::string_view method);
 
 // CORRUPT_MESSAGE, LIMIT_EXCEEDED.
 Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, std::string_view request);
 
-// A request as the audit log tells it.
+// A request as the audit log records it.
 struct RequestText {
   std::string text;  // without a password
   bool had_password = false;

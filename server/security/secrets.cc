@@ -91,7 +91,7 @@ std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Su
   constexpr size_t kTimeAt = kTokenPrefix.size() + kSessionDigits;
   if (!user.has_password() || !bearer.starts_with(kTokenPrefix) || bearer.size() < kTimeAt + kTimeDigits) return std::nullopt;
   Token token{.session = std::string(bearer.substr(kTokenPrefix.size(), kSessionDigits))};
-  // Digits that are none give another token than the one that came.
+  // Invalid digits produce a token that differs from the presented one.
   std::from_chars(bearer.data() + kTimeAt, bearer.data() + kTimeAt + kTimeDigits, token.until_ms, 16);
   if (!tls::SameSecret(SignToken(token, user), bearer)) return std::nullopt;
   return token;

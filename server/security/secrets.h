@@ -1,4 +1,4 @@
-// Passwords, API keys and tokens: how they are made, what is kept of them, and how they are checked. Pure.
+// Creates, hashes and verifies passwords, API keys and tokens. Pure.
 //
 //   key   = "flk_" id:8 secret:48 "_" user                     the numbers count hexadecimal digits
 //   token = "flt_" session:32 until_ms:16 signature:64 "_" user
@@ -20,7 +20,7 @@ namespace flotilla::security {
 using metadata::record::HashedKey;
 using metadata::record::PasswordKeys;
 
-// Gives so many bytes that nobody can guess.
+// Returns `count` cryptographically random bytes.
 using SecretSource = std::function<std::string(size_t count)>;
 
 // INVALID_ARGUMENT: too short or too long.
@@ -44,10 +44,10 @@ std::string NewSession(const SecretSource& source);
 // `user` has a password.
 std::string SignToken(const Token& token, const metadata::record::Subject& user);
 
-// Whom a key or token names; it is not checked. Empty: the text is neither.
+// The user that a key or token names, without verifying it. Empty: the text is neither.
 std::string_view UserIn(std::string_view bearer);
 bool IsKeyOf(std::string_view bearer, const metadata::record::Subject& user);
-// Nothing: it is no token that was signed for this user's present password. Time does not matter.
+// Returns nullopt unless the token was signed for the user's current password. Does not check expiry.
 std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user);
 
 }  // namespace flotilla::security

@@ -1,4 +1,4 @@
-// Both calls read a partition of system/audit piece by piece, so that other work gets its turns between.
+// Both calls read a partition of system/audit in chunks, so that other work can run in between.
 #include <algorithm>
 #include <charconv>
 #include <map>

@@ -1,4 +1,4 @@
-// One batch is on its way at a time, and is sent until it is acknowledged. So an event may stand twice after a leader was lost.
+// One batch is in flight at a time and is retried until acknowledged. So an event may be duplicated after a leader change.
 #include <chrono>
 #include <deque>
 #include <utility>

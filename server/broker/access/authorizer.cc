@@ -12,7 +12,7 @@ Status Authorizer::CheckCall(std::string_view principal, std::string_view method
   const metadata::Image& image = *metadata_.image();
   if (!Enforces(principal)) return {};
   const security::Rule* rule = security::FindRule(method);
-  // Without a rule it is a step between nodes, of a call that had one.
+  // A method without a rule is an internal step of a call that was already authorized.
   if (rule == nullptr || (principal == security::kNode && rule->Has(security::kForNodes))) return {};
   const Result<std::set<security::Need>> needs = security::NeedsOf(image, *rule, request);
   if (!needs.ok()) return needs.status();

@@ -1,5 +1,5 @@
-// Permissions where the work is done: each call that a node serves, and each read and append, is held against that node's own image once
-// more, with the client's identity. What has no principal is the node's own work, and passes. Executor only.
+// Authorizes again at the node that does the work: each call, read and append is checked against this node's image with the client's
+// identity. Work without a principal is the node's own and is always allowed. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ class TopicUsage;
 
 namespace flotilla::broker {
 
-// What one user did with one topic since the audit log was last told.
+// One user's usage of one topic since the last write to the audit log.
 struct Usage {
   uint64_t read_bytes = 0;
   uint64_t written_bytes = 0;
@@ -45,10 +45,10 @@ class Authorizer {
   // Whether the principal's calls are authorized at all. False for the node's own work, and unless the mode is on.
   bool Enforces(std::string_view principal) const;
 
-  // Notes that the caller uses the topic now; bytes are added to the result. Null: nobody wants to know.
+  // Records that the caller uses the topic now; the caller adds its bytes to the result. Null: this usage is not tracked.
   std::shared_ptr<Usage> Use(const Caller& caller, const Uuid& topic);
   std::vector<v1::TopicUsage> UsageOf(const Uuid& topic) const;
-  // Of all topics; counting begins anew.
+  // Returns the usage of all topics and resets the counters.
   std::map<Uuid, std::vector<v1::TopicUsage>> TakeUsage();
 
  private:
@@ -62,7 +62,7 @@ class Authorizer {
   const metadata::MetadataMachine& metadata_;
   const security::Gate& gate_;
   const Clock& clock_;
-  std::map<Key, std::shared_ptr<Usage>, KeyOrder> usage_;  // shared with attempts that are on their way
+  std::map<Key, std::shared_ptr<Usage>, KeyOrder> usage_;  // shared with attempts in flight
 };
 
 }  // namespace flotilla::broker

@@ -1,5 +1,5 @@
-// Passwords are tried one at a time, beside the executor. A wrong one is answered late, and the pending failures are limited by address
-// and user: guessing costs the caller time, and the node little.
+// Passwords are verified one at a time, off the executor. The response to a wrong one is delayed, and pending failures are limited per
+// address and user. So guessing is slow for the caller and cheap for the node.
 #include <deque>
 #include <map>
 #include <set>
@@ -76,7 +76,7 @@ class LoginCalls final : public CallService {
     TryNext();
   }
 
-  // By the name as it was given, so that the limit does not tell whether the user exists.
+  // Keyed by the name as given, so that the limit does not reveal whether the user exists.
   Status CheckFailures(const Waiting& login) const {
     const auto failed = failed_users_.find(login.host);
     if (failed == failed_users_.end()) return {};
@@ -93,7 +93,7 @@ class LoginCalls final : public CallService {
       waiting_.pop_front();
       if (const Status limited = CheckFailures(login); !limited.ok()) member_.board.Fail(login.id, limited);
       if (member_.board.CallerOf(login.id) == nullptr) continue;
-      // It takes as long whether there is such a user or not.
+      // Verification takes the same time whether or not the user exists.
       const security::Subject* user = security::FindUser(member_.image(), login.request.user());
       const security::PasswordKeys keys =
           user != nullptr && user->has_password() ? user->password() : security::NewPasswordKeys(context_.options.secrets);
@@ -144,7 +144,7 @@ class LoginCalls final : public CallService {
     event.set_user(std::string(security::kNobody));
     event.set_address(login.host);
     event.set_call("LoginService/Login");
-    // A name that nobody has may be a password in the wrong place.
+    // An unknown user name may be a password typed into the wrong field.
     event.set_detail(user == nullptr ? "no such user" : "a wrong password for " + Quoted(user->name()));
     event.set_outcome(std::string(RefusalName(Refusal::kUnauthenticated)));
     context_.gate.audit().Add(std::move(event));

@@ -12,7 +12,7 @@ constexpr std::chrono::milliseconds kPatience{1000};
 
 struct Round {
   std::function<void(const std::vector<std::string>&)> then;
-  size_t open = 1;  // and one until all are asked
+  size_t open = 1;  // pending calls, plus one until all are sent
   std::vector<std::string> responses = {};
 
   void Close() {

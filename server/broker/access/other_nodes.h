@@ -1,4 +1,4 @@
-// One call of the board at all other nodes, in the node's own name. Executor only.
+// Sends one CallBoard call to all other nodes, with the node's own identity. Executor only.
 #pragma once
 
 #include <functional>
@@ -10,7 +10,7 @@
 
 namespace flotilla::broker {
 
-// `then` gets the serialized responses of the living nodes that answered within a second, perhaps before this returns.
+// `then` gets the serialized responses of the live nodes that responded within a second. It may run before this returns.
 void CallOtherNodes(const MemberContext& member, std::string_view method, const google::protobuf::MessageLite& request,
                     std::function<void(const std::vector<std::string>&)> then);
 

@@ -49,7 +49,7 @@ class QuotaReports final : public CallService {
   const MemberContext member_;
   security::Quotas& quotas_;
   raft::Tick report_at_ = 0;
-  bool idle_ = true;  // as the others were last told
+  bool idle_ = true;  // as last reported to the other nodes
 };
 
 }  // namespace

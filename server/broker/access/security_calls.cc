@@ -21,7 +21,7 @@ namespace {
 using security::Subject;
 
 constexpr std::string_view kResetAdmin = "/flotilla.internal.v1.AccessService/ResetAdmin";
-// A page ends behind the subject that takes it above this: every stub receives that much and one subject more, with dangling grants twice.
+// A page ends with the subject that exceeds this size. Any stub can receive this much plus one subject, whose dangling grants appear twice.
 constexpr size_t kPageBytes = flotilla::limits::kMiB;
 
 // The serialized response to a change, by the image that has the change.
@@ -84,7 +84,7 @@ class SecurityCalls final : public CallService {
     };
   }
 
-  // What was granted works at any node right after the answer, and what was taken away at none.
+  // After the response, the change is in effect on every node.
   void Spread(uint64_t id, const metadata::Answer& answer, const std::string& response) {
     v1::GetMetadataRequest has_it;
     has_it.set_nodes_only(true);
@@ -159,7 +159,7 @@ class SecurityCalls final : public CallService {
     context_.gate.audit().Add(std::move(event));
   }
 
-  // --- Looks
+  // --- Reads
 
   void GetAuth(uint64_t id, const v1::GetAuthRequest& /*request*/) {
     const metadata::record::AccessSettings& kept = security::SettingsOf(member_.image());

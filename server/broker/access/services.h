@@ -26,7 +26,7 @@ struct AccessContext {
 std::unique_ptr<CallService> MakeLoginCalls(const AccessContext& context);
 // SecurityService, but for the audit log; and the key of `flotillad reset-admin`.
 std::unique_ptr<CallService> MakeSecurityCalls(const AccessContext& context);
-// Tells the other nodes what users with quotas got here, and hears the same.
+// Exchanges the usage of users with quotas with the other nodes.
 std::unique_ptr<CallService> MakeQuotaReports(const AccessContext& context);
 
 // The partitions of system/audit. The value of a record is a v1::AuditEvent in the first. In the second it is a v1::TopicUsage
@@ -34,14 +34,14 @@ std::unique_ptr<CallService> MakeQuotaReports(const AccessContext& context);
 inline constexpr uint32_t kAuditEvents = 0;
 inline constexpr uint32_t kAuditUsage = 1;
 
-// Makes the topic, and appends this node's events and usage.
+// Creates the audit topic, and appends this node's events and usage.
 class AuditWriter : public CallService {
  public:
   // "AUDIT_UNWRITTEN: ...", while events have waited for long.
   virtual std::optional<std::string> Warning() const = 0;
-  // The node is about to stop: what is summed up is written now.
+  // Flushes the aggregated events and usage, because the node is about to stop.
   virtual void Hurry() = 0;
-  // Something is on its way, and nothing says that it will not arrive.
+  // Whether a write is pending and is still expected to succeed.
   virtual bool busy() const = 0;
 };
 std::unique_ptr<AuditWriter> MakeAuditWriter(const AccessContext& context);

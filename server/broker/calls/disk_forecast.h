@@ -1,5 +1,5 @@
-// Which disks will be full within a week if topics go on to grow as they do, and which topics fill them. From what nodes and the leaders of
-// groups have reported. Pure.
+// Predicts which disks will be full within a week at the current growth rate, and which topics fill them. Uses the reports of nodes and
+// partition leaders. Pure.
 #pragma once
 
 #include <cstdint>
@@ -15,10 +15,10 @@ namespace flotilla::broker {
 struct DiskForecast {
   NodeId node;
   int64_t full_in_ms = 0;
-  // With replicas on it, the one that grows most first; at most 3.
+  // The topics with replicas on the node, fastest growing first; at most 3.
   struct Filler {
     Uuid topic;
-    uint64_t bytes_per_day = 0;  // on this disk, less what its settings let go
+    uint64_t bytes_per_day = 0;  // on this disk, net of retention
     bool operator==(const Filler&) const = default;
   };
   std::vector<Filler> fillers;
@@ -27,7 +27,7 @@ struct DiskForecast {
 // By node.
 std::vector<DiskForecast> ForecastDisks(const metadata::Image& image, const std::map<NodeId, metadata::NodeReport>& reports,
                                         const std::map<GroupId, metadata::GroupGrowth>& growth);
-// For people, with the command that ends it.
+// The health message, with the command that fixes the problem.
 std::string TextOf(const DiskForecast& forecast, const metadata::Image& image);
 
 }  // namespace flotilla::broker

@@ -1,4 +1,4 @@
-// What health tells of a cluster that works and could be better: what an upgrade has left open, and copies that are still to be made. Pure.
+// Health findings of a working cluster: a feature level that can be raised, and replicas that are still missing. Pure.
 #pragma once
 
 #include <vector>
@@ -8,7 +8,7 @@
 
 namespace flotilla::broker {
 
-// Of severity OK, but for topics that cannot get the replicas that somebody asked for.
+// The severity is OK, except for topics that cannot reach their requested replication factor.
 std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image);
 
 }  // namespace flotilla::broker

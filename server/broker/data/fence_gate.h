@@ -1,9 +1,9 @@
-// The highest token of each lock that the partitions led here have met, and the appends that wait while a coordinator is asked about a
-// new one.
+// Checks fencing tokens. Tracks the highest token per lock for each partition that this node leads, and holds appends while the coordinator
+// verifies a new token.
 //
-// Nothing of this is replicated. A leader begins each term knowing no token and believes only answers to questions of that term; a
-// coordinator never confirms a token after it has granted a larger one. So no smaller token passes behind a larger one, whoever leads.
-// Executor only.
+// This state is not replicated. A leader starts each term without tokens and accepts only responses to requests of that term. A coordinator
+// never confirms a token after it has granted a larger one. So a smaller token is never appended after a larger one, even across leader
+// changes. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +25,7 @@ class FenceGate {
  public:
   // The term in which this node leads the partition; nothing: it does not.
   using TermOf = std::function<std::optional<Term>(GroupId)>;
-  // Asks the coordinator and answers once: OK, LOCK_FENCED, or why nobody knows.
+  // Queries the coordinator and calls back once: OK, LOCK_FENCED, or the error that prevented the check.
   using Ask = std::function<void(const Fence&, std::function<void(const Status&)>)>;
   // To be called at the moment of the append: OK, LOCK_FENCED, or NO_LEADER to have it sent again. Empty: there is no fence.
   using Check = std::function<Status()>;
@@ -43,7 +43,7 @@ class FenceGate {
 
   // Nothing waits, so an append without a fence need not come here.
   bool idle() const { return waiting_ == 0; }
-  // Calls `go` once, at once if the token is not new and nothing of the sender waits.
+  // Calls `go` exactly once: immediately if the token is known and the sender has no waiting append.
   void Admit(GroupId group, const std::optional<Fence>& fence, const Sender& sender, std::function<void(Check)> go);
   // The replica closes.
   void Forget(GroupId group);

@@ -1,8 +1,8 @@
 // Where a subscription with `until_end` stops reading a partition: at the high watermark that it found at its start.
 //
-// Compaction may remove a record before that end in favour of a newer one behind it. A reader that stopped at the first end would then miss
-// a key that existed all along. So when the reader passes a gap that may be younger than its end, the end moves to the present high
-// watermark, which is behind every record that has replaced another.
+// Compaction may remove a record before that end because a newer one follows it. A reader that stopped at the original end would then miss
+// a key that always existed. So when the reader passes a gap that may be newer than its end, the end moves to the current high watermark,
+// which is after every record that has replaced another.
 #pragma once
 
 #include "server/partition/fetch.h"
@@ -17,7 +17,7 @@ class ReadEnd {
   explicit ReadEnd(const partition::FetchResult& result) : offset_(result.high_watermark), revision_(result.compaction_revision) {}
 
   Offset offset() const { return offset_; }
-  // Takes the answer to a read at `from`: moves the end if compaction has overtaken the reader, and drops the batches behind the end.
+  // Processes the result of a read at `from`: moves the end if compaction has overtaken the reader, and drops the batches after the end.
   void Bound(Offset from, partition::FetchResult* result);
 
  private:

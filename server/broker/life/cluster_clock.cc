@@ -15,9 +15,9 @@ namespace {
 constexpr std::string_view kGetServerInfo = "/flotilla.v1.ClusterService/GetServerInfo";
 constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
 
-// Clocks that are no further apart show the same time.
+// Clocks within this distance count as agreeing.
 constexpr int64_t kToleranceMillis = 1000;
-// A clock that moves by more against the monotonic one, between two looks, was set.
+// A larger jump against the monotonic clock between two readings is a clock step.
 constexpr int64_t kJumpMillis = 500;
 constexpr Duration kAskEvery = std::chrono::seconds(10);
 constexpr Duration kAskEveryUntilJudged = std::chrono::seconds(1);
@@ -96,7 +96,7 @@ void ClusterClock::Judge(size_t nodes) {
 // --- The other nodes
 
 ClockWatch::ClockWatch(const MemberContext& member, ClusterClock& clock) : member_(member), clock_(clock) {
-  // Clients are answered by the broker, with all there is to say.
+  // The broker answers clients itself, with the full information.
   member_.board.Register<v1::GetServerInfoRequest>(kGetServerInfo, {.serve =
                                                                         [this](uint64_t id, const auto&) {
                                                                           v1::GetServerInfoResponse response;

@@ -1,12 +1,13 @@
-// The time by which records are appended and let go: this machine's clock, or that of the majority when this one is wrong.
+// The clock for append times and retention: this machine's clock, or the majority's if this one is wrong.
 //
 //   ClusterClock clock(machine_clock);
-//   clock.AddSample(NodeId{2}, reported_ms, took);      // a node has said what its clock shows
+//   clock.AddSample(NodeId{2}, reported_ms, took);      // a node reported its time
 //   clock.Judge(nodes);                        // ... of so many
 //   clock.WallMillis()                         // right, if most clocks are
 //
-// A clock that is set while the process runs changes nothing until others were asked: it may have been right before. What was appended by a
-// clock of which one cannot be sure is in doubt (partition::ClockWitness), and is not let go for the age that its append time claims.
+// A clock step while the process runs is ignored until other nodes confirm it, because the earlier time may have been right. Records
+// appended under an unconfirmed clock have doubtful append times (partition::ClockWitness), and retention does not delete them by those
+// times.
 //
 // Executor only. ClockWatch asks the other nodes.
 #pragma once
@@ -23,7 +24,7 @@ namespace flotilla::broker {
 
 struct ClockVerdict {
   enum class Kind : uint8_t {
-    kNotKnown,  // too few were heard
+    kNotKnown,  // too few nodes responded
     kAgreed,    // most clocks show the same
     kDisputed,  // they do not
   };
@@ -44,9 +45,9 @@ class ClusterClock final : public Clock, public partition::ClockWitness {
   int64_t WallMillis() const override;
   int64_t DoubtfulUntilMs() const override { return sure_ ? doubtful_until_ms_ : std::numeric_limits<int64_t>::max(); }
 
-  // `took`: from the question to the answer.
+  // `took` is the round-trip time.
   void AddSample(NodeId node, int64_t reported_ms, Duration took);
-  // Those that are not heard any more do not count.
+  // Compares the clocks. Stale samples are ignored.
   void Judge(size_t nodes);
   // Whether most clocks agree is known.
   bool judged() const { return sure_ || disputed_; }
@@ -61,7 +62,7 @@ class ClusterClock final : public Clock, public partition::ClockWitness {
   const Clock& machine_;
   mutable std::map<NodeId, Sample> samples_;
   mutable int64_t correction_ms_ = 0;
-  mutable int64_t seen_wall_ms_ = 0;  // at the last look
+  mutable int64_t seen_wall_ms_ = 0;  // at the last reading
   mutable MonotonicTime seen_at_;
   mutable bool seen_ = false;
   bool sure_ = false;
@@ -69,7 +70,7 @@ class ClusterClock final : public Clock, public partition::ClockWitness {
   int64_t doubtful_until_ms_ = kNoTimestamp;
 };
 
-// Asks the living nodes what their clocks show, and answers them.
+// Exchanges clock readings with the live nodes.
 class ClockWatch final : public CallService {
  public:
   // `clock` outlives this.

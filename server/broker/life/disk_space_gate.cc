@@ -12,9 +12,9 @@ namespace {
 constexpr std::string_view kTellDiskRoom = "/flotilla.internal.v1.MembershipService/TellDiskRoom";
 constexpr Duration kTellEvery = std::chrono::seconds(1);
 constexpr Duration kBelievedFor = std::chrono::seconds(4);
-// More than is written between two ticks. Nearer to the reserve the disk is looked at for each entry, which takes a microsecond.
+// More than is written between two ticks. Closer to the reserve, free space is measured for each entry, which takes a microsecond.
 constexpr uint64_t kNearBytes = 256 * flotilla::limits::kMiB;
-// Upkeep stops this part of the reserve before the store does.
+// Maintenance entries stop this fraction of the reserve before the store does.
 constexpr uint64_t kMarginShare = 32;
 constexpr const char* kAdvice = " (storage.disk_reserve); nothing was appended; trim or delete topics, or enlarge the disk";
 

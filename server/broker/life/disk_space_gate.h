@@ -1,7 +1,8 @@
-// Which disks of the cluster have room for what, so that a leader refuses an entry before it is in the log.
+// Tracks the free space of the cluster's disks, so that a leader can reject an entry before it is in the log.
 //
-// Records need the reserve to be free. Stores write down to half of it: that is for upkeep (partition::Need), and for entries that were
-// on their way when the reserve was reached. A node below its reserve tells the others, because their entries need a majority of disks.
+// Produce requests need the whole disk reserve to be free. Stores write until half of it is left: that margin is for maintenance entries
+// (partition::Need), and for entries in flight when the reserve was reached. A node below its reserve notifies the others, because their
+// entries need a majority of disks.
 //
 // Executor only.
 #pragma once
@@ -24,7 +25,7 @@ class DiskSpaceGate final : public CallService, public partition::DiskGate {
   Status Admit(GroupId group, partition::Need need) override;
   std::optional<uint64_t> SpareBytes() const override;
   void Tick() override;
-  // How often Admit said no.
+  // The number of entries that Admit rejected.
   uint64_t refusals() const { return refusals_; }
 
  private:

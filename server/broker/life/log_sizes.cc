@@ -6,12 +6,12 @@
 namespace flotilla::broker {
 namespace {
 
-// Every log is asked for its size once in so long: 10 s of 50 ms; all of them within the first half of it.
+// Each log's size is queried once per interval (10 s in ticks of 50 ms), all within its first half.
 constexpr raft::Tick kRoundTicks = 200;
-// A log that grew by less than this, and by less than an eighth, is not told anew: nobody would plan otherwise.
+// A change below this size and below an eighth is not reported, because it would not change any plan.
 constexpr uint64_t kWorthTellingBytes = 1 << 20;
 
-// Of the pace: what was appended so long ago counts for a third.
+// The time constant of the growth rate: appends of this age have about a third of the weight.
 constexpr double kPaceSeconds = 3 * 60 * 60;
 constexpr int64_t kDayMillis = int64_t{24} * 60 * 60 * 1000;
 constexpr int64_t kWeekMillis = 7 * kDayMillis;
@@ -31,7 +31,7 @@ void GrowthRate::SampleCompacted(uint64_t bytes, Duration passed) {
 
 void GrowthRate::Grow(Count count, uint64_t bytes, Duration passed) {
   const uint64_t grown = bytes - std::min(bytes, std::exchange(bytes_, bytes));
-  // What was here before did not come within the last seconds.
+  // Data that existed before the first sample is not growth.
   if (std::exchange(count_, count) != count) return;
   const double seconds = std::chrono::duration<double>(passed).count();
   if (seconds <= 0) return;

@@ -1,5 +1,5 @@
-// About how large the logs are that this node leads, and how fast they grow: asked of the store now and then, a few at a time, because it
-// costs more than a look into memory. For descriptions, and for the metadata leader, which plans with it.
+// Estimated size and growth rate of the logs that this node leads. The store is queried periodically, a few logs at a time, because a query
+// costs more than a memory read. Used for descriptions and for the metadata leader's placement plans.
 //
 //   sizes.Tick();                         // every tick
 //   sizes.Of(group)                       // 0: not known (yet)
@@ -19,12 +19,12 @@
 
 namespace flotilla::broker {
 
-// Bytes per second over the last hours, so that a burst is not taken for what comes every day.
+// Bytes per second, averaged over the last hours so that a burst does not count as daily growth.
 class GrowthRate {
  public:
-  // `applied`: in all, so far.
+  // `applied` is the total of bytes applied so far.
   void Sample(uint64_t applied, Duration passed);
-  // Of a log that keeps keys and takes `bytes` now. Cleanings take back what replaces old records, so only a new peak is growth.
+  // For a compacted log whose size is `bytes`. Compaction reclaims overwritten records, so only a new peak counts as growth.
   void SampleCompacted(uint64_t bytes, Duration passed);
   uint64_t bytes_per_day() const { return static_cast<uint64_t>(bytes_per_second_ * 24 * 60 * 60); }
 
@@ -51,7 +51,7 @@ class LogSizes {
 
   void Tick();
   uint64_t Of(GroupId group) const;
-  // Those of which the last word is old enough to be worth telling again; `full`: all.
+  // Returns the sizes that have changed enough to be reported again, or all sizes if `full`.
   std::vector<GroupSize> TakeChanged(bool full);
 
  private:
@@ -68,7 +68,7 @@ class LogSizes {
   const Replicas& replicas_;
   const storage::LogStore& store_;
   const TickClock& time_;
-  std::map<GroupId, GrowthRate> rates_;  // of all that are open: whoever leads next knows them, too
+  std::map<GroupId, GrowthRate> rates_;  // of all open replicas, so a new leader has them too
   std::map<GroupId, Size> sizes_;        // of the groups led here when the round began
   std::vector<GroupId> to_ask_;          // what is left of the round
   size_t per_tick_ = 0;

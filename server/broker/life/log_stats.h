@@ -1,4 +1,4 @@
-// What the logs that this node leads take, what goes next, and how their cleaning does: gathered once a second, for metrics and health.
+// Size, next expiry and compaction progress of the partitions that this node leads. Collected once a second for metrics and health.
 //
 // Executor only; what figures() returns may go to any thread.
 #pragma once
@@ -15,7 +15,7 @@
 namespace flotilla::broker {
 
 struct LogStats {
-  // Partitions that are told of one by one: each is several series of a metrics store.
+  // The maximum number of partitions reported individually: each adds several time series.
   static constexpr size_t kPartitionsMax = 1000;
 
   struct Partition {
@@ -23,13 +23,13 @@ struct LogStats {
     uint32_t number = 0;
     uint64_t bytes = 0;
     partition::Retention::Outlook outlook;
-    // Where keys are kept.
+    // Only for compacted topics.
     std::optional<partition::CompactionCounters> cleaning = {};
     uint64_t uncompacted_bytes = 0;
   };
   std::vector<Partition> partitions;  // the largest ones
   std::map<std::string, uint64_t> topic_bytes;
-  // Why cleaning does not get on, by "topic/partition".
+  // Why compaction is stalled, by "topic/partition".
   std::map<std::string, std::string> stalled;
 };
 

@@ -1,12 +1,12 @@
-// What one message to a reader holds: no more batches than he asked for, and nothing that he cannot receive.
+// The size budget of one fetch response: no more than the consumer asked for, and nothing that it cannot receive.
 //
 //   FetchBudget room(reader, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(answer)}, tools);
 //   for (broker::FetchedPartition& fetched : answer.partitions) room.Fill(max_bytes, &fetched);
 //
-// Batches go in as they are stored while they fit. One in a codec that the reader does not accept is decompressed; one that is too large
-// for any message of his comes in parts (partition/fetch_parts.h), the first part of a message with one record at least.
+// Batches are added as stored while they fit. A batch in a codec that the consumer does not accept is decompressed. A batch too large for
+// any response is split (partition/fetch_parts.h); the first part in a response has at least one record.
 //
-// Any thread but the broker's: decompressing takes its time.
+// Any thread but the broker's, because decompression is slow.
 #pragma once
 
 #include <cstddef>
@@ -19,10 +19,10 @@
 
 namespace flotilla::rpc::client {
 
-// Who reads, as FetchRequest and SubscribeRequest tell it.
+// The consumer's capabilities, from FetchRequest or SubscribeRequest.
 struct Reader {
   partition::CodecSet codecs;
-  size_t receive_bytes_max = 0;  // of one message; 0: not told
+  size_t receive_bytes_max = 0;  // of one message; 0: not specified
   bool brief_batches = false;
 };
 // `receive_bytes_max` is not negative.
@@ -38,8 +38,8 @@ class FetchBudget {
  public:
   struct Limits {
     size_t bytes = 0;  // of records, all together
-    size_t alone = 0;  // of a batch that has the message for itself
-    size_t frame = 0;  // what the message takes beside its batches
+    size_t alone = 0;  // of a batch that is alone in the message
+    size_t frame = 0;  // the message's size without its batches
   };
   // References outlive this.
   struct Tools {
@@ -49,7 +49,7 @@ class FetchBudget {
     // Memory for what is decompressed, until the message was taken. OVERLOADED.
     std::function<Status(size_t)> take_memory;
   };
-  // What did not go in.
+  // What did not fit.
   struct Left {
     std::vector<partition::FetchedBatch> batches;  // of the first one, what is at or after next_offset
     // Why the record at next_offset goes into no message: RECORD_NOT_RECEIVABLE (offset, size_bytes, receive_bytes_max), DATA_LOSS.
@@ -58,8 +58,8 @@ class FetchBudget {
 
   FetchBudget(const Reader& reader, const Limits& limits, Tools tools);
 
-  // Keeps of `fetched` what goes in, up to `bytes_max` of this partition; next_offset and caught_up tell how far that is. Fails only when
-  // there is no memory.
+  // Trims `fetched` to what fits, at most `bytes_max` for this partition, and updates next_offset and caught_up. Fails only if the memory
+  // limit is reached.
   Result<Left> Fill(size_t bytes_max, broker::FetchedPartition* fetched);
 
  private:

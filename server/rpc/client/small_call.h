@@ -1,7 +1,7 @@
 // A call of gRPC's own services (standard_calls.h): small messages, one at a time. Included by files that know gRPC.
 //
-// It counts as any other call of clients, waits for a request no longer than ClientServerOptions::upload_max, and ends at once when the
-// node is about to stop. All its state belongs to the executor; gRPC's threads only take requests apart.
+// It counts like any other client call, waits at most ClientServerOptions::upload_max for a request, and ends immediately at shutdown. The
+// executor owns all its state; gRPC's threads only parse requests.
 #pragma once
 
 #include <grpcpp/support/status.h>
@@ -50,7 +50,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   // --- LongCall
   void LookAfter(MonotonicTime now) final {
     const Duration patience = end_ ? edge_.options.end_grace : edge_.options.answer_max;
-    if (writing_ && now - wrote_at_ >= patience) return context_->TryCancel();  // it does not take its answer
+    if (writing_ && now - wrote_at_ >= patience) return context_->TryCancel();  // the client does not read the response
     if (!end_) {
       if (const Status still = call_context_->Recheck(); !still.ok()) return End(still);
     }
@@ -86,7 +86,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   virtual void Answer() = 0;
   // The answer was written.
   virtual void Answered() = 0;
-  // Now and then: whether there is news.
+  // Called periodically to check for an update.
   virtual void Look() {}
 
   void Read() {
@@ -100,7 +100,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     wrote_at_ = edge_.clock.Now();
     StartWrite(&response_);
   }
-  // The first one counts. It ends when what is being written is.
+  // The first status wins. The call ends once the write in flight completes.
   void End(const Status& status) {
     if (!end_) EndWith(ToGrpcStatus(status, context_));
   }
@@ -109,13 +109,13 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     end_ = std::move(status);
     if (!writing_) FinishNow();
   }
-  // There was a request, and nothing is on its way to the client.
+  // A request has arrived and no write is in flight.
   bool may_write() const { return heard_ && !writing_ && !end_; }
 
   Edge& edge_;
 
  private:
-  // Names of services and symbols, and room for more.
+  // Enough for service and symbol names, with a margin.
   static constexpr size_t kRequestBytesMax = 64 * limits::kKiB;
 
   Status Admit() {
@@ -160,7 +160,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     if (!ok) return End(Status(Reason::kCancelled, "the client has gone"));
     Answered();
   }
-  // A client that has nothing more to ask for so long has ended its talk.
+  // An idle timeout after the first request ends the stream normally.
   void WaitedTooLong() { heard_ ? EndWith(grpc::Status::OK) : End(edge_.TooSlow()); }
   void FinishNow() {
     if (std::exchange(finished_, true)) return;

@@ -10,10 +10,10 @@
 namespace flotilla::rpc {
 namespace {
 
-// Calls that gRPC has taken off connections and not handed to us. Above that whoever takes more off is slowed down.
+// Calls that gRPC has read and not yet dispatched. Above this limit the reading thread is slowed down.
 constexpr int kCallsWaitingBeforePause = 4'000;
 constexpr auto kCallsWaitingPause = std::chrono::milliseconds(1);
-// gRPC makes all calls of one read before it tells of the first. A call is some 100 bytes, and gRPC would read up to 4 MiB at once.
+// gRPC creates all calls of one read before it dispatches the first. A call is about 100 bytes, and gRPC would read up to 4 MiB at once.
 constexpr int kReadBytesMax = 64 * 1024;
 
 // The thread hands calls to us; gRPC never changes which ones do.

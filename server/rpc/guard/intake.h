@@ -1,10 +1,9 @@
-// How fast calls come in: not faster than they are taken. Included by files that know gRPC.
+// Backpressure for incoming calls: they are read no faster than they are dispatched. Included by files that know gRPC.
 //
-// gRPC 1.51 takes calls off a connection on whichever thread finds it readable, and reads on while there is something to read. What it
-// has not handed over waits in memory, some 20 KiB for each call, without a limit: a client that resets what it begins may always
-// begin the next one, and as long as it does a thread that reads it hands nothing over. gRPC asks here for the context of each call
-// that it takes off a connection, on that thread, so they are counted. While many wait, reads are put off (ReadListener::IsBehind). Where
-// that does not suffice:
+// gRPC 1.51 reads calls from a connection on whichever thread finds it readable, for as long as there is data. Undispatched calls wait in
+// memory without a limit, about 20 KiB each. A client that keeps starting and resetting calls keeps that thread reading, so it dispatches
+// nothing. gRPC allocates each call's context here, on the reading thread, which lets us count calls. While many wait, reads are deferred
+// (ReadListener::IsBehind). If that is not enough:
 //
 // - a thread that hands calls over, too, and has taken off more than a connection may have open without handing one over reads such a
 //   client: the connection is broken off;

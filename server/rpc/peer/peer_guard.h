@@ -1,4 +1,4 @@
-// What bounds the peer port, with the parts that bound the client port (server/rpc/guard), and who may stay on it. Any thread.
+// Resource limits and certificate checks of the peer port, built from the parts in server/rpc/guard. Any thread.
 #pragma once
 
 #include <grpcpp/security/auth_context.h>
@@ -23,10 +23,10 @@ class PeerGuard {
 
     // Whether the call is taken: OVERLOADED, and what Check says.
     Status Admit() const;
-    // Whether it may go on. UNAUTHENTICATED: its certificate no longer counts. DEADLINE_EXCEEDED: its first message does not come.
+    // Whether the call may continue. UNAUTHENTICATED: its certificate is no longer valid. DEADLINE_EXCEEDED: its first message timed out.
     Status Check() const;
     void Arrived(size_t bytes);
-    // The caller sends no more, or is gone. May be called again.
+    // The caller has half-closed or disconnected. Idempotent.
     void Closed();
     void Leave();
 

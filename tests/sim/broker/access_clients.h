@@ -1,5 +1,5 @@
-// An administrator who brings permissions into force while the cluster is hurt, and then changes grants without end; a stranger who knocks
-// at every machine; and a guest who gets past the first node with a change that it may not make.
+// Three simulated clients: an administrator that enables access control during faults and then keeps changing grants, an unauthenticated
+// caller that tries every machine, and a user whose unauthorized change gets past the first node.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ class AccessClients final : public Client {
   Recurring recurring_;
   uint64_t step_ = 0;  // changes that were acknowledged
   bool asking_ = false;
-  // From which life on a machine has to refuse strangers. Until then it may not have heard of the change.
+  // The incarnation from which a machine must reject unauthenticated callers. Earlier ones may not have seen the change.
   std::map<NodeId, uint64_t> closed_from_;
 };
 
