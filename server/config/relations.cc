@@ -107,7 +107,7 @@ class RelationCheck {
                  "others reach");
     } else {
       Refuse("listen", name,
-             "listen." + std::string(name) + " is " + ToString(listen) + ", so others are told " + ToString(told) + why +
+             "listen." + std::string(name) + " is " + ToString(listen) + ", so the advertised address is " + ToString(told) + why +
                  "listen on 0.0.0.0:" + std::to_string(listen.port) + " or on an address of this machine, or set listen." + advertise_name);
     }
   }
@@ -129,7 +129,7 @@ class RelationCheck {
     if (among_them) return;
     Warn(
         "cluster", "seeds",
-        "cluster.seeds does not have this node, which others are told to find at " + ToString(self) +
+        "cluster.seeds does not have this node, whose advertised address is " + ToString(self) +
             "; write the same list on every node that founds the cluster, so that any of them can; one that joins later need not be in it");
   }
 
@@ -197,10 +197,9 @@ std::vector<Finding> CheckFileRelations(const Config& config) {
   std::vector<Finding> findings;
   const auto check = [&](std::string_view name, const Address& address, std::string_view usual) {
     if (address.port != 0) return;
-    findings.push_back(
-        {.section = "listen",
-         .name = name,
-         .text = Named({name, &address}) + " has no port that others could be told; write one, such as " + std::string(usual)});
+    findings.push_back({.section = "listen",
+                        .name = name,
+                        .text = Named({name, &address}) + " has no port to advertise; write one, such as " + std::string(usual)});
   };
   check("client", config.listen.client, "9650");
   check("peer", config.listen.peer, "9651");

@@ -308,7 +308,7 @@ std::vector<http::ReadinessCheck> NodeMetrics::Checks() {
   return {{.name = "storage", .ok = store_.health().ok(), .reason = store_.health().ok() ? "" : store_.health().ToString()},
           {.name = "member", .ok = state.member, .reason = state.status},
           {.name = "metadata", .ok = state.metadata_known, .reason = state.metadata_known ? "" : "the metadata is not known yet"},
-          {.name = "metadata_leader", .ok = controller, .reason = controller ? "" : "nobody leads the metadata that this node knows of"},
+          {.name = "metadata_leader", .ok = controller, .reason = controller ? "" : "this node knows no metadata leader"},
           {.name = "running",
            .ok = !state.stopping && state.halted.ok(),
            .reason = state.stopping ? "about to stop" : std::string(state.halted.message())}};

@@ -26,12 +26,12 @@ std::string EndWarning(const tls::KeyMaterial& keys, const std::string& port, in
   const int64_t left = keys.end_s - now_s;
   if (left > kWarnDays * kDay) {
     if (keys.authorities_end_s - now_s > kAuthorityWarnDays * kDay) return "";
-    return "CERTIFICATE_ENDS: the authority of its " + port + " port ends on " + tls::DateText(keys.authorities_end_s) +
-           "; make a new one (flotilla cert init) and change over to it as the RUNBOOK says";
+    return "CERTIFICATE_ENDS: the CA certificate of its " + port + " port expires on " + tls::DateText(keys.authorities_end_s) +
+           "; create a new CA (flotilla cert init) and rotate to it as the runbook describes";
   }
-  const std::string when = (left <= 0 ? " ended on " : " ends on ") + tls::DateText(keys.end_s);
-  return "CERTIFICATE_ENDS: the certificate of its " + port + " port (" + keys.name + "), or of an authority in its chain," + when +
-         "; make new ones (flotilla cert) and put them in the place of the old files: no restart is needed";
+  const std::string when = (left <= 0 ? " expired on " : " expires on ") + tls::DateText(keys.end_s);
+  return "CERTIFICATE_ENDS: the certificate of its " + port + " port (" + keys.name + "), or a CA certificate in its chain," + when +
+         "; create new ones (flotilla cert) and replace the old files: no restart is needed";
 }
 
 rpc::CallerCertificate WantedBy(ClientAuth client_auth) {
@@ -131,12 +131,12 @@ std::vector<std::string> NodeSecurity::Warnings() const {
   const bool clients_reach_it = !config::IsLoopback(listen.client.host);
   const bool reached = clients_reach_it || !config::IsLoopback(listen.peer.host);
   if (reached && config_.tls.mode == TlsMode::kOff) {
-    warnings.emplace_back("INSECURE: its ports are open to others without TLS; whoever reaches them is believed");
+    warnings.emplace_back("INSECURE: its ports are open to others without TLS; anyone who reaches them is trusted");
   } else if (reached && config_.tls.mode == TlsMode::kOptional) {
-    warnings.emplace_back("INSECURE: its ports take plain text, too (tls.mode: optional); whoever reaches them is believed");
+    warnings.emplace_back("INSECURE: its ports take plain text, too (tls.mode: optional); anyone who reaches them is trusted");
   } else if (clients_reach_it && config_.tls.client_auth == ClientAuth::kNone) {
     warnings.emplace_back(
-        "INSECURE: it demands no certificate of clients (tls.client_auth: none); whoever reaches its client port is believed");
+        "INSECURE: it demands no certificate of clients (tls.client_auth: none); anyone who reaches its client port is trusted");
   }
   if (clients_ == nullptr) return warnings;
   const int64_t now_s = clock_.WallMillis() / 1000;

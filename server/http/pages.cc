@@ -7,7 +7,7 @@ namespace {
 
 constexpr std::string_view kPaths =
     "/metrics          numbers, as Prometheus reads them\n"
-    "/healthz          200 while the process lives\n"
+    "/healthz          200 while the process is alive\n"
     "/readyz           200 when the node can serve, else 503\n"
     "/readyz?verbose   the same, check by check\n";
 

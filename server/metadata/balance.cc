@@ -11,7 +11,7 @@ namespace flotilla::metadata {
 Result<Decision> DecideBalanceStart(const StartBalance& request, const Image& image, const Context& context) {
   FLOTILLA_RETURN_IF_ERROR(CheckInitialized(image));
   if (image.balancing) {
-    return Refuse(Refusal::kBalanceUnderWay, "the cluster is being balanced already; see how it goes, or call it off first");
+    return Refuse(Refusal::kBalanceUnderWay, "the cluster is being balanced already; check its progress, or cancel it first");
   }
   Decision decision{.records = {}, .outcome = {.cluster = image.cluster->id}};
   if (request.validate_only) return decision;

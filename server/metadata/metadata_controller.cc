@@ -60,7 +60,7 @@ Shared<Image> AtVersion(const Image& image, LogIndex version) {
 // What a refused or lost batch means for those whose answers rested on it: they asked for nothing that could
 // have been done.
 Status NothingDone() {
-  return Status(Reason::kNoLeader, "the metadata lost its leader before this could be told for certain; nothing was done, ask again");
+  return Status(Reason::kNoLeader, "the metadata lost its leader before the result was confirmed; nothing was done, retry");
 }
 
 }  // namespace
@@ -116,7 +116,7 @@ Status MetadataController::WhyNot() const {
         .With("leader", leader.value());
   }
   if (PlanRecovery(*leading_->image, options_.self, 0)) {
-    return Status(Reason::kNoLeader, "the metadata goes on after a recovery, and has not begun yet; nothing was done, ask again");
+    return Status(Reason::kNoLeader, "the metadata is still restarting after a recovery; nothing was done, retry");
   }
   if (pending_.size() < options_.pending_max && confirming_.size() < options_.pending_max) return {};
   return Status(Reason::kOverloaded, std::to_string(std::max(pending_.size(), confirming_.size())) +
@@ -413,7 +413,7 @@ void MetadataController::PurgeTopics() {
                                                                .clock_is_sure = options_.clock_is_sure(),
                                                                .nearly_full = std::move(nearly_full)});
   for (const Uuid& topic : due) {
-    LOG(INFO) << "deleted topic goes for good: topic=" << topic.ToString() << " name=" << image->FindTopic(topic)->shelved->name;
+    LOG(INFO) << "deleted topic is purged: topic=" << topic.ToString() << " name=" << image->FindTopic(topic)->shelved->name;
     if (!Propose({PurgeOf(topic)}, Waiting{}).ok()) return;
   }
 }

@@ -187,7 +187,7 @@ class Planner {
       return node.node->takes_replicas() && !row.partition->WantedOn(node.node->id).valid();
     });
     if (full) {
-      return "no other node has room; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) + " replicas";
+      return "no other node has capacity; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) + " replicas";
     }
     return "every other node is dead, is being decommissioned or has a replica of it; add or start one";
   }

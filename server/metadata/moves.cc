@@ -173,7 +173,7 @@ Result<Decision> Cancel(const CancelMove& request, const Image& image, const Con
     why = "the change of the replicas of partition " + choice->name() + " is being called off already";
   } else if (partition.movement->cause == MoveCause::kRebuild || !CanGoBack(partition)) {
     // Or replicas, where one went on alone: without them it would stand alone again.
-    why = "partition " + choice->name() + " has a replica rebuilt; what that replaces is gone, so that there is no way back";
+    why = "partition " + choice->name() + " is rebuilding a replica; the old replica is deleted, so there is no way back";
   } else if (partition.movement->settled.size() != partition.replicas.size()) {
     why = "partition " + choice->name() + " gets as many replicas as its topic shall have; change that instead, to " +
           std::to_string(partition.movement->settled.size()) + ": flotilla topic alter " + choice->topic->name + " --replicas " +

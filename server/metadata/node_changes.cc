@@ -47,7 +47,7 @@ Status CheckAnotherLeads(const Node& node, const Image& image) {
   image.nodes.ForEach([&](NodeId id, const Shared<Node>& other) { others += id != node.id && other->in_use() ? 1 : 0; });
   if (others > 0) return {};
   return Refuse(Refusal::kNotEnoughNodes, "no other node than " + Describe(node) +
-                                              " is alive and in use, so that nobody could lead in its place; "
+                                              " is alive and in use, so no node could take over its leaderships; "
                                               "start another one, or undrain it")
       .With("replication_factor", uint64_t{1})
       .With("live_nodes", others);
@@ -111,9 +111,9 @@ Status CheckRoom(const Node& node, const Image& image) {
   uint64_t replicas = 0;
   ForEachWantedOn(image, node.id, [&](const Topic&, const Partition&) { ++replicas; });
   if (replicas <= room) return {};
-  return Status(Reason::kLimitExceeded, Describe(node) + " has " + std::to_string(replicas) + " replicas, and the others have room for " +
-                                            std::to_string(room) + "; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
-                                            ". Add nodes first")
+  return Status(Reason::kLimitExceeded, Describe(node) + " has " + std::to_string(replicas) +
+                                            " replicas, and the others have capacity for " + std::to_string(room) +
+                                            "; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) + ". Add nodes first")
       .With("field", "node_id")
       .With("limit", room)
       .With("value", replicas);

@@ -13,13 +13,14 @@ namespace {
 
 Status CheckPossible(const PartitionChoice& choice, const ResetPartition& request, const Image& image) {
   if (choice.topic->topic_namespace != kSystemNamespace) {
-    return About(Status(Reason::kInvalidArgument, "only partitions of system topics begin anew; read what the other partitions of topic " +
-                                                      Quoted(choice.topic->name) + " have, delete it, and make it again"),
-                 choice)
+    return About(
+               Status(Reason::kInvalidArgument, "only partitions of system topics can be reset; read what the other partitions of topic " +
+                                                    Quoted(choice.topic->name) + " have, delete it, and make it again"),
+               choice)
         .With("field", "begin_anew");
   }
   if (image.feature_level() < feature::kPartitionReset.level) {
-    return Refuse(Refusal::kUnsupported, "partitions can begin anew from feature level " + std::to_string(feature::kPartitionReset.level) +
+    return Refuse(Refusal::kUnsupported, "partitions can be reset from feature level " + std::to_string(feature::kPartitionReset.level) +
                                              " on, and the cluster is at " + std::to_string(image.feature_level()) +
                                              "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
         .With("feature_level", image.feature_level())
@@ -29,7 +30,7 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
   const uint64_t node = request.sound.front().node.value();
   return About(Refuse(Refusal::kReplicaExists,
                       "node " + std::to_string(node) + " has a sound copy of partition " + choice.name() +
-                          "; nothing was given up. Where that one cannot lead, let it go on alone: without begin_anew"),
+                          "; nothing was discarded. If that replica cannot lead, recover from it without begin_anew"),
                choice)
       .With("node_id", node);
 }
@@ -51,7 +52,7 @@ Result<Decision> Begin(const ResetPartition& request, const Image& image, const 
   FLOTILLA_RETURN_IF_ERROR(CheckPossible(*choice, request, image));
   const std::vector<NodeId> nodes = PlacesFor(*choice->topic, image, context.seed);
   if (nodes.empty()) {
-    return Refuse(Refusal::kNotEnoughNodes, "no node is alive, in use and has room for partition " + choice->name() + "; start one")
+    return Refuse(Refusal::kNotEnoughNodes, "no live, active node has capacity for partition " + choice->name() + "; start one")
         .With("replication_factor", uint64_t{1})
         .With("live_nodes", image.NodesForReplicas().size());
   }

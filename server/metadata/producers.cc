@@ -35,8 +35,8 @@ Status CheckLatest(const ProducerEpoch& caller, const Image& image) {
   if (raised != nullptr && raised->latest.epoch != caller.epoch) {
     return Refuse(Refusal::kFenced, name + " is at epoch " + std::to_string(raised->latest.epoch) + ", not " +
                                         std::to_string(caller.epoch) +
-                                        "; somebody else goes on with it. Stop this one, or start it "
-                                        "anew with a producer of its own")
+                                        "; another instance has fenced it. Stop this one, or restart it "
+                                        "with a producer id of its own")
         .With("producer_id", caller.id)
         .With("epoch", uint64_t{raised->latest.epoch});
   }

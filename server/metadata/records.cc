@@ -62,7 +62,7 @@ Result<T> Decode(std::string_view payload, FeatureRange supported) {
   }
   if (auto unknown = UnknownPartOf(message)) {
     return Status(Reason::kReplicaFaulted,
-                  "metadata with " + *unknown + ", which this program does not know; install the version that wrote it on this node");
+                  "metadata with " + *unknown + ", which this version does not know; install the version that wrote it on this node");
   }
   for (const Record& record : message.records()) {
     if (record.record_case() == Record::RECORD_NOT_SET) {

@@ -98,7 +98,7 @@ Status ImageBuilder::Apply(const Record& record) {
     case Record::kAccessSettingsChanged: return Add(record.access_settings_changed());
     case Record::RECORD_NOT_SET: break;
   }
-  return DoesNotFit("a record of a kind that this program does not know");
+  return DoesNotFit("a record of a kind that this version does not know");
 }
 
 Result<Shared<Image>> ImageBuilder::Finish(LogIndex version) {

@@ -61,7 +61,7 @@ Status CheckRoom(const Topic& topic, size_t replicas, const Image& image) {
   }
   if (wanted <= room) return {};
   return Status(Reason::kLimitExceeded, std::to_string(replicas) + " replicas of each of " + std::to_string(topic.partitions.size()) +
-                                            " partitions are " + std::to_string(wanted) + " more than now, and there is room for " +
+                                            " partitions are " + std::to_string(wanted) + " more than now, and there is capacity for " +
                                             std::to_string(room) + "; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
                                             " replicas. Add nodes, or ask for fewer")
       .With("field", "replication_factor")
@@ -110,7 +110,7 @@ class Resizer {
     const bool grows = partition.replicas.size() < wanted;
     const std::vector<NodeId> nodes =
         grows ? NodesToGrow(*after_, topic, partition, wanted, context_.seed) : NodesToKeep(*after_, partition, wanted);
-    if (nodes.empty()) return cannot("no other node is alive, in use and has room; add or start one");
+    if (nodes.empty()) return cannot("no other live, active node has capacity; add or start one");
     if (std::any_of(nodes.begin(), nodes.end(), [&](NodeId node) { return !partition.WantedOn(node).valid() && Busy(node); })) return;
     plan_.targets.push_back(RetargetOf(*after_, partition, nodes, MoveCause::kRequested, context_.now_ms));
     after_ = With(*after_, plan_.targets.back());
@@ -182,7 +182,7 @@ std::string SystemGrowthObstacle(const Image& image) {
     if (topic->topic_namespace != kSystemNamespace || topic->replication_factor >= wanted || !obstacle.empty()) return;
     std::string why;
     if (image.feature_level() < feature::kReplicationFactorChange.level) {
-      why = "they are made when the cluster is at feature level " + std::to_string(feature::kReplicationFactorChange.level) +
+      why = "they are added when the cluster is at feature level " + std::to_string(feature::kReplicationFactorChange.level) +
             ": flotilla cluster upgrade";
     } else if (nodes < wanted) {
       why = "that takes as many nodes that are alive and in use, and there are " + std::to_string(nodes);
@@ -190,8 +190,9 @@ std::string SystemGrowthObstacle(const Image& image) {
       why = std::string(room.message());
     }
     if (why.empty()) return;  // they are about to be made
-    obstacle = NameOf(*topic) + ", where the places of consumer groups are kept, has " + std::to_string(topic->replication_factor) +
-               (topic->replication_factor == 1 ? " replica" : " replicas") + " and should have " + std::to_string(wanted) + "; " + why;
+    obstacle = NameOf(*topic) + ", which stores the committed offsets of consumer groups, has " +
+               std::to_string(topic->replication_factor) + (topic->replication_factor == 1 ? " replica" : " replicas") +
+               " and should have " + std::to_string(wanted) + "; " + why;
   });
   return obstacle;
 }

@@ -59,7 +59,7 @@ Status CheckReplicationFactor(int64_t replication_factor, const Image& image) {
   if (static_cast<size_t>(replication_factor) <= takers) return {};
   const size_t going = image.nodes.size() - image.NodesInUse();
   return Refuse(Refusal::kNotEnoughNodes,
-                "replication factor " + std::to_string(replication_factor) + " needs as many living nodes, there are " +
+                "replication factor " + std::to_string(replication_factor) + " needs as many live nodes, there are " +
                     std::to_string(takers) + " of " + std::to_string(image.nodes.size()) +
                     (going == 0 ? "" : " (" + std::to_string(going) + " being decommissioned)") + "; start more, or ask for fewer replicas")
       .With("replication_factor", static_cast<uint64_t>(replication_factor))

@@ -59,12 +59,12 @@ struct NewPartitions {
 
 Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, bool shelved) {
   const uint64_t replicas = uint64_t{wanted.count} * wanted.replication_factor;
-  return Status(Reason::kLimitExceeded,
-                std::to_string(wanted.count) + " partitions with " + std::to_string(wanted.replication_factor) +
-                    " replicas each do not fit on " + std::to_string(living) + " living nodes, which have room for " +
-                    std::to_string(placed) + " of them; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
-                    " replicas. Add nodes, or ask for fewer" +
-                    (shelved ? "; deleted topics have room, too, until `flotilla topic delete TOPIC --deleted`" : ""))
+  return Status(Reason::kLimitExceeded, std::to_string(wanted.count) + " partitions with " + std::to_string(wanted.replication_factor) +
+                                            " replicas each do not fit on " + std::to_string(living) +
+                                            " live nodes, which have capacity for " + std::to_string(placed) +
+                                            " of them; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
+                                            " replicas. Add nodes, or ask for fewer" +
+                                            (shelved ? "; deleted topics count too, until `flotilla topic delete TOPIC --deleted`" : ""))
       .With("field", "partition_count")
       .With("limit", placed)
       .With("value", wanted.count)
@@ -193,7 +193,7 @@ Result<Decision> Delete(const DeleteTopic& request, const Image& image, const Co
 
 Status VersionMismatch(std::string what, int64_t expected, uint64_t actual) {
   return Refuse(Refusal::kVersionMismatch, what + " is " + std::to_string(actual) + ", not " + std::to_string(expected) +
-                                               " as expected; somebody changed it. Read it again and decide anew")
+                                               " as expected; it was changed concurrently. Read it again and retry")
       .With("expected", std::to_string(expected))
       .With("actual", actual);
 }

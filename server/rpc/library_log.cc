@@ -15,7 +15,7 @@ void Write(gpr_log_func_args* args) {
   if (args->severity != GPR_LOG_SEVERITY_ERROR) {
     LOG(INFO) << "grpc " << place << ':' << args->line << ' ' << args->message;
   } else if (of_a_handshake) {
-    LOG_EVERY_T(WARNING, 10) << "tls_handshake_failed reason=\"" << args->message << "\"; others in the last 10 s are not told";
+    LOG_EVERY_T(WARNING, 10) << "tls_handshake_failed reason=\"" << args->message << "\"; other failures in the last 10 s are not logged";
   } else {
     LOG(ERROR) << "grpc " << place << ':' << args->line << ' ' << args->message;
   }

@@ -23,9 +23,8 @@ using metadata::Shared;
 constexpr size_t kRememberedNeedsMax = 100;
 
 Status NotKnownYet() {
-  return Status(
-      Reason::kNoLeader,
-      "this node has not heard the leader of the metadata since it started, and does not know who may do what; ask again shortly");
+  return Status(Reason::kNoLeader,
+                "this node has not heard from the metadata leader since it started, so its permissions may be stale; retry shortly");
 }
 Status NoUsersYet(const CallInfo& call_info) {
   // A caller with a key may belong to the cluster that this node is about to join, and another node can serve it.

@@ -198,7 +198,7 @@ class EverythingEndsTest(CertificateScene):
             wait_until(f"health says {words!r}", lambda: words in self.run_cli("cluster", "health", **client)[1])
 
         client = self.renew_all("short", "--days", 80)
-        health_says("the authority of its client port ends on", client)
+        health_says("the CA certificate of its client port expires on", client)
         self.move_clocks(60)
         health_says("the certificate of its client port", client)
         self.move_clocks(81)

@@ -204,7 +204,7 @@ class ConsumeTest(ClusterTest):
             places = [{"topic": {"name": self.topic}, "partition": p, "start": {"offset": 1 - p}} for p in (0, 1)]
             request = consume_pb2.FetchRequest(partitions=places, receive_bytes_max=limit)
             at, other = node.client.consume.Fetch(request, timeout=TIMEOUT_S).partitions
-            self.assert_error(at.error, "RECORD_NOT_RECEIVABLE", text="go on at 2", offset=1, receive_bytes_max=limit)
+            self.assert_error(at.error, "RECORD_NOT_RECEIVABLE", text="skip to offset 2", offset=1, receive_bytes_max=limit)
             self.assertEqual(other.next_offset, 1)
             enough = int(at.error.metadata["size_bytes"])
             request = consume_pb2.FetchRequest(partitions=places[:1], receive_bytes_max=enough)

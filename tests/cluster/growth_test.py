@@ -75,11 +75,11 @@ class GrowthTest(GroupScene):
         wait_until("what was trimmed does not wait", lambda: self.told("billing") == [8])
         self.assertEqual(self.flotilla("group", "describe", "billing").stdout.splitlines()[-1].split()[1:3], ["5", "8"])
         refused = self.flotilla("topic", "alter", self.topic, "--replicas", "3", code=5)
-        self.assertIn("needs as many living nodes, there are 1 of 1", refused.stderr)
+        self.assertIn("needs as many live nodes, there are 1 of 1", refused.stderr)
         self.assertNotIn("FEW_COORDINATORS", self.flotilla("cluster", "health").stdout)
 
         self.cluster.join(1)
-        one_copy = "system/coordinators, where the places of consumer groups are kept, has 1 replica"
+        one_copy = "system/coordinators, which stores the committed offsets of consumer groups, has 1 replica"
         wait_until("health says why groups have one copy", lambda: one_copy in self.flotilla("cluster", "health").stdout)
         self.cluster.join(1)
 

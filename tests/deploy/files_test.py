@@ -89,7 +89,7 @@ class ConfigurationTest(unittest.TestCase):
         with tempfile.TemporaryDirectory(prefix="flotilla_check_") as directory:
             file = pathlib.Path(directory) / "flotilla.yaml"
             for line, said in {
-                "listen: {client: 127.0.0.1:0}": "has no port that others could be told",
+                "listen: {client: 127.0.0.1:0}": "has no port to advertise",
                 f"log: {{to: file, dir: {directory}/none}}": "log.dir is",
                 f"node: {{data_dir: {directory}/none/data}}": "node.data_dir is",
             }.items():

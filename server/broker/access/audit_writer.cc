@@ -36,13 +36,13 @@ class Writer final : public AuditWriter, private AttemptSink {
     if (batches_.empty()) Gather();
     if (batches_.empty()) return;
     if (topic != nullptr) return Write(*topic);
-    Failed(Status(Reason::kNoLeader, "the topic is not made yet, which takes a living node for each replica"));
+    Failed(Status(Reason::kNoLeader, "the topic is not created yet; it needs a live node for each replica"));
   }
 
   std::optional<std::string> Warning() const override {
     if (failure_.ok() || member_.time.now() < failing_since_ + member_.time.Ticks(kWarnAfter)) return std::nullopt;
-    return "AUDIT_UNWRITTEN: its events do not reach system/audit, and " + std::to_string(context_.gate.audit().totals().lost) +
-           " are lost so far: " + std::string(failure_.message());
+    return "AUDIT_UNWRITTEN: its audit events cannot be written to system/audit, and " +
+           std::to_string(context_.gate.audit().totals().lost) + " are lost so far: " + std::string(failure_.message());
   }
 
   void Hurry() override {

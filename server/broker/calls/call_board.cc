@@ -163,7 +163,7 @@ void CallBoard::Step(uint64_t id) {
       if (found == calls_.end()) return;
       found->second.synced = synced.ok();
       if (synced.ok()) return Step(id);
-      Refused(id, Status(Reason::kNoLeader, "nobody leads the metadata at the moment, which would know whether it exists"));
+      Refused(id, Status(Reason::kNoLeader, "there is no metadata leader at the moment to confirm whether it exists"));
     });
   }
   const Leader leader = around_.leaders.Of(*group);
@@ -181,8 +181,8 @@ void CallBoard::AwaitConfirmation(uint64_t id) {
   Call& call = calls_.at(id);
   if (call.deadline <= around_.time.now()) {
     return Finish(id, Status(Reason::kNoLeader,
-                             "this node was started and has not heard the leader of the metadata yet, so that it does not know whether "
-                             "what it knows is old; a majority of the metadata's nodes may be missing"));
+                             "this node has not heard from the metadata leader since it started, so it does not know whether "
+                             "its metadata is stale; a majority of the metadata voters may be down"));
   }
   call.wait = around_.waits.Wait(metadata::kMetadataGroup, call.deadline, id, *this);
 }
@@ -286,7 +286,7 @@ void CallBoard::Refused(uint64_t id, const Status& status) {
                          "the leader was lost after it had the call; it may have been done: look, or send it again with its request_id"));
   }
   if (again && !call.forwarded) {
-    return Finish(id, Status(Reason::kNoLeader, "nobody leads what serves this call; a majority of its nodes may be missing: " +
+    return Finish(id, Status(Reason::kNoLeader, "there is no leader to serve this call; a majority of its nodes may be missing: " +
                                                     std::string(status.message())));
   }
   Finish(id, status);

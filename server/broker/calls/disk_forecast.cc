@@ -74,7 +74,7 @@ std::string TextOf(const DiskForecast& forecast, const metadata::Image& image) {
     }
   }
   return "node " + std::to_string(forecast.node.value()) + "'s disk is full in " + HoursOrDays(forecast.full_in_ms) +
-         " at the pace of the last hours; it is filled by " + topics + "; let old records go: flotilla topic alter " +
+         " at the growth rate of the last hours; it is filled by " + topics + "; set a retention limit: flotilla topic alter " +
          (first.empty() ? "TOPIC" : first) + " --retention 7d";
 }
 

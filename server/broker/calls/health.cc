@@ -26,9 +26,10 @@ void TellMode(const metadata::Node& node, std::vector<v1::HealthProblem>* proble
   if (node.mode == metadata::NodeMode::kActive) return;
   const std::string name = "node " + std::to_string(node.id.value()) + " (" + node.description.name + ")";
   const bool draining = node.mode == metadata::NodeMode::kDraining;
-  problems->push_back(draining ? Problem(v1::HEALTH_STATUS_OK, "NODE_DRAINING", name + " is drained: it leads nothing that others can lead")
-                               : Problem(v1::HEALTH_STATUS_OK, "NODE_DECOMMISSIONING",
-                                         name + " is decommissioned: it goes when its replicas are elsewhere"));
+  problems->push_back(
+      draining ? Problem(v1::HEALTH_STATUS_OK, "NODE_DRAINING", name + " is drained: it leads no partition that another node can lead")
+               : Problem(v1::HEALTH_STATUS_OK, "NODE_DECOMMISSIONING",
+                         name + " is being decommissioned: it is removed once its replicas have moved"));
   problems->back().set_node_id(static_cast<int32_t>(node.id.value()));
 }
 
@@ -41,7 +42,7 @@ void JudgeNodes(const HealthView& view, v1::GetHealthResponse* health, std::vect
     } else {
       problems->push_back(Problem(v1::HEALTH_STATUS_WARNING, "NODE_DEAD",
                                   "node " + std::to_string(id.value()) + " (" + node->description.name + ", " +
-                                      node->description.peer_address + ") is not heard from; start it again" +
+                                      node->description.peer_address + ") does not respond; start it again" +
                                       (node->mode == metadata::NodeMode::kDecommissioning ? ", or wait until it is decommissioned" : "")));
       problems->back().set_node_id(static_cast<int32_t>(id.value()));
     }
@@ -119,10 +120,10 @@ void JudgePartitions(const HealthView& view, v1::GetHealthResponse* health, std:
       *problems->back().mutable_topic() = RefOf(*topic);
     };
     tell(leaderless, v1::HEALTH_STATUS_FAILED, "LEADERLESS",
-         "no leader, neither written nor read; a majority of their replicas is missing");
-    tell(cramped, v1::HEALTH_STATUS_FAILED, "LEADERLESS", "no leader, neither written nor read; the disks of their replicas are full");
-    tell(lagging, v1::HEALTH_STATUS_WARNING, "UNDER_REPLICATED", "a replica is not in sync; one more failure may stop them");
-    tell(stalled, v1::HEALTH_STATUS_WARNING, "MOVE_STALLED", "the change of their replicas does not get on: " + stalled_why);
+         "no leader, so produce and fetch fail; a majority of their replicas is missing");
+    tell(cramped, v1::HEALTH_STATUS_FAILED, "LEADERLESS", "no leader, so produce and fetch fail; the disks of their replicas are full");
+    tell(lagging, v1::HEALTH_STATUS_WARNING, "UNDER_REPLICATED", "a replica is not in sync; one more failure may make them unavailable");
+    tell(stalled, v1::HEALTH_STATUS_WARNING, "MOVE_STALLED", "their replica reassignment is stalled: " + stalled_why);
     health->set_partitions_leaderless(health->partitions_leaderless() + static_cast<int32_t>(leaderless.size() + cramped.size()));
     health->set_partitions_under_replicated(health->partitions_under_replicated() + static_cast<int32_t>(lagging.size()));
   });
@@ -134,7 +135,7 @@ void JudgeObstacles(const HealthView& view, std::vector<v1::HealthProblem>* prob
   for (size_t i = 0; i < std::min<size_t>(view.obstacles.size(), 10); ++i) list += (i == 0 ? "" : "; ") + view.obstacles[i];
   problems->push_back(
       Problem(v1::HEALTH_STATUS_WARNING, "DECOMMISSION_STALLED",
-              std::to_string(view.obstacles.size()) + " replicas of nodes that are decommissioned have no place to go: " + list));
+              std::to_string(view.obstacles.size()) + " replicas on decommissioning nodes have no node to move to: " + list));
 }
 
 void TellForecasts(const HealthView& view, std::vector<v1::HealthProblem>* problems) {
@@ -160,7 +161,7 @@ v1::GetHealthResponse JudgeHealth(const HealthView& view) {
   if (view.controller.value() == 0) {
     problems.push_back(
         Problem(v1::HEALTH_STATUS_FAILED, "NO_CONTROLLER",
-                "nobody leads the metadata: a majority of its voters is missing, or an election is on; topics cannot be changed"));
+                "there is no metadata leader: a majority of its voters is down, or an election is running; topics cannot be changed"));
   }
   JudgeNodes(view, &health, &problems);
   JudgePartitions(view, &health, &problems);

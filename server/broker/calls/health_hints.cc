@@ -36,9 +36,9 @@ std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image) {
   if (const uint32_t possible = PossibleLevel(image); possible > image.feature_level()) {
     const char* lacking = image.feature_level() == 1 ? "; it has no coordinators for consumer groups yet" : "";
     hints.push_back(Hint(v1::HEALTH_STATUS_OK, "FEATURE_LEVEL",
-                         "the cluster is at feature level " + std::to_string(image.feature_level()) + ", and all its nodes know " +
+                         "the cluster is at feature level " + std::to_string(image.feature_level()) + ", and all its nodes support " +
                              std::to_string(possible) + lacking +
-                             "; when no node has to go back to an older version: flotilla cluster upgrade"));
+                             "; once you no longer need to downgrade a node, run: flotilla cluster upgrade"));
   }
   if (std::string obstacle = metadata::SystemGrowthObstacle(image); !obstacle.empty()) {
     hints.push_back(Hint(v1::HEALTH_STATUS_OK, "FEW_COORDINATORS", std::move(obstacle)));
@@ -47,7 +47,7 @@ std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image) {
   if (!obstacles.empty()) {
     hints.push_back(Hint(v1::HEALTH_STATUS_WARNING, "REPLICATION_STALLED",
                          std::to_string(obstacles.size()) +
-                             " partitions cannot get as many replicas as their topics shall have: " + metadata::NamesOf(obstacles)));
+                             " partitions cannot reach the replication factor of their topics: " + metadata::NamesOf(obstacles)));
   }
   return hints;
 }

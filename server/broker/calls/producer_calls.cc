@@ -21,7 +21,7 @@ Status CheckNumbers(const v1::InitProducerRequest& request) {
         .With("field", request.producer_id() < 0 ? "producer_id" : "producer_epoch");
   }
   if (request.producer_id() == 0 && request.producer_epoch() != 0) {
-    return Status(Reason::kInvalidArgument, "producer_epoch goes with a producer_id; leave it out to begin a new producer")
+    return Status(Reason::kInvalidArgument, "producer_epoch requires a producer_id; leave it out to create a new producer")
         .With("field", "producer_epoch");
   }
   return {};

@@ -133,8 +133,9 @@ void RecoveryCalls::Recover(uint64_t id, const v1::UnsafeRecoverPartitionRequest
                                   .With("node_id", std::to_string(request.keep_node_id())));
   }
   if (request.begin_anew() && request.keep_node_id() != 0) {
-    return member_.board.Fail(id, Status(Reason::kInvalidArgument, "a partition that begins anew keeps nothing; leave out keep_node_id")
-                                      .With("field", "keep_node_id"));
+    return member_.board.Fail(
+        id, Status(Reason::kInvalidArgument, "begin_anew resets the partition and keeps no replica; leave out keep_node_id")
+                .With("field", "keep_node_id"));
   }
   if (!request.accept_data_loss() && !request.validate_only()) {
     return member_.board.Fail(
@@ -156,7 +157,7 @@ void RecoveryCalls::Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest&
   if (!found.silent.empty()) {
     return member_.board.Fail(
         id, Status(Reason::kNoLeader,
-                   "node " + NodesText(found.silent) + " lives and did not say what it has of the partition; ask again, or stop it"));
+                   "node " + NodesText(found.silent) + " is alive and did not report the state of its replica; retry, or stop the node"));
   }
   if (request.begin_anew()) return ResetPartition(id, request, topic, found);
   std::vector<Left> left = found.left;
@@ -201,7 +202,7 @@ void RecoveryCalls::Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest&
   decisions_.Submit(change, [this, id, response, describe](const metadata::Answer& answer) mutable {
     if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
     if (Status status = describe(member_.image(), &response); !status.ok()) return member_.board.Fail(id, status);
-    LOG(WARNING) << "a partition goes on without its majority: " << response.recovery().ShortDebugString();
+    LOG(WARNING) << "a partition was recovered without its majority: " << response.recovery().ShortDebugString();
     response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
     member_.board.Answer(id, response, answer.version);
   });
@@ -230,7 +231,7 @@ void RecoveryCalls::ResetPartition(uint64_t id, const v1::UnsafeRecoverPartition
   }
   decisions_.Submit(change, [this, id, response](const metadata::Answer& answer) mutable {
     if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-    LOG(WARNING) << "a partition begins anew, empty: " << response.recovery().ShortDebugString();
+    LOG(WARNING) << "a partition was reset to empty: " << response.recovery().ShortDebugString();
     response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
     member_.board.Answer(id, response, answer.version);
   });

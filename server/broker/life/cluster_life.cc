@@ -229,7 +229,7 @@ void ClusterLife::OnSeed(const std::string& seed, const Result<std::string>& ans
                                                                "); start all nodes first, or correct cluster.seeds")
                                      .With("address", seed);
   } else if (!response.ParseFromString(*answer)) {
-    birth_->refusal = Status(Reason::kNoLeader, "seed " + seed + " answers, but not as a node of this program does").With("address", seed);
+    birth_->refusal = Status(Reason::kNoLeader, "seed " + seed + " responds, but is not a Flotilla node").With("address", seed);
   } else {
     birth_->answers.emplace(seed, response.callee());
   }

@@ -72,7 +72,7 @@ Status DiskSpaceGate::CheckMajority(GroupId group, FreeSpace needed) const {
     }
   }
   if (full.empty() || writing > voters.size() / 2) return {};
-  return Status(Reason::kDiskFull, "no majority of the replicas has room: the disk is below its reserve on " + full + kAdvice)
+  return Status(Reason::kDiskFull, "no majority of the replicas has free space: the disk is below its reserve on " + full + kAdvice)
       .With("node_id", one_full.value());
 }
 

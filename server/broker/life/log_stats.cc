@@ -48,7 +48,7 @@ std::optional<std::string> LogWatch::Warning() const {
   if (figures_->stalled.empty()) return std::nullopt;
   const auto& [name, why] = *figures_->stalled.begin();
   return "CLEANING_STALLED: partition " + name + " (" + std::to_string(figures_->stalled.size()) +
-         " in all) cannot be cleaned, and is tried again every few seconds: " + why;
+         " in all) cannot be compacted; compaction is retried every few seconds: " + why;
 }
 
 }  // namespace flotilla::broker

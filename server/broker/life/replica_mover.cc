@@ -85,7 +85,7 @@ MoveStep Switch(const metadata::Partition& partition, const GroupSight& group) {
     std::stable_partition(heirs.begin(), heirs.end(), [&](const ReplicaId& id) { return id.node == partition.preferred_leader; });
     return {.kind = MoveStep::Kind::kHandOver, .heirs = std::move(heirs)};
   }
-  if (change.promote.empty()) return Wait("no replica that is to stay answers and has everything, so that the leader cannot go");
+  if (change.promote.empty()) return Wait("no remaining replica is reachable and caught up, so the leader cannot be removed");
   change.remove.clear();
   return ChangeOrWait(group, std::move(change));
 }

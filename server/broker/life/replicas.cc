@@ -32,8 +32,7 @@ Status NotConfirmed() {
 }
 
 Status StillAMember() {
-  return Status(Reason::kConfigurationPending,
-                "the replica is built anew when the others have everything and its group goes on without it");
+  return Status(Reason::kConfigurationPending, "the replica is rebuilt once the other replicas are caught up and have a quorum without it");
 }
 
 // A partition that may still be on the stack of whoever called; it dies in a turn of its own.

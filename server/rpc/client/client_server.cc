@@ -100,7 +100,7 @@ Status ClientServerImpl::Listen() {
   grpc::ServerBuilder builder;
   Result<std::unique_ptr<ServerPort>> port = ServerPort::Open({.address = options.listen_address,
                                                                .connections_max = options.connections_max,
-                                                               .advice = "close some, or go to another node",
+                                                               .advice = "close some, or use another node",
                                                                .tls = options.tls,
                                                                .handshake_max = options.handshake_max,
                                                                .reads = edge_.incomplete},

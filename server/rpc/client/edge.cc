@@ -26,7 +26,7 @@ Status Edge::CheckCalls() {
   }
   Rejected(Rejection::kOverloaded);
   return Status(Reason::kOverloaded, "this node has " + std::to_string(options.calls_max) +
-                                         " calls to answer, its limit; wait for answers, or go to another node")
+                                         " calls to answer, its limit; wait for responses, or use another node")
       .With("limit", options.calls_max);
 }
 
@@ -75,7 +75,7 @@ Status Edge::EnterStream() {
   LeaveStream();
   Rejected(Rejection::kTooManyStreams);
   return Refuse(Refusal::kTooManyStreams,
-                "this node has " + std::to_string(options.streams_max) + " streams open, its limit; close some, or go to another node")
+                "this node has " + std::to_string(options.streams_max) + " streams open, its limit; close some, or use another node")
       .With("limit", options.streams_max);
 }
 

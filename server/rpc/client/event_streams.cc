@@ -141,7 +141,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   }
   void Abandon() {
     stream_.reset();
-    if (!end_) return End(Status(Reason::kCancelled, "the client has gone, or its time ran out"));
+    if (!end_) return End(Status(Reason::kCancelled, "the client disconnected or its deadline passed"));
     if (!writing_) FinishNow();
   }
   void FinishNow() {

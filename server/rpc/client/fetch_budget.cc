@@ -107,7 +107,7 @@ Result<bool> FetchBudget::TakePart(const partition::FetchedBatch& batch, Cursor*
           Refuse(Refusal::kRecordNotReceivable,
                  "with the record at offset " + std::to_string(offset) + " a message takes " + std::to_string(needed) +
                      " bytes, and the client receives " + std::to_string(reader_.receive_bytes_max) +
-                     "; raise receive_bytes_max together with the limit of the stub, or go on at " + std::to_string(offset + 1))
+                     "; raise receive_bytes_max together with the limit of the stub, or skip to offset " + std::to_string(offset + 1))
               .With("offset", offset)
               .With("size_bytes", needed)
               .With("receive_bytes_max", reader_.receive_bytes_max);

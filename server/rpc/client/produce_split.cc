@@ -119,7 +119,7 @@ Result<PreparedBatch> WithoutCodec(PreparedBatch batch, partition::Decompressor&
   if (batch.codec == partition::Codec::kNone) return batch;
   if (batch.uncompressed_bytes > partition::kBatchRecordsBytesMax) {
     return Status(Reason::kLimitExceeded, "a batch of " + std::to_string(batch.uncompressed_bytes) +
-                                              " bytes uncompressed, as a topic that keeps keys reads it; the limit is " +
+                                              " bytes uncompressed; in a compacted topic the limit is " +
                                               std::to_string(partition::kBatchRecordsBytesMax) + ", send fewer records at a time")
         .With("value", batch.uncompressed_bytes)
         .With("limit", partition::kBatchRecordsBytesMax);
@@ -143,7 +143,7 @@ Status CheckKeys(const PreparedBatch& batch, int32_t partition, const metadata::
     }
     if (key->size() > partition::limits::kKeyBytesMax) {
       return Status(Reason::kLimitExceeded, "the key of " + which + " has " + std::to_string(key->size()) +
-                                                " bytes; the limit in a topic that keeps keys is " +
+                                                " bytes; the limit in a compacted topic is " +
                                                 std::to_string(partition::limits::kKeyBytesMax))
           .With("record", number)
           .With("value", key->size())

@@ -441,7 +441,7 @@ void ProduceStream::WhenWritten(bool ok) {
     if (!ok) {  // the connection is gone
       cancelled_ = true;
       outbox_.clear();
-      if (!end_) end_ = Status(Reason::kCancelled, "the client has gone");
+      if (!end_) end_ = Status(Reason::kCancelled, "the client disconnected");
     }
     more = !outbox_.empty();
     writing_ = more;
@@ -460,7 +460,8 @@ void ProduceStream::WhenCancelled() {
     const MutexLock lock(mutex_);
     cancelled_ = true;
     outbox_.clear();
-    if (!end_) end_ = Status(Reason::kCancelled, "the client has gone, or its time ran out; what was on its way may still happen");
+    if (!end_)
+      end_ = Status(Reason::kCancelled, "the client disconnected or its deadline passed; requests in flight may still take effect");
     end = TakeEnd();
   }
   if (end) FinishWith(*end);

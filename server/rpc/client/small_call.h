@@ -41,7 +41,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     edge_.executor.Post([this, ok] { Written(ok); });
   }
   void WhenCancelled() final {
-    edge_.executor.Post([this] { End(Status(Reason::kCancelled, "the client has gone, or its time ran out")); });
+    edge_.executor.Post([this] { End(Status(Reason::kCancelled, "the client disconnected or its deadline passed")); });
   }
   void WhenDone() final {
     edge_.executor.Post([this] { delete this; });
@@ -157,7 +157,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   void Written(bool ok) {
     writing_ = false;
     if (end_) return FinishNow();
-    if (!ok) return End(Status(Reason::kCancelled, "the client has gone"));
+    if (!ok) return End(Status(Reason::kCancelled, "the client disconnected"));
     Answered();
   }
   // An idle timeout after the first request ends the stream normally.

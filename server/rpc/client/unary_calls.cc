@@ -18,7 +18,9 @@
 namespace flotilla::rpc::client {
 namespace {
 
-Status Gone() { return Status(Reason::kCancelled, "the client has gone, or its time ran out; what was on its way may still happen"); }
+Status Gone() {
+  return Status(Reason::kCancelled, "the client disconnected or its deadline passed; requests in flight may still take effect");
+}
 
 // A unary call. Refused on the thread that received it, or handed to the executor, where it is answered once: by the broker, or
 // because the client is gone.

@@ -138,7 +138,7 @@ void ForwardClient::Retire(MonotonicTime now) {
     if (!appends_.empty() && now < *retire_by_) return;
     stream = stream_;
   }
-  stream->Abort(Status(Reason::kCancelled, "the connection is made anew, with new certificates"));
+  stream->Abort(Status(Reason::kCancelled, "reconnecting with new certificates"));
 }
 
 void ForwardClient::OnWritten() {

@@ -151,7 +151,7 @@ void ServerStream::WhenRead(bool ok) {
 
 void ServerStream::WhenCancelled() {
   call_context_->Closed();
-  End(Status(Reason::kCancelled, "the caller is gone"));
+  End(Status(Reason::kCancelled, "the caller disconnected"));
 }
 
 void ServerStream::WhenDone() {

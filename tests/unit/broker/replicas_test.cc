@@ -256,7 +256,7 @@ TEST_F(ReplicasTest, ASoundReplicaThatIsBuiltAnewStaysUntilItsGroupGoesOnWithout
   Ticks(100);
   EXPECT_EQ(Stored(), "1.0");
   EXPECT_EQ(Members(), "voters 1,2,3");
-  EXPECT_THAT(replicas_->Problem(kPartition), testing::HasSubstr("its group goes on without it"));
+  EXPECT_THAT(replicas_->Problem(kPartition), testing::HasSubstr("have a quorum without it"));
   Restart();
   replicas_->Begin(scene_.shared());
   replicas_->Confirm();

@@ -146,15 +146,15 @@ const Case kRelationCases[] = {
      {"f.yaml:1:16: listen.http 0.0.0.0:9651 takes the port of listen.peer 127.0.0.1:9651; use another port"}},
     {"PortsThatNobodyCanBeTold",
      "listen: {client: \"127.0.0.1:0\", peer: \"127.0.0.1:0\", http: \"127.0.0.1:0\"}\n",
-     {"f.yaml:1:18: listen.client 127.0.0.1:0 has no port that others could be told; write one, such as 9650",
-      "f.yaml:1:39: listen.peer 127.0.0.1:0 has no port that others could be told; write one, such as 9651"}},
+     {"f.yaml:1:18: listen.client 127.0.0.1:0 has no port to advertise; write one, such as 9650",
+      "f.yaml:1:39: listen.peer 127.0.0.1:0 has no port to advertise; write one, such as 9651"}},
     {"OnePortOfTwoAddresses", "listen: {client: 10.0.0.1:9650, peer: 10.0.0.2:9650}\ntls: {insecure: true}\n", {}},
     {"LoopbackWithRemoteSeeds",
      "cluster:\n  name: a\n  seeds: [127.0.0.1:9651, 10.0.0.2:9651]\n",
-     {"f.yaml: listen.client is 127.0.0.1:9650, so others are told 127.0.0.1:9650, where others find only themselves, and "
+     {"f.yaml: listen.client is 127.0.0.1:9650, so the advertised address is 127.0.0.1:9650, where others find only themselves, and "
       "cluster.seeds has 10.0.0.2:9651 on another machine; listen on 0.0.0.0:9650 or on an address of this machine, or set "
       "listen.advertise_client",
-      "f.yaml: listen.peer is 127.0.0.1:9651, so others are told 127.0.0.1:9651, where others find only themselves, and "
+      "f.yaml: listen.peer is 127.0.0.1:9651, so the advertised address is 127.0.0.1:9651, where others find only themselves, and "
       "cluster.seeds has 10.0.0.2:9651 on another machine; listen on 0.0.0.0:9651 or on an address of this machine, or set "
       "listen.advertise_peer"}},
     {"AdvertisedLoopbackWithRemoteSeeds",
@@ -164,7 +164,7 @@ const Case kRelationCases[] = {
       "on another machine; use a name or an address of this machine that others reach"}},
     {"NotAmongTheSeeds",
      "cluster: {name: a, seeds: [n1:9651, n2:9651]}\nlisten: {client: 0.0.0.0:9650, peer: 0.0.0.0:9651}\ntls: {insecure: true}\n",
-     {"f.yaml:1:27: warning: cluster.seeds does not have this node, which others are told to find at host1:9651; write the same list "
+     {"f.yaml:1:27: warning: cluster.seeds does not have this node, whose advertised address is host1:9651; write the same list "
       "on every node that founds the cluster, so that any of them can; one that joins later need not be in it"}},
     {"SingleWithSeeds",
      "cluster:\n  name: a\n  bootstrap: single\n  seeds: [127.0.0.1:1]\n",

@@ -167,8 +167,8 @@ TEST_F(EvacuationTest, FullNodesAreNotOverfilled) {
   options_.running_per_node_max = 100;
   options_.running_max = 100;
   EXPECT_THAT(Plan().moves, SizeIs(4));
-  EXPECT_THAT(Plan().obstacles, ElementsAre("orders/4: no other node has room; a node holds at most 1000 replicas",
-                                            "orders/5: no other node has room; a node holds at most 1000 replicas"));
+  EXPECT_THAT(Plan().obstacles, ElementsAre("orders/4: no other node has capacity; a node holds at most 1000 replicas",
+                                            "orders/5: no other node has capacity; a node holds at most 1000 replicas"));
 }
 
 TEST_F(EvacuationTest, ABetterRackIsWaitedFor) {

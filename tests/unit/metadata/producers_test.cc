@@ -141,8 +141,8 @@ TEST_F(ProducersTest, AnEpochRisesOneByOneAndOlderOnesAreFenced) {
   const Result<Decision> late = Raise(id, 1);
   EXPECT_EQ(ReasonOf(late), "FENCED");
   EXPECT_EQ(TextOf(late),
-            "producer 1 is at epoch 2, not 1; somebody else goes on with it. Stop this one, or start it anew with "
-            "a producer of its own");
+            "producer 1 is at epoch 2, not 1; another instance has fenced it. Stop this one, or restart it with "
+            "a producer id of its own");
   EXPECT_EQ(late.status().Detail("producer_id"), "1");
   EXPECT_EQ(late.status().Detail("epoch"), "2");
   EXPECT_EQ(ReasonOf(Raise(id, 3)), "FENCED");

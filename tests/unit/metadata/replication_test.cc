@@ -176,7 +176,7 @@ TEST_F(ReplicationTest, ANodeThatIsGoneIsReplacedAlthoughSomebodyAskedForMore) {
 TEST_F(ReplicationTest, NoNodeForAnotherReplica) {
   ASSERT_TRUE(Set(5).ok());
   scene_.SetAlive(5, false);
-  EXPECT_THAT(Follow(), ElementsAre(HasSubstr("orders/0: no other node")));
+  EXPECT_THAT(Follow(), ElementsAre(HasSubstr("orders/0: no other live, active node")));
   scene_.SetAlive(5, true);
   EXPECT_THAT(Follow(), IsEmpty());
   EXPECT_THAT(Nodes(), UnorderedElementsAre(1, 2, 3, 4, 5));

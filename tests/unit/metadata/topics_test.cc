@@ -52,7 +52,7 @@ TEST_F(TopicsTest, ADeadNodeDoesNotSilentlyCostReplicas) {
   const Result<Decision> refused = scene_.TryCreate("orders");
   EXPECT_EQ(ReasonOf(refused), "NOT_ENOUGH_NODES");
   EXPECT_EQ(TextOf(refused),
-            "replication factor 3 needs as many living nodes, there are 2 of 3; start more, or ask for fewer "
+            "replication factor 3 needs as many live nodes, there are 2 of 3; start more, or ask for fewer "
             "replicas");
   EXPECT_EQ(refused.status().Detail("replication_factor"), "3");
   EXPECT_EQ(refused.status().Detail("live_nodes"), "2");
@@ -94,7 +94,7 @@ TEST_F(TopicsTest, ANodeHoldsAThousandReplicasAndTheErrorSaysHowManyFit) {
   const Result<Decision> refused = scene_.TryCreate("b", {.partitions = 500, .replication_factor = 3});
   EXPECT_EQ(ReasonOf(refused), "LIMIT_EXCEEDED");
   EXPECT_EQ(refused.status().Detail("limit"), "400");
-  EXPECT_THAT(TextOf(refused), HasSubstr("room for 400 of them; a node holds at most 1000 replicas"));
+  EXPECT_THAT(TextOf(refused), HasSubstr("capacity for 400 of them; a node holds at most 1000 replicas"));
   scene_.Create("b", {.partitions = 400, .replication_factor = 3});
   EXPECT_EQ(ReasonOf(scene_.TryCreate("c", {.partitions = 1, .replication_factor = 1})), "LIMIT_EXCEEDED");
 }
