@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Locks, small keys and watches on three nodes, beside three of etcd (Debian's etcd-server) in the same run.
+"""Locks, the key-value store and watches on three nodes, beside three of etcd (Debian's etcd-server) in the same run.
 
 Both run with their defaults on loopback, one after the other, and get the same load: coordination_load.cc. Each figure
 is the median of the rounds. It reports, and fails on no time.

@@ -1,4 +1,4 @@
-"""`flotilla consume --group`: programs that read from the leaders by themselves, share a topic, and are killed."""
+"""`flotilla consume --group`: self-fetching members that share a topic and are killed."""
 import collections
 import json
 import pathlib
@@ -73,16 +73,16 @@ class ConsumersTest(ClusterTest):
         self.consume()
         wait_until("all is printed", lambda: len(self.times_printed()) == 100)
         group = json.loads(self.flotilla("group", "describe", self.group, "-o", "json").stdout)
-        keeper = self.cluster.node_with_id(group["coordinator_node_id"])
-        keeper.kill()
+        coordinator = self.cluster.node_with_id(group["coordinator_node_id"])
+        coordinator.kill()
         self.write(range(100, 200))
         wait_until("it reads on", lambda: len(self.times_printed()) == 200)
-        keeper.start()
-        keeper.wait_until_it_answers()
+        coordinator.start()
+        coordinator.wait_until_it_answers()
         twice = [value for value, times in self.times_printed().items() if times > 1]
         self.assertEqual(twice, [], "its session did not end: nothing comes again")
 
-    def test_a_running_member_is_moved(self):
+    def test_a_running_member_follows_an_offset_reset(self):
         self.create_topic()
         self.write(range(20))
         self.consume()
@@ -91,7 +91,7 @@ class ConsumersTest(ClusterTest):
         self.flotilla("group", "reset", self.group, "--to", "-5", "--force")
         wait_until("the last five come again", lambda: sum(self.times_printed().values()) == 25)
 
-    def test_the_record_that_stops_a_group_is_saved_and_passed(self):
+    def test_a_poison_record_is_saved_and_skipped(self):
         self.create_topic()
         self.write(["good", "poison", "more"])
         self.flotilla("consume", self.topic, "-g", self.group, "-n", "1")

@@ -75,7 +75,7 @@ class CrowdTest(ClusterTest):
         return groups.GetGroup(group_pb2.GetGroupRequest(group=self.topic, **request), timeout=TIMEOUT_S)
 
     def wait_until_shared(self, members):
-        """Until these have all partitions in even shares, and the group has moved on in each since."""
+        """Waits until the rebalance among these members is done, and each committed offset has advanced since."""
 
         def shared():
             shares = {member.member: member.partitions for member in self.describe().members}
@@ -117,15 +117,15 @@ class CrowdTest(ClusterTest):
             self.workers[name].send_signal(signal.SIGCONT)
         self.wait_until_shared(self.workers)
 
-        self.kill_and_restart(self.cluster.others(self.keeper())[0])  # it serves a third of the workers
-        self.kill_and_restart(self.keeper())
+        self.kill_and_restart(self.cluster.others(self.coordinator())[0])  # it serves a third of the workers
+        self.kill_and_restart(self.coordinator())
 
         stop_writing()
         wait_until("nothing waits", self.nothing_waits)
         lines = [line.split() for journal in self.journals.iterdir() for line in journal.read_text().splitlines()]
         return [Line(what, *map(int, numbers)) for what, *numbers in lines]
 
-    def keeper(self):
+    def coordinator(self):
         return self.cluster.node_with_id(self.describe().coordinator_node_id)
 
     def nothing_waits(self):

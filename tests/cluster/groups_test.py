@@ -1,4 +1,4 @@
-"""Consumer groups: many workers share a topic, and whoever dies, everything is handled."""
+"""Consumer groups: many workers share a topic, and every record is processed even if workers or nodes die."""
 import json
 import queue
 import re
@@ -66,7 +66,7 @@ class Stream:
                 return getattr(event, kind)
 
     def end(self):
-        """How it ended."""
+        """Returns the status with which the stream ended."""
         while True:
             event = self._heard.get(timeout=TIMEOUT_S)
             if isinstance(event, str):
@@ -103,7 +103,7 @@ class GroupsTest(ClusterTest):
         return group_pb2_grpc.GroupServiceStub((node or self.nodes[0]).client.channel).Poll(request, timeout=TIMEOUT_S)
 
     def join(self, member, held=(), node=None, **request):
-        """What the member has then; `held` is such an answer's partitions."""
+        """Returns the member's assignment. `held` is the partitions of an earlier response."""
         rows = [held_of(row) for row in held]
         request = {"max_wait_ms": 0, "session_ms": SESSION_MS, **request}
         request = group_pb2.JoinGroupRequest(
@@ -149,7 +149,7 @@ class GroupsTest(ClusterTest):
 
     # --- one worker
 
-    def test_a_token_stands_for_what_was_handled(self):
+    def test_a_token_commits_the_processed_records(self):
         self.create_topic()
         self.write(250)
         handled, done = [], b""
@@ -212,7 +212,7 @@ class GroupsTest(ClusterTest):
         self.write(10)
         self.assertEqual(len(call.result(TIMEOUT_S).records), 10)
 
-    def test_trimmed_records_are_told_and_others_go_on(self):
+    def test_trimmed_records_are_reported_and_the_group_continues(self):
         self.create_topic()
         self.write(20)
         done = self.poll(max_records=5).token
@@ -224,7 +224,7 @@ class GroupsTest(ClusterTest):
         self.assertEqual(told, [(group_pb2.POLL_NOTICE_KIND_TRIMMED, 5, 12)])
         self.assertEqual([r.offset for r in self.poll(answer.token).records], list(range(12, 20)))
 
-    def test_a_record_that_the_client_cannot_receive_is_named_and_can_be_passed(self):
+    def test_a_record_that_the_client_cannot_receive_is_reported_and_can_be_skipped(self):
         self.create_topic()
         self.assert_written(self.client.write(self.topic, b"x" * 200_000))
         self.assert_written(self.client.write(self.topic, b"small"))
@@ -269,25 +269,25 @@ class GroupsTest(ClusterTest):
         self.assertLessEqual(len(twice), 10, "more than what the dead one had in hand")
         self.assertEqual(sum(p.lag_records for p in self.describe().partitions), 0)
 
-    def test_the_node_that_keeps_the_group_dies(self):
+    def test_the_coordinator_dies(self):
         self.create_topic(partitions=3)
         self.write(20, partitions=3)
         workers = [Worker(self.nodes, self.group, self.topic, max_records=5) for _ in range(2)]
         self.wait_until_handled(workers, 60)
-        keeper = self.cluster.node_with_id(self.describe().coordinator_node_id)
-        keeper.kill()
-        others = self.cluster.others(keeper)
+        coordinator = self.cluster.node_with_id(self.describe().coordinator_node_id)
+        coordinator.kill()
+        others = self.cluster.others(coordinator)
         for first in range(3):
             for _ in range(10):
                 self.assert_written(others[0].client.write(self.topic, b"after", partition=first))
         self.wait_until_handled(workers, 90)
-        keeper.start()
-        keeper.wait_until_it_answers()
+        coordinator.start()
+        coordinator.wait_until_it_answers()
         for worker in workers:
             worker.stop()
         self.failed(workers)
 
-    def test_who_gets_nothing_is_told_who_has_it_and_until_when(self):
+    def test_an_idle_member_learns_the_owners_and_their_session_timeout(self):
         self.create_topic()
         began_ms = time.time() * 1000
         self.poll(max_wait_ms=0)
@@ -328,11 +328,11 @@ class GroupsTest(ClusterTest):
         self.assertEqual(len(old.records), 20)
         asked = self.poll(member="new", instance="worker-1", max_wait_ms=0)
         self.assertEqual(list(asked.records), [])
-        # What the old one had in hand comes one at a time.
+        # The old member's uncommitted records are delivered one at a time.
         self.assertEqual(len(self.poll(asked.token, member="new", instance="worker-1").records), 1)
         self.assertEqual(self.refused(self.poll, old.token, member="old", instance="worker-1"), "MEMBER_REPLACED")
 
-    # --- members that read by themselves
+    # --- self-fetching members
 
     def test_members_of_all_kinds_share_the_partitions(self):
         self.create_topic(partitions=6)
@@ -354,7 +354,7 @@ class GroupsTest(ClusterTest):
         self.failed(members)
         self.assertEqual(sum(p.lag_records for p in self.describe().partitions), 0)
 
-    def test_a_partition_changes_hands_when_its_reader_has_let_go_of_it(self):
+    def test_a_rebalance_moves_a_partition_when_its_owner_releases_it(self):
         self.create_topic(partitions=2)
         mine = self.join("a", max_wait_ms=5000)
         self.assertEqual([(row.partition, row.offset, row.revoked) for row in mine], [(0, 0, False), (1, 0, False)])
@@ -367,7 +367,7 @@ class GroupsTest(ClusterTest):
         (given,) = self.join("b", node=self.nodes[2], max_wait_ms=5000)
         self.assertEqual((given.partition, given.offset), (taken.partition, 7))
         self.assertGreater(given.epoch, taken.epoch)
-        # What it has no longer it cannot commit, and nothing else with it.
+        # A commit that includes a lost partition is refused as a whole.
         self.assertEqual(self.refused(self.commit, "a", kept, taken, offset=9), "FENCED")
         places = {p.partition: p.offset for p in self.describe().partitions}
         self.assertEqual(places, {taken.partition: 7, kept.partition: 0})
@@ -393,7 +393,7 @@ class GroupsTest(ClusterTest):
         self.assertEqual(self.refused(self.commit, "a", row, offset=20), "FENCED")
         self.commit("a", again, offset=5)
 
-    def test_the_newer_reader_with_an_instance_takes_over_at_once(self):
+    def test_the_newer_static_member_takes_over_at_once(self):
         self.create_topic(partitions=2)
         old = self.join("old", instance="reader-1", max_wait_ms=5000)
         new = self.join("new", instance="reader-1")
@@ -401,7 +401,7 @@ class GroupsTest(ClusterTest):
         self.assertEqual(self.refused(self.commit, "old", *old, offset=1), "MEMBER_REPLACED")
         self.assertEqual(self.refused(self.join, "old", held=old, instance="reader-1"), "MEMBER_REPLACED")
 
-    def test_what_a_reader_may_not_say_is_refused(self):
+    def test_invalid_requests_of_a_self_fetching_member_are_refused(self):
         self.create_topic()
         (row,) = self.join("a", max_wait_ms=5000)
         row.epoch = 0
@@ -417,7 +417,7 @@ class GroupsTest(ClusterTest):
         self.addCleanup(stream.close)
         return stream
 
-    def test_a_stream_tells_and_is_told(self):
+    def test_a_stream_delivers_assignments_and_takes_commits(self):
         self.create_topic(partitions=2)
         self.write(10, partitions=2)
         one = self.open("one")
@@ -429,7 +429,7 @@ class GroupsTest(ClusterTest):
         committed = one.next("committed")
         self.assertEqual([place.partition for place in committed.offsets], [1])
         self.assertEqual(reason_name(committed.error), "FENCED")
-        # Another one comes, at another node, and gets a partition when the first has let go of it.
+        # A second member joins at another node, and gets a partition when the first releases it.
         two = self.open("two", self.nodes[1])
         revoked = one.next("revoked")
         one.say(commits=[place_of(revoked, 7)], released=[held_of(revoked)])
@@ -458,7 +458,7 @@ class GroupsTest(ClusterTest):
         stream.say(resumed=[held_of(row)])
         self.assertEqual(stream.next("batches").start_offset, 20)
 
-    def test_a_stream_is_told_what_it_cannot_have(self):
+    def test_a_stream_reports_records_that_it_cannot_deliver(self):
         self.create_topic()
         self.write(20)
         place = group_pb2.GroupOffset(topic={"name": self.topic}, partition=0, offset=5)
@@ -478,7 +478,7 @@ class GroupsTest(ClusterTest):
         stream.say(seeks=[place_of(row, 21)])
         self.assertEqual(stream.next("batches").start_offset, 21)
 
-    def test_a_reset_takes_a_stream_along(self):
+    def test_a_stream_follows_an_offset_reset(self):
         self.create_topic()
         self.write(20)
         stream = self.open("one")
@@ -495,7 +495,7 @@ class GroupsTest(ClusterTest):
         stream.say(commits=[place_of(row, 20)])
         self.assertEqual(reason_name(stream.next("committed").error), "FENCED")
 
-    def test_a_stream_goes_on_through_another_node_and_nothing_moves(self):
+    def test_a_stream_resumes_on_another_node_without_a_rebalance(self):
         self.create_topic(partitions=4)
         self.write(20, partitions=4)
         members = [Streamer(self.nodes[i:] + self.nodes[:i], self.group, self.topic) for i in range(2)]
@@ -515,7 +515,7 @@ class GroupsTest(ClusterTest):
             member.stop()
         self.failed(members)
 
-    def test_what_a_stream_may_not_say_ends_it(self):
+    def test_an_invalid_message_ends_a_stream(self):
         self.create_topic()
         self.assertEqual(self.open("").end(), "INVALID_ARGUMENT")
         self.assertEqual(self.open("a", session_ms=1).end(), "INVALID_ARGUMENT")
@@ -524,9 +524,9 @@ class GroupsTest(ClusterTest):
         twice.say(start=group_pb2.ConsumeStart(group=self.group, topics=[self.topic], member="b"))
         self.assertEqual(twice.end(), "INVALID_ARGUMENT")
 
-    # --- the program
+    # --- the CLI
 
-    def test_the_program_consumes_in_a_group_and_shows_it(self):
+    def test_the_cli_consumes_in_a_group_and_describes_it(self):
         self.create_topic()
         self.write(20)
         done = self.flotilla("consume", self.topic, "--group", self.group, "-n", "5")
@@ -540,7 +540,7 @@ class GroupsTest(ClusterTest):
         self.flotilla("group", "delete", self.group, "--yes")
         self.flotilla("group", "describe", self.group, code=4)
 
-    def test_the_program_reads_each_partition_from_its_leader(self):
+    def test_the_cli_reads_each_partition_from_its_leader(self):
         self.create_topic(partitions=3)
         self.write(10, partitions=3)
         leaders = {self.cluster.leader_of(self.topic, partition) for partition in range(3)}
@@ -548,7 +548,7 @@ class GroupsTest(ClusterTest):
         self.flotilla("consume", self.topic, "--group", self.group, "--rack", "rack-1", "--until-end")
         wait_until("each leader has sent records", lambda: all(records_sent_by(n) > before[n] for n in leaders))
 
-    def test_places_are_told_and_forgotten(self):
+    def test_committed_offsets_are_listed_and_deleted(self):
         def places():
             request = group_pb2.GetOffsetsRequest(group=self.group, topic={"name": self.topic})
             return [(p.partition, p.offset) for p in self.groups.GetOffsets(request, timeout=TIMEOUT_S).offsets]
@@ -582,7 +582,7 @@ class GroupsTest(ClusterTest):
         request.force = True
         changes = self.groups.ResetOffsets(request, timeout=TIMEOUT_S).changes
         self.assertEqual([(c.old_offset, c.new_offset) for c in changes], [(0, 0)])
-        # The token is of before: what it stands for is done again.
+        # The token predates the reset, so its records are delivered again.
         self.assertEqual([r.offset for r in self.poll(done).records], list(range(20)))
 
 

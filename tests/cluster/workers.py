@@ -1,5 +1,5 @@
-"""Members of a consumer group, written as group.proto says: some ask, handle, and say so with the next call; others are
-told which partitions are theirs, and read them by themselves; others take records from a stream."""
+"""Members of a consumer group, written as group.proto says: some poll and commit with the next poll, some are
+self-fetching (JoinGroup), and some take records from a stream."""
 import collections
 import queue
 import threading
@@ -44,7 +44,7 @@ class Member:
         self._thread.join()
 
     def die(self):
-        """Without a word to the group, and with whatever it was about to handle."""
+        """Stops without leaving the group or committing its delivered records."""
         self._leaves = False
         self._end.set()
 
@@ -65,7 +65,7 @@ class Worker(Member):
                 self._end.wait(0.05)
                 continue
             if self._end.is_set() and not self._leaves:
-                return  # it died with this in hand
+                return  # it died before committing these records
             self.handled += [(record.partition, record.offset) for record in answer.records]
             self.notices += answer.notices
             done = answer.token
@@ -88,7 +88,7 @@ class Reader(Member):
                 self._read(client, held)
             except grpc.RpcError as error:
                 if error_of(error) is not None and error_of(error).reason == errors_pb2.ERROR_REASON_FENCED:
-                    held.clear()  # some of it is another one's: JoinGroup says what is left
+                    held.clear()  # a partition was reassigned; JoinGroup returns what is left
                 elif self._stop_for(error):
                     return
                 at += 1
@@ -102,7 +102,7 @@ class Reader(Member):
             group_pb2.HeldPartition(topic={"topic_id": topic}, partition=partition, epoch=epoch)
             for (topic, partition), (epoch, _) in held.items()
         ]
-        # It has nothing in hand here, so that it is never asked for long, and lets go of what is revoked at once.
+        # Everything is committed at this point, so the member releases revoked partitions at once.
         request = {**self._request, "max_wait_ms": 0 if held else 1000}
         groups = group_pb2_grpc.GroupServiceStub(client.channel)
         answer = groups.JoinGroup(group_pb2.JoinGroupRequest(member=self.member, held=rows, **request), timeout=15)
@@ -123,7 +123,7 @@ class Reader(Member):
         ]
         answer = client.consume.Fetch(consume_pb2.FetchRequest(partitions=places, max_wait_ms=200), timeout=15)
         if self._end.is_set() and not self._leaves:
-            return  # it died with this in hand
+            return  # it died before committing these records
         commits = []
         for fetched in answer.partitions:
             place = (fetched.topic.topic_id, fetched.partition)
@@ -150,7 +150,7 @@ class Streamer(Member):
         super().__init__(*arguments, **request)
 
     def _words(self):
-        """What the client says, and that it lives."""
+        """Yields the client's messages and heartbeats."""
         said = self._said
         while said is self._said:
             try:

@@ -18,7 +18,7 @@ constexpr Duration kAttemptTimeout = std::chrono::seconds(10);
 // The log is trimmed when that removes this many records, or when a quarter of its slack was written since the last trim.
 constexpr uint64_t kTrimAtLeast = 5000;
 
-Status NotHere() { return Status(Reason::kNoLeader, "this node does not lead the coordinator (any more); ask again shortly"); }
+Status NotHere() { return Status(Reason::kNoLeader, "this node is not the coordinator; retry shortly"); }
 
 }  // namespace
 
@@ -211,7 +211,7 @@ void Coordinator::OnTrimmed(uint64_t, const Status& status, Offset) {
 
 // No client has seen a decision that is not in the log, so dropping it is safe.
 void Coordinator::Drop(const Status& why) {
-  const Status unknown(Reason::kOutcomeUnknown, "the coordinator lost its leader during a write, which may have been done");
+  const Status unknown(Reason::kOutcomeUnknown, "the coordinator lost its leader during a write, which may have been applied");
   const Status outcome = attempt_ == 0 ? why : unknown;
   if (attempt_ != 0) member_.dispatcher.Cancel(std::exchange(attempt_, 0));
   token_ = 0;

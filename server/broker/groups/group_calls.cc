@@ -71,9 +71,9 @@ Status HasMembers(const Group& group) {
 Status Fenced(const v1::CommitOffsetsRequest& request, const PartitionId& partition, const metadata::Image& image) {
   const metadata::Topic* topic = TopicInUse(image, partition.topic);
   const std::string name = topic == nullptr ? partition.topic.ToString() : topic->name;
-  return Refuse(Refusal::kFenced, "partition " + name + "/" + std::to_string(partition.partition) + " is not with member " +
+  return Refuse(Refusal::kFenced, "partition " + name + "/" + std::to_string(partition.partition) + " is not assigned to member " +
                                       Quoted(request.member()) + " of group " + Quoted(request.group()) +
-                                      " by this epoch (any more); nothing was committed; ask JoinGroup what it has")
+                                      " at this epoch; nothing was committed; call JoinGroup for the current assignment")
       .With("topic", name)
       .With("partition", partition.partition);
 }
@@ -290,7 +290,7 @@ void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bo
     if (!request.member().empty() && commit.epoch() <= 0) {
       return member_.board.Fail(id, Status(Reason::kInvalidArgument, "epoch " + std::to_string(commit.epoch()) + " of partition " +
                                                                          std::to_string(commit.partition()) +
-                                                                         " is none; a member says the one that JoinGroup told it")
+                                                                         " is invalid; use the epoch that JoinGroup returned")
                                         .With("field", "offsets.epoch"));
     }
     offsets[{.topic = key->topic, .partition = key->partition}] = {.next = Offset{static_cast<uint64_t>(commit.offset())},
@@ -327,8 +327,9 @@ void GroupCalls::CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& req
 void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
   const bool absolute_offset = request.position().position_case() == v1::StartPosition::kOffset;
   if (request.position().position_case() == v1::StartPosition::POSITION_NOT_SET) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument, "no position is named; say where the group shall go on").With("field", "position"));
+    return member_.board.Fail(id,
+                              Status(Reason::kInvalidArgument, "position is missing; give the position to reset the committed offsets to")
+                                  .With("field", "position"));
   }
   if (absolute_offset && request.partitions().empty()) return member_.board.Fail(id, CheckGroupStart(request.position(), "position"));
   const Result<partition::StartPosition> start = StartOf(request.position());
@@ -362,7 +363,7 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
     }
     LookUp(id, offsets, false, [this, id, request, &coordinator](const std::map<PartitionId, ReadAnswer>& found) {
       Group* now_there = coordinator.ready() ? coordinator.groups().Find(request.group()) : nullptr;
-      if (now_there == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
+      if (now_there == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
       for (const auto& [partition, state] : found) {
         if (!state.status.ok()) return member_.board.Fail(id, state.status);
       }

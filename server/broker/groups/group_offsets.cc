@@ -23,8 +23,8 @@ v1::GroupOffset OffsetOf(const metadata::Topic& topic, uint32_t partition, Offse
 
 Status StillSubscribed(const Group& group, const Group::Member& member, const std::string& topic) {
   return Refuse(Refusal::kConsumerGroupActive, "member " + Quoted(member.row.member()) + " of group " + Quoted(group.name()) +
-                                                   " asks for topic " + Quoted(topic) +
-                                                   "; stop the members that read it, or reset the group instead")
+                                                   " subscribes to topic " + Quoted(topic) +
+                                                   "; stop the members that read it, or reset the group's offsets instead")
       .With("consumer_group", group.name())
       .With("members", group.members().size());
 }

@@ -25,12 +25,12 @@ Status CheckName(std::string_view name, const char* field, const std::string& wh
   const Status status = metadata::CheckTopicName(name);
   if (status.ok()) return {};
   if (name.size() > limits::kGroupNameBytesMax) return TooMuch(field, static_cast<int64_t>(name.size()), limits::kGroupNameBytesMax);
-  return Wrong(field, what + " " + Quoted(name) + " is none; use 1 to 249 letters, digits, '.', '_', '-'");
+  return Wrong(field, what + " " + Quoted(name) + " is invalid; use 1 to 249 letters, digits, '.', '_', '-'");
 }
 
 template <typename Request>
 Status CheckTopics(const Request& request) {
-  if (request.topics().empty()) return Wrong("topics", "no topic is named; name one, or the beginning of names with a * behind it");
+  if (request.topics().empty()) return Wrong("topics", "topics is empty; give a topic name, or a prefix followed by *");
   if (static_cast<size_t>(request.topics_size()) > limits::kTopicsPerMemberMax) {
     return TooMuch("topics", request.topics_size(), limits::kTopicsPerMemberMax);
   }
@@ -69,7 +69,8 @@ Status CheckMemberCall(const Request& request) {
     return TooMuch("session_ms", request.session_ms(), limits::kSessionTimeoutMax.count());
   if (request.session_ms() != 0 && request.session_ms() < limits::kSessionTimeoutMin.count()) {
     return Wrong("session_ms", "session_ms " + std::to_string(request.session_ms()) + " is too short; use " +
-                                   std::to_string(limits::kSessionTimeoutMin.count()) + " or more, or leave it out for a minute");
+                                   std::to_string(limits::kSessionTimeoutMin.count()) +
+                                   " or more, or omit it for a session timeout of one minute");
   }
   return {};
 }
@@ -81,14 +82,13 @@ Status CheckGroupName(std::string_view name) { return CheckName(name, "group", "
 Status CheckMemberId(std::string_view id, const char* field) {
   if (id.size() > limits::kMemberIdBytesMax) return TooMuch(field, static_cast<int64_t>(id.size()), limits::kMemberIdBytesMax);
   if (!id.empty() && IsWord(id)) return {};
-  return Wrong(field,
-               std::string(field) + " " + Quoted(id) +
-                   " is none; use 1 to 64 printable ASCII characters without space, such as a UUID that the process draws when it starts");
+  return Wrong(field, std::string(field) + " " + Quoted(id) +
+                          " is invalid; use 1 to 64 printable ASCII characters without spaces, such as a UUID generated at process start");
 }
 
 Status CheckGroupStart(const v1::StartPosition& start, const char* field) {
   if (start.position_case() != v1::StartPosition::kOffset) return {};
-  return Wrong(field, std::string(field) + " is an offset, which means another place in each partition; use an end of the log or a time");
+  return Wrong(field, std::string(field) + " is an offset, which applies to one partition only; use earliest, latest or a timestamp");
 }
 
 Status CheckPoll(const v1::PollRequest& request) {
@@ -111,7 +111,7 @@ Status CheckJoin(const v1::JoinGroupRequest& request) {
     if (!Uuid::FromText(held.topic().topic_id()) || held.partition() < 0 || held.epoch() <= 0) {
       return Wrong("held", "held names partition " + std::to_string(held.partition()) + " of topic " + Quoted(held.topic().topic_id()) +
                                " with epoch " + std::to_string(held.epoch()) +
-                               "; give back topic_id, partition and epoch as JoinGroup told them");
+                               "; pass topic_id, partition and epoch as JoinGroup returned them");
     }
   }
   return {};

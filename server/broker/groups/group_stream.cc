@@ -32,7 +32,7 @@ Status Wrong(const std::string& message) { return Status(Reason::kInvalidArgumen
 
 // The coordinator validates the other fields.
 Status CheckFirst(const v1::ConsumeRequest& first) {
-  if (!first.has_start()) return Wrong("the first message of a stream says who joins, in its field start");
+  if (!first.has_start()) return Wrong("the first message of a stream must have the field start, which names the group and the member");
   const v1::ConsumeStart& start = first.start();
   if (start.has_credit_bytes() && start.credit_bytes() < 1) {
     return Wrong("credit_bytes " + std::to_string(start.credit_bytes()) + " lets nothing through; give at least 1, or leave it out");
@@ -315,8 +315,8 @@ void GroupStream::OnReadFailed(const v1::PartitionError& failed) {
     const uint64_t next = offset < start ? start : NumberOf(error, "high_watermark");
     notice.set_kind(offset < start ? v1::POLL_NOTICE_KIND_TRIMMED : v1::POLL_NOTICE_KIND_LOG_CUT);
     notice.set_next_offset(static_cast<int64_t>(next));
-    notice.set_message(offset < start ? "records were trimmed away before the group had them; it goes on with the oldest that is there"
-                                      : "the partition ends before this place; it goes on at the end");
+    notice.set_message(offset < start ? "records were trimmed before the group consumed them; it continues at the log start offset"
+                                      : "the offset is beyond the end of the log; the group continues at the end");
     Send(std::move(event));
     return Read(id, Offset{next});
   }

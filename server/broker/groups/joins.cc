@@ -51,7 +51,7 @@ void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced)
   if (client == nullptr) return;  // the call has timed out
   const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
   Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
-  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
+  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
   const SubscriptionMatch asked = coordinators_.MatchSubscription(request.topics());
   if (asked.missing && !synced) {
     // The topic may just have been created through another node.

@@ -29,13 +29,13 @@ void AddMissing(const std::string& topic, PollNotices* notices) {
   v1::PollNotice& notice = *notices->Add();
   notice.set_kind(v1::POLL_NOTICE_KIND_TOPIC_MISSING);
   notice.set_topic(topic);
-  notice.set_message("no topic is called " + Quoted(topic) + " yet; its records come when there is one");
+  notice.set_message("no topic matches " + Quoted(topic) + " yet; the group consumes it once it is created");
 }
 
 void AddNothingAssigned(const std::string& holders, PollNotices* notices) {
   v1::PollNotice& notice = *notices->Add();
   notice.set_kind(v1::POLL_NOTICE_KIND_NOTHING_ASSIGNED);
-  notice.set_message("all partitions are with other members: " + holders);
+  notice.set_message("all partitions are assigned to other members: " + holders);
 }
 
 void OffsetResolver::Find(const Search& search, const std::vector<HeldPartition>& partitions, std::function<void()> then) {
@@ -60,7 +60,7 @@ void OffsetResolver::WhenLeaderConfirmed(GroupId coordinator, const Caller& call
   coordinators_.CoordinatorOf(coordinator).WhenWritten([this, coordinator, caller, then = std::move(then)](const Status& written) {
     if (!written.ok()) return then(written);
     const metadata::PartitionKey* own = member_.image().groups.Find(coordinator);
-    if (own == nullptr) return then(Status(Reason::kNoLeader, "the coordinator has begun anew; ask again shortly"));
+    if (own == nullptr) return then(Status(Reason::kNoLeader, "the coordinator's partition was recreated; retry shortly"));
     const uint64_t token = next_token_++;
     proofs_[token] = {.coordinator = coordinator, .then = then};
     // A leader reports its log end only after it has confirmed its leadership.
@@ -75,7 +75,7 @@ void OffsetResolver::OnRead(uint64_t token, ReadAnswer answer) {
     proofs_.erase(proof);
     if (!answer.status.ok()) return proven.then(answer.status);
     const bool here = answer.remote.value() == 0 && coordinators_.CoordinatorOf(proven.coordinator).current();
-    return proven.then(here ? Status() : Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
+    return proven.then(here ? Status() : Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
   }
   const auto at = lookups_.find(token);
   const Lookup lookup = std::move(at->second);
@@ -104,8 +104,7 @@ void OffsetResolver::FollowRecoveries(const std::vector<HeldPartition>& partitio
     v1::PollNotice& notice = AddNotice(image, v1::POLL_NOTICE_KIND_LOG_CUT, held.id, notices);
     notice.set_offset(static_cast<int64_t>(held.next->value()));
     notice.set_next_offset(static_cast<int64_t>((*survival)->end.value()));
-    notice.set_message(
-        "the partition lost the majority of its replicas and went on with a shorter log; the group goes on where that ended");
+    notice.set_message("an unsafe recovery truncated the partition's log; the committed offset was reset to the end of the surviving log");
     group->ResetTo(held.id, (*survival)->end, now);
   }
 }

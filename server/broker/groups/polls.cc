@@ -89,7 +89,7 @@ void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   if (caller == nullptr) return;  // the call has timed out
   const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
   Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
-  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; ask again shortly"));
+  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
   const Result<groups::PollToken> done = groups::DecodePollToken(request.done());
   if (!done.ok()) return member_.board.Fail(id, done.status());
   for (const auto& [partition, offset] : done->offsets) {
@@ -158,8 +158,8 @@ void Polls::ReportNotReceivable(Poll* poll, const PartitionId& partition, const 
   notice.set_offset(static_cast<int64_t>(record.offset.value()));
   notice.set_next_offset(static_cast<int64_t>(record.offset.value()));
   notice.set_message("the record has " + std::to_string(record.bytes) +
-                     " bytes, more than fit into an answer to this client; raise receive_bytes_max and the limit of the stub, or pass it "
-                     "with skip");
+                     " bytes, more than fit into a response to this client; raise receive_bytes_max and the stub's limit, or skip it "
+                     "with the field skip");
 }
 
 groups::Group* Polls::GroupOf(const Poll& poll) {
@@ -292,8 +292,8 @@ void Polls::FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartit
   notice.set_offset(static_cast<int64_t>(next.value()));
   notice.set_next_offset(static_cast<int64_t>(next.value()));
   notice.set_message(
-      "deletions of keys went before the group met them (tombstone_retention_ms); it reads on. To build a table, "
-      "empty it and reset the group to the earliest record");
+      "compaction removed tombstones before the group read them (tombstone_retention_ms); it continues. If you build state from the topic, "
+      "clear that state and reset the group to the earliest offset");
 }
 
 void Polls::ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched) {
@@ -310,8 +310,8 @@ void Polls::ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedParti
   const Offset to = trimmed ? fetched.log_start_offset : fetched.high_watermark;
   notice.set_offset(static_cast<int64_t>(next.value()));
   notice.set_next_offset(static_cast<int64_t>(to.value()));
-  notice.set_message(trimmed ? "records were trimmed away before the group had them; it goes on with the oldest that is there"
-                             : "the partition's log is shorter than the group had read; it goes on at its end");
+  notice.set_message(trimmed ? "records were trimmed before the group consumed them; it continues at the log start offset"
+                             : "the committed offset is beyond the end of the log; the group continues at the end");
   if (trimmed) {
     group->AdvanceTo(id, to, coordinator.now());
   } else {
@@ -423,7 +423,7 @@ void Polls::Answer(uint64_t id) {
     group->MarkDelivered(poll.request.member(), poll.grant.token, now);
     if (poll.grant.partitions.empty() && poll.response.notices().empty() && !group->NeedsRebalance(poll.request.member())) {
       const std::string& taken_by = poll.grant.taken_by;
-      AddNothingAssigned(taken_by.empty() ? HoldersOf(*group) : Quoted(taken_by) + ", which has the same instance",
+      AddNothingAssigned(taken_by.empty() ? HoldersOf(*group) : Quoted(taken_by) + ", which has the same instance id",
                          poll.response.mutable_notices());
       poll.response.mutable_notices(0)->set_held_until_ms(HeldUntilMillis(*group, now));
     }

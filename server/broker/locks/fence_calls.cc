@@ -43,7 +43,7 @@ void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(con
   relay_.AskWithin(kAskWithin, CheckFenceRequest(fence), [then](const Result<std::string>& answer) {
     const Refusal refusal = RefusalOf(answer.status());
     if (answer.ok() || refusal == Refusal::kLockFenced || refusal == Refusal::kUnsupported) return then(answer.status());
-    then(Status(Reason::kNoLeader, "the lock's coordinator cannot say whether the token holds: " + std::string(answer.status().message())));
+    then(Status(Reason::kNoLeader, "the lock's coordinator could not check the fencing token: " + std::string(answer.status().message())));
   });
 }
 

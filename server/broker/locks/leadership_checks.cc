@@ -24,7 +24,7 @@ void LeadershipChecks::OnRead(uint64_t token, const Status& status, LogIndex /*i
 void LeadershipChecks::EndRound(GroupId group, bool confirmed) {
   // A ReadIndex also completes if another node has become the leader.
   const std::optional<Term> term = confirmed ? TermLed(member_.replicas, group) : std::nullopt;
-  const Status lost(Reason::kNoLeader, "this node lost the leadership while it made sure of it; ask again shortly");
+  const Status lost(Reason::kNoLeader, "this node lost the leadership while confirming it; retry shortly");
   for (const Waiter& waiter : std::exchange(rounds_.at(group).present, {})) waiter.then(term == waiter.term ? Status() : lost);
   if (!rounds_.at(group).next.empty()) return BeginRound(group);
   rounds_.erase(group);

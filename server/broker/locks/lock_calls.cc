@@ -74,7 +74,7 @@ void LockCalls::Write(uint64_t call, const v1::TransactRequest& request) {
       return member_.board.Fail(call,
                                 Refuse(Refusal::kDeadlineExceeded,
                                        "the coordinator did not answer in time, and a majority of its nodes may be missing; the write "
-                                       "may have been done: send it again with its request_id"));
+                                       "may have been applied: retry it with the same request_id"));
     }
     if (!done.ok()) return member_.board.Fail(call, done.status());
     Response response;

@@ -55,7 +55,7 @@ Result<std::string> Encoded(const Result<Response>& response) {
   return response->SerializeAsString();
 }
 
-Status NotLedHere() { return Status(Reason::kNoLeader, "this node does not lead the coordinator any more; ask again shortly"); }
+Status NotLedHere() { return Status(Reason::kNoLeader, "this node is no longer the coordinator; retry shortly"); }
 
 void Count(const locks::Store& store, LockCounters* counters) {
   counters->sessions += store.rows().sessions.size();

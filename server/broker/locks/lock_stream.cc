@@ -100,7 +100,7 @@ void LockStream::Tick() {
 
 void LockStream::End(const Status& status) {
   if (std::exchange(ended_, true)) return;
-  sink_.OnEnd(IsUnanswered(status) ? Status(Reason::kNoLeader, "this node cannot reach the coordinator; ask another one") : status);
+  sink_.OnEnd(IsUnanswered(status) ? Status(Reason::kNoLeader, "this node cannot reach the coordinator; retry on another node") : status);
 }
 
 std::unique_ptr<LockStream> NewKeepAliveStream(LockStream::Registry& registry, ByteSink& sink, const std::string& principal) {

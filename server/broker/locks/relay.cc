@@ -20,7 +20,7 @@ bool IsUnanswered(const Status& status) {
 
 void Relay::AskFor(uint64_t call, Request request, CallDone done) {
   const Caller* caller = member_.board.CallerOf(call);
-  if (caller == nullptr) return done(Status(Reason::kCancelled, "the client has gone"));
+  if (caller == nullptr) return done(Status(Reason::kCancelled, "the client cancelled the call or timed out"));
   Begin({.request = std::move(request), .caller = *caller, .call = call, .done = std::move(done)});
 }
 
@@ -42,7 +42,7 @@ void Relay::Begin(PendingRequest pending) {
   const uint64_t number = next_number_++;
   pending_.emplace(number, std::move(pending));
   if (member_.image().feature_level() >= feature::kLocks.level) return OnLevel(number, {});
-  coordinators_.WhenLevel(feature::kLocks.level, "a lock, a fence or a small key",
+  coordinators_.WhenLevel(feature::kLocks.level, "a lock, a fence or the key-value store",
                           [this, number](const Status& level) { OnLevel(number, level); });
 }
 

@@ -73,8 +73,8 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
     }
   }
   // A coordinator that has just loaded the group knows no topics yet. That is no reason for a rebalance.
-  std::string why = shapes_.empty() ? "" : "the topics that members ask for changed";
-  if (fresh != 0) why = std::to_string(fresh) + " partitions came";
+  std::string why = shapes_.empty() ? "" : "the subscribed topics changed";
+  if (fresh != 0) why = std::to_string(fresh) + " partitions were added";
   shapes_ = shapes;
   Rebalance(why, now);
   return {};
@@ -112,10 +112,10 @@ Status Group::Replaced(const std::string& member, const std::string& by) const {
   if (by.empty()) {
     text += " has left; start again with a new member id";
   } else if (by == member) {
-    text += " is another process, which goes on; each process chooses an id of its own at random";
+    text += " is in use by another process; give each process its own random member id";
   } else {
-    text +=
-        " was replaced by " + Quoted(by) + (address.empty() ? "" : " at " + address) + ", which has the same instance; stop this process";
+    text += " was replaced by " + Quoted(by) + (address.empty() ? "" : " at " + address) +
+            ", which has the same instance id (static membership); stop this process";
   }
   return Refuse(Refusal::kMemberReplaced, std::move(text)).With("consumer_group", name_).With("member", member).With("address", address);
 }
@@ -251,7 +251,7 @@ Status Group::CheckLimits(const MemberCall& call) const {
   if (before != nullptr && bytes <= BytesOf(before->row.topics())) return {};
   for (const auto& [id, member] : members_) bytes += &member == before ? 0 : BytesOf(member.row.topics());
   if (bytes <= limits::kSubscriptionBytesMax) return {};
-  return TooMany("bytes of topic names that the members of group " + Quoted(name_) + " ask for", bytes, limits::kSubscriptionBytesMax);
+  return TooMany("bytes of topic names that the members of group " + Quoted(name_) + " subscribe to", bytes, limits::kSubscriptionBytesMax);
 }
 
 void Group::Admit(const MemberCall& call, Now now) {
@@ -299,7 +299,7 @@ void Group::Update(Member* member, const MemberCall& call, bool self_fetching, N
     *row_.mutable_last_asked() = row.topics();
     row_changed_ = true;
   }
-  const char* change = other_topics ? " asks for other topics" : " is in another rack";
+  const char* change = other_topics ? " changed its subscription" : " changed its rack";
   membership_changed_ = true;
   Rebalance("member " + Quoted(call.member) + (joined ? " joined" : change), now);
 }
@@ -365,7 +365,7 @@ Status Group::Heartbeat(const std::string& member, Now now) {
   const auto found = members_.find(member);
   if (found == members_.end()) {
     return Refuse(Refusal::kConsumerGroupNotFound, "group " + Quoted(name_) + " has no member " + Quoted(member) +
-                                                       "; its session may have ended, and its next Poll begins a new one")
+                                                       "; its session may have timed out, and its next Poll joins the group again")
         .With("consumer_group", name_);
   }
   found->second.last_heartbeat = now.monotonic;
@@ -460,7 +460,7 @@ void Group::Expire(Now now) {
   for (const auto& [id, member] : members_) {
     if (now.monotonic - member.last_heartbeat > std::chrono::milliseconds(member.row.session_ms())) late.push_back(id);
   }
-  for (const std::string& id : late) Remove(id, "", "the session of member " + Quoted(id) + " ended", now);
+  for (const std::string& id : late) Remove(id, "", "the session of member " + Quoted(id) + " timed out", now);
   for (auto at = departed_.begin(); at != departed_.end();) {
     if (at->second.until_ms > now.wall_ms) {
       ++at;

@@ -25,7 +25,7 @@ Result<PollToken> DecodePollToken(std::string_view bytes) {
   PollToken token;
   if (bytes.empty()) return token;
   const Status wrong = Status(Reason::kInvalidArgument,
-                              "done is no token of an answer; give back the bytes of `token` as they came, or nothing in a first call")
+                              "done is not a valid poll token; pass the last response's `token` unchanged, or nothing in the first call")
                            .With("field", "done");
   internal::v1::PollToken message;
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || message.number() == 0) return wrong;

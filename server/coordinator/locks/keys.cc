@@ -40,7 +40,7 @@ Status CheckCondition(const Rows& rows, const v1::KeyExpectation& condition) {
   if (condition.has_value()) expected = "with the value " + Quoted(condition.value());
   const std::string found = key == nullptr ? " does not exist" : " is at revision " + std::to_string(actual);
   return Refuse(Refusal::kRevisionMismatch,
-                "key " + Quoted(condition.key()) + found + " and was expected " + expected + "; read it and decide anew")
+                "key " + Quoted(condition.key()) + found + " and was expected " + expected + "; read it again and retry")
       .With("key", condition.key())
       .With("actual", std::to_string(actual));
 }
@@ -69,7 +69,7 @@ Status CheckLimits(const Rows& rows, const v1::TransactRequest& request) {
 
 Status Decide(const Store& store, const v1::TransactRequest& request) {
   if (store.log().waiting_bytes() > limits::kUnwrittenBytesMax) {
-    return Status(Reason::kOverloaded, "writes come faster than the coordinator's log takes them; try again shortly")
+    return Status(Reason::kOverloaded, "writes arrive faster than the coordinator can append them; retry shortly")
         .With("limit", limits::kUnwrittenBytesMax);
   }
   if (request.has_fence()) FLOTILLA_RETURN_IF_ERROR(CheckHolds(store, request.fence()));
@@ -169,7 +169,7 @@ Result<v1::TransactResponse> Transact(Store& store, const v1::TransactRequest& r
   if (const Shared<ReceiptRow> earlier = Find(store.rows().receipts, receipt.id())) {
     if (earlier->request_crc() == receipt.request_crc()) return earlier->response();
     return Refuse(Refusal::kRequestIdReused,
-                  "request_id " + Quoted(request.request_id()) + " came with another write before; choose a new one")
+                  "request_id " + Quoted(request.request_id()) + " was already used for a different write; choose a new one")
         .With("request_id", request.request_id());
   }
   FLOTILLA_RETURN_IF_ERROR(Decide(store, request));

@@ -79,7 +79,7 @@ void End(Store& store, const ClaimRow& claim) {
 }
 
 Status GivenUp(const std::string& name) {
-  return Status(Reason::kCancelled, "this place in the queue of " + Quoted(name) + " was given up");
+  return Status(Reason::kCancelled, "the request for lock " + Quoted(name) + " was withdrawn from its queue");
 }
 
 Status CheckLimits(const Rows& rows, const v1::LockRequest& lock) {

@@ -22,9 +22,9 @@ constexpr Time kSoon = 30 * kSecond;
 
 // --- Both kinds
 
-void GroupMember::BeginAnew() {
-  ++life_;
-  member_ = "worker-" + std::to_string(number()) + "-" + std::to_string(life_);
+void GroupMember::Restart() {
+  ++incarnation_;
+  member_ = "worker-" + std::to_string(number()) + "-" + std::to_string(incarnation_);
   asking_ = false;
   empty_ = 0;
 }
@@ -51,16 +51,16 @@ bool GroupMember::Refused(const char* call, const CallOutcome& outcome) {
 
 void GroupMember::NoteHolder(const v1::AssignedPartition& row) {
   const PartitionName partition(row.topic().topic_id(), row.partition());
-  const auto told = facts_.holder.try_emplace({partition, row.epoch()}, member_).first;
-  if (told->second == member_) return;
+  const auto observed = facts_.holder.try_emplace({partition, row.epoch()}, member_).first;
+  if (observed->second == member_) return;
   world_.verdict().Violated("a partition has one holder in an epoch", row.topic().name(), '/', row.partition(), " epoch ", row.epoch(),
-                            " is with ", member_, " and with ", told->second);
+                            " is with ", member_, " and with ", observed->second);
 }
 
 // --- Polling members
 
-void GroupWorker::BeginAnew() {
-  GroupMember::BeginAnew();
+void GroupWorker::Restart() {
+  GroupMember::Restart();
   done_.clear();
 }
 
@@ -68,9 +68,9 @@ void GroupWorker::Work() {
   if (stopped_ && missing_.empty()) return;
   if (!stopped_ && random_.OneIn(40)) {
     world_.tally().Add("group worker died");
-    BeginAnew();
+    Restart();
   }
-  if (!stopped_ && random_.OneIn(20)) LookAtGroup(Look::kPassing);
+  if (!stopped_ && random_.OneIn(20)) DescribeGroup(DescribeReason::kRoutine);
   if (!asking_) Poll();
   world_.events().After(About(kHandling), [this] { Work(); });
 }
@@ -87,16 +87,16 @@ void GroupWorker::Poll() {
   request.set_max_records(stopped_ ? kRecordsAfterwards : static_cast<int32_t>(1 + random_.Below(30)));
   asking_ = true;
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.GroupService/Poll", request.SerializeAsString(), kTimeout,
-                            [this, life = life_](const CallOutcome& outcome) {
-                              if (life != life_) return;
+                            [this, incarnation = incarnation_](const CallOutcome& outcome) {
+                              if (incarnation != incarnation_) return;
                               asking_ = false;
                               v1::PollResponse answer;
-                              if (outcome.ok() && answer.ParseFromString(outcome.response)) return Take(answer, life);
+                              if (outcome.ok() && answer.ParseFromString(outcome.response)) return Take(answer, incarnation);
                               if (Refused("Poll", outcome) && stopped_) missing_.clear();
                             });
 }
 
-void GroupWorker::Take(const v1::PollResponse& answer, uint64_t life) {
+void GroupWorker::Take(const v1::PollResponse& answer, uint64_t incarnation) {
   const bool news = std::any_of(answer.notices().begin(), answer.notices().end(), [](const v1::PollNotice& notice) {
     return notice.kind() != v1::POLL_NOTICE_KIND_TOPIC_MISSING;  // in a cluster without topics
   });
@@ -113,11 +113,11 @@ void GroupWorker::Take(const v1::PollResponse& answer, uint64_t life) {
   }
   // Sometimes the member dies before it commits the records.
   if (!stopped_ && !answer.records().empty() && random_.OneIn(30)) {
-    world_.tally().Add("group worker died with records in hand");
-    return BeginAnew();
+    world_.tally().Add("group worker died with uncommitted records");
+    return Restart();
   }
   for (const v1::PolledRecord& record : answer.records()) Handle(record);
-  if (life == life_) done_ = answer.token();
+  if (incarnation == incarnation_) done_ = answer.token();
   if (!stopped_ || empty_ < kEmptyEnough) return;
   Leave(done_);
 }
@@ -146,8 +146,8 @@ void GroupMember::Handle(const char* how, const std::string& topic, const Partit
 
 // --- Self-fetching members
 
-void GroupReader::BeginAnew() {
-  GroupMember::BeginAnew();
+void GroupReader::Restart() {
+  GroupMember::Restart();
   reads_.clear();
   fetching_ = false;
   committing_ = false;
@@ -157,7 +157,7 @@ void GroupReader::Work() {
   if (stopped_ && missing_.empty()) return;
   if (!stopped_ && random_.OneIn(60)) {
     world_.tally().Add(reads_.empty() ? "group reader died" : "group reader died with partitions");
-    BeginAnew();
+    Restart();
   }
   const bool done = std::all_of(reads_.begin(), reads_.end(), [](const auto& entry) {
     const Reading& reading = entry.second;
@@ -190,8 +190,8 @@ void GroupReader::Join() {
   }
   asking_ = true;
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.GroupService/JoinGroup", request.SerializeAsString(), kTimeout,
-                            [this, life = life_, known = facts_.told](const CallOutcome& outcome) {
-                              if (life != life_) return;
+                            [this, incarnation = incarnation_, known = facts_.observed](const CallOutcome& outcome) {
+                              if (incarnation != incarnation_) return;
                               asking_ = false;
                               v1::JoinGroupResponse answer;
                               if (outcome.ok() && answer.ParseFromString(outcome.response)) return Take(answer, known);
@@ -200,7 +200,7 @@ void GroupReader::Join() {
 }
 
 // `known`: the state when the request was sent.
-void GroupReader::Take(const v1::JoinGroupResponse& answer, const GroupFacts::Told& known) {
+void GroupReader::Take(const v1::JoinGroupResponse& answer, const GroupFacts::Observed& known) {
   world_.tally().Add("group joined by a reader");
   std::map<PartitionName, Reading> reads;
   bool news = false;
@@ -212,14 +212,14 @@ void GroupReader::Take(const v1::JoinGroupResponse& answer, const GroupFacts::To
       world_.verdict().Violated("no epoch goes back", row.topic().name(), '/', row.partition(), " has epoch ", row.epoch(), ", and had ",
                                 epoch->second);
     }
-    const auto place = known.place.find(partition);
-    if (place != known.place.end() && row.offset() < place->second) {
-      world_.verdict().Violated("no place goes back", row.topic().name(), '/', row.partition(), " is at ", row.offset(), ", and was at ",
-                                place->second);
+    const auto earlier = known.offset.find(partition);
+    if (earlier != known.offset.end() && row.offset() < earlier->second) {
+      world_.verdict().Violated("no committed offset goes back", row.topic().name(), '/', row.partition(), " is at ", row.offset(),
+                                ", and was at ", earlier->second);
     }
-    int64_t& newest = facts_.told.epoch[partition];
+    int64_t& newest = facts_.observed.epoch[partition];
     newest = std::max(newest, row.epoch());
-    int64_t& furthest = facts_.told.place[partition];
+    int64_t& furthest = facts_.observed.offset[partition];
     furthest = std::max(furthest, row.offset());
     const auto before = reads_.find(partition);
     const bool same = before != reads_.end() && before->second.epoch == row.epoch();
@@ -239,7 +239,7 @@ void GroupReader::Take(const v1::JoinGroupResponse& answer, const GroupFacts::To
   if (nothing_since_ == 0) nothing_since_ = world_.now();
   if (world_.now() - nothing_since_ <= kSoon) return;
   nothing_since_ = 0;
-  LookAtGroup(Look::kStarving);
+  DescribeGroup(DescribeReason::kStarving);
 }
 
 void GroupReader::Fetch() {
@@ -256,18 +256,20 @@ void GroupReader::Fetch() {
   if (asked.empty()) return;
   request.set_max_wait_ms(static_cast<int32_t>(random_.Below(500)));
   fetching_ = true;
-  world_.connections().Fetch(place_, AnyMachine(), request, 3 * kSecond, [this, life = life_, asked](const FetchOutcome& outcome) {
-    if (life != life_) return;
-    fetching_ = false;
-    if (outcome.broken || outcome.error) return;
-    // Sometimes the member dies before it commits the records.
-    if (!stopped_ && random_.OneIn(60)) return BeginAnew();
-    for (size_t i = 0; i < asked.size() && i < outcome.answer.partitions.size(); ++i) {
-      const auto now = reads_.find(asked[i].first);
-      // The member skips partitions that it has lost, or that were assigned again meanwhile.
-      if (now != reads_.end() && now->second.epoch == asked[i].second.epoch) TakeFetched(asked[i].first, outcome.answer.partitions[i]);
-    }
-  });
+  world_.connections().Fetch(place_, AnyMachine(), request, 3 * kSecond,
+                             [this, incarnation = incarnation_, asked](const FetchOutcome& outcome) {
+                               if (incarnation != incarnation_) return;
+                               fetching_ = false;
+                               if (outcome.broken || outcome.error) return;
+                               // Sometimes the member dies before it commits the records.
+                               if (!stopped_ && random_.OneIn(60)) return Restart();
+                               for (size_t i = 0; i < asked.size() && i < outcome.answer.partitions.size(); ++i) {
+                                 const auto now = reads_.find(asked[i].first);
+                                 // The member skips partitions that it has lost, or that were assigned again meanwhile.
+                                 if (now != reads_.end() && now->second.epoch == asked[i].second.epoch)
+                                   TakeFetched(asked[i].first, outcome.answer.partitions[i]);
+                               }
+                             });
 }
 
 void GroupReader::TakeFetched(const PartitionName& partition, const flotilla::broker::FetchedPartition& fetched) {
@@ -299,28 +301,28 @@ void GroupReader::Commit() {
       at = reading.revoked ? reads_.erase(at) : std::next(at);
       continue;
     }
-    v1::GroupOffset& place = *request.add_offsets();
-    place.mutable_topic()->set_topic_id(partition.first);
-    place.set_partition(partition.second);
-    place.set_offset(reading.position);
-    place.set_epoch(reading.epoch);
+    v1::GroupOffset& commit = *request.add_offsets();
+    commit.mutable_topic()->set_topic_id(partition.first);
+    commit.set_partition(partition.second);
+    commit.set_offset(reading.position);
+    commit.set_epoch(reading.epoch);
     committed.insert(*at++);
   }
   if (committed.empty()) return;
   committing_ = true;
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.GroupService/CommitOffsets", request.SerializeAsString(), kTimeout,
-                            [this, life = life_, committed](const CallOutcome& outcome) {
-                              if (life != life_) return;
+                            [this, incarnation = incarnation_, committed](const CallOutcome& outcome) {
+                              if (incarnation != incarnation_) return;
                               committing_ = false;
                               const v1::ErrorReason reason = outcome.error ? outcome.error->reason() : v1::ERROR_REASON_UNSPECIFIED;
                               if (reason == v1::ERROR_REASON_FENCED) return world_.tally().Add("commit of a reader fenced");
                               if (reason == v1::ERROR_REASON_TOPIC_NOT_FOUND) return;  // the next response reports it
                               if (!outcome.ok()) return (void)Refused("CommitOffsets", outcome);
-                              world_.tally().Add("places committed by a reader");
+                              world_.tally().Add("offsets committed by a reader");
                               for (const auto& [partition, reading] : committed) {
                                 const auto now = reads_.find(partition);
                                 if (now != reads_.end() && now->second.epoch == reading.epoch) now->second.committed = reading.position;
-                                int64_t& furthest = facts_.told.place[partition];
+                                int64_t& furthest = facts_.observed.offset[partition];
                                 furthest = std::max(furthest, reading.position);
                               }
                             });
@@ -328,8 +330,8 @@ void GroupReader::Commit() {
 
 // --- Streaming members
 
-void GroupStreamer::BeginAnew() {
-  GroupMember::BeginAnew();
+void GroupStreamer::Restart() {
+  GroupMember::Restart();
   Close();
 }
 
@@ -347,7 +349,7 @@ void GroupStreamer::Open() {
   start.add_topics("*");
   start.set_member(member_);
   start.set_session_ms(kSessionMillis);
-  spoke_at_ = quiet_since_ = world_.now();
+  sent_at_ = quiet_since_ = world_.now();
   stream_ = world_.connections().Consume(place_, AnyMachine(), first, *this);
 }
 
@@ -355,7 +357,7 @@ void GroupStreamer::Work() {
   if (stopped_ && missing_.empty()) return;
   if (!stopped_ && random_.OneIn(80)) {
     world_.tally().Add("group streamer died");
-    BeginAnew();
+    Restart();
   } else if (!stopped_ && random_.OneIn(80)) {
     world_.tally().Add("group streamer goes on through another machine");
     Close();
@@ -366,40 +368,40 @@ void GroupStreamer::Work() {
     } else if (world_.now() - quiet_since_ > 20 * kSecond) {
       Close();  // the stream is abandoned without a heartbeat
     } else {
-      Speak();
+      SendUpdate();
     }
   }
   world_.events().After(About(kHandling), [this] { Work(); });
 }
 
-void GroupStreamer::Speak() {
+void GroupStreamer::SendUpdate() {
   v1::ConsumeRequest said;
   bool done = !reads_.empty() || empty_ >= kEmptyEnough;
   for (auto at = reads_.begin(); at != reads_.end();) {
     auto& [partition, reading] = *at;
-    v1::GroupOffset place;
-    place.mutable_topic()->set_topic_id(partition.first);
-    place.set_partition(partition.second);
-    place.set_epoch(reading.epoch);
-    place.set_offset(reading.position);
+    v1::GroupOffset commit;
+    commit.mutable_topic()->set_topic_id(partition.first);
+    commit.set_partition(partition.second);
+    commit.set_epoch(reading.epoch);
+    commit.set_offset(reading.position);
     done &= reading.at_end && !reading.revoked;
-    if (reading.position != reading.committed) *said.add_commits() = place;
+    if (reading.position != reading.committed) *said.add_commits() = commit;
     reading.committed = reading.position;
     if (!reading.revoked) {
       ++at;
       continue;
     }
     v1::HeldPartition& held = *said.add_released();
-    *held.mutable_topic() = place.topic();
-    held.set_partition(place.partition());
-    held.set_epoch(place.epoch());
+    *held.mutable_topic() = commit.topic();
+    held.set_partition(commit.partition());
+    held.set_epoch(commit.epoch());
     at = reads_.erase(at);
   }
   // Records may be in flight, so the member leaves only after a quiet period.
   said.set_leave(stopped_ && !leaving_ && done && world_.now() - quiet_since_ > 2 * kSecond);
   leaving_ |= said.leave();
-  if (said.ByteSizeLong() == 0 && world_.now() - spoke_at_ < kSecond) return;
-  spoke_at_ = world_.now();
+  if (said.ByteSizeLong() == 0 && world_.now() - sent_at_ < kSecond) return;
+  sent_at_ = world_.now();
   world_.connections().Say(stream_, said);
 }
 
@@ -450,10 +452,10 @@ void GroupStreamer::Take(const v1::ConsumeResponse& event) {
     if (event.has_lost()) reads_.erase(found);
   }
   if (event.has_committed()) {
-    world_.tally().Add(event.committed().has_error() ? "commit on a stream fenced" : "places committed on a stream");
-    for (const v1::GroupOffset& place : event.committed().offsets()) {
-      int64_t& furthest = facts_.told.place[{place.topic().topic_id(), place.partition()}];
-      furthest = std::max(furthest, place.offset());
+    world_.tally().Add(event.committed().has_error() ? "commit on a stream fenced" : "offsets committed on a stream");
+    for (const v1::GroupOffset& commit : event.committed().offsets()) {
+      int64_t& furthest = facts_.observed.offset[{commit.topic().topic_id(), commit.partition()}];
+      furthest = std::max(furthest, commit.offset());
     }
   }
   if (event.has_caught_up()) {
@@ -476,7 +478,7 @@ void GroupStreamer::OnEnd(uint64_t stream, const std::optional<v1::Error>& error
   Close();
   if (left) {
     asking_ = true;
-    return LookAtGroup(Look::kLast);
+    return DescribeGroup(DescribeReason::kLast);
   }
   CallOutcome outcome;
   outcome.error = error;
@@ -501,21 +503,21 @@ void GroupMember::Leave(const std::string& done) {
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.GroupService/LeaveGroup", request.SerializeAsString(), kTimeout,
                             [this, done](const CallOutcome& outcome) {
                               if (!outcome.ok()) return Leave(done);
-                              LookAtGroup(Look::kLast);
+                              DescribeGroup(DescribeReason::kLast);
                             });
 }
 
-void GroupMember::LookAtGroup(Look why) {
-  const bool last = why == Look::kLast;
+void GroupMember::DescribeGroup(DescribeReason why) {
+  const bool last = why == DescribeReason::kLast;
   v1::GetGroupRequest request;
   request.set_group(kGroup);
   request.set_with_lag(last);
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.GroupService/GetGroup", request.SerializeAsString(), kTimeout,
-                            [this, why, last, known = facts_.told.place](const CallOutcome& outcome) {
+                            [this, why, last, known = facts_.observed.offset](const CallOutcome& outcome) {
                               v1::GetGroupResponse group;
                               const bool there = outcome.ok() && group.ParseFromString(outcome.response);
-                              if (there) Judge(group, known);
-                              if (there && why == Look::kStarving) JudgeShares(group);
+                              if (there) CheckOffsets(group, known);
+                              if (there && why == DescribeReason::kStarving) CheckBalance(group);
                               if (!last) return;
                               world_.Tell(place_, "has left the group and looks at it: ", outcome.ToString());
                               const bool done =
@@ -530,11 +532,11 @@ void GroupMember::LookAtGroup(Look why) {
                                             row.has_offset() ? row.offset() : -1, ": ", row.has_lag_records() ? row.lag_records() : -1,
                                             " records, with ", row.member());
                               }
-                              BeginAnew();
+                              Restart();
                             });
 }
 
-void GroupMember::JudgeShares(const v1::GetGroupResponse& group) {
+void GroupMember::CheckBalance(const v1::GetGroupResponse& group) {
   if (group.partitions_size() < group.members_size()) return;
   for (const v1::GroupMember& row : group.members()) {
     if (row.member() != member_ || row.partitions() != 0) continue;
@@ -543,17 +545,17 @@ void GroupMember::JudgeShares(const v1::GetGroupResponse& group) {
   }
 }
 
-void GroupMember::Judge(const v1::GetGroupResponse& group, const std::map<PartitionName, int64_t>& known) {
+void GroupMember::CheckOffsets(const v1::GetGroupResponse& group, const std::map<PartitionName, int64_t>& known) {
   for (const v1::GroupPartition& row : group.partitions()) {
     if (!row.has_offset()) continue;
     const PartitionName partition(row.topic().topic_id(), row.partition());
     const auto before = known.find(partition);
     if (before != known.end() && row.offset() < before->second) {
-      world_.verdict().Violated("no place goes back", row.topic().name(), '/', row.partition(), " is at ", row.offset(), ", and was at ",
-                                before->second);
+      world_.verdict().Violated("no committed offset goes back", row.topic().name(), '/', row.partition(), " is at ", row.offset(),
+                                ", and was at ", before->second);
     }
-    int64_t& place = facts_.told.place[partition];
-    place = std::max(place, row.offset());
+    int64_t& highest = facts_.observed.offset[partition];
+    highest = std::max(highest, row.offset());
     // Trimmed records need not be processed, nor lost records that were written without a majority.
     for (const auto& [offset, record] : world_.ledger().Known(partition)) {
       if (offset >= row.offset()) break;

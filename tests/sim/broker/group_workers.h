@@ -16,13 +16,13 @@ namespace flotilla::sim::broker {
 // The state that all members of one group share.
 struct GroupFacts {
   std::map<PartitionName, std::set<int64_t>> handled;
-  struct Told {
+  struct Observed {
     // The highest committed offset that any member has seen.
-    std::map<PartitionName, int64_t> place;
+    std::map<PartitionName, int64_t> offset;
     // The newest epoch.
     std::map<PartitionName, int64_t> epoch;
   };
-  Told told;
+  Observed observed;
   // Which member got which epoch.
   std::map<std::pair<PartitionName, int64_t>, std::string> holder;
 };
@@ -47,7 +47,7 @@ class GroupMember : public Client {
   };
 
   virtual void Work() = 0;
-  virtual void BeginAnew();
+  virtual void Restart();
   // True: nothing more is to be done with it.
   bool Refused(const char* call, const CallOutcome& outcome);
   void Leave(const std::string& done);
@@ -55,37 +55,37 @@ class GroupMember : public Client {
   void Handle(const char* how, const std::string& topic, const PartitionName& partition, const flotilla::broker::FetchedPartition& fetched,
               int64_t* position);
   // Why a member describes the group.
-  enum class Look : uint8_t {
-    kPassing,
+  enum class DescribeReason : uint8_t {
+    kRoutine,
     kStarving,  // it has long had no partition, and must get one if there are enough
     kLast,      // it has left, and rejoins if the group still has lag
   };
-  void LookAtGroup(Look why);
+  void DescribeGroup(DescribeReason why);
   // Rule: a partition has one holder in an epoch.
   void NoteHolder(const v1::AssignedPartition& row);
 
   GroupFacts& facts_;
   std::string member_;
-  uint64_t life_ = 0;  // responses to earlier incarnations are ignored
+  uint64_t incarnation_ = 0;  // responses to earlier incarnations are ignored
   bool asking_ = false;
   int empty_ = 0;  // consecutive empty responses
   std::string missing_;
 
  private:
-  void Judge(const v1::GetGroupResponse& group, const std::map<PartitionName, int64_t>& known);
-  void JudgeShares(const v1::GetGroupResponse& group);
+  void CheckOffsets(const v1::GetGroupResponse& group, const std::map<PartitionName, int64_t>& known);
+  void CheckBalance(const v1::GetGroupResponse& group);
 };
 
 // Polls, processes the records, and commits them with the next poll.
 class GroupWorker final : public GroupMember {
  public:
-  GroupWorker(World& world, GroupFacts& facts) : GroupMember(world, facts) { BeginAnew(); }
+  GroupWorker(World& world, GroupFacts& facts) : GroupMember(world, facts) { Restart(); }
 
  private:
   void Work() override;
-  void BeginAnew() override;
+  void Restart() override;
   void Poll();
-  void Take(const v1::PollResponse& answer, uint64_t life);
+  void Take(const v1::PollResponse& answer, uint64_t incarnation);
   // Rule: a group gets records in order, with the right content.
   void Handle(const v1::PolledRecord& record);
 
@@ -95,13 +95,13 @@ class GroupWorker final : public GroupMember {
 // Gets its assignment from JoinGroup, fetches, and commits.
 class GroupReader final : public GroupMember {
  public:
-  GroupReader(World& world, GroupFacts& facts) : GroupMember(world, facts) { BeginAnew(); }
+  GroupReader(World& world, GroupFacts& facts) : GroupMember(world, facts) { Restart(); }
 
  private:
   void Work() override;
-  void BeginAnew() override;
+  void Restart() override;
   void Join();
-  void Take(const v1::JoinGroupResponse& answer, const GroupFacts::Told& known);
+  void Take(const v1::JoinGroupResponse& answer, const GroupFacts::Observed& known);
   void Fetch();
   void TakeFetched(const PartitionName& partition, const flotilla::broker::FetchedPartition& fetched);
   void Commit();
@@ -115,17 +115,17 @@ class GroupReader final : public GroupMember {
 // Takes records from a stream, commits them there, and opens it again through another machine when it breaks.
 class GroupStreamer final : public GroupMember, private ConsumeListener {
  public:
-  GroupStreamer(World& world, GroupFacts& facts) : GroupMember(world, facts) { BeginAnew(); }
+  GroupStreamer(World& world, GroupFacts& facts) : GroupMember(world, facts) { Restart(); }
 
  private:
   void Work() override;
-  void BeginAnew() override;
+  void Restart() override;
   void Open();
   void Close();
   void TakeRecords(const flotilla::broker::FetchedPartition& fetched);
   void Take(const v1::ConsumeResponse& event);
   // Commits processed records, releases revoked partitions, or sends a heartbeat.
-  void Speak();
+  void SendUpdate();
 
   Time OnEvent(uint64_t stream, flotilla::broker::ConsumeEvent event) override;
   void OnEnd(uint64_t stream, const std::optional<v1::Error>& error) override;
@@ -133,7 +133,7 @@ class GroupStreamer final : public GroupMember, private ConsumeListener {
 
   std::map<PartitionName, Reading> reads_;
   uint64_t stream_ = 0;
-  Time spoke_at_ = 0;
+  Time sent_at_ = 0;
   Time quiet_since_ = 0;
   bool leaving_ = false;
 };

@@ -56,7 +56,7 @@ TEST_F(FenceGateTest, AnInventedTokenShutsOutNobody) {
   EXPECT_THAT(outcomes_, ElementsAre("99 fenced", "5"));
 }
 
-TEST_F(FenceGateTest, OnlyTheSameSenderWaitsBehindAQuestion) {
+TEST_F(FenceGateTest, OnlyTheSameSenderWaitsBehindATokenCheck) {
   Append(5, 1);
   Append(0, 1);
   Append(0, 2);

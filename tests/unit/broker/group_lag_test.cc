@@ -5,17 +5,17 @@
 namespace flotilla::broker {
 namespace {
 
-TEST(GroupLagTest, WhatIsBetweenThePlaceAndTheEndWaits) {
+TEST(GroupLagTest, LagIsTheDistanceFromTheCommittedOffsetToTheEnd) {
   EXPECT_EQ(LagRecords(Offset{5}, Offset{0}, Offset{20}), 15u);
   EXPECT_EQ(LagRecords(Offset{20}, Offset{0}, Offset{20}), 0u);
 }
 
-TEST(GroupLagTest, WhatWasTrimmedAwayDoesNotWait) {
+TEST(GroupLagTest, TrimmedRecordsAreNotLag) {
   EXPECT_EQ(LagRecords(Offset{5}, Offset{12}, Offset{20}), 8u);
   EXPECT_EQ(LagRecords(Offset{5}, Offset{20}, Offset{20}), 0u) << "all of it was";
 }
 
-TEST(GroupLagTest, APlaceBehindTheEndWaitsForNothing) { EXPECT_EQ(LagRecords(Offset{14'000}, Offset{0}, Offset{13'000}), 0u); }
+TEST(GroupLagTest, AnOffsetBeyondTheEndHasNoLag) { EXPECT_EQ(LagRecords(Offset{14'000}, Offset{0}, Offset{13'000}), 0u); }
 
 }  // namespace
 }  // namespace flotilla::broker

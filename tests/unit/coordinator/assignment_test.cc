@@ -32,7 +32,7 @@ size_t MovesOf(const AssignmentInput& input, const std::vector<uint32_t>& owners
   return moves;
 }
 
-TEST(AssignmentTest, SharesAreEvenAndWhoeverStaysKeepsWhatHeHas) {
+TEST(AssignmentTest, AssignmentIsBalancedAndSticky) {
   const std::vector<uint32_t> all = Members(2);
   AssignmentInput input{.members = 2, .partitions = {}};
   for (int i = 0; i < 6; ++i) input.partitions.push_back({.holder = 0, .eligible = &all});
@@ -48,7 +48,7 @@ TEST(AssignmentTest, SharesAreEvenAndWhoeverStaysKeepsWhatHeHas) {
   for (size_t i = 0; i < after.size(); ++i) EXPECT_TRUE(after[i] == owners[i] || after[i] == 2);
 }
 
-TEST(AssignmentTest, OnlyWhatANewcomerGetsChangesHands) {
+TEST(AssignmentTest, ARebalanceMovesOnlyTheNewMembersPartitions) {
   const std::vector<uint32_t> all = Members(4);
   AssignmentInput input{.members = 4, .partitions = {}};
   for (uint32_t i = 0; i < 60; ++i) input.partitions.push_back({.holder = i / 20, .eligible = &all});
@@ -91,7 +91,7 @@ TEST(AssignmentTest, TheOddPartitionGoesToItsRack) {
               ElementsAre(1));
 }
 
-TEST(AssignmentTest, NobodyGetsWhatHeDidNotAskFor) {
+TEST(AssignmentTest, MembersGetOnlySubscribedTopics) {
   const std::vector<uint32_t> first = {0};
   const std::vector<uint32_t> second = {1};
   const std::vector<uint32_t> none;

@@ -44,7 +44,7 @@ class GroupTableTest : public testing::Test {
   std::vector<internal::v1::GroupChange> log_;
 };
 
-TEST_F(GroupTableTest, WhoeverReadsTheLogKnowsTheSame) {
+TEST_F(GroupTableTest, ReplayRestoresTheGroups) {
   Poll("a", "one");
   Write();
   Poll("a", "two");
@@ -72,7 +72,7 @@ TEST_F(GroupTableTest, ADeletedGroupStaysDeletedAndItsNameCanBeUsedAgain) {
   EXPECT_EQ(other.Find("a")->partitions().begin()->second.next, Offset{3});
 }
 
-TEST_F(GroupTableTest, TheLogCanBeCutAsItGrows) {
+TEST_F(GroupTableTest, TheLogCanBeTrimmedAsItGrows) {
   for (int i = 0; i < 200; ++i) Commit("idle-" + std::to_string(i), 1);
   for (uint64_t i = 0; i < 40'000; ++i) {
     Commit("busy", i);

@@ -121,7 +121,7 @@ TEST_F(GroupTest, TheSameCallAgainGetsTheSameRecords) {
   EXPECT_EQ(again->token.number, 2U);
 }
 
-TEST_F(GroupTest, PartitionsAreTakenOnlyFromWhoHasNothingInHand) {
+TEST_F(GroupTest, ARebalanceWaitsForUncommittedRecords) {
   const PollToken first = Poll("a", {}, 10);
   EXPECT_THAT(HeldBy("a"), ElementsAre(0, 1, 2, 3));
   const PollToken waiting = Poll("b");
@@ -146,7 +146,7 @@ TEST_F(GroupTest, TwoProcessesWithOneIdAreNotBothServed) {
   EXPECT_EQ(RefusalOf(Call("a", other).status()), Refusal::kMemberReplaced);
 }
 
-TEST_F(GroupTest, WhoWasSilentForASessionLosesItsPartitionsAndMayComeBack) {
+TEST_F(GroupTest, AfterASessionTimeoutAMemberLosesItsPartitionsAndMayRejoin) {
   const PollToken first = Poll("a", {}, 10);
   Pass(kSession + std::chrono::seconds(1));
   Poll("b", {}, 5);
@@ -156,7 +156,7 @@ TEST_F(GroupTest, WhoWasSilentForASessionLosesItsPartitionsAndMayComeBack) {
   EXPECT_EQ(NextOf(0), 10U);
 }
 
-TEST_F(GroupTest, ARecordThatKillsItsWorkerIsFoundByItself) {
+TEST_F(GroupTest, ASuspectedPoisonRecordIsDeliveredAlone) {
   Poll("a", {}, 10);
   EXPECT_FALSE(Call("a")->partitions.front().suspected_poison);
   Pass(kSession + std::chrono::seconds(1));
@@ -172,7 +172,7 @@ TEST_F(GroupTest, ARecordThatKillsItsWorkerIsFoundByItself) {
   EXPECT_EQ(after->partitions.front().lost_deliveries, 0U);
 }
 
-TEST_F(GroupTest, AProcessThatStartsAgainWithItsInstanceGetsItsPartitionsAtOnce) {
+TEST_F(GroupTest, ARestartedStaticMemberGetsItsPartitionsAtOnce) {
   Poll("old", {}, 3, "worker-1");
   const std::vector<uint32_t> held = HeldBy("old");
   const Result<PollGrant> asked = Call("new", {}, "worker-1");
@@ -214,7 +214,7 @@ TEST_F(GroupTest, PartitionsThatComeLaterAreReadFromTheirBeginning) {
   EXPECT_EQ(turn->partitions[4].next, std::nullopt);
 }
 
-TEST_F(GroupTest, ATopicThatWasMadeAgainBeginsAnew) {
+TEST_F(GroupTest, ARecreatedTopicHasNoCommittedOffsets) {
   const PollToken first = Poll("a", {}, 10);
   group_.ForgetTopic(topic_);
   shapes_["orders"] = {.id = Uuid::Random(random_), .partitions = 1};
@@ -223,7 +223,7 @@ TEST_F(GroupTest, ATopicThatWasMadeAgainBeginsAnew) {
   EXPECT_EQ(turn->partitions.front().next, Offset{0}) << "also for a group that begins at the end";
 }
 
-TEST_F(GroupTest, ATopicThatIsMadeAfterTheGroupAskedForItIsReadFromItsBeginning) {
+TEST_F(GroupTest, ATopicCreatedAfterTheSubscriptionIsReadFromItsBeginning) {
   const auto begins_at = [this](const std::string& name) {
     shapes_[name] = {.id = Uuid::Random(random_), .partitions = 1};
     EXPECT_TRUE(group_.Follow(shapes_, now_).ok());
@@ -237,7 +237,7 @@ TEST_F(GroupTest, ATopicThatIsMadeAfterTheGroupAskedForItIsReadFromItsBeginning)
   EXPECT_EQ(begins_at("what-the-next-member-asks-for"), std::nullopt);
 }
 
-TEST_F(GroupTest, WhereItsPlacesWereForgottenAGroupBeginsAsTheNextMemberSays) {
+TEST_F(GroupTest, AfterDeleteOffsetsTheNextMemberChoosesTheStart) {
   group_.Leave("a", Poll("a", {}, 10), now_);
   group_.DeleteOffsets("orders", {PartitionAt(1)}, now_);
   const Result<PollGrant> turn = Call("b");
@@ -249,7 +249,7 @@ TEST_F(GroupTest, WhereItsPlacesWereForgottenAGroupBeginsAsTheNextMemberSays) {
   EXPECT_EQ(Call("c")->partitions.at(0).next, std::nullopt);
 }
 
-TEST_F(GroupTest, ALateTokenMovesNoPlaceBack) {
+TEST_F(GroupTest, ALateTokenMovesNoCommittedOffsetBack) {
   const PollToken late = Poll("a", {}, 10);
   Pass(kSession + std::chrono::seconds(1));
   Poll("b", Poll("b", {}, 25));
@@ -257,7 +257,7 @@ TEST_F(GroupTest, ALateTokenMovesNoPlaceBack) {
   EXPECT_EQ(NextOf(0), 25U);
 }
 
-TEST_F(GroupTest, MembersMayAskForNoMoreThanCanBeWritten) {
+TEST_F(GroupTest, SubscriptionsMustFitIntoOneRecord) {
   const std::vector<std::string> topics(limits::kTopicsPerMemberMax, std::string(249, 't'));
   const auto join = [&](size_t number) {
     return group_.Join({.from = {.member = std::to_string(number), .topics = topics, .session = kSession}}, now_);
@@ -270,7 +270,7 @@ TEST_F(GroupTest, MembersMayAskForNoMoreThanCanBeWritten) {
   EXPECT_LT(group_.TakeChange(true).ByteSizeLong(), limits::kRecordBytesMax);
 }
 
-TEST_F(GroupTest, PlacesAreKeptForThirtyDaysAfterTheLastCommit) {
+TEST_F(GroupTest, OffsetsAreKeptForThirtyDaysAfterTheLastCommit) {
   group_.ResetTo(PartitionAt(0), Offset{5}, now_);
   Pass(std::chrono::hours(24 * 20));
   group_.ResetTo(PartitionAt(0), Offset{6}, now_);
@@ -288,7 +288,7 @@ TEST_F(GroupTest, MorePartitionsThanAGroupMayHaveAreRefused) {
 
 // --- Self-fetching members
 
-TEST_F(GroupTest, APartitionChangesHandsWhenItsReaderHasLetGoOfIt) {
+TEST_F(GroupTest, ARevokedPartitionMovesWhenItsOwnerReleasesIt) {
   Reads a = Join("a");
   EXPECT_THAT(a, SizeIs(4));
   EXPECT_THAT(Join("b"), IsEmpty());
@@ -346,7 +346,7 @@ TEST_F(GroupTest, AResetFencesWhatWasReadBefore) {
   EXPECT_TRUE(Commit("a", 1, 9, after.at(PartitionAt(1))));
 }
 
-TEST_F(GroupTest, AnEpochDoesNotComeAgainWhenTheGroupIsMadeAnew) {
+TEST_F(GroupTest, EpochsDoNotRepeatWhenTheGroupIsRecreated) {
   const Epoch before = Join("a").at(PartitionAt(0));
   Pass(std::chrono::milliseconds(1));
   Group anew("billing", Random(3));
@@ -355,7 +355,7 @@ TEST_F(GroupTest, AnEpochDoesNotComeAgainWhenTheGroupIsMadeAnew) {
   EXPECT_GT(anew.HeldBy("a").front().epoch, before);
 }
 
-TEST_F(GroupTest, ANewReaderWithAnInstanceTakesItsPlaceAtOnce) {
+TEST_F(GroupTest, ASelfFetchingStaticMemberReplacesItsPredecessorAtOnce) {
   const Reads old = Join("old", {}, "worker-1");
   const Reads fresh = Join("new", {}, "worker-1");
   EXPECT_THAT(fresh, SizeIs(4));
@@ -383,7 +383,7 @@ TEST_F(GroupTest, BelowTheirFeatureLevelThereAreNoEpochs) {
 
 // --- Rebalances
 
-TEST_F(GroupTest, AChangeLastsUntilTheLastPartitionHasArrived) {
+TEST_F(GroupTest, ARebalanceLastsUntilTheLastPartitionHasMoved) {
   Join("a");
   Join("b");
   Pass(std::chrono::milliseconds(300));
@@ -423,7 +423,7 @@ TEST_F(GroupTest, BelowTheirFeatureLevelRacksAndDurationsAreNotWritten) {
   EXPECT_THAT(written.row().last_asked(), IsEmpty());
 }
 
-TEST(MatchesTopicTest, NamesAndBeginnings) {
+TEST(MatchesTopicTest, NamesAndPrefixes) {
   EXPECT_TRUE(MatchesTopic("orders", "orders"));
   EXPECT_FALSE(MatchesTopic("orders", "orders2"));
   EXPECT_TRUE(MatchesTopic("orders*", "orders2"));

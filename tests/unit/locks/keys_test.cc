@@ -3,7 +3,7 @@
 namespace flotilla::locks {
 namespace {
 
-using KeysTest = PathScene;
+using KeysTest = LockScene;
 using ::testing::HasSubstr;
 
 TEST_F(KeysTest, ATransactionDoesAllOrNothing) {
@@ -48,7 +48,7 @@ TEST_F(KeysTest, RangesAndWatchesStayInTheirRoot) {
   EXPECT_EQ(WatchFrom(1).changes_size(), 2);
 }
 
-TEST_F(KeysTest, AWatchFromAnyRevisionGetsAllChangesOrIsToldThatTheyAreGone) {
+TEST_F(KeysTest, AWatchFromAnyRevisionGetsAllChangesOrIsMarkedCompacted) {
   for (int round = 0; round < 100; ++round) {
     ASSERT_TRUE(Write("writes {key: '/a/x'} writes {key: '/a/y'}").ok());
     ASSERT_TRUE(Write("writes {key: '/a/x' remove: true} writes {key: '/a/y' remove: true}").ok());
@@ -89,7 +89,7 @@ TEST_F(KeysTest, AFullCoordinatorNamesItsLimitAndStillDeletes) {
   EXPECT_TRUE(Transact(store_, request).ok());
 }
 
-TEST(ChecksTest, AWrongPathIsToldWhatIsWrong) {
+TEST(ChecksTest, TheErrorForAnInvalidPathNamesTheProblem) {
   const std::map<std::string, std::string> complaints = {{"", "no first part"},
                                                          {"/", "no first part"},
                                                          {"a/b", "write \"/a/b\""},

@@ -6,7 +6,7 @@ namespace {
 constexpr int64_t kWaits = -1;
 constexpr char kShared[] = "mode: LOCK_MODE_SHARED";
 
-class LocksTest : public PathScene {
+class LocksTest : public LockScene {
  protected:
   LocksTest() {
     for (const char* session : {"a", "b", "c", "d"}) Open(session);
@@ -25,7 +25,7 @@ class LocksTest : public PathScene {
   bool Holds(int64_t token) const { return CheckHolds(store_, Parsed<v1::Fence>("name: '/a/l' token: " + std::to_string(token))).ok(); }
 };
 
-TEST_F(LocksTest, WaitersAreServedInTheOrderOfTheirComingByAnyLeader) {
+TEST_F(LocksTest, WaitersAreServedInArrivalOrderByAnyLeader) {
   const int64_t first = Ask("a");
   EXPECT_EQ(Ask("c"), kWaits);
   EXPECT_EQ(Ask("b"), kWaits);
@@ -62,7 +62,7 @@ TEST_F(LocksTest, ClaimsOfOneSessionExcludeEachOther) {
   EXPECT_EQ(Ask("a", "claim: '2'"), kWaits);
 }
 
-TEST_F(LocksTest, TryingOnceLeavesNoPlace) {
+TEST_F(LocksTest, TryOnceDoesNotEnqueue) {
   Ask("a");
   EXPECT_EQ(Enqueue(store_, Request("b", "try_once: true")).status().Detail("owner"), "a");
   EXPECT_EQ(store_.rows().claim_count, 1U);
@@ -78,7 +78,7 @@ TEST_F(LocksTest, AnOwnerThatComesBackQueuesBehindTheOthers) {
   EXPECT_EQ(RefusalOf(Renew("old")), Refusal::kSessionNotFound);
 }
 
-TEST_F(LocksTest, AGrantIsWithdrawnOnlyWhenNoCallMayHaveToldIt) {
+TEST_F(LocksTest, AGrantIsWithdrawnOnlyWhenNoCallMayHaveReturnedIt) {
   const int64_t token = Ask("a", "", 1);
   Ask("a", "", 2);
   ChangeLeader();
@@ -96,7 +96,7 @@ TEST_F(LocksTest, LateCopiesOfCallsNeitherTakeNorReleaseTheLock) {
   EXPECT_FALSE(Release("a", earlier));
 }
 
-TEST_F(LocksTest, AWaiterThatNobodyAsksForLosesItsPlace) {
+TEST_F(LocksTest, AnAbsentWaiterLosesItsQueuePosition) {
   Ask("a");
   Ask("b");
   Release("a");
@@ -106,7 +106,7 @@ TEST_F(LocksTest, AWaiterThatNobodyAsksForLosesItsPlace) {
   EXPECT_GT(Ask("c"), 0);
 }
 
-TEST_F(LocksTest, ForceEndsTheTokenAtOnceAndHandsOnWhenTheHolderHasStopped) {
+TEST_F(LocksTest, ForceUnlockRevokesTheTokenAtOnceAndGrantsWhenTheHolderHasStopped) {
   const int64_t token = Ask("a", kShared);
   Force();
   EXPECT_FALSE(Holds(token));

@@ -23,7 +23,7 @@ Message Parsed(const std::string& text) {
   return message;
 }
 
-class PathScene : public ::testing::Test {
+class LockScene : public ::testing::Test {
  protected:
   static constexpr Slack kSlack{.bytes = 4'000, .records = 100};
 

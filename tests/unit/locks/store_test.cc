@@ -4,7 +4,7 @@
 namespace flotilla::locks {
 namespace {
 
-using StoreTest = PathScene;
+using StoreTest = LockScene;
 
 TEST_F(StoreTest, ASessionEndsAfterItsTtlHoweverManyLeadersThereWere) {
   Open("a", 10'000);
@@ -26,7 +26,7 @@ TEST_F(StoreTest, NeitherAPauseNorAJumpOfTheClockEndsASession) {
   EXPECT_EQ(Advance(store_, now_), 0U);
 }
 
-TEST_F(StoreTest, ALogThatBeginsAnewGoesOnBeyondTheLostOne) {
+TEST_F(StoreTest, ANewLogContinuesBeyondTheLostRevisions) {
   const int64_t lost = Put("/a/x", "1");
   store_ = Store();
   now_.first_log = false;

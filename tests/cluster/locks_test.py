@@ -1,4 +1,4 @@
-"""Locks, elections, fences, small keys and watches on a healthy cluster: by bare stubs, the CLI and the examples."""
+"""Locks, elections, fences, the key-value store and watches on a healthy cluster: by bare stubs, the CLI and the examples."""
 import http.client
 import json
 import pathlib
@@ -7,11 +7,11 @@ import sys
 import held
 from flotilla.v1 import coordination_pb2 as pb, produce_pb2
 from nodes import wait_until
-from path_scene import PathScene, stub
+from lock_scene import LockScene, stub
 from scene import main
 
 
-class PathsTest(PathScene):
+class LocksTest(LockScene):
     def test_waiters_at_different_nodes_are_served_in_order(self):
         sessions = [self.session(owner) for owner in "abc"]
         tokens = [self.acquire(sessions[0])]
@@ -35,7 +35,7 @@ class PathsTest(PathScene):
         connection.request("GET", "/metrics")
         return connection.getresponse().read().decode()
 
-    def test_a_cancelled_call_gives_up_its_place(self):
+    def test_a_cancelled_call_leaves_the_queue(self):
         holder = self.session()
         self.acquire(holder)
         waiting = self.queue_up(self.session())

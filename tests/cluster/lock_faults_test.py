@@ -1,4 +1,4 @@
-"""Locks, small keys and watches while nodes and holders die, freeze and are cut off."""
+"""Locks, the key-value store and watches while nodes and holders die, freeze and are cut off."""
 import concurrent.futures
 import itertools
 import math
@@ -15,7 +15,7 @@ from linearizable import Call, is_linearizable
 from looks import wait_until_calls_are_freed
 from nodes import Cluster, wait_until
 from operations import Operations
-from path_scene import PathScene
+from lock_scene import LockScene
 from peer_cuts import PeerCuts
 from scene import main
 
@@ -25,7 +25,7 @@ WORKER = "setsid sleep 600 & echo $!; wait"
 DEAF_WORKER = "trap '' TERM; " + WORKER
 
 
-class HoldersTest(PathScene):
+class HoldersTest(LockScene):
     def test_no_process_of_a_command_is_left_when_the_next_one_begins(self):
         ends = {
             "force": (DEAF_WORKER, lambda _: self.flotilla("lock", "release", self.lock, "--force"), 5),
@@ -104,7 +104,7 @@ class HoldersTest(PathScene):
             reader.result()
 
 
-class NodesTest(PathScene):
+class NodesTest(LockScene):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster()
@@ -139,7 +139,7 @@ class NodesTest(PathScene):
         before_ms = wait_until("the coordinator answers", age_ms)
         wait_until("the lock is held for another TTL", lambda: age_ms() > before_ms + 5000)
 
-    def test_a_place_in_the_queue_outlives_the_node_that_it_was_asked_at(self):
+    def test_a_queue_position_outlives_the_node_that_the_client_called(self):
         for end in ("kill", "stop"):
             holder, first, second = (self.session() for _ in range(3))
             self.acquire(holder)
@@ -200,7 +200,7 @@ class NodesTest(PathScene):
             node.kill()
         self.assertEqual(self.flotilla("kv", "get", self.key, "--stale").stdout, "known\n")
 
-    def test_a_log_that_was_cut_keeps_the_keys_and_tells_an_old_watch(self):
+    def test_a_trimmed_log_keeps_the_keys_and_restarts_an_old_watch(self):
         first = self.call("Put", key=self.root + "/resting", value=b"still here").revision
         for i in range(500):
             self.call("Put", key=f"{self.key}{i % 40}", value=bytes(65536))
@@ -274,7 +274,7 @@ class NodesTest(PathScene):
             histories[key].append(call)
 
 
-class LossTest(PathScene):
+class LossTest(LockScene):
     def test_tokens_and_revisions_grow_across_the_loss_of_every_copy(self):
         self.flotilla("cluster", "config", "--set", "default_replication_factor=1")
         self.create_topic()

@@ -1,4 +1,4 @@
-"""What the scenes of locks and small keys share. Each test has a root of its own."""
+"""What the scenes of locks and the key-value store share. Each test has a root of its own."""
 import subprocess
 import tempfile
 
@@ -14,7 +14,7 @@ def stub(node):
 
 
 class Program:
-    """One that runs in the background. What it prints goes to a file."""
+    """A background process whose output goes to a file."""
 
     def __init__(self, arguments, directory):
         self._output = tempfile.NamedTemporaryFile(dir=directory)
@@ -36,7 +36,7 @@ class Program:
         self._output.close()
 
 
-class PathScene(ClusterTest):
+class LockScene(ClusterTest):
     def setUp(self):
         super().setUp()
         self.use_root("/" + self._testMethodName)
@@ -86,7 +86,7 @@ class PathScene(ClusterTest):
         return partitions[partition_of(self.root[1:].encode(), len(partitions))]
 
     def coordinator(self):
-        """The node that leads it. Further calls go through another one."""
+        """Returns the coordinator's node. Further calls go through another node."""
         wait_until("the coordinator answers", self.described)
         node = wait_until("it is led", lambda: self.cluster.node_with_id(self.coordinator_log().partition.leader_node_id))
         self.via = self.cluster.others(node)[0]
