@@ -8,7 +8,7 @@ namespace flotilla::broker {
 namespace {
 
 // Shorter than the time between two scrapes, which is 15 s by default.
-constexpr Duration kCheckInterval = std::chrono::seconds(10);
+constexpr Duration kScanInterval = std::chrono::seconds(10);
 // The scan interval while there is no group, so that the first one appears soon.
 constexpr Duration kIdleInterval = std::chrono::seconds(1);
 constexpr Duration kTimeout = std::chrono::seconds(1);
@@ -46,7 +46,7 @@ void GroupLagWatch::BeginScan() {
   offsets_.clear();
   left_out_ = 0;
   std::vector<Coordinator*> coordinators;
-  check_at_ = member_.time.In(kCheckInterval);
+  check_at_ = member_.time.In(kScanInterval);
   bool loading = false;
   const metadata::Topic* topic = coordinators_.topic();
   for (uint32_t i = 0; topic != nullptr && i < topic->partitions.size(); ++i) {
