@@ -7,7 +7,6 @@ if(TARGET flotillad AND TARGET flotilla_cli)
       abuse_${test}_test
       SCRIPT ${test}_test.py
       LABEL abuse
-      LOCK cluster
       TIMEOUT 300
       ENVIRONMENT ${environment})
   endforeach()
@@ -19,9 +18,8 @@ if(TARGET flotillad AND TARGET flotilla_cli)
       SCRIPT cancel_test.py
       ARGUMENTS CancelTest.test_calls_that_are_reset_as_soon_as_they_begin CancelTest.test_calls_that_are_reset_with_their_request
       LABEL cluster
-      LOCK cluster
       TIMEOUT 120
       ENVIRONMENT ${environment})
-    set_tests_properties(abuse_first_scenes PROPERTIES PROCESSORS 2) # it looks at how long an honest client waits
+    set_tests_properties(abuse_first_scenes PROPERTIES RUN_SERIAL ON) # it checks the latency of a well-behaved client
   endif()
 endif()

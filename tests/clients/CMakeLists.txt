@@ -3,14 +3,14 @@
 if(NOT TARGET flotillad OR NOT TARGET flotilla_cli)
   return()
 endif()
-flotilla_binary(flotilla_cpp_driver SOURCES cpp/driver.cc LIBRARIES flotilla_client)
+flotilla_test_binary(flotilla_cpp_driver SOURCES cpp/driver.cc LIBRARIES flotilla_client)
 
 # The C++ examples of the manual, as one program.
 file(GLOB manual_pages ${PROJECT_SOURCE_DIR}/client/docs/*.md)
 set(manual_source ${CMAKE_CURRENT_BINARY_DIR}/manual_examples.cc)
 add_custom_command(OUTPUT ${manual_source} COMMAND ${FLOTILLA_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/manual.py cpp ${manual_source}
                    DEPENDS manual.py ${manual_pages} VERBATIM)
-flotilla_binary(flotilla_cpp_manual SOURCES ${manual_source} LIBRARIES flotilla_client)
+flotilla_test_binary(flotilla_cpp_manual SOURCES ${manual_source} LIBRARIES flotilla_client)
 
 set(programs FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>
              FLOTILLA_CPP_DRIVER=$<TARGET_FILE:flotilla_cpp_driver> FLOTILLA_DRIVERS=${CMAKE_CURRENT_BINARY_DIR}/drivers
@@ -21,30 +21,30 @@ function(flotilla_client_test name)
 endfunction()
 
 # The default set.
-flotilla_client_test(client_python_test SCRIPT python/client_test.py LABEL cluster LOCK cluster TIMEOUT 180)
-flotilla_client_test(client_python_edges_test SCRIPT python/edges_test.py LABEL cluster LOCK cluster TIMEOUT 180)
+flotilla_client_test(client_python_test SCRIPT python/client_test.py LABEL cluster KIND scene TIMEOUT 180)
+flotilla_client_test(client_python_edges_test SCRIPT python/edges_test.py LABEL cluster KIND scene TIMEOUT 180)
 flotilla_client_test(client_conformance_test SCRIPT conformance_test.py ARGUMENTS python,cpp FaultsTest
-                     LABEL cluster LOCK cluster TIMEOUT 240)
+                     LABEL cluster TIMEOUT 240)
 flotilla_client_test(client_conformance_features_test SCRIPT conformance_test.py
-                     ARGUMENTS python,cpp CommitsTest ReadersTest ProducersTest KeysTest LABEL cluster LOCK cluster TIMEOUT 180)
+                     ARGUMENTS python,cpp CommitsTest ReadersTest ProducersTest KeysTest LABEL cluster TIMEOUT 180)
 flotilla_client_test(client_protos_test SCRIPT protos_test.py)
 flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
 
-# The set `clients`. The lock also keeps two tests from installing one package at the same time.
+# The set `clients`. Its tests are exclusive, which also keeps two of them from installing one package at the same time.
 flotilla_client_test(client_python_package_test SCRIPT python/package_test.py LABEL clients)
-flotilla_client_test(clients_python_newest_test SCRIPT python/newest_test.py LABEL clients LOCK cluster TIMEOUT 900)
-flotilla_client_test(clients_java_test SCRIPT java/client_test.py LABEL clients LOCK cluster TIMEOUT 900)
+flotilla_client_test(clients_python_newest_test SCRIPT python/newest_test.py LABEL clients TIMEOUT 900)
+flotilla_client_test(clients_java_test SCRIPT java/client_test.py LABEL clients TIMEOUT 900)
 foreach(language python cpp pip asyncio go java node)
   flotilla_client_test(clients_conformance_${language} SCRIPT conformance_test.py ARGUMENTS ${language}
-                       LABEL clients LOCK cluster TIMEOUT 1200)
-  flotilla_client_test(clients_dns_${language} SCRIPT dns_test.py ARGUMENTS ${language} LABEL clients LOCK cluster TIMEOUT 900)
+                       LABEL clients TIMEOUT 1200)
+  flotilla_client_test(clients_dns_${language} SCRIPT dns_test.py ARGUMENTS ${language} LABEL clients TIMEOUT 900)
 endforeach()
 foreach(language pip cpp go java node)
-  flotilla_client_test(clients_manual_${language} SCRIPT manual_test.py ARGUMENTS ${language} LABEL clients LOCK cluster TIMEOUT 900)
+  flotilla_client_test(clients_manual_${language} SCRIPT manual_test.py ARGUMENTS ${language} LABEL clients TIMEOUT 900)
 endforeach()
 foreach(script install_test moved_brokers_test)
-  flotilla_client_test(clients_${script} SCRIPT ${script}.py LABEL clients LOCK cluster TIMEOUT 900)
+  flotilla_client_test(clients_${script} SCRIPT ${script}.py LABEL clients TIMEOUT 900)
 endforeach()
 foreach(check go_test node_test javac_lint eslint)
-  flotilla_client_test(clients_${check} SCRIPT checks.py ARGUMENTS ${check} LABEL clients LOCK cluster TIMEOUT 900)
+  flotilla_client_test(clients_${check} SCRIPT checks.py ARGUMENTS ${check} LABEL clients TIMEOUT 900)
 endforeach()

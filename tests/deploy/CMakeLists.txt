@@ -1,15 +1,16 @@
 # What is shipped in deploy/, and what flotillad and systemd say to each other: quick. Real machines: the label `deploy`.
 if(TARGET flotillad AND TARGET flotilla_cli)
   set(programs FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli> FLOTILLA_BUILD_DIR=${CMAKE_BINARY_DIR})
-  flotilla_python_test(deploy_files_test SCRIPT files_test.py LABEL cluster ENVIRONMENT ${programs})
+  flotilla_python_test(deploy_files_test SCRIPT files_test.py LABEL cluster KIND scene ENVIRONMENT ${programs})
   flotilla_python_test(
     deploy_daemon_test
     SCRIPT daemon_test.py
     LABEL cluster
+    KIND scene
     ENVIRONMENT ${programs} FLOTILLA_SLOW_DISK_LIBRARY=$<TARGET_FILE:flotilla_slow_disk>)
-  flotilla_python_test(deploy_manual_test SCRIPT manual_test.py LABEL cluster TIMEOUT 120 ENVIRONMENT ${programs})
-  flotilla_python_test(deploy_package_test SCRIPT package_test.py LABEL deploy TIMEOUT 900 LOCK cluster ENVIRONMENT ${programs})
-  flotilla_python_test(deploy_machines_test SCRIPT deploy_test.py LABEL deploy TIMEOUT 900 LOCK cluster ENVIRONMENT ${programs})
-  flotilla_python_test(deploy_torture_test SCRIPT torture_test.py ARGUMENTS --rounds 10 LABEL deploy TIMEOUT 900 LOCK cluster ENVIRONMENT ${programs})
+  flotilla_python_test(deploy_manual_test SCRIPT manual_test.py LABEL cluster KIND scene TIMEOUT 120 ENVIRONMENT ${programs})
+  flotilla_python_test(deploy_package_test SCRIPT package_test.py LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})
+  flotilla_python_test(deploy_machines_test SCRIPT deploy_test.py LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})
+  flotilla_python_test(deploy_torture_test SCRIPT torture_test.py ARGUMENTS --rounds 10 LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})
   set_tests_properties(deploy_machines_test deploy_torture_test PROPERTIES SKIP_RETURN_CODE 77)
 endif()

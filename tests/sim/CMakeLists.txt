@@ -52,7 +52,10 @@ flotilla_test(
 flotilla_binary(flotilla-sim SOURCES flotilla_sim.cc LIBRARIES flotilla_sim flotilla_sim_campaign)
 
 # The default set's share: the first seeds. The longer run is the set `sim`.
-flotilla_background_test(sim.FirstSeeds flotilla-sim --seeds 1..4000 --minutes 3 --jobs 1)
+# It stops after three minutes, so it would cover few seeds as a background test. It is the longest test and starts first.
+add_test(NAME sim.FirstSeeds COMMAND flotilla-sim --seeds 1..4000 --minutes 3 --jobs 1)
+set_tests_properties(sim.FirstSeeds PROPERTIES LABELS unit TIMEOUT 1200 COST 1000)
+flotilla_schedule(sim.FirstSeeds busy)
 set(FLOTILLA_SIM_MINUTES 30 CACHE STRING "How long the simulation runs under ctest in the set 'sim'")
 set(FLOTILLA_SIM_FROM 1 CACHE STRING "The seed it begins with")
 math(EXPR timeout "${FLOTILLA_SIM_MINUTES} * 60 + 600")

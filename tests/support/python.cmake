@@ -36,14 +36,14 @@ add_custom_command(
 add_custom_target(flotilla_python_peer_stubs ALL DEPENDS ${FLOTILLA_PYTHON_PEER_STUBS}/generated)
 
 # flotilla_python_test(NAME SCRIPT file.py [ARGUMENTS argument...] [ENVIRONMENT variable=value...] [LABEL label]
-#                      [TIMEOUT seconds] [LOCK resource])
+#                      [TIMEOUT seconds] [KIND kind])
 #
-# One process of unittest; fails when the script does. LABEL defaults to `unit`, TIMEOUT to 60 seconds. Tests with the
-# same LOCK do not run at the same time.
+# One process of unittest; fails when the script does. LABEL defaults to `unit`, TIMEOUT to 60 seconds. KIND says what may
+# run beside the test (scheduling.cmake); it defaults to `busy` for the label `unit`, and to `exclusive` for every other label.
 #
 # Under sanitizers programs are slow: there is five times as much time for everything.
 function(flotilla_python_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "SCRIPT;LABEL;TIMEOUT;LOCK" "ARGUMENTS;ENVIRONMENT")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "SCRIPT;LABEL;TIMEOUT;KIND" "ARGUMENTS;ENVIRONMENT")
   flotilla_refuse_unknown_arguments(flotilla_python_test ${name} "${arg_UNPARSED_ARGUMENTS}" "${arg_SCRIPT}")
   if(NOT arg_LABEL)
     set(arg_LABEL unit)
@@ -59,7 +59,11 @@ function(flotilla_python_test name)
   set_tests_properties(
     ${name} PROPERTIES LABELS ${arg_LABEL} TIMEOUT ${arg_TIMEOUT}
                        ENVIRONMENT "PYTHONPATH=${FLOTILLA_PYTHON_PATH};PYTHONDONTWRITEBYTECODE=1;${arg_ENVIRONMENT}")
-  if(arg_LOCK)
-    set_tests_properties(${name} PROPERTIES RESOURCE_LOCK ${arg_LOCK} COST ${FLOTILLA_SCENE_COST})
+  if(arg_KIND)
+    flotilla_schedule(${name} ${arg_KIND})
+  elseif(arg_LABEL STREQUAL "unit")
+    flotilla_schedule(${name} busy)
+  else()
+    flotilla_schedule(${name} exclusive)
   endif()
 endfunction()

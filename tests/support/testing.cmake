@@ -1,6 +1,7 @@
 # The functions with which a test folder declares its tests. README.md beside this folder tells what the labels mean.
 
 include(GoogleTest)
+include(${CMAKE_CURRENT_LIST_DIR}/scheduling.cmake) # flotilla_schedule
 find_package(GTest CONFIG REQUIRED)
 find_package(benchmark CONFIG REQUIRED)
 
@@ -11,15 +12,27 @@ flotilla_precompile(message_tests LIBRARIES GTest::gmock flotilla_messages HEADE
 flotilla_release_options(flotilla_tests_headers -O0 -g0)
 flotilla_release_options(flotilla_message_tests_headers -O0 -g0)
 
-set(FLOTILLA_SUPPORT_DIR ${CMAKE_CURRENT_LIST_DIR})
 set(FLOTILLA_FUZZ_SECONDS 30 CACHE STRING "How long each fuzzer runs under ctest in the preset 'fuzz'")
+
+# flotilla_test_binary(NAME SOURCES file.cc... [LIBRARIES lib...] [HEADERS set])
+#
+# A program that only tests run, and whose own code needs no speed: the release build does not optimize it. HEADERS is `tests` (the
+# default), `message_tests` or `none`, because the other sets are precompiled with -O2.
+function(flotilla_test_binary name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "HEADERS" "SOURCES;LIBRARIES")
+  flotilla_refuse_unknown_arguments(flotilla_test_binary ${name} "${arg_UNPARSED_ARGUMENTS}" "${arg_SOURCES}")
+  if(NOT arg_HEADERS)
+    set(arg_HEADERS tests)
+  endif()
+  flotilla_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock HEADERS ${arg_HEADERS})
+  flotilla_release_options(${name} -O0 -g0)
+endfunction()
 
 # flotilla_test(NAME SOURCES file.cc... [LIBRARIES lib...] [LABELS label...] [TIMEOUT seconds] [HEADERS set])
 #
 # One GoogleTest program; each TEST in it becomes a ctest test of its own, and a process of its own. main, GoogleTest and
-# GoogleMock are linked. LABELS defaults to `unit`, the set that runs by default, TIMEOUT to 60 seconds. HEADERS is `tests` (the
-# default), `message_tests` or `none`: the other sets are precompiled with -O2. A folder has one program, because only the sources
-# of one program share a unity unit.
+# GoogleMock are linked. LABELS defaults to `unit`, the set that runs by default, TIMEOUT to 60 seconds. A folder has one program, because
+# only the sources of one program share a unity unit.
 #
 #   flotilla_test(log_codec_test SOURCES log_codec_test.cc LIBRARIES flotilla_log)
 function(flotilla_test name)
@@ -31,17 +44,13 @@ function(flotilla_test name)
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 60)
   endif()
-  if(NOT arg_HEADERS)
-    set(arg_HEADERS tests)
-  endif()
-  flotilla_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock_main HEADERS ${arg_HEADERS})
-  flotilla_release_options(${name} -O0 -g0)
+  flotilla_test_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock_main HEADERS ${arg_HEADERS})
   string(REPLACE ";" "\\;" labels "${arg_LABELS}") # gtest_discover_tests takes a list only when escaped
   gtest_discover_tests(
     ${name}
     DISCOVERY_MODE PRE_TEST # a build then never runs what it built
     DISCOVERY_TIMEOUT 60
-    PROPERTIES LABELS "${labels}" TIMEOUT ${arg_TIMEOUT})
+    PROPERTIES LABELS "${labels}" TIMEOUT ${arg_TIMEOUT} PROCESSORS ${FLOTILLA_BUSY_SLOTS})
 endfunction()
 
 # flotilla_long_test(NAME LABEL sim|crash|bench|mutants SOURCES file.cc... [LIBRARIES lib...] [TIMEOUT seconds])
@@ -88,21 +97,16 @@ function(flotilla_fuzzer name)
     set_tests_properties(${name} PROPERTIES LABELS fuzz TIMEOUT ${timeout})
     add_dependencies(flotilla_fuzzers ${name})
   else()
-    flotilla_binary(${name} SOURCES ${arg_SOURCES} ${FLOTILLA_SUPPORT_DIR}/replay_corpus.cc LIBRARIES ${arg_LIBRARIES})
+    flotilla_test_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES flotilla_replay_corpus ${arg_LIBRARIES})
     add_test(NAME ${name}.Corpus COMMAND ${name} ${corpus})
     set_tests_properties(${name}.Corpus PROPERTIES LABELS unit TIMEOUT 60)
+    flotilla_schedule(${name}.Corpus busy)
   endif()
 endfunction()
 
 if(FLOTILLA_FUZZ)
   add_custom_target(flotilla_fuzzers) # what the preset `fuzz` builds
 endif()
-
-# The default set runs in this order (ctest begins with the highest COST, and with 0 where none is given): small tests, two at a time;
-# then the scenes on real nodes, one at a time. Scenes mostly wait, so background tests take the second processor meanwhile.
-set(FLOTILLA_SCENE_COST -1)
-set(FLOTILLA_BACKGROUND_COST -2)
-set(FLOTILLA_LIGHT_SCENE_COST -3)
 
 # flotilla_background_test(NAME program argument...)
 #
@@ -112,5 +116,6 @@ function(flotilla_background_test name program)
     set(program $<TARGET_FILE:${program}>)
   endif()
   add_test(NAME ${name} COMMAND nice -n 19 ${program} ${ARGN})
-  set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 1200 COST ${FLOTILLA_BACKGROUND_COST})
+  set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 1200)
+  flotilla_schedule(${name} background)
 endfunction()

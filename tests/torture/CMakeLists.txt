@@ -15,7 +15,6 @@ if(TARGET flotillad)
     SCRIPT torture.py
     ARGUMENTS --rounds 100000 --minutes ${FLOTILLA_TORTURE_MINUTES} ${seed}
     LABEL torture
-    LOCK cluster
     TIMEOUT ${timeout}
     ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA_CLOCK_SHIFT=$<TARGET_FILE:flotilla_clock_shift>)
 
@@ -24,7 +23,6 @@ if(TARGET flotillad)
     SCRIPT torture.py
     ARGUMENTS --auth --rounds 100000 --minutes 5 ${seed}
     LABEL torture
-    LOCK cluster
     TIMEOUT 900
     ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>)
 
@@ -34,7 +32,6 @@ if(TARGET flotillad)
     SCRIPT torture.py
     ARGUMENTS --rounds 3 --seed 1 --fault kill_leader,pause_and_kill,storm
     LABEL cluster
-    LOCK cluster
     TIMEOUT 300
     ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA_CLOCK_SHIFT=$<TARGET_FILE:flotilla_clock_shift>)
 endif()
