@@ -1,4 +1,4 @@
-"""Permissions over time: going over to them, logins, quotas, nodes that were away, and people who are locked out."""
+"""Enabling access control, logins, quotas, nodes that were down, and recovery from a lockout."""
 import concurrent.futures
 import json
 import subprocess
@@ -15,7 +15,7 @@ from workers import Worker
 KIB = 1024
 
 
-class GoingOverTest(AccessScene):
+class EnablingAccessControlTest(AccessScene):
     TLS = {"mode": "optional"}
 
     @classmethod
@@ -33,7 +33,7 @@ class GoingOverTest(AccessScene):
         wait_until("the node refuses a stranger", refuses)
         self.assertNotIn("OK", answers)
 
-    def test_from_the_first_key_over_a_trial_to_a_lost_key(self):
+    def test_first_key_then_trial_mode_then_admin_reset(self):
         admin = self.secured.by_key(json.loads(self.do("cluster init -o json"))["admin_api_key"])
         self.assertNotIn("flk_", self.do("cluster init --if-needed"))
         self.assertEqual(self.do("auth whoami", admin), "admin\n")
@@ -119,7 +119,7 @@ class QuotaTest(AccessScene):
         item = {"batch": {"records": {"records": [{"value": bytes(size)}]}}}
         return produce_pb2.ProduceRequest(topic={"name": self.topic}, items=[item])
 
-    def test_three_nodes_share_the_rate_and_say_that_they_slow(self):
+    def test_three_nodes_share_the_rate_and_report_throttling(self):
         def write(node):
             stub, began, sent = self.connect(self.who, node).produce, time.monotonic(), []
             while time.monotonic() < began + 12:
@@ -131,7 +131,7 @@ class QuotaTest(AccessScene):
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
             self.assertAlmostEqual(sum(pool.map(write, self.nodes)), 200, delta=40)
 
-    def test_a_stream_is_slowed_and_who_is_far_over_is_refused(self):
+    def test_a_stream_is_throttled_and_rejected_far_above_its_quota(self):
         stub, began = self.connect(self.who).produce, time.monotonic()
         requests = [produce_pb2.ProduceStreamRequest(request=self.request(50 * KIB))] * 14
         answers = list(stub.ProduceStream(iter(requests), timeout=30))
@@ -153,14 +153,14 @@ class QuotaTest(AccessScene):
         self.assertEqual(outcome_of(lambda: list(stub.ProduceStream(iter(requests), timeout=30))), "QUOTA_EXCEEDED")
         self.assertEqual(self.client.place(self.topic), 1)
 
-    def test_the_program_gets_everything_through_in_order(self):
+    def test_the_cli_produces_everything_in_order_while_throttled(self):
         lines = "".join(f"{i:01000}\n" for i in range(2500))
         self.do(f"produce {self.topic}", self.who, typed=lines)
         began = time.monotonic()
         self.assertEqual(self.do(f"consume {self.topic} --group slow -n 2500", self.who), lines)
         self.assertGreater(time.monotonic() - began, 5)
 
-    def test_a_worker_that_is_held_back_for_longer_than_its_session_stays_a_member(self):
+    def test_a_consumer_throttled_beyond_its_session_timeout_stays_a_member(self):
         self.do(f"quota set {self.user} --out 10KiB")
         for _ in range(3):
             self.client.produce.Produce(self.request(200 * KIB))
@@ -177,7 +177,7 @@ class QuotaTest(AccessScene):
 
 
 class AuditOutageTest(AccessScene):
-    def test_work_goes_on_without_the_audit_log_and_is_told_afterwards(self):
+    def test_calls_continue_without_the_audit_log_and_are_recorded_afterwards(self):
         wait_until("the audit log is there", lambda: self.audited(call="UpdateAuth"))
         self.do("auth set --audit-retention 30d")
         self.create_topic()

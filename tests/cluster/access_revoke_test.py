@@ -1,4 +1,4 @@
-"""Rights that were denied or taken away: ids do not get past them, and nothing lives on them. And the ways to lock people out."""
+"""Denied and revoked permissions: ids do not bypass them, and open calls and memberships end. Also the ways to cause a lockout."""
 import concurrent.futures
 import json
 import os

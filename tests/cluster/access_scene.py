@@ -1,4 +1,4 @@
-"""Three nodes with permissions in force. The tests are root, unless they say otherwise."""
+"""Three nodes with access control enabled. Tests run as root unless they say otherwise."""
 import json
 import os
 import pathlib

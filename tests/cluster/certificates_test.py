@@ -1,4 +1,4 @@
-"""What becomes of certificates while nodes run: they are revoked, they end, and some come from other people's authorities."""
+"""Certificates in a running cluster: revocation, expiry, and certificates from a third-party CA."""
 import queue
 import shutil
 import socket
@@ -142,7 +142,7 @@ class PortTest(CertificateScene):
 
 @long_scene
 class AuthorityTest(CertificateScene):
-    def test_the_old_authority_goes_under_load_and_takes_its_streams_along(self):
+    def test_removing_the_old_ca_under_load_ends_its_streams(self):
         self.create_topic(partitions=3)
         fresh = Certificates(self.folder / "fresh")
         fresh.make("client", "app")
@@ -171,7 +171,7 @@ class AuthorityTest(CertificateScene):
 
 
 @long_scene
-class EverythingEndsTest(CertificateScene):
+class CertificateExpiryTest(CertificateScene):
     @classmethod
     def begin(cls):
         cls.clock = cls.clock_ahead(0)
@@ -234,7 +234,7 @@ class OwnPkiTest(CertificateScene):
         self.create_topic()
         node.place.take(self.certificates, "n1")
 
-    def test_an_authority_in_between_is_revoked_with_all_that_it_signed(self):
+    def test_revoking_an_intermediate_ca_revokes_all_that_it_signed(self):
         self.create_topic()
         self.issue("ca", None)
         self.issue("team", "ca")

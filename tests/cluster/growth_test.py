@@ -1,4 +1,4 @@
-"""A cluster of one node gets others: topics get copies, groups are kept on several nodes, and whoever keeps a group tells how far it is."""
+"""A single-node cluster grows: topics and coordinator partitions get more replicas, and each group's coordinator reports its lag."""
 import re
 import subprocess
 import urllib.request
@@ -42,7 +42,7 @@ class GroupScene(ClusterTest):
         return self.groups().GetGroup(group_pb2.GetGroupRequest(group=group), timeout=TIMEOUT_S)
 
     def coordinators(self):
-        """Partitions of the topic where groups are kept, by number."""
+        """Partitions of system/coordinators, by number."""
         node = next(node for node in self.nodes if node.running)
         listed = node.client.admin.ListPartitions(admin_pb2.ListPartitionsRequest(page_size=1000), timeout=TIMEOUT_S).partitions
         return {p.partition.partition: p.partition for p in listed if p.topic.topic_namespace == "system" and p.topic.name == COORDINATORS}
@@ -113,10 +113,10 @@ class GrowthTest(GroupScene):
         self.assert_written(self.client.write(self.topic, b"after"), base_offset=20)
 
 
-class NewBeginningTest(GroupScene):
-    """Groups are kept without copies, and a node that keeps some is lost."""
+class PartitionResetTest(GroupScene):
+    """Coordinator partitions have one replica, and a node that holds some of them is lost."""
 
-    def test_a_coordinator_that_lost_every_copy_begins_anew(self):
+    def test_a_coordinator_partition_that_lost_every_replica_is_reset(self):
         self.flotilla("cluster", "config", "--set", "default_replication_factor=1")
         self.create_topic()
         self.write(10)

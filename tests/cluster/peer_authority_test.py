@@ -1,4 +1,4 @@
-"""Three authorities: one for clients (tls.ca), one for nodes (tls.peer_ca), and a public one that signed the client port."""
+"""Three CAs: one for clients (tls.ca), one for nodes (tls.peer_ca), and a public one that signed the client port."""
 import os
 import pathlib
 import subprocess

@@ -1,4 +1,4 @@
-"""What a cluster needs to run with permissions in force: certificates, and an administrator named root."""
+"""What a cluster needs to run with access control enabled: certificates, and an administrator named root."""
 import os
 import subprocess
 

@@ -1,4 +1,4 @@
-"""Encrypted nodes and clients: who gets in, who does not, and certificates that are replaced while everybody works."""
+"""TLS between nodes and clients: who is accepted, who is rejected, and certificate rotation under load."""
 import os
 import pathlib
 import re
@@ -65,7 +65,7 @@ class CertifiedPlace(Place):
 
 
 def put(path, *sources):
-    """In the place of what is there, whole at any moment."""
+    """Replaces the existing file atomically."""
     fresh = path.with_suffix(".fresh")
     fresh.write_bytes(b"".join(source.read_bytes() for source in sources))
     fresh.chmod(0o600)
@@ -163,7 +163,7 @@ class TlsTest(TlsScene):
         code, said = self.run_cli("consume", self.topic, "--until-end", **self.certificates.environment("app"))
         self.assertEqual((code, said.count("\n") >= load.history.acknowledged), (0, True))
 
-    def test_strangers_are_told_what_is_missing(self):
+    def test_unauthenticated_callers_get_an_error_that_names_what_is_missing(self):
         others = Certificates(self.folder / "others")
         others.make("client", "app")
         ours = self.certificates.environment
@@ -181,7 +181,7 @@ class TlsTest(TlsScene):
                 self.assertIn(text, said)
         self.assertEqual(self.run_cli("topic", "list", **ours("app"))[0], 0)
 
-    def test_certificates_that_do_not_count_are_refused_by_the_port(self):
+    def test_invalid_certificates_are_rejected_by_the_port(self):
         # A client that does not look at its own certificate, unlike ours.
         others = Certificates(self.folder / "strangers")
         others.make("client", "app")
@@ -223,9 +223,9 @@ class TlsTest(TlsScene):
 
 
 class RenewalTest(TlsScene):
-    """Files alone are replaced: no node is told."""
+    """Only the files are replaced; no node gets a signal."""
 
-    def test_an_authority_takes_the_place_of_another_under_load(self):
+    def test_the_ca_is_rotated_under_load(self):
         self.create_topic()
         fresh = Certificates(self.folder / "fresh")
         fresh.make("client", "app")
@@ -267,7 +267,7 @@ class RenewalTest(TlsScene):
         self.cluster.heal()
 
 
-class ChangeOverTest(TlsScene):
+class TlsMigrationTest(TlsScene):
     """Nodes in plain text, which become encrypted one by one, and ask clients for nothing."""
 
     SETTINGS = {"mode": "off", "client_auth": "none"}
@@ -284,7 +284,7 @@ class ChangeOverTest(TlsScene):
             node.start()
             self.cluster.wait_until_healthy()
 
-    def test_a_running_cluster_changes_over(self):
+    def test_a_running_cluster_migrates_to_tls(self):
         self.create_topic()
         with Load(self.cluster, self.topic) as load:
             load.wait_for(100)

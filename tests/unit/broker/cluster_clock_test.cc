@@ -77,8 +77,8 @@ TEST_F(ClusterClockTest, AClockThatIsSetWrongWhileTheProcessRunsChangesNothing) 
   EXPECT_EQ(clock_.DoubtfulUntilMs(), kNoTimestamp);
 }
 
-// Which of the two was right? What was appended before is not let go for what its time says.
-TEST_F(ClusterClockTest, AloneItFollowsItsMachineAndDoubtsWhatWasBefore) {
+// Which of the two was right? Retention does not trust the earlier append times.
+TEST_F(ClusterClockTest, ASingleNodeFollowsItsMachineAndDoubtsEarlierTimes) {
   clock_.Judge(1);
   const int64_t before_ms = clock_.WallMillis();
   machine_.wall_ms += kYearMillis;
@@ -87,7 +87,7 @@ TEST_F(ClusterClockTest, AloneItFollowsItsMachineAndDoubtsWhatWasBefore) {
   EXPECT_EQ(clock_.DoubtfulUntilMs(), before_ms);
 }
 
-TEST_F(ClusterClockTest, WhenNoTwoAgreeItsOwnTimeIsShownAndNoneIsBelieved) {
+TEST_F(ClusterClockTest, WithoutAgreementTheLocalTimeIsUsedAndDoubted) {
   clock_.AddSample(NodeId{2}, right_ms_ + 3'600'000, {});
   clock_.AddSample(NodeId{3}, right_ms_ - 3'600'000, {});
   clock_.Judge(3);

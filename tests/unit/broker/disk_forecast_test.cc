@@ -35,7 +35,7 @@ class DiskForecastTest : public testing::Test {
   std::map<GroupId, metadata::GroupGrowth> growth_;
 };
 
-TEST_F(DiskForecastTest, ADiskThatIsFullWithinAWeekIsToldWithWhatFillsItAndWhatToDo) {
+TEST_F(DiskForecastTest, ADiskFullWithinAWeekIsReportedWithItsTopicsAndAFix) {
   growth_[group("orders")] = {.bytes_per_day = 10 * kGiB};
   growth_[group("logs")] = {.bytes_per_day = kGiB};
   reports_[NodeId{2}].disk_free_bytes = 21 * kGiB;
@@ -56,18 +56,18 @@ TEST_F(DiskForecastTest, ADiskThatIsFullWithinAWeekIsToldWithWhatFillsItAndWhatT
   EXPECT_EQ(warned->severity(), v1::HEALTH_STATUS_WARNING);
 }
 
-TEST_F(DiskForecastTest, WhatSettingsLetGoFillsNothing) {
+TEST_F(DiskForecastTest, DataThatRetentionDeletesIsNotGrowth) {
   growth_[group("orders")] = {.bytes_per_day = 10 * kGiB, .expiring_bytes = 69 * kGiB};
   EXPECT_THAT(Forecast(), IsEmpty());
 }
 
-TEST_F(DiskForecastTest, TheCommandForATableIsOneThatItTakes) {
+TEST_F(DiskForecastTest, TheSuggestedCommandIsValidForACompactedTopic) {
   scene_.Create("prices", {.partitions = 1, .configs = {{"cleanup", "compact"}}});
   growth_[group("prices")] = {.bytes_per_day = 10 * kGiB};
   EXPECT_THAT(TextOf(Forecast().at(0), scene_.image()), HasSubstr("topic alter prices --set cleanup=delete,compact --retention 7d"));
 }
 
-TEST(GrowthPaceTest, ATableGrowsOnlyByNewKeys) {
+TEST(GrowthPaceTest, ACompactedTopicGrowsOnlyByNewKeys) {
   GrowthRate overwritten;
   GrowthRate growing;
   for (uint64_t i = 0; i < uint64_t{24} * 360; ++i) {

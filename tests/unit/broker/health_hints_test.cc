@@ -18,7 +18,7 @@ class HealthHintsTest : public ::testing::Test {
 
 TEST_F(HealthHintsTest, ANewClusterHasNothingLeftToDo) { EXPECT_THAT(HealthHints(scene_.image()), IsEmpty()); }
 
-TEST_F(HealthHintsTest, AnUpgradeThatIsNotFinishedIsToldAndNoReasonToWait) {
+TEST_F(HealthHintsTest, AnUnfinishedUpgradeIsReportedWithSeverityOk) {
   metadata::Image image = scene_.image();
   image.cluster->feature_level = 2;
   const std::vector<v1::HealthProblem> hints = HealthHints(image);
@@ -29,7 +29,7 @@ TEST_F(HealthHintsTest, AnUpgradeThatIsNotFinishedIsToldAndNoReasonToWait) {
   EXPECT_THAT(hints[0].message(), HasSubstr("flotilla cluster upgrade"));
 }
 
-TEST_F(HealthHintsTest, ANodeThatKnowsLessHoldsTheLevel) {
+TEST_F(HealthHintsTest, AnOlderNodeLimitsTheFeatureLevel) {
   metadata::Image image = scene_.image();
   image.cluster->feature_level = 2;
   metadata::Node older = *image.FindNode(NodeId{2});

@@ -51,7 +51,7 @@ TEST(ReadEndTest, MovesAtAGapBehindTheLastBatch) {
   EXPECT_EQ(end.offset(), Offset{500});
 }
 
-TEST(ReadEndTest, MovesAtEveryGapWhenTheLeaderTellsNoRevision) {
+TEST(ReadEndTest, MovesAtEveryGapWhenTheLeaderReportsNoRevision) {
   ReadEnd end({.high_watermark = Offset{100}});
   partition::FetchResult result = BatchesAt({20}, 0);
   end.Bound(Offset{0}, &result);

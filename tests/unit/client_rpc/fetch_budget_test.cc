@@ -49,7 +49,7 @@ broker::FetchedPartition Fetched(std::vector<partition::FetchedBatch> batches, u
   return fetched;
 }
 
-class FetchRoomTest : public testing::Test {
+class FetchBudgetTest : public testing::Test {
  protected:
   struct Answer {
     broker::FetchedPartition fetched;
@@ -119,14 +119,14 @@ std::string SetOfValues(const std::vector<std::string>& values) {
   return partition::EncodeSet(records);
 }
 
-TEST_F(FetchRoomTest, FiveRecordsOfAMegabyteInOneBatchAreReadByAnyStub) {
+TEST_F(FetchBudgetTest, FiveRecordsOfAMegabyteInOneBatchAreReadByAnyStub) {
   const std::vector<std::string> values = Numbered(5, kMiB);
   EXPECT_EQ(ReadAll({Batch(0, 5, SetOfValues(values)), Batch(5, 2, 10)}, 32 * kMiB).size(), 7U);
   EXPECT_THAT(answers_, testing::Each(testing::Lt(4 * kMiB)));
   EXPECT_EQ(answers_.size(), 3U);
 }
 
-TEST_F(FetchRoomTest, ASmallFrameThatGrowsIsReadInPartsToo) {
+TEST_F(FetchBudgetTest, ASmallFrameThatGrowsIsReadInPartsToo) {
   const std::vector<std::string> values = Numbered(20'000, 1000);
   const partition::FetchedBatch bomb = Batch(0, 20'000, SetOfValues(values), Codec::kZstd);
   ASSERT_LT(bomb.records.size(), 200'000U);
@@ -134,7 +134,7 @@ TEST_F(FetchRoomTest, ASmallFrameThatGrowsIsReadInPartsToo) {
   EXPECT_THAT(answers_, testing::Each(testing::Lt(4 * kMiB)));
 }
 
-TEST_F(FetchRoomTest, PartsAreAsSmallAsTheReaderWantsThem) {
+TEST_F(FetchBudgetTest, PartsAreAsSmallAsTheReaderWantsThem) {
   const std::vector<std::string> values = Numbered(3000, 90);
   for (const Codec codec : {Codec::kNone, Codec::kLz4}) {
     answers_.clear();
@@ -144,14 +144,14 @@ TEST_F(FetchRoomTest, PartsAreAsSmallAsTheReaderWantsThem) {
 }
 
 // Two thousand parts of a batch that grows to 20 MB: decompressed for each of them it would take minutes.
-TEST_F(FetchRoomTest, ManySmallPartsCostLittleMoreThanTheBatch) {
+TEST_F(FetchBudgetTest, ManySmallPartsCostLittleMoreThanTheBatch) {
   const std::vector<std::string> values = Numbered(20'000, 1000);
   EXPECT_EQ(ReadAll({Batch(0, 20'000, SetOfValues(values), Codec::kZstd)}, 10'000), values);
   EXPECT_LE(open_.bytes(), 64 * kMiB);
   EXPECT_LT(memory_, 25 * kMiB) << "only what is sent is held for clients";
 }
 
-TEST_F(FetchRoomTest, APartIsABatchOfItsOwn) {
+TEST_F(FetchBudgetTest, APartIsABatchOfItsOwn) {
   partition::FetchedBatch batch = Batch(
       10, 4,
       partition::EncodeSet(
@@ -172,7 +172,7 @@ TEST_F(FetchRoomTest, APartIsABatchOfItsOwn) {
   EXPECT_EQ(open.Part(batch, 3, 1)->max_timestamp_ms, 1000);
 }
 
-TEST_F(FetchRoomTest, AReaderThatSaysWhatItReceivesGetsAsMuch) {
+TEST_F(FetchBudgetTest, AResponseUsesTheConsumersReceiveLimit) {
   const std::vector<std::string> values = Numbered(100, 10'000);
   const std::vector<partition::FetchedBatch> batches{Batch(0, 100, SetOfValues(values))};
   reader_ = ReaderOf({}, 100'000);
@@ -186,7 +186,7 @@ TEST_F(FetchRoomTest, AReaderThatSaysWhatItReceivesGetsAsMuch) {
   EXPECT_EQ(ReaderOf({}, 1).receive_bytes_max, limits::kReceivableBytesMin);
 }
 
-TEST_F(FetchRoomTest, ARecordThatIsNotReceivableIsAnErrorWithWhatItTakes) {
+TEST_F(FetchBudgetTest, ARecordAboveTheReceiveLimitIsAnErrorWithItsSize) {
   reader_ = ReaderOf({}, 4 << 20);
   for (const Codec codec : {Codec::kNone, Codec::kZstd}) {
     const std::vector<partition::FetchedBatch> batches{Batch(0, 2, 10), Batch(2, 1, 5 * kMiB, codec), Batch(3, 1, 10)};
@@ -209,13 +209,13 @@ TEST_F(FetchRoomTest, ARecordThatIsNotReceivableIsAnErrorWithWhatItTakes) {
   }
 }
 
-TEST_F(FetchRoomTest, WhoDoesNotSayWhatItReceivesGetsALargeRecordAsItIs) {
+TEST_F(FetchBudgetTest, WithoutAReceiveLimitALargeRecordIsSentUnchanged) {
   const Answer answer = Fetch(Fetched({Batch(0, 1, 5 * kMiB), Batch(1, 1, 10)}), 1000);
   EXPECT_EQ(answer.fetched.next_offset, Offset{1});
   EXPECT_EQ(answer.fetched.batches.size(), 1U);
 }
 
-TEST_F(FetchRoomTest, WhatIsAcceptedCompressedStaysSoWhileItFits) {
+TEST_F(FetchBudgetTest, AnAcceptedCodecStaysCompressedWhileItFits) {
   const partition::FetchedBatch batch = Batch(0, 20, kMiB, Codec::kZstd);
   reader_ = ReaderOf({}, 0);
   reader_.codecs.Add(Codec::kZstd);
@@ -235,7 +235,7 @@ TEST_F(FetchRoomTest, WhatIsAcceptedCompressedStaysSoWhileItFits) {
   EXPECT_EQ(parts.fetched.next_offset, Offset{5});
 }
 
-TEST_F(FetchRoomTest, EachPartitionHasItsShareAndItsOwnError) {
+TEST_F(FetchBudgetTest, EachPartitionHasItsShareAndItsOwnError) {
   reader_ = ReaderOf({}, 1 << 20);
   std::vector<broker::FetchedPartition> partitions{Fetched({Batch(0, 1, 2 * kMiB)}), Fetched({Batch(0, 100, 10'000)}),
                                                    Fetched({Batch(0, 1, 10)})};
@@ -248,7 +248,7 @@ TEST_F(FetchRoomTest, EachPartitionHasItsShareAndItsOwnError) {
   EXPECT_TRUE(partitions[2].caught_up);
 }
 
-TEST_F(FetchRoomTest, DecompressesForWhoCannot) {
+TEST_F(FetchBudgetTest, DecompressesForAConsumerWithoutTheCodec) {
   const std::string records = SetOf(1, std::string(3000, 'x'));
   for (const Codec codec : {Codec::kLz4, Codec::kZstd}) {
     reader_ = {};
@@ -261,7 +261,7 @@ TEST_F(FetchRoomTest, DecompressesForWhoCannot) {
   }
 }
 
-TEST_F(FetchRoomTest, ADamagedBatchEndsTheAnswerBeforeIt) {
+TEST_F(FetchBudgetTest, ADamagedBatchEndsTheAnswerBeforeIt) {
   for (const size_t bytes : {10UL, 5 * kMiB}) {  // whole, and to be cut
     partition::FetchedBatch damaged = Batch(6, 5, bytes, Codec::kLz4);
     damaged.records = Bytes(std::string("no frame"));
@@ -273,14 +273,14 @@ TEST_F(FetchRoomTest, ADamagedBatchEndsTheAnswerBeforeIt) {
   }
 }
 
-TEST_F(FetchRoomTest, WithoutMemoryNothingIsDecompressed) {
+TEST_F(FetchBudgetTest, WithoutMemoryNothingIsDecompressed) {
   memory_max_ = 1000;
   broker::FetchedPartition fetched = Fetched({Batch(0, 1, 5000, Codec::kLz4)});
   FetchBudget room(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 100}, Tools());
   EXPECT_EQ(room.Fill(kMiB, &fetched).status().reason(), Reason::kOverloaded);
 }
 
-TEST_F(FetchRoomTest, WhatNobodyAsksForIsLetGo) {
+TEST_F(FetchBudgetTest, UnusedOpenBatchesAreReleased) {
   const MonotonicTime now = clock_.Now();
   EXPECT_TRUE(open_.Open("orders/0", Batch(0, 100, 1000, Codec::kLz4), decompressor_, now).ok());
   EXPECT_GT(open_.bytes(), 100'000U);
@@ -290,7 +290,7 @@ TEST_F(FetchRoomTest, WhatNobodyAsksForIsLetGo) {
   EXPECT_EQ(open_.bytes(), 0U);
 }
 
-TEST(ReaderTest, AcceptsWhatItSaysAndWeKnow) {
+TEST(ReaderTest, AcceptsTheListedCodecsThatTheBrokerKnows) {
   v1::FetchRequest request;
   request.add_accepted_codecs(v1::CODEC_ZSTD);
   request.add_accepted_codecs(static_cast<v1::Codec>(7));

@@ -85,7 +85,7 @@ const Form kForms[] = {
 };
 INSTANTIATE_TEST_SUITE_P(All, FormTest, testing::ValuesIn(kForms), [](const auto& param_info) { return param_info.param.name; });
 
-TEST(TextFormTest, WhatStandsInAValueStays) {
+TEST(TextFormTest, TextInsideAValueIsPreserved) {
   for (const std::string text : {"a: \"x\t\xc2\xa0“y”\"\n", "a: 'it''s\xc2\xa0x' # “no”\n",
                                  "a: /data/my\xc2\xa0"
                                  "disk\n",
@@ -97,7 +97,7 @@ TEST(TextFormTest, WhatStandsInAValueStays) {
   }
 }
 
-TEST(TextFormTest, ALetterThatCouldBeAnythingIsNamedWithItsPlaceAndNothingElse) {
+TEST(TextFormTest, AnAmbiguousCharacterIsTheOnlyErrorAndHasItsPosition) {
   const LoadedConfig loaded = ParseConfig("f.yaml",
                                           "node:\n  data_dir: /gr\xf6\xdf"
                                           "e\ncluster: {name: a}\n",
@@ -108,7 +108,7 @@ TEST(TextFormTest, ALetterThatCouldBeAnythingIsNamedWithItsPlaceAndNothingElse) 
                                     "f.yaml:2:17: byte 0xdf is no UTF-8; save the file as UTF-8"));
 }
 
-TEST(TextFormTest, WhatIsNoYamlIsNotSaidToMissAnything) {
+TEST(TextFormTest, InvalidYamlReportsNoMissingKeys) {
   const LoadedConfig loaded = ParseConfig("f.yaml", "cluster: {name: a\n", kHost);
   ASSERT_THAT(loaded.problems, SizeIs(1));
   EXPECT_THAT(loaded.problems[0].text, HasSubstr("not valid YAML"));

@@ -11,7 +11,7 @@
 namespace flotilla {
 namespace {
 
-TEST(FailureNoteTest, TheNextRunsTellWhatOneStoppedFor) {
+TEST(FailureNoteTest, LaterRunsReportTheFailure) {
   const ScratchDirectory scratch;
   {
     FailureNote first(scratch.path());
@@ -39,7 +39,7 @@ TEST(FailureNoteTest, TheLastOneCounts) {
   EXPECT_EQ(next.last()->text, "short");
 }
 
-TEST(FailureNoteTest, ANodeDoesWithoutIt) {
+TEST(FailureNoteTest, AnUnusableFileIsNotAnError) {
   FailureNote nowhere("/no/such/directory");
   nowhere.Write(Status(Reason::kStorageFailed, "x"), 1);
   EXPECT_EQ(nowhere.last(), std::nullopt);

@@ -67,7 +67,7 @@ TEST_F(MachineTest, KeysThatDoNotFitAreNamedOnce) {
   EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.peer_ca is " + scratch_ / "none.crt" + ", which is missing")));
 }
 
-TEST_F(MachineTest, EachPortThatIsLeftOpenIsAnother) {
+TEST_F(MachineTest, EachPortZeroGetsADistinctPort) {
   config_.listen.client.port = 0;
   config_.listen.peer.port = 0;
   ASSERT_TRUE(TakeFreePorts(&config_.listen).ok());

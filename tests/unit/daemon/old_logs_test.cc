@@ -33,7 +33,7 @@ class OldLogsTest : public testing::Test {
   const std::string gone_ = "2147483647";  // beyond the largest number of a process
 };
 
-TEST_F(OldLogsTest, WhatIsOldGoesAndWhatIsWrittenToStays) {
+TEST_F(OldLogsTest, OldFilesAreDeletedAndFilesInUseAreKept) {
   Write("flotillad.h.u.log.INFO.20260101-000000." + gone_, kOld);
   Write("flotillad.h.u.log.INFO.20260102-000000." + gone_, std::chrono::hours(1));
   Write("flotillad.h.u.log.INFO.20260101-000000." + mine_, kOld);
@@ -45,7 +45,7 @@ TEST_F(OldLogsTest, WhatIsOldGoesAndWhatIsWrittenToStays) {
                                    "flotillad.h.u.log.WARNING.20260101-000000." + mine_));
 }
 
-TEST_F(OldLogsTest, WhatIsNotOursStays) {
+TEST_F(OldLogsTest, OtherFilesAreKept) {
   const std::set<std::string> others = {"nginx.h.u.log.INFO.20260101-000000." + gone_, "flotillad.log", "flotillad.",
                                         "flotillad.h.u.log.INFO.20260101-000000.gz", "flotillad.h.u.log.INFO.mine." + gone_};
   for (const std::string& name : others) Write(name, kOld);

@@ -1,4 +1,4 @@
-// Topics that were deleted and are kept: hidden, brought back, and gone for good in the end.
+// Soft-deleted topics: hidden, undeleted, and finally purged.
 #include "server/metadata/deleted_topics.h"
 
 #include "server/metadata/config_schema.h"
@@ -14,9 +14,9 @@ using testing::IsEmpty;
 
 constexpr int64_t kDayMillis = 24 * 60 * 60 * 1000;
 
-class ShelvesTest : public testing::Test {
+class DeletedTopicsTest : public testing::Test {
  protected:
-  ShelvesTest() {
+  DeletedTopicsTest() {
     scene_.Found({});
     scene_.Create("orders", {.partitions = 2, .configs = {{"timestamp_type", "append"}}});
     id_ = scene_.topic("orders").id;
@@ -33,7 +33,7 @@ class ShelvesTest : public testing::Test {
   PurgeScheduler watch_;
 };
 
-TEST_F(ShelvesTest, ADeletedTopicIsHiddenAndItsReplicasStay) {
+TEST_F(DeletedTopicsTest, ADeletedTopicIsHiddenAndItsReplicasStay) {
   const Shared<Image> before = scene_.shared();
   scene_.Shelve("orders");
   const Image& image = scene_.image();
@@ -48,7 +48,7 @@ TEST_F(ShelvesTest, ADeletedTopicIsHiddenAndItsReplicasStay) {
   EXPECT_TRUE(SelectPartition({.topic_namespace = "deleted", .name = id_.ToString()}, 1, image).ok());
 }
 
-TEST_F(ShelvesTest, ItComesBackWithItsIdAndSettingsAlsoUnderAnotherName) {
+TEST_F(DeletedTopicsTest, UndeleteKeepsIdAndSettingsAlsoUnderAnotherName) {
   scene_.Shelve("orders");
   scene_.Create("orders", {.partitions = 1});
   const Result<Decision> taken = Undelete({.topic = {.name = "orders"}});
@@ -64,7 +64,7 @@ TEST_F(ShelvesTest, ItComesBackWithItsIdAndSettingsAlsoUnderAnotherName) {
   EXPECT_EQ(ReasonOf(Undelete({.topic = {.name = "orders"}})), "TOPIC_NOT_FOUND");
 }
 
-TEST_F(ShelvesTest, OfTwoNamesakesTheOneThatWasDeletedLastComesBack) {
+TEST_F(DeletedTopicsTest, UndeleteByNameRestoresTheLastDeletedTopic) {
   scene_.Shelve("orders");
   scene_.now_ms += 1000;
   scene_.Create("orders");
@@ -74,7 +74,7 @@ TEST_F(ShelvesTest, OfTwoNamesakesTheOneThatWasDeletedLastComesBack) {
   EXPECT_EQ(scene_.topic("orders").id, second);
 }
 
-TEST_F(ShelvesTest, ASnapshotHasThemToo) {
+TEST_F(DeletedTopicsTest, ASnapshotHasThemToo) {
   scene_.Shelve("orders");
   scene_.Create("orders");
   const Result<Shared<Image>> copy = DecodeImage(EncodeImage(scene_.image()), kSupportedFeatures);
@@ -83,7 +83,7 @@ TEST_F(ShelvesTest, ASnapshotHasThemToo) {
   EXPECT_EQ((*copy)->FindTopic(id_)->shelved->name, "orders");
 }
 
-TEST_F(ShelvesTest, WithoutGraceOrAtOnceNothingIsKept) {
+TEST_F(DeletedTopicsTest, WithoutGraceOrAtOnceNothingIsKept) {
   scene_.Shelve("orders");
   const DeleteTopic again{.topic = {.id = id_}, .now = true};
   ASSERT_TRUE(scene_.Do(DecideTopicDeletion(again, scene_.image(), scene_.Draw())).ok());
@@ -95,7 +95,7 @@ TEST_F(ShelvesTest, WithoutGraceOrAtOnceNothingIsKept) {
 }
 
 // Its nodes would not know what the record means.
-TEST_F(ShelvesTest, AClusterOfALowerLevelDeletesAtOnce) {
+TEST_F(DeletedTopicsTest, AClusterOfALowerLevelDeletesAtOnce) {
   Image older = scene_.image();
   older.cluster->feature_level = 2;
   const Result<Decision> decided = DecideTopicDeletion({.topic = {.name = "orders"}}, older, scene_.Draw());
@@ -103,7 +103,7 @@ TEST_F(ShelvesTest, AClusterOfALowerLevelDeletesAtOnce) {
   EXPECT_TRUE(decided->records.front().has_topic_deleted());
 }
 
-TEST_F(ShelvesTest, TheyGoForGoodWhenTheirTimeIsOver) {
+TEST_F(DeletedTopicsTest, TopicsArePurgedAfterTheGracePeriod) {
   scene_.Shelve("orders");
   EXPECT_THAT(Due({.image = scene_.image()}), IsEmpty());
   scene_.now_ms += kDayMillis - 1;
@@ -112,7 +112,7 @@ TEST_F(ShelvesTest, TheyGoForGoodWhenTheirTimeIsOver) {
   EXPECT_THAT(Due({.image = scene_.image()}), ElementsAre(id_));
 }
 
-TEST_F(ShelvesTest, AClockThatNobodyTrustsDeletesNothingEarly) {
+TEST_F(DeletedTopicsTest, AnUntrustedClockPurgesNothingEarly) {
   scene_.Shelve("orders");
   PurgeScheduler::View view{
       .image = scene_.image(), .now = MonotonicTime(), .wall_ms = scene_.now_ms + 365 * kDayMillis, .clock_is_sure = false};
@@ -123,7 +123,7 @@ TEST_F(ShelvesTest, AClockThatNobodyTrustsDeletesNothingEarly) {
   EXPECT_THAT(watch_.Due(view), ElementsAre(id_));
 }
 
-TEST_F(ShelvesTest, ANodeWithoutRoomLosesTheOldestFirst) {
+TEST_F(DeletedTopicsTest, ANearlyFullNodePurgesTheOldestFirst) {
   scene_.Create("logs");
   const Uuid logs = scene_.topic("logs").id;
   scene_.Shelve("logs");
@@ -132,7 +132,7 @@ TEST_F(ShelvesTest, ANodeWithoutRoomLosesTheOldestFirst) {
   EXPECT_THAT(Due({.image = scene_.image(), .nearly_full = {NodeId{9}}}), IsEmpty());
   EXPECT_THAT(Due({.image = scene_.image(), .nearly_full = {NodeId{2}}}), ElementsAre(logs));
   scene_.Replay({PurgeOf(logs)});
-  // Its space has to be free before more is given up.
+  // Its space must be reclaimed before another topic is purged.
   EXPECT_THAT(Due({.image = scene_.image(), .nearly_full = {NodeId{2}}}), IsEmpty());
   scene_.now_ms += 10'000;
   EXPECT_THAT(Due({.image = scene_.image(), .nearly_full = {NodeId{2}}}), ElementsAre(id_));

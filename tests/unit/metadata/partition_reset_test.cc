@@ -1,4 +1,4 @@
-// A partition of a system topic lost every copy, and begins anew.
+// A partition of a system topic has lost every replica and is reset.
 #include "server/metadata/partition_reset.h"
 
 #include "server/metadata/image_codec.h"
@@ -12,9 +12,9 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::SizeIs;
 
-class NewBeginningTest : public ::testing::Test {
+class PartitionResetTest : public ::testing::Test {
  protected:
-  NewBeginningTest() {
+  PartitionResetTest() {
     scene_.Found({.nodes = 3});
     const CreateTopic request{.topic = {.topic_namespace = "", .name = "coordinators", .id = {}}, .partition_count = 8, .system = true};
     EXPECT_TRUE(scene_.Do(DecideTopicCreation(request, scene_.image(), scene_.Draw())).ok());
@@ -31,7 +31,7 @@ class NewBeginningTest : public ::testing::Test {
   Scene scene_;
 };
 
-TEST_F(NewBeginningTest, ItIsAnotherGroupWithFirstMembers) {
+TEST_F(PartitionResetTest, AResetCreatesANewRaftGroup) {
   const GroupId before = partition().group;
   const GroupId next = scene_.image().next_group;
   ASSERT_TRUE(Begin().ok());
@@ -45,7 +45,7 @@ TEST_F(NewBeginningTest, ItIsAnotherGroupWithFirstMembers) {
 }
 
 // Also where the new replica has the name of the old one.
-TEST_F(NewBeginningTest, NodesDeleteWhatTheyHaveOfTheOldGroupAndMakeTheNewOne) {
+TEST_F(PartitionResetTest, NodesDeleteWhatTheyHaveOfTheOldGroupAndMakeTheNewOne) {
   const Shared<Image> before = scene_.shared();
   const GroupId old = partition().group;
   ASSERT_TRUE(Begin().ok());
@@ -57,7 +57,7 @@ TEST_F(NewBeginningTest, NodesDeleteWhatTheyHaveOfTheOldGroupAndMakeTheNewOne) {
   EXPECT_TRUE(IsGone(scene_.image(), old, {node, 0}));
 }
 
-TEST_F(NewBeginningTest, WhatIsLeftIsNotGivenUp) {
+TEST_F(PartitionResetTest, AHealthyReplicaPreventsTheReset) {
   const GroupId before = partition().group;
   EXPECT_EQ(ReasonOf(Begin({partition().replicas.front()})), "REPLICA_EXISTS");
   scene_.Create("orders");
@@ -71,14 +71,14 @@ TEST_F(NewBeginningTest, WhatIsLeftIsNotGivenUp) {
   EXPECT_EQ(partition().group, before);
 }
 
-TEST_F(NewBeginningTest, AskedAgainItIsAnsweredAndNotDoneAgain) {
+TEST_F(PartitionResetTest, ARetriedRequestIsDeduplicated) {
   ASSERT_TRUE(Begin({}, {.request_id = "r"}).ok());
   const GroupId group = partition().group;
   ASSERT_TRUE(Begin({partition().replicas.front()}, {.request_id = "r"}).ok());
   EXPECT_EQ(partition().group, group);
 }
 
-TEST_F(NewBeginningTest, WhereFewNodesLiveItBeginsWithOneReplicaAndGrows) {
+TEST_F(PartitionResetTest, WithFewLiveNodesItStartsWithOneReplicaAndGrows) {
   scene_.SetAlive(2, false);
   ASSERT_TRUE(Begin().ok());
   EXPECT_THAT(partition().replicas, SizeIs(1));

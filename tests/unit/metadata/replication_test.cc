@@ -56,7 +56,7 @@ TEST_F(ReplicationTest, ATopicGrowsAndShrinks) {
   EXPECT_EQ(orders().replicas, before) << "who should lead stays";
 }
 
-TEST_F(ReplicationTest, WhatIsAskedForTwiceIsDoneOnce) {
+TEST_F(ReplicationTest, ARepeatedRequestIsAppliedOnce) {
   ASSERT_TRUE(Set(3).ok());
   const Result<Decision> again = Set(3);
   ASSERT_TRUE(again.ok());
@@ -64,7 +64,7 @@ TEST_F(ReplicationTest, WhatIsAskedForTwiceIsDoneOnce) {
   EXPECT_THAT(again->records, IsEmpty());
 }
 
-TEST_F(ReplicationTest, WhatCannotBeIsRefused) {
+TEST_F(ReplicationTest, InvalidFactorsAreRejected) {
   EXPECT_EQ(ReasonOf(Set(2)), "INVALID_ARGUMENT");
   EXPECT_EQ(ReasonOf(Set(3, "clicks")), "TOPIC_NOT_FOUND");
   scene_.SetAlive(5, false);
@@ -76,7 +76,7 @@ TEST_F(ReplicationTest, WhatCannotBeIsRefused) {
   EXPECT_EQ(ReasonOf(Set(1, "clicks")), "OK");
 }
 
-TEST_F(ReplicationTest, ANodeHasRoomForSoMany) {
+TEST_F(ReplicationTest, TheReplicaLimitOfNodesIsEnforced) {
   scene_.Create("many", {.partitions = 1000, .replication_factor = 3});
   scene_.Create("more", {.partitions = 1000, .replication_factor = 1});
   const Result<Decision> refused = Set(3, "more");
@@ -84,7 +84,7 @@ TEST_F(ReplicationTest, ANodeHasRoomForSoMany) {
   EXPECT_THAT(TextOf(refused), HasSubstr("2000 more than now"));
 }
 
-TEST_F(ReplicationTest, OlderClustersAreToldWhatToDo) {
+TEST_F(ReplicationTest, ALowerFeatureLevelGetsAnUpgradeHint) {
   Image older = scene_.image();
   older.cluster->feature_level = 2;
   const Result<Decision> refused = DecideReplicationFactor({.topic = {.name = "orders"}, .replication_factor = 3}, older, scene_.Draw());
@@ -92,7 +92,7 @@ TEST_F(ReplicationTest, OlderClustersAreToldWhatToDo) {
   EXPECT_THAT(TextOf(refused), HasSubstr("flotilla cluster upgrade"));
 }
 
-TEST_F(ReplicationTest, AChangeOfMindTakesBackWhatIsLeaving) {
+TEST_F(ReplicationTest, RaisingTheFactorAgainKeepsLeavingReplicas) {
   scene_.Create("clicks", {.partitions = 1, .replication_factor = 3});
   scene_.Place("clicks", 0, {2, 3, 4});
   const std::vector<ReplicaId> before = scene_.partition("clicks", 0).replicas;
@@ -105,7 +105,7 @@ TEST_F(ReplicationTest, AChangeOfMindTakesBackWhatIsLeaving) {
   EXPECT_EQ(scene_.partition("clicks", 0).replicas, before);
 }
 
-TEST_F(ReplicationTest, ThoseThatAreNewGoFirst) {
+TEST_F(ReplicationTest, NewReplicasAreRemovedFirst) {
   ASSERT_TRUE(Set(3).ok());
   Follow();
   ASSERT_TRUE(Set(1).ok());
@@ -113,7 +113,7 @@ TEST_F(ReplicationTest, ThoseThatAreNewGoFirst) {
   EXPECT_THAT(Nodes(), ElementsAre(1));
 }
 
-TEST_F(ReplicationTest, ThoseOnDeadNodesAndInCrowdedRacksGoBeforeOthers) {
+TEST_F(ReplicationTest, ReplicasOnDeadNodesAndInCrowdedRacksAreRemovedFirst) {
   Scene scene;
   scene.Found({.nodes = 5, .racks = {"a", "b", "a", "c", "d"}});
   scene.Create("orders", {.partitions = 1, .replication_factor = 5});
@@ -136,7 +136,7 @@ TEST_F(ReplicationTest, AMoveIsSettledFirst) {
   EXPECT_THAT(Nodes(), SizeIs(3));
 }
 
-TEST_F(ReplicationTest, AGrowthIsCalledOffByTheFactorAlone) {
+TEST_F(ReplicationTest, OnlyTheFactorCancelsAGrowth) {
   ASSERT_TRUE(Set(3).ok());
   Follow();
   const Result<Decision> refused = DecideMoveCancellation({.topic = {.name = "orders"}, .partition = 0}, scene_.image(), scene_.Draw());
@@ -160,7 +160,7 @@ TEST_F(ReplicationTest, SomeAtATime) {
   EXPECT_GT(rounds, 4);
 }
 
-TEST_F(ReplicationTest, ANodeThatIsGoneIsReplacedAlthoughSomebodyAskedForMore) {
+TEST_F(ReplicationTest, ALostNodeIsReplacedWhileAHigherFactorIsPending) {
   ASSERT_TRUE(Set(3).ok());
   Follow();
   const uint64_t lost = orders().NewReplicas().front().node.value();

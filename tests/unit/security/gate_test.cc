@@ -34,7 +34,7 @@ TEST_F(GateTest, ANodeThatMayHaveMissedTheChangeServesNobody) {
   EXPECT_EQ(ReasonOf(restarted.Begin(Bearing(""))->Admit()), "OK");
 }
 
-TEST_F(GateTest, AStreamFromBeforePermissionsEndsWithThem) {
+TEST_F(GateTest, EnablingAccessControlEndsEarlierStreams) {
   const std::unique_ptr<CallContext> stream = Subscribe();
   EXPECT_EQ(ReasonOf(stream->Recheck()), "OK");
   SetMode(v1::AUTH_MODE_ON);
@@ -54,7 +54,7 @@ TEST_F(GateTest, UseDoesNotProlongATokenAndARenewalProlongsOpenCallsAlone) {
   }
 }
 
-TEST_F(GateTest, ATrialRefusesNothingAndSumsUpByTheMinute) {
+TEST_F(GateTest, TrialModeDeniesNothingAndAggregatesByTheMinute) {
   SetMode(v1::AUTH_MODE_TRIAL);
   for (int i = 0; i < 5; ++i) Subscribe();
   EXPECT_EQ(answer_, "OK");
@@ -73,7 +73,7 @@ TEST_F(GateTest, RefusalsFromEverywhereMakeFewEvents) {
   EXPECT_EQ(gate_.audit().totals().refused, 1000U);
 }
 
-TEST_F(GateTest, WhatTheLogCannotTakeIsCountedAndToldAfterwards) {
+TEST_F(GateTest, DroppedAuditEventsAreCountedAndReportedLater) {
   v1::AuditEvent change;
   change.set_kind(v1::AUDIT_KIND_CHANGE);
   for (size_t i = 0; i < limits::kAuditQueueMax + 7; ++i) gate_.audit().Add(change);
@@ -82,7 +82,7 @@ TEST_F(GateTest, WhatTheLogCannotTakeIsCountedAndToldAfterwards) {
   EXPECT_EQ(last.count(), 7);
 }
 
-TEST_F(GateTest, AChangeIsToldWithoutItsPasswordAndOnOneLine) {
+TEST_F(GateTest, AChangeIsAuditedWithoutItsPasswordAndOnOneLine) {
   v1::CreateUserRequest request;
   request.set_user("bob\n");
   request.set_password("correct horse");
@@ -102,7 +102,7 @@ TEST_F(GateTest, WhoMayMakeUsersMayNotGiveThemRoles) {
   EXPECT_EQ(ReasonOf(gate_.Begin(Ann("SecurityService/CreateUser"))->Authorize(request.SerializeAsString())), "PERMISSION_DENIED");
 }
 
-TEST_F(GateTest, AllTopicsAreNotTheClustersOwn) {
+TEST_F(GateTest, AGrantOnAllTopicsExcludesSystemTopics) {
   Allow("ann", Action::kAdmin, Kind::kTopic, "*");
   SetMode(v1::AUTH_MODE_ON);
   v1::SetReplicationFactorRequest request;

@@ -65,7 +65,7 @@ TEST_F(IdentityTest, ANewPasswordEndsTokensAndANamesakeInheritsNoKey) {
   EXPECT_EQ(Who(Bearing(key)), "UNAUTHENTICATED");
 }
 
-TEST_F(IdentityTest, AWrongKeyIsNotMadeUpForByACertificate) {
+TEST_F(IdentityTest, AWrongKeyFailsEvenWithAValidCertificate) {
   CallInfo both = Ann("");
   both.authorization = "Bearer flk_0_ann";
   EXPECT_EQ(Who(both), "UNAUTHENTICATED");

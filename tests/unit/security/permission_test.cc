@@ -40,13 +40,13 @@ TEST_F(PermissionTest, OneDeniedTopicSpoilsAPrefixThatCoversIt) {
   EXPECT_TRUE(May(Action::kRead, "shop.", Extent::kSome));
 }
 
-TEST_F(PermissionTest, WhatEveryUserMayIsNotForStrangersOrRoles) {
+TEST_F(PermissionTest, GrantsForAllUsersExcludeAnonymousCallersAndRoles) {
   Allow("*", Action::kRead, Kind::kTopic, "*");
   Allow("role:r", Action::kRead, Kind::kTopic, "*");
   for (const char* name : {"(nobody)", "*", "role:r", "eve", ""}) EXPECT_FALSE(May(Action::kRead, "t", Extent::kOne, name)) << name;
 }
 
-TEST_F(PermissionTest, ARefusalByIdTellsNeitherTheNameNorWhetherTheTopicExists) {
+TEST_F(PermissionTest, ADenialByIdRevealsNeitherTheNameNorWhetherTheTopicExists) {
   scene_.Create("payroll");
   const std::string id = scene_.topic("payroll").id.ToString();
   const auto refusal = [&] { return Permit(image(), "ann", NeedsOf(image(), Action::kRead, {.name = "", .id = id}).at(0)).ToString(); };

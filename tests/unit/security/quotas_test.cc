@@ -36,7 +36,7 @@ class QuotaTest : public SecurityScene {
   }
 };
 
-TEST_F(QuotaTest, AUserIsSlowedFirstAndRefusedAfterThat) {
+TEST_F(QuotaTest, AUserIsThrottledFirstAndThenRejected) {
   const std::unique_ptr<CallContext> call_context = gate_.Begin(Ann("ProduceService/ProduceStream"));
   EXPECT_EQ(*call_context->Throttle(4000), seconds(0));
   EXPECT_EQ(*call_context->Throttle(4000), seconds(3));
@@ -47,7 +47,7 @@ TEST_F(QuotaTest, AUserIsSlowedFirstAndRefusedAfterThat) {
   EXPECT_EQ(*call_context->Throttle(1), seconds(5));
 }
 
-TEST_F(QuotaTest, NodesShareARateByWhatIsAskedOfThem) {
+TEST_F(QuotaTest, NodesShareARateByDemand) {
   EXPECT_NEAR(Offer({10'000, 0})[0], 1000, 30);
   EXPECT_NEAR(Offer({10'000, 10'000})[0], 500, 30);
   const std::array<int, 2> uneven = Offer({10'000, 200});

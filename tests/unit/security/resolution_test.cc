@@ -52,7 +52,7 @@ TEST_F(ResolutionTest, ATopicThatIsNamedLikeTheIdOfAnotherNeedsItsOwnGrants) {
   EXPECT_EQ(ReasonOf(Undelete(id)), "OK");
 }
 
-TEST_F(ResolutionTest, ARefusedUndeleteTellsNeitherTheNameNorWhetherTheIdIsKnown) {
+TEST_F(ResolutionTest, ADeniedUndeleteRevealsNeitherTheNameNorWhetherTheIdIsKnown) {
   const std::string id = CreateTopic("payroll");
   const std::string known = Undelete(id).ToString();
   EXPECT_THAT(known, ::testing::HasSubstr("PERMISSION_DENIED"));
