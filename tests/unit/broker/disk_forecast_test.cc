@@ -67,7 +67,7 @@ TEST_F(DiskForecastTest, TheSuggestedCommandIsValidForACompactedTopic) {
   EXPECT_THAT(TextOf(Forecast().at(0), scene_.image()), HasSubstr("topic alter prices --set cleanup=delete,compact --retention 7d"));
 }
 
-TEST(GrowthPaceTest, ACompactedTopicGrowsOnlyByNewKeys) {
+TEST(GrowthRateTest, ACompactedTopicGrowsOnlyByNewKeys) {
   GrowthRate overwritten;
   GrowthRate growing;
   for (uint64_t i = 0; i < uint64_t{24} * 360; ++i) {
@@ -78,7 +78,7 @@ TEST(GrowthPaceTest, ACompactedTopicGrowsOnlyByNewKeys) {
   EXPECT_NEAR(static_cast<double>(growing.bytes_per_day()), 86.4e9, 2e9);
 }
 
-TEST(GrowthPaceTest, ABurstIsSpreadOverHoursAndWhatWasThereBeforeDoesNotCount) {
+TEST(GrowthRateTest, ABurstIsSpreadOverHoursAndWhatWasThereBeforeDoesNotCount) {
   GrowthRate pace;
   pace.Sample(1000 * kGiB, std::chrono::seconds(10));
   EXPECT_EQ(pace.bytes_per_day(), 0u);

@@ -85,7 +85,7 @@ TEST_F(SurvivorsTest, AMoveEndsWithTheOneThatIsKept) {
   EXPECT_FALSE(scene_.image().moving.Contains(orders().group));
 }
 
-TEST_F(SurvivorsTest, ARetriedRequestIsDeduplicated) {
+TEST_F(SurvivorsTest, AskedAgainItIsAnsweredAndNotDoneAgain) {
   ASSERT_TRUE(Choose(3, {On(3)}, {.request_id = "r"}).ok());
   const Result<Decision> again = Choose(3, {On(3, 1)}, {.request_id = "r"});
   ASSERT_TRUE(again.ok());
