@@ -33,6 +33,9 @@ flotilla_library(
     calls/recovery_calls.cc
     calls/replication_calls.cc
     calls/topic_calls.cc
+    coordinators/coordinator.cc
+    coordinators/coordinator_registry.cc
+    coordinators/leadership_checks.cc
     data/append_lane.cc
     data/dispatcher.cc
     data/fence_gate.cc
@@ -43,10 +46,8 @@ flotilla_library(
     data/read_end.cc
     data/subscription.cc
     groups/backlogs.cc
-    groups/coordinator_registry.cc
     groups/group_access.cc
     groups/group_calls.cc
-    groups/coordinator.cc
     groups/group_lag.cc
     groups/group_offsets.cc
     groups/offset_resolver.cc
@@ -70,7 +71,6 @@ flotilla_library(
     life/replicas.cc
     locks/fence_calls.cc
     locks/key_watches.cc
-    locks/leadership_checks.cc
     locks/local_copies.cc
     locks/lock_waits.cc
     locks/lock_calls.cc

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "server/broker/groups/coordinator_registry.h"
+#include "server/broker/coordinators/coordinator_registry.h"
 
 namespace flotilla::broker {
 

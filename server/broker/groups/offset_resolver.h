@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "flotilla/v1/group.pb.h"
-#include "server/broker/groups/coordinator_registry.h"
+#include "server/broker/coordinators/coordinator_registry.h"
 
 namespace flotilla::broker {
 

@@ -6,7 +6,7 @@
 #include <map>
 #include <vector>
 
-#include "server/broker/locks/leadership_checks.h"
+#include "server/broker/coordinators/leadership_checks.h"
 #include "server/broker/locks/relay.h"
 
 namespace flotilla::broker {

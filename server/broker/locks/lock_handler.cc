@@ -254,7 +254,7 @@ void LockHandler::Reply(const CallContext& context, Result<std::string> answer) 
   if (context.coordinator.store().log().decided() != context.decided_before) return ReplyWhenWritten(context, std::move(answer));
   context.coordinator.WhenWritten([this, group = context.coordinator.group(), term = context.coordinator.term(),
                                    respond = Responder(context.call, std::move(answer))](const Status& written) mutable {
-    written.ok() ? leadership_.Confirm(group, term, std::move(respond)) : tell(written);
+    written.ok() ? leadership_.Confirm(group, term, std::move(respond)) : respond(written);
   });
 }
 

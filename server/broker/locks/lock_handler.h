@@ -11,8 +11,8 @@
 #include <utility>
 #include <variant>
 
-#include "server/broker/groups/coordinator_registry.h"
-#include "server/broker/locks/leadership_checks.h"
+#include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/coordinators/leadership_checks.h"
 #include "server/broker/locks/lock_counters.h"
 
 namespace flotilla::broker {

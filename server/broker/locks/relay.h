@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/broker/groups/coordinator_registry.h"
+#include "server/broker/coordinators/coordinator_registry.h"
 
 namespace flotilla::broker {
 

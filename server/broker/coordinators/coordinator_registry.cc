@@ -1,4 +1,4 @@
-#include "server/broker/groups/coordinator_registry.h"
+#include "server/broker/coordinators/coordinator_registry.h"
 
 #include <algorithm>
 #include <set>

@@ -1,4 +1,4 @@
-#include "server/broker/locks/leadership_checks.h"
+#include "server/broker/coordinators/leadership_checks.h"
 
 #include <utility>
 

@@ -1,4 +1,4 @@
-#include "server/broker/groups/coordinator.h"
+#include "server/broker/coordinators/coordinator.h"
 
 #include <glog/logging.h>
 

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/broker/groups/coordinator.h"
+#include "server/broker/coordinators/coordinator.h"
 
 namespace flotilla::broker {
 
