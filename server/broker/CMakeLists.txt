@@ -8,12 +8,8 @@ flotilla_library(
     access/other_nodes.cc
     access/quota_reports.cc
     access/security_calls.cc
-    access/authorizer.cc
-    broker.cc
-    calls/call_board.cc
     calls/cluster_calls.cc
     calls/consume_calls.cc
-    calls/describe.cc
     calls/disk_forecast.cc
     calls/group_descriptions.cc
     calls/group_view.cc
@@ -26,13 +22,15 @@ flotilla_library(
     calls/node_calls.cc
     calls/node_view.cc
     calls/pace.cc
-    calls/paging.cc
     calls/partition_calls.cc
     calls/preview.cc
     calls/producer_calls.cc
     calls/recovery_calls.cc
     calls/replication_calls.cc
     calls/topic_calls.cc
+    cluster/cluster_clock.cc
+    cluster/membership_calls.cc
+    cluster/replica_mover.cc
     coordinators/coordinator.cc
     coordinators/coordinator_registry.cc
     coordinators/leadership_checks.cc
@@ -45,38 +43,40 @@ flotilla_library(
     data/produce_session.cc
     data/read_end.cc
     data/subscription.cc
+    disk/disk_fitness.cc
+    disk/disk_space_gate.cc
+    disk/disk_watch.cc
+    disk/log_stats.cc
     groups/backlogs.cc
     groups/group_access.cc
     groups/group_calls.cc
     groups/group_lag.cc
     groups/group_offsets.cc
-    groups/offset_resolver.cc
     groups/group_rules.cc
     groups/group_stream.cc
     groups/joins.cc
+    groups/offset_resolver.cc
     groups/polled_records.cc
     groups/polls.cc
-    life/cluster_clock.cc
-    life/cluster_life.cc
-    life/disk_fitness.cc
-    life/disk_space_gate.cc
-    life/disk_watch.cc
-    life/leader_table.cc
-    life/leader_waits.cc
-    life/log_stats.cc
-    life/log_sizes.cc
-    life/member.cc
-    life/membership_calls.cc
-    life/replica_mover.cc
-    life/replicas.cc
     locks/fence_calls.cc
     locks/key_watches.cc
     locks/local_copies.cc
-    locks/lock_waits.cc
     locks/lock_calls.cc
     locks/lock_handler.cc
     locks/lock_stream.cc
+    locks/lock_waits.cc
     locks/relay.cc
+    messages/describe.cc
+    messages/paging.cc
+    replicas/leader_table.cc
+    replicas/leader_waits.cc
+    replicas/log_sizes.cc
+    replicas/replicas.cc
+    routing/authorizer.cc
+    routing/call_board.cc
+    wiring/broker.cc
+    wiring/cluster_life.cc
+    wiring/member.cc
   HEADERS messages
   PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_errors flotilla_messages
   PRIVATE flotilla_partitioner flotilla_security)

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "raft/node/thread_executor.h"
-#include "server/broker/broker.h"
+#include "server/broker/wiring/broker.h"
 #include "server/daemon/admin_reset.h"
 #include "server/daemon/descriptors.h"
 #include "server/daemon/last_failure.h"

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "server/broker/broker.h"
+#include "server/broker/wiring/broker.h"
 #include "server/daemon/last_failure.h"
 #include "server/http/metrics.h"
 #include "server/http/readiness.h"

@@ -9,8 +9,8 @@
 #include "flotilla/v1/security.pb.h"
 #include "server/broker/access/other_nodes.h"
 #include "server/broker/access/services.h"
-#include "server/broker/calls/describe.h"
-#include "server/broker/calls/paging.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/messages/paging.h"
 #include "server/security/limits.h"
 
 namespace flotilla::broker {

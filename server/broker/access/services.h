@@ -5,10 +5,10 @@
 #include <optional>
 #include <string>
 
-#include "server/broker/access/authorizer.h"
-#include "server/broker/calls/decisions.h"
-#include "server/broker/life/member_context.h"
-#include "server/broker/options.h"
+#include "server/broker/routing/authorizer.h"
+#include "server/broker/service/decisions.h"
+#include "server/broker/service/member_context.h"
+#include "server/broker/wiring/options.h"
 
 namespace flotilla::broker {
 

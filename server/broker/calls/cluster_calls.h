@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "flotilla/v1/cluster.pb.h"
-#include "server/broker/calls/decisions.h"
 #include "server/broker/calls/group_descriptions.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/decisions.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

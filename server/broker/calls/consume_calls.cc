@@ -3,9 +3,9 @@
 #include <charconv>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/data/fetch_session.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 
 namespace flotilla::broker {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "flotilla/v1/consume.pb.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "flotilla/internal/v1/peer.pb.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

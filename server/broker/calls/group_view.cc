@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <string>
 
-#include "server/broker/life/log_sizes.h"
-#include "server/broker/life/replica_mover.h"
+#include "server/broker/cluster/replica_mover.h"
 #include "server/broker/limits.h"
+#include "server/broker/replicas/log_sizes.h"
 
 namespace flotilla::broker {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "flotilla/internal/v1/peer.pb.h"
 #include "flotilla/v1/cluster.pb.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

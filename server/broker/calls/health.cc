@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/health_hints.h"
+#include "server/broker/messages/describe.h"
 #include "server/metadata/config_schema.h"
 
 namespace flotilla::broker {

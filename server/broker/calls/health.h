@@ -8,8 +8,8 @@
 #include "flotilla/v1/cluster.pb.h"
 #include "server/broker/calls/disk_forecast.h"
 #include "server/broker/calls/group_descriptions.h"
-#include "server/broker/life/disk_fitness.h"
-#include "server/broker/life/leader_table.h"
+#include "server/broker/disk/disk_fitness.h"
+#include "server/broker/replicas/leader_table.h"
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_controller.h"
 

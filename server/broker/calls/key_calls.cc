@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "proto/partitioner.h"
-#include "server/broker/calls/describe.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
 #include "server/metadata/keyed_topics.h"

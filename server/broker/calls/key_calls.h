@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "flotilla/v1/consume.pb.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/member_context.h"
 #include "server/partition/key_reads.h"
 
 namespace flotilla::broker {

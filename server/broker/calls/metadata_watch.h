@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/broker/client_api.h"
-#include "server/broker/life/leader_table.h"
+#include "server/broker/replicas/leader_table.h"
 #include "server/broker/tick_clock.h"
 #include "server/metadata/metadata_machine.h"
 

@@ -5,11 +5,11 @@
 #include <string>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/move_view.h"
-#include "server/broker/calls/paging.h"
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/messages/paging.h"
 
 namespace flotilla::broker {
 namespace {

@@ -6,11 +6,11 @@
 
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
-#include "server/broker/calls/decisions.h"
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/group_descriptions.h"
 #include "server/broker/calls/pace.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/service/decisions.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

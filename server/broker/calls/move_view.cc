@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/broker/calls/describe.h"
+#include "server/broker/messages/describe.h"
 
 namespace flotilla::broker {
 namespace {

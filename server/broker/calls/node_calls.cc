@@ -4,11 +4,11 @@
 #include <string>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/node_view.h"
-#include "server/broker/calls/paging.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/messages/paging.h"
 
 namespace flotilla::broker {
 namespace {

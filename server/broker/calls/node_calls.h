@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "flotilla/v1/cluster.pb.h"
-#include "server/broker/calls/decisions.h"
 #include "server/broker/calls/group_descriptions.h"
 #include "server/broker/calls/pace.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/decisions.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

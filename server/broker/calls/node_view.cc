@@ -4,8 +4,8 @@
 #include <set>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/move_view.h"
+#include "server/broker/messages/describe.h"
 
 namespace flotilla::broker {
 namespace {

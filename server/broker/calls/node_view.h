@@ -7,7 +7,7 @@
 
 #include "flotilla/v1/cluster.pb.h"
 #include "server/broker/calls/group_descriptions.h"
-#include "server/broker/life/leader_table.h"
+#include "server/broker/replicas/leader_table.h"
 #include "server/metadata/image.h"
 #include "server/metadata/move_plan.h"
 

@@ -4,10 +4,10 @@
 #include <string>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/group_view.h"
-#include "server/broker/calls/paging.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/messages/paging.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {

@@ -4,8 +4,8 @@
 #include <string_view>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
 
 namespace flotilla::broker {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "flotilla/internal/v1/peer.pb.h"
 #include "flotilla/v1/produce.pb.h"
-#include "server/broker/calls/decisions.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/decisions.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

@@ -9,10 +9,10 @@
 #include <utility>
 
 #include "raft/core/quorum.h"
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
 
 namespace flotilla::broker {
 namespace {

@@ -1,7 +1,7 @@
 #include "server/broker/calls/replication_calls.h"
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/calls/preview.h"
+#include "server/broker/messages/describe.h"
 
 namespace flotilla::broker {
 

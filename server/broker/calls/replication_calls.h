@@ -2,8 +2,8 @@
 #pragma once
 
 #include "flotilla/v1/admin.pb.h"
-#include "server/broker/calls/decisions.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/decisions.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

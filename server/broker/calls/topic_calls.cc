@@ -6,10 +6,10 @@
 #include <map>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
-#include "server/broker/calls/paging.h"
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/messages/paging.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/keyed_topics.h"
 #include "server/security/permission.h"

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "flotilla/v1/records.pb.h"
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/member_context.h"
 #include "server/coordinator/groups/group_table.h"
 #include "server/coordinator/locks/store.h"
 #include "server/feature_levels.h"

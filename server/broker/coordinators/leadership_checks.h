@@ -6,7 +6,7 @@
 #include <map>
 #include <vector>
 
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

@@ -15,7 +15,7 @@
 
 #include "server/broker/caller.h"
 #include "server/broker/data/dispatcher.h"
-#include "server/broker/life/leader_waits.h"
+#include "server/broker/replicas/leader_waits.h"
 #include "server/metadata/metadata_machine.h"
 
 namespace flotilla::broker {

@@ -15,14 +15,14 @@
 #include <utility>
 #include <variant>
 
-#include "server/broker/access/authorizer.h"
 #include "server/broker/caller.h"
 #include "server/broker/data/fence_gate.h"
 #include "server/broker/data/stage_times.h"
 #include "server/broker/forward.h"
-#include "server/broker/life/leader_table.h"
-#include "server/broker/life/replicas.h"
 #include "server/broker/peer_network.h"
+#include "server/broker/replicas/leader_table.h"
+#include "server/broker/replicas/replicas.h"
+#include "server/broker/routing/authorizer.h"
 #include "server/broker/tick_clock.h"
 #include "storage/base/random.h"
 

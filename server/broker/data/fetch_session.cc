@@ -4,9 +4,9 @@
 #include <string>
 #include <utility>
 
-#include "server/broker/calls/call_board.h"
-#include "server/broker/calls/describe.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/routing/call_board.h"
 
 namespace flotilla::broker {
 namespace {

@@ -10,7 +10,7 @@
 #include <unordered_map>
 
 #include "server/broker/data/dispatcher.h"
-#include "server/broker/life/leader_waits.h"
+#include "server/broker/replicas/leader_waits.h"
 #include "server/metadata/metadata_machine.h"
 
 namespace flotilla::broker {

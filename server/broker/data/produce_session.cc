@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 
 namespace flotilla::broker {

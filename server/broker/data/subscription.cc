@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/broker/calls/call_board.h"
-#include "server/broker/calls/describe.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/routing/call_board.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/broker/life/member_context.h"
+#include "server/broker/service/member_context.h"
 #include "server/coordinator/groups/group.h"
 
 namespace flotilla::broker {

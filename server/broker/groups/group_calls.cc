@@ -5,11 +5,11 @@
 #include <set>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
-#include "server/broker/calls/paging.h"
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/describe.h"
+#include "server/broker/messages/paging.h"
 #include "server/errors/error_codec.h"
 #include "server/feature_levels.h"
 #include "server/metadata/topics.h"

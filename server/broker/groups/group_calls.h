@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "flotilla/v1/group.pb.h"
-#include "server/broker/calls/decisions.h"
 #include "server/broker/groups/group_lag.h"
 #include "server/broker/groups/joins.h"
 #include "server/broker/groups/polls.h"
+#include "server/broker/service/decisions.h"
 
 namespace flotilla::broker {
 

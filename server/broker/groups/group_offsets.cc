@@ -3,9 +3,9 @@
 #include <optional>
 #include <set>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_rules.h"
+#include "server/broker/messages/describe.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {

@@ -6,8 +6,8 @@
 #include <set>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/groups/group_rules.h"
+#include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 
 namespace flotilla::broker {

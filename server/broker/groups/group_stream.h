@@ -14,9 +14,9 @@
 #include <string>
 #include <vector>
 
-#include "server/broker/calls/call_board.h"
 #include "server/broker/data/subscription.h"
 #include "server/broker/groups/offset_resolver.h"
+#include "server/broker/routing/call_board.h"
 
 namespace flotilla::broker {
 

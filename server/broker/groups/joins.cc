@@ -4,9 +4,9 @@
 #include <set>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
+#include "server/broker/messages/describe.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::broker {

@@ -3,7 +3,7 @@
 #include <functional>
 #include <utility>
 
-#include "server/broker/calls/describe.h"
+#include "server/broker/messages/describe.h"
 #include "server/coordinator/locks/checks.h"
 #include "server/partition/utf8.h"
 

@@ -13,7 +13,7 @@
 #include "server/broker/locks/local_copies.h"
 #include "server/broker/locks/lock_handler.h"
 #include "server/broker/locks/lock_waits.h"
-#include "server/broker/options.h"
+#include "server/broker/wiring/options.h"
 
 namespace flotilla::broker {
 

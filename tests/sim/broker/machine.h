@@ -12,8 +12,8 @@
 #include <utility>
 
 #include "flotilla/internal/v1/node_state.pb.h"
-#include "server/broker/broker.h"
 #include "server/broker/node_file.h"
+#include "server/broker/wiring/broker.h"
 #include "server/metadata/records.h"
 #include "tests/sim/broker/peer_ports.h"
 #include "tests/sim/broker/sim_clock.h"

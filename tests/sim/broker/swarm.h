@@ -7,7 +7,7 @@
 
 #include "raft/core/raft_core.h"
 #include "server/broker/client_api.h"
-#include "server/broker/life/disk_fitness.h"
+#include "server/broker/disk/disk_fitness.h"
 #include "server/coordinator/locks/limits.h"
 #include "server/partition/config.h"
 #include "storage/memory/memory_store.h"

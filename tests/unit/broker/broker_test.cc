@@ -1,5 +1,5 @@
 // A broker and its peers: whom it greets, whom it knows, and what it believes of their reports. The rest of it: tests/sim/broker.
-#include "server/broker/broker.h"
+#include "server/broker/wiring/broker.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

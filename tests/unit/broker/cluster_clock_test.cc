@@ -1,4 +1,4 @@
-#include "server/broker/life/cluster_clock.h"
+#include "server/broker/cluster/cluster_clock.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // A member that starts at another address than before: it may have moved, or be a copy of a node that lives.
-#include "server/broker/life/cluster_life.h"
+#include "server/broker/wiring/cluster_life.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

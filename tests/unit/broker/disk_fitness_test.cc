@@ -1,5 +1,5 @@
 // A disk that is simulated second by second, and what is made of it.
-#include "server/broker/life/disk_fitness.h"
+#include "server/broker/disk/disk_fitness.h"
 
 #include <glog/logging.h>
 #include <gmock/gmock.h>
@@ -7,7 +7,7 @@
 
 #include <functional>
 
-#include "server/broker/life/disk_watch.h"
+#include "server/broker/disk/disk_watch.h"
 #include "storage/memory/memory_store.h"
 
 namespace flotilla::broker {

@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "server/broker/calls/health.h"
-#include "server/broker/life/log_sizes.h"
+#include "server/broker/replicas/log_sizes.h"
 #include "tests/unit/metadata/scene.h"
 
 namespace flotilla::broker {

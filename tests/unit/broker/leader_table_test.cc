@@ -1,4 +1,4 @@
-#include "server/broker/life/leader_table.h"
+#include "server/broker/replicas/leader_table.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/broker/life/replica_mover.h"
+#include "server/broker/cluster/replica_mover.h"
 
 namespace flotilla::broker {
 namespace {

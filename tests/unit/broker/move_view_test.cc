@@ -1,6 +1,6 @@
 #include "server/broker/calls/move_view.h"
 
-#include "server/broker/calls/describe.h"
+#include "server/broker/messages/describe.h"
 #include "server/metadata/moves.h"
 #include "tests/unit/broker/views.h"
 #include "tests/unit/metadata/scene.h"

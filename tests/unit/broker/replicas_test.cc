@@ -1,5 +1,5 @@
 // What a node does about its replicas while they come and go, and after restarts with images that are older than what it did.
-#include "server/broker/life/replicas.h"
+#include "server/broker/replicas/replicas.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

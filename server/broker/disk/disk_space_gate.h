@@ -1,0 +1,55 @@
+// Tracks the free space of the cluster's disks, so that a leader can reject an entry before it is in the log.
+//
+// Produce requests need the whole disk reserve to be free. Stores write until half of it is left: that margin is for maintenance entries
+// (partition::Need), and for entries in flight when the reserve was reached. A node below its reserve notifies the others, because their
+// entries need a majority of disks.
+//
+// Executor only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+
+#include "flotilla/internal/v1/peer.pb.h"
+#include "server/broker/disk/disk_fitness.h"
+#include "server/broker/service/member_context.h"
+
+namespace flotilla::broker {
+
+class DiskSpaceGate final : public CallService, public partition::DiskGate {
+ public:
+  DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space);
+
+  Status Admit(GroupId group, partition::Need need) override;
+  std::optional<uint64_t> SpareBytes() const override;
+  void Tick() override;
+  // The number of entries that Admit rejected.
+  uint64_t refusals() const { return refusals_; }
+
+ private:
+  enum class FreeSpace : uint8_t { kNone, kForUpkeep, kForRecords };
+  struct PeerReport {
+    FreeSpace room = FreeSpace::kForRecords;
+    raft::Tick until = 0;
+  };
+
+  uint64_t UpkeepFloorBytes() const;
+  void Measure();
+  void Report();
+  void OnReport(uint64_t id, const internal::v1::TellDiskRoomRequest& request);
+  Status CheckOwn(FreeSpace needed) const;
+  Status CheckMajority(GroupId group, FreeSpace needed) const;
+
+  const MemberContext member_;
+  const uint64_t reserve_bytes_;
+  const std::function<DiskSpace()> space_;
+  std::optional<uint64_t> free_bytes_;  // nothing: not known
+  FreeSpace free_space_ = FreeSpace::kForRecords;
+  raft::Tick report_at_ = raft::kNever;
+  std::map<NodeId, PeerReport> others_;
+  uint64_t refusals_ = 0;
+};
+
+}  // namespace flotilla::broker

@@ -1,0 +1,76 @@
+// What a broker is given.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "raft/core/raft_core.h"
+#include "server/broker/client_api.h"
+#include "server/broker/cluster/membership_calls.h"
+#include "server/broker/disk/disk_fitness.h"
+#include "server/broker/node_file.h"
+#include "server/coordinator/locks/limits.h"
+#include "server/metadata/image.h"
+#include "server/metadata/metadata_machine.h"
+#include "server/partition/config.h"
+#include "storage/base/clock.h"
+#include "storage/log/log_store.h"
+#include "storage/tls/digests.h"
+
+namespace flotilla::broker {
+
+struct AccessOptions {
+  // As in security::Gate::Options.
+  bool encrypts = false;
+  bool demands_identity = false;
+  // Bytes that nobody can guess.
+  std::function<std::string(size_t count)> secrets = tls::SecretBytes;
+  // What `flotillad reset-admin` left: a serialized AdminReset, or nothing. And whom to tell when the cluster has it.
+  std::string admin_reset = {};
+  std::function<void()> on_admin_reset = [] {};
+};
+
+struct BrokerOptions {
+  // Its UUID is the one written with the data.
+  metadata::NodeDescription description;
+  std::string cluster_name;
+  // Peer addresses of nodes to begin with; its own may be among them.
+  std::vector<std::string> seeds;
+  // Begins a cluster of its own when it is in none.
+  bool bootstrap_single = false;
+  Duration tick = std::chrono::milliseconds(50);
+  // Template of all groups, in ticks.
+  raft::CoreOptions core;
+  // A follower that needs entries holds back the cut of a log for so many.
+  uint64_t keep_entries_for_followers = raft::HostOptions{}.keep_entries_for_followers;
+  // Of the metadata's log, between two snapshots.
+  size_t metadata_snapshot_bytes = metadata::kSnapshotAfterBytes;
+  partition::PartitionOptions partition;
+  StreamOptions streams;
+  locks::Slack lock_log;
+  AccessOptions access;
+  // Connections of clients that the node has room for, to tell them.
+  size_t connections_max = 0;
+  // What people should know of this node now: "INSECURE: ...".
+  std::function<std::vector<std::string>()> warnings = [] { return std::vector<std::string>(); };
+  // When its disk is too sick or too full to lead with.
+  DiskFitnessOptions disk;
+  std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };
+  // Draws a number that nobody can guess. Empty: from the seed, for simulations.
+  std::function<uint64_t()> secret_number = {};
+};
+
+// References outlive the broker, but for the store: it goes first, when executor and readers have stopped.
+struct BrokerSurroundings {
+  raft::Executor& executor;
+  raft::BlockingExecutor& readers;
+  storage::LogStore& store;
+  NodeFile& file;
+  PeerNetwork& network;
+  const Clock& clock;
+  // Derives keys from passwords. Null: `readers` does.
+  raft::Executor* passwords = nullptr;
+};
+
+}  // namespace flotilla::broker
