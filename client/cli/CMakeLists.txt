@@ -6,7 +6,7 @@ flotilla_library(
   flotilla_cli_program
   SOURCES acl_commands.cc
           admin_text.cc
-          ailments.cc
+          health_hints.cc
           auth_commands.cc
           balance_command.cc
           call_command.cc
@@ -28,7 +28,7 @@ flotilla_library(
           key_commands.cc
           kv_commands.cc
           lock_commands.cc
-          mistakes.cc
+          usage_errors.cc
           move_commands.cc
           node_commands.cc
           node_text.cc

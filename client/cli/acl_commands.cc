@@ -102,14 +102,14 @@ int AddGrants(Session& session, const AclOptions& options) {
     if (std::isalnum(static_cast<unsigned char>(grant.name().back())) != 0) warnings.push_back(InsideAWordWarning(grant));
   }
   const client::Error error = ChangeSecurity<v1::AddGrantsResponse>(session, "AddGrants", request, &warnings);
-  return TellChange(session, error, done, warnings);
+  return ReportChange(session, error, done, warnings);
 }
 
 int RemoveGrants(Session& session, const AclOptions& options) {
   v1::RemoveGrantsRequest request;
   if (const std::string wrong = ParseGrants(options, request.mutable_grants()); !wrong.empty()) return session.FailUsage(wrong);
   request.set_subject(options.subject);
-  return TellChange(session, ChangeSecurity(session, "RemoveGrants", request), "revoked");
+  return ReportChange(session, ChangeSecurity(session, "RemoveGrants", request), "revoked");
 }
 
 // "no such topic" for a dangling grant, else nothing.

@@ -63,7 +63,7 @@ int SetAuth(Session& session, const AuthOptions& options) {
   if (settings.ByteSizeLong() == 0)
     return session.FailUsage("nothing to change; give --token-lifetime, --audit-retention or --certificate-rule");
   request.set_force(options.force);
-  return TellChange(session, ChangeSecurity(session, "UpdateAuth", request), "changed");
+  return ReportChange(session, ChangeSecurity(session, "UpdateAuth", request), "changed");
 }
 
 int WhoAmI(Session& session) {
@@ -116,7 +116,7 @@ int ShowAudit(Session& session, const std::string& since) {
 
 }  // namespace
 
-v1::GetTopicUsageResponse AskTopicUsage(Session& session, const std::string& topic) {
+v1::GetTopicUsageResponse GetTopicUsage(Session& session, const std::string& topic) {
   v1::GetTopicUsageRequest request;
   request.mutable_topic()->set_name(topic);
   v1::GetTopicUsageResponse usage;

@@ -40,11 +40,11 @@ struct CertPaths {
   std::string key;
 };
 
-client::Error CertMistake(std::string message) {
+client::Error CertUsageError(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, client::reasons::kInvalidArgument, client::Retry::kNever, std::move(message));
 }
 
-client::Error CertFileTrouble(const std::string& path, const std::string& what, int error) {
+client::Error CertFileError(const std::string& path, const std::string& what, int error) {
   return client::Error(client::ErrorCode::kFailedPrecondition, "FILE_FAILED", client::Retry::kNever,
                        path + " " + what + ": " + std::strerror(error));
 }
@@ -52,13 +52,13 @@ client::Error CertFileTrouble(const std::string& path, const std::string& what, 
 client::Result<std::string> ReadCertFile(const std::string& path) {
   InputFile file(path, [] { return false; });
   const std::string text{std::istreambuf_iterator<char>(&file), std::istreambuf_iterator<char>()};
-  if (file.error() != 0) return CertFileTrouble(path, "cannot be read", file.error());
+  if (file.error() != 0) return CertFileError(path, "cannot be read", file.error());
   return text;
 }
 
 client::Error WriteCertFile(const std::string& path, const std::string& text, mode_t mode) {
   const int error = ReplaceFile(path, text, mode);
-  return error == 0 ? client::Error() : CertFileTrouble(path, "cannot be written", error);
+  return error == 0 ? client::Error() : CertFileError(path, "cannot be written", error);
 }
 
 client::Result<tls::Issued> ReadAuthority(const std::string& directory) {
@@ -84,9 +84,9 @@ client::Error AddRevocations(const std::string& directory, const tls::Issued& au
   if (exists && serials.empty()) return {};
   const client::Result<std::string> old = exists ? ReadCertFile(path) : client::Result<std::string>("");
   if (!old.ok()) return old.error();
-  if (exists && old->empty()) return CertMistake(path + " is empty, and what it named would count again; copy it back from a node");
+  if (exists && old->empty()) return CertUsageError(path + " is empty, and what it named would count again; copy it back from a node");
   const Result<std::string> list = tls::Revoke(authority, *old, serials, SystemClock().WallMillis() / 1000);
-  return list.ok() ? WriteCertFile(path, *list, 0644) : CertMistake(std::string(list.status().message()));
+  return list.ok() ? WriteCertFile(path, *list, 0644) : CertUsageError(std::string(list.status().message()));
 }
 
 client::Error WriteIssued(const CertPaths& paths, const tls::Issued& issued) {
@@ -99,7 +99,7 @@ bool CertExists(const CertPaths& paths) {
   return std::filesystem::exists(paths.certificate, ignored) || std::filesystem::exists(paths.key, ignored);
 }
 
-client::Error CertIsThere(const std::string& path, const std::string& advice) {
+client::Error CertExistsError(const std::string& path, const std::string& advice) {
   return client::Error(client::ErrorCode::kAlreadyExists, "FILE_EXISTS", client::Retry::kNever, path + " is there already; " + advice);
 }
 
@@ -118,13 +118,14 @@ int InitAuthority(Session& session, const CertOptions& options) {
   const CertPaths paths(options.directory, kAuthorityName);
   std::error_code failed;
   const bool is_new = std::filesystem::create_directories(options.directory, failed);
-  if (failed) return session.Fail(CertFileTrouble(options.directory, "cannot be made", failed.value()));
+  if (failed) return session.Fail(CertFileError(options.directory, "cannot be made", failed.value()));
   if (is_new) std::filesystem::permissions(options.directory, std::filesystem::perms::owner_all, failed);
   if (CertExists(paths)) {
     return session.Fail(
-        CertIsThere(paths.certificate, "a second authority would be one that nobody trusts: use this one, or another folder"));
+        CertExistsError(paths.certificate, "a second authority would be one that nobody trusts: use this one, or another folder"));
   }
-  if (const flotilla::Status name = tls::CheckName(options.name); !name.ok()) return session.Fail(CertMistake(std::string(name.message())));
+  if (const flotilla::Status name = tls::CheckName(options.name); !name.ok())
+    return session.Fail(CertUsageError(std::string(name.message())));
   const tls::Issued issued = tls::MakeAuthority(options.name, {.now_s = SystemClock().WallMillis() / 1000, .days = options.days});
   if (const client::Error error = WriteIssued(paths, issued); !error.ok()) return session.Fail(error);
   if (const client::Error error = AddRevocations(options.directory, issued, {}); !error.ok()) return session.Fail(error);
@@ -160,16 +161,18 @@ std::optional<tls::Certificate> CertificateAt(const std::string& path) {
 int IssueCertificate(Session& session, const CertOptions& options, bool is_node) {
   const CertPaths authority_paths(options.directory, kAuthorityName);
   const CertPaths paths(options.directory, options.name);
-  if (const flotilla::Status name = tls::CheckName(options.name); !name.ok()) return session.Fail(CertMistake(std::string(name.message())));
-  if (options.name == kAuthorityName) return session.Fail(CertMistake("'ca' is the authority itself; choose another name"));
+  if (const flotilla::Status name = tls::CheckName(options.name); !name.ok())
+    return session.Fail(CertUsageError(std::string(name.message())));
+  if (options.name == kAuthorityName) return session.Fail(CertUsageError("'ca' is the authority itself; choose another name"));
   const client::Result<tls::Issued> authority = ReadAuthority(options.directory);
   if (!authority.ok()) return session.Fail(authority.error());
-  if (CertExists(paths) && !options.replace) return session.Fail(CertIsThere(paths.certificate, "--replace puts a new one in its place"));
+  if (CertExists(paths) && !options.replace)
+    return session.Fail(CertExistsError(paths.certificate, "--replace puts a new one in its place"));
   const std::optional<tls::Certificate> replaced = CertificateAt(paths.certificate);
   const std::vector<std::string>& hosts = replaced && options.hosts.empty() ? replaced->hosts : options.hosts;
   const Result<tls::Issued> issued = tls::MakeCertificate(*authority, {.name = options.name, .is_node = is_node, .hosts = hosts},
                                                           {.now_s = SystemClock().WallMillis() / 1000, .days = options.days});
-  if (!issued.ok()) return session.Fail(CertMistake(std::string(issued.status().message())));
+  if (!issued.ok()) return session.Fail(CertUsageError(std::string(issued.status().message())));
   if (const client::Error error = AddRevocations(options.directory, *authority, {}); !error.ok()) return session.Fail(error);
   if (const client::Error error = WriteIssued(paths, *issued); !error.ok()) return session.Fail(error);
   const std::string host = options.hosts.empty() ? options.name : options.hosts.front();
@@ -187,9 +190,9 @@ client::Result<std::string> SerialToRevoke(const std::string& directory, const t
   const client::Result<std::string> text = ReadCertFile(path);
   if (!text.ok()) return text.error();
   if (const flotilla::Status issued = tls::CheckIssuer(*text, authority.certificate); !issued.ok()) {
-    return CertMistake(path + " " + std::string(issued.message()));
+    return CertUsageError(path + " " + std::string(issued.message()));
   }
-  if (*text == authority.certificate) return CertMistake("an authority cannot revoke itself; take it out of the nodes' tls.ca");
+  if (*text == authority.certificate) return CertUsageError("an authority cannot revoke itself; take it out of the nodes' tls.ca");
   return tls::ParseCertificates(*text)->front().serial;
 }
 
@@ -237,7 +240,7 @@ std::string CertPurpose(const tls::Certificate& certificate) {
   return certificate.for_clients ? "client" : "neither servers nor clients";
 }
 
-std::string CertEnd(const tls::Certificate& certificate, int64_t now_s) {
+std::string CertExpiryText(const tls::Certificate& certificate, int64_t now_s) {
   constexpr int64_t kDay = int64_t{24} * 60 * 60;
   const int64_t days = (certificate.end_s - now_s + kDay / 2) / kDay;
   const std::string date = tls::DateText(certificate.end_s);
@@ -252,8 +255,8 @@ int InspectCertificate(Session& session, const CertOptions& options) {
     if (const auto revoked = tls::ParseRevocations(*text); revoked.ok()) return ShowRevocations(session, *revoked);
     const bool is_key = text->find("PRIVATE KEY-----") != std::string::npos;
     return session.Fail(
-        CertMistake(options.file + " " +
-                    (is_key ? "holds a private key; its certificate is the file beside it" : std::string(found.status().message()))));
+        CertUsageError(options.file + " " +
+                       (is_key ? "holds a private key; its certificate is the file beside it" : std::string(found.status().message()))));
   }
   const int64_t now_s = SystemClock().WallMillis() / 1000;
   nlohmann::ordered_json all = nlohmann::ordered_json::array();
@@ -277,7 +280,7 @@ int InspectCertificate(Session& session, const CertOptions& options) {
     table.Add({"hosts", hosts});
     table.Add({"signed-by", one.issuer});
     table.Add({"begins", tls::DateText(one.begin_s)});
-    table.Add({"ends", CertEnd(one, now_s)});
+    table.Add({"ends", CertExpiryText(one, now_s)});
     table.Add({"serial", one.serial});
     if (&one != &found->front()) session.out() << '\n';
     table.Print(session.out());

@@ -3,10 +3,10 @@
 #include <chrono>
 #include <sstream>
 
-#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_consume.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/record_text.h"
 #include "client/cli/session.h"
 #include "client/cli/text.h"

@@ -14,7 +14,7 @@ namespace flotilla::cli {
 namespace {
 
 constexpr size_t kFileBufferBytes = size_t{64} << 10;  // what a pipe holds
-constexpr int kLookForInterruptMs = 100;
+constexpr int kInterruptCheckMs = 100;
 
 int OpenToRead(const std::string& path) {
   return ::open(path.c_str(), O_RDONLY | O_CLOEXEC);  // NOLINT(cppcoreguidelines-pro-type-vararg): that is how it is declared
@@ -47,10 +47,10 @@ InputFile::~InputFile() {
 }
 
 bool InputFile::WaitForBytes() {
-  while (!read_the_last_) {
-    read_the_last_ = interrupted_();
+  while (!final_read_) {
+    final_read_ = interrupted_();
     pollfd input{.fd = descriptor_, .events = POLLIN, .revents = 0};
-    const int ready = ::poll(&input, 1, read_the_last_ ? 0 : kLookForInterruptMs);
+    const int ready = ::poll(&input, 1, final_read_ ? 0 : kInterruptCheckMs);
     if (ready > 0) return true;
     if (ready < 0 && errno != EINTR) {
       error_ = errno;
@@ -99,7 +99,7 @@ int OutputFile::sync() {
       from += written;
     } else if (errno == EAGAIN) {  // a terminal that another program made non-blocking
       pollfd output{.fd = descriptor_, .events = POLLOUT, .revents = 0};
-      ::poll(&output, 1, kLookForInterruptMs);
+      ::poll(&output, 1, kInterruptCheckMs);
     } else if (errno != EINTR) {
       error_ = errno;
     }

@@ -35,7 +35,7 @@ class InputFile final : public std::streambuf {
   const std::function<bool()> interrupted_;
   std::vector<char> buffer_;
   int error_ = 0;
-  bool read_the_last_ = false;
+  bool final_read_ = false;
 };
 
 // Writes all or says why not. SIGPIPE has to be ignored.

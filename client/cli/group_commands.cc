@@ -41,7 +41,7 @@ int ListGroups(Session& session, const GroupOptions& options) {
 const std::string& NameOf(const v1::GroupMember& member) { return member.instance().empty() ? member.member() : member.instance(); }
 
 template <typename Row>
-std::string PlaceText(const Row& row) {
+std::string GroupPartitionText(const Row& row) {
   return TopicText(row.topic()) + "/" + std::to_string(row.partition());
 }
 
@@ -58,7 +58,7 @@ void PrintMembers(Session& session, const v1::GetGroupResponse& group) {
 }
 
 // Names the record at which the partition stands, if it is known to be in the way.
-void SayWhatStops(Session& session, const std::string& group, const v1::GroupPartition& partition) {
+void ReportBlockingRecord(Session& session, const std::string& group, const v1::GroupPartition& partition) {
   std::string why;
   if (partition.not_receivable_bytes() != 0) {
     why = "has " + std::to_string(partition.not_receivable_bytes()) + " bytes, more than its member can receive";
@@ -67,8 +67,8 @@ void SayWhatStops(Session& session, const std::string& group, const v1::GroupPar
   } else {
     return;
   }
-  session.Say(PlaceText(partition) + ": the record at offset " + std::to_string(partition.offset()) + " " + why +
-              "; to see and pass it: flotilla group skip " + group + " " + PlaceText(partition));
+  session.Say(GroupPartitionText(partition) + ": the record at offset " + std::to_string(partition.offset()) + " " + why +
+              "; to see and pass it: flotilla group skip " + group + " " + GroupPartitionText(partition));
 }
 
 // One word, so that the columns stay in place.
@@ -78,14 +78,14 @@ std::string LagText(const v1::GroupPartition& partition) {
 }
 
 // A line for each reason, however many partitions it holds for.
-void SayWhyLagIsUnknown(Session& session, const v1::GetGroupResponse& group) {
+void ReportUnknownLag(Session& session, const v1::GetGroupResponse& group) {
   std::map<v1::ErrorReason, std::vector<const v1::GroupPartition*>> by_reason;
   for (const v1::GroupPartition& partition : group.partitions()) {
     if (!partition.has_lag_records()) by_reason[partition.lag_error().reason()].push_back(&partition);
   }
   for (const auto& [reason, partitions] : by_reason) {
     const v1::GroupPartition& first = *partitions.front();
-    std::string text = "the lag of " + PlaceText(first);
+    std::string text = "the lag of " + GroupPartitionText(first);
     if (partitions.size() > 1) text += " and " + std::to_string(partitions.size() - 1) + " more partitions";
     text += " is unknown: ";
     // Older nodes give no reason.
@@ -100,13 +100,13 @@ void PrintPartitions(Session& session, const v1::GetGroupResponse& group) {
   for (const v1::GroupMember& member : group.members()) names[member.member()] = NameOf(member);
   Table table({"PARTITION", "OFFSET", "LAG", "BEHIND", "MEMBER", "STANDSTILL"});
   for (const v1::GroupPartition& partition : group.partitions()) {
-    table.Add({PlaceText(partition), partition.has_offset() ? std::to_string(partition.offset()) : "", LagText(partition),
+    table.Add({GroupPartitionText(partition), partition.has_offset() ? std::to_string(partition.offset()) : "", LagText(partition),
                partition.has_lag_ms() ? SpanText(partition.lag_ms()) : "", names[partition.member()],
                partition.standstill_ms() == 0 ? "" : SpanText(partition.standstill_ms())});
   }
   table.Print(session.out());
-  SayWhyLagIsUnknown(session, group);
-  for (const v1::GroupPartition& partition : group.partitions()) SayWhatStops(session, group.group(), partition);
+  ReportUnknownLag(session, group);
+  for (const v1::GroupPartition& partition : group.partitions()) ReportBlockingRecord(session, group.group(), partition);
 }
 
 void PrintDescription(Session& session, const v1::GetGroupResponse& group) {
@@ -172,7 +172,8 @@ int DeleteOffsets(Session& session, const GroupOptions& options) {
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (response.offsets().empty()) return session.Say("group " + options.group + " has no place in " + options.topic), kExitOk;
   Table table({"PARTITION", "OFFSET"});
-  for (const v1::GroupOffset& place : response.offsets()) table.Add({PlaceText(place), std::to_string(place.offset())});
+  for (const v1::GroupOffset& committed : response.offsets())
+    table.Add({GroupPartitionText(committed), std::to_string(committed.offset())});
   table.Print(session.out());
   session.Say(options.dry_run ? "nothing was changed" : "these places are forgotten");
   return kExitOk;

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <thread>
 
-#include "client/cli/ailments.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/health_hints.h"
 #include "client/cpp/group_consumer.h"
 #include "flotilla/v1/group.pb.h"
 
@@ -42,7 +42,7 @@ class PrintingMember {
                                          .topics = {options_.topic},
                                          .start = options_.start,
                                          .session = kGroupSessionTimeout,
-                                         .records_max = kGroupRecordsAtOnce,
+                                         .records_max = kGroupRecordsPerPoll,
                                          .auto_commit = false,
                                          .give_up_after = session_.timeout(),
                                          .rack = options_.rack,

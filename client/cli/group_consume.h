@@ -34,7 +34,7 @@ client::Error ConsumeByPolling(Session& session, const GroupConsumeOptions& opti
 
 // --- For both kinds of members
 
-inline constexpr int32_t kGroupRecordsAtOnce = 1000;
+inline constexpr int32_t kGroupRecordsPerPoll = 1000;
 // How late an interrupt is noticed.
 inline constexpr Duration kGroupPollEvery = std::chrono::milliseconds(100);
 

@@ -58,8 +58,8 @@ class PollingMember {
     if (client::Error error = options_.until_end ? FindEnds() : client::Error(); !error.ok()) return error;
     MonotonicTime progress_at = SystemClock().Now();
     while (!session_.ShouldEnd() && output_.records_read() != options_.count) {
-      const uint64_t left = options_.count ? *options_.count - output_.records_read() : kGroupRecordsAtOnce;
-      request_.set_max_records(static_cast<int32_t>(std::min<uint64_t>(left, kGroupRecordsAtOnce)));
+      const uint64_t left = options_.count ? *options_.count - output_.records_read() : kGroupRecordsPerPoll;
+      request_.set_max_records(static_cast<int32_t>(std::min<uint64_t>(left, kGroupRecordsPerPoll)));
       v1::PollResponse answer;
       if (client::Error error = session_.Call("/flotilla.v1.GroupService/Poll", request_, &answer); !error.ok()) return error;
       if (client::Error error = Deliver(answer); !error.ok()) return error;

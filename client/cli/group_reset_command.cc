@@ -2,17 +2,17 @@
 #include <charconv>
 
 #include "client/cli/admin_text.h"
-#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_text.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/session.h"
 #include "client/cli/text.h"
 
 namespace flotilla::cli {
 namespace {
 
-constexpr int kCommitsAtOnce = 1000;
+constexpr int kOffsetsPerCommit = 1000;
 
 struct ResetOptions {
   std::string group;
@@ -80,36 +80,36 @@ client::Result<v1::ResetOffsetsResponse> ResetTo(Session& session, const ResetOp
 
 // --- To the place of another group
 
-std::vector<v1::GroupPartition> PlacesIn(const v1::GetGroupResponse& group, const std::string& topic) {
+std::vector<v1::GroupPartition> CommittedOffsetsIn(const v1::GetGroupResponse& group, const std::string& topic) {
   const auto only = ParsePartition(topic);
-  std::vector<v1::GroupPartition> places;
-  for (const v1::GroupPartition& place : group.partitions()) {
-    const bool meant = only ? place.topic().name() == only->topic().name() && place.partition() == only->partition()
-                            : topic.empty() || place.topic().name() == topic;
-    if (meant && place.has_offset()) places.push_back(place);
+  std::vector<v1::GroupPartition> offsets;
+  for (const v1::GroupPartition& committed : group.partitions()) {
+    const bool meant = only ? committed.topic().name() == only->topic().name() && committed.partition() == only->partition()
+                            : topic.empty() || committed.topic().name() == topic;
+    if (meant && committed.has_offset()) offsets.push_back(committed);
   }
-  return places;
+  return offsets;
 }
 
 // A group that does not exist yet begins there.
-client::Result<v1::ResetOffsetsResponse> BeginAt(Session& session, const ResetOptions& options,
-                                                 const std::vector<v1::GroupPartition>& places) {
+client::Result<v1::ResetOffsetsResponse> CreateGroupAt(Session& session, const ResetOptions& options,
+                                                       const std::vector<v1::GroupPartition>& offsets) {
   v1::ResetOffsetsResponse changes;
   v1::CommitOffsetsRequest request;
   request.set_group(options.group);
-  for (const v1::GroupPartition& place : places) {
+  for (const v1::GroupPartition& committed : offsets) {
     v1::OffsetChange& change = *changes.add_changes();
-    *change.mutable_topic() = place.topic();
-    change.set_partition(place.partition());
-    change.set_new_offset(place.offset());
+    *change.mutable_topic() = committed.topic();
+    change.set_partition(committed.partition());
+    change.set_new_offset(committed.offset());
     v1::GroupOffset& offset = *request.add_offsets();
-    *offset.mutable_topic() = place.topic();
-    offset.set_partition(place.partition());
-    offset.set_offset(place.offset());
-    const bool full = request.offsets_size() == kCommitsAtOnce || changes.changes_size() == static_cast<int>(places.size());
+    *offset.mutable_topic() = committed.topic();
+    offset.set_partition(committed.partition());
+    offset.set_offset(committed.offset());
+    const bool full = request.offsets_size() == kOffsetsPerCommit || changes.changes_size() == static_cast<int>(offsets.size());
     if (!full || options.dry_run) continue;
-    v1::CommitOffsetsResponse kept;
-    if (client::Error error = session.Call(GroupMethod("CommitOffsets"), request, &kept); !error.ok()) return error;
+    v1::CommitOffsetsResponse response;
+    if (client::Error error = session.Call(GroupMethod("CommitOffsets"), request, &response); !error.ok()) return error;
     request.clear_offsets();
   }
   return changes;
@@ -118,19 +118,19 @@ client::Result<v1::ResetOffsetsResponse> BeginAt(Session& session, const ResetOp
 client::Result<v1::ResetOffsetsResponse> ResetToGroup(Session& session, const ResetOptions& options) {
   const client::Result<v1::GetGroupResponse> other = GetGroup(session, options.to_group);
   if (!other.ok()) return other.error();
-  const std::vector<v1::GroupPartition> places = PlacesIn(*other, options.topic);
-  if (places.empty()) {
+  const std::vector<v1::GroupPartition> offsets = CommittedOffsetsIn(*other, options.topic);
+  if (offsets.empty()) {
     return GroupUsage("group " + options.to_group + " has no place" + (options.topic.empty() ? "" : " in " + options.topic));
   }
   const client::Result<v1::GetGroupResponse> own = GetGroup(session, options.group);
-  if (own.error().reason() == "CONSUMER_GROUP_NOT_FOUND") return BeginAt(session, options, places);
+  if (own.error().reason() == "CONSUMER_GROUP_NOT_FOUND") return CreateGroupAt(session, options, offsets);
   if (!own.ok()) return own.error();
   v1::ResetOffsetsResponse all;
-  for (const v1::GroupPartition& place : places) {
+  for (const v1::GroupPartition& committed : offsets) {
     v1::ResetOffsetsRequest request = ResetRequest(options);
-    *request.mutable_topic() = place.topic();
-    request.add_partitions(place.partition());
-    request.mutable_position()->set_offset(place.offset());
+    *request.mutable_topic() = committed.topic();
+    request.add_partitions(committed.partition());
+    request.mutable_position()->set_offset(committed.offset());
     v1::ResetOffsetsResponse response;
     client::Error error = session.Call(GroupMethod("ResetOffsets"), request, &response);
     if (error.reason() == "OFFSET_OUT_OF_RANGE") {  // trimmed: the other group begins there, too
@@ -138,7 +138,7 @@ client::Result<v1::ResetOffsetsResponse> ResetToGroup(Session& session, const Re
       error = session.Call(GroupMethod("ResetOffsets"), request, &response);
     }
     if (!error.ok()) {
-      return error.Prefixed(std::to_string(all.changes_size()) + " of " + std::to_string(places.size()) + " partitions were reset");
+      return error.Prefixed(std::to_string(all.changes_size()) + " of " + std::to_string(offsets.size()) + " partitions were reset");
     }
     all.MergeFrom(response);
   }

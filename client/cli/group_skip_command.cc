@@ -4,10 +4,10 @@
 #include <fstream>
 
 #include "client/cli/admin_text.h"
-#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_text.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/record_text.h"
 #include "client/cli/session.h"
 #include "client/cli/text.h"
@@ -23,7 +23,7 @@ constexpr Duration kSkipReadWait = std::chrono::milliseconds(100);  // how late 
 
 struct SkipOptions {
   std::string group;
-  std::string place;
+  std::string partition;
   std::string save;
   std::string copy_to;
   bool dry_run = false;
@@ -36,14 +36,14 @@ struct StuckRecord {
   v1::Record record;
 };
 
-client::Result<int64_t> PlaceOf(Session& session, const SkipOptions& options, const v1::PartitionRef& partition) {
+client::Result<int64_t> CommittedOffsetOf(Session& session, const SkipOptions& options, const v1::PartitionRef& partition) {
   const client::Result<v1::GetGroupResponse> group = GetGroup(session, options.group);
   if (!group.ok()) return group.error();
   for (const v1::GroupPartition& row : group->partitions()) {
     const bool meant = row.topic().name() == partition.topic().name() && row.partition() == partition.partition();
     if (meant && row.has_offset()) return row.offset();
   }
-  return GroupUsage("group " + options.group + " has no place in " + options.place);
+  return GroupUsage("group " + options.group + " has no place in " + options.partition);
 }
 
 client::Result<StuckRecord> ReadStuck(Session& session, const v1::PartitionRef& partition, int64_t offset) {
@@ -91,14 +91,14 @@ client::Error Copy(Session& session, const StuckRecord& stuck, client::Producer&
   if (record.has_key()) copy.key = record.key();
   if (record.has_value()) copy.value = record.value();
   if (record.has_timestamp_ms()) copy.timestamp_ms = record.timestamp_ms();
-  const auto place = producer.SendAndWait(copy);
-  if (!place.ok()) return place.error().Prefixed("the record was not copied, and the group was not moved");
-  session.Say("copied to " + topic + "/" + std::to_string(place->partition) + " offset " + std::to_string(place->offset));
+  const auto written = producer.SendAndWait(copy);
+  if (!written.ok()) return written.error().Prefixed("the record was not copied, and the group was not moved");
+  session.Say("copied to " + topic + "/" + std::to_string(written->partition) + " offset " + std::to_string(written->offset));
   return {};
 }
 
 // OK: it is safe to go past the record.
-client::Error Keep(Session& session, const SkipOptions& options, const StuckRecord& stuck) {
+client::Error BackUpRecord(Session& session, const SkipOptions& options, const StuckRecord& stuck) {
   std::unique_ptr<client::Producer> producer;
   if (!options.copy_to.empty()) {  // a topic that does not exist is noticed before anything is written
     auto opened = client::Producer::Open(session.client(), {.topic = options.copy_to, .delivery_timeout = session.timeout()});
@@ -113,27 +113,27 @@ client::Error Keep(Session& session, const SkipOptions& options, const StuckReco
 
 // What people need at night, when one record stops everything.
 int SkipRecord(Session& session, const SkipOptions& options) {
-  const auto partition = ParsePartition(options.place);
-  if (!partition) return session.FailUsage("'" + options.place + "' is no partition; write TOPIC/NUMBER");
+  const auto partition = ParsePartition(options.partition);
+  if (!partition) return session.FailUsage("'" + options.partition + "' is no partition; write TOPIC/NUMBER");
   if (options.copy_to == partition->topic().name()) {
     return session.FailUsage("--copy-to is the topic of the record: the group would get it again; name another one");
   }
-  const client::Result<int64_t> place = PlaceOf(session, options, *partition);
-  if (!place.ok()) return session.Fail(place.error());
-  const client::Result<StuckRecord> stuck = ReadStuck(session, *partition, *place);
+  const client::Result<int64_t> committed = CommittedOffsetOf(session, options, *partition);
+  if (!committed.ok()) return session.Fail(committed.error());
+  const client::Result<StuckRecord> stuck = ReadStuck(session, *partition, *committed);
   const bool must_read = !options.save.empty() || !options.copy_to.empty() || stuck.error().code() == client::ErrorCode::kOutOfRange;
   if (!stuck.ok() && must_read) return session.Fail(WithLeaderlessPartitions(session, stuck.error(), partition->topic().name()));
-  const int64_t offset = stuck.ok() ? stuck->offset : *place;
+  const int64_t offset = stuck.ok() ? stuck->offset : *committed;
   session.Say(stuck.ok() ? Excerpt(stuck->json, kShownBytesMax) : "the record cannot be shown: " + stuck.error().ToString());
 
-  const std::string where = options.place + " offset " + std::to_string(offset);
+  const std::string where = options.partition + " offset " + std::to_string(offset);
   if (!options.dry_run) {
     if (!session.Confirm("group " + options.group + " goes past the record at " + where, options.group)) return kExitUsage;
     if (stuck.ok()) {
-      if (const client::Error error = Keep(session, options, *stuck); !error.ok()) return session.Fail(error);
+      if (const client::Error error = BackUpRecord(session, options, *stuck); !error.ok()) return session.Fail(error);
     }
     // It may have been handled at last; then going past it would be going back.
-    const client::Result<int64_t> now = PlaceOf(session, options, *partition);
+    const client::Result<int64_t> now = CommittedOffsetOf(session, options, *partition);
     if (now.ok() && *now > offset) {
       session.Say("group " + options.group + " has dealt with it meanwhile, and is at offset " + std::to_string(*now));
       if (session.json()) session.PrintJson(v1::ResetOffsetsResponse());
@@ -165,7 +165,7 @@ void AddGroupSkipCommand(CLI::App& group, Session& session) {
   CLI::App& command = *group.add_subcommand("skip", "Go past the record at which a partition stands");
   auto options = std::make_shared<SkipOptions>();
   command.add_option("GROUP", options->group, "The group's name")->required();
-  command.add_option("PARTITION", options->place, "TOPIC/NUMBER")->required();
+  command.add_option("PARTITION", options->partition, "TOPIC/NUMBER")->required();
   command.add_option("--save", options->save, "Add the record to this file before, as produce --jsonl reads it");
   command.add_option("--copy-to", options->copy_to, "Write the record to this topic before");
   command.add_flag("--dry-run", options->dry_run, "Only show which record it is");

@@ -25,7 +25,7 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr Duration kGuardLooksEvery = std::chrono::milliseconds(20);
+constexpr Duration kGuardCheckInterval = std::chrono::milliseconds(20);
 // What the command leaves behind gets SIGTERM, and so long to end.
 constexpr Duration kLeftoversGrace = std::chrono::seconds(15);
 // As shells have them.
@@ -96,7 +96,7 @@ void RelaySignals(pid_t command, uint32_t signals) {
 }
 
 // Until no process is left. Returns the status of the command.
-int WatchOver(pid_t command, pid_t terminal_group, int socket, GuardedCommand::Permission permission) {
+int SuperviseProcesses(pid_t command, pid_t terminal_group, int socket, GuardedCommand::Permission permission) {
   std::optional<int> ended;
   MonotonicTime leftovers_end = MonotonicTime::max();
   bool asked_to_stop = false;
@@ -112,13 +112,13 @@ int WatchOver(pid_t command, pid_t terminal_group, int socket, GuardedCommand::P
     if (reaped > 0) continue;
     if (killing) {
       SignalDescendants(SIGKILL);
-      std::this_thread::sleep_for(kGuardLooksEvery);
+      std::this_thread::sleep_for(kGuardCheckInterval);
       continue;
     }
     if (!ended) RelaySignals(command, std::exchange(permission.signals, 0));
     const bool stop = ended || permission.stop || (permission.ctrl_c && getpgid(command) != terminal_group);
     if (stop && !std::exchange(asked_to_stop, true)) SignalDescendants(SIGTERM);
-    const bool orphaned = BecomesReadable(socket, kGuardLooksEvery) && !ReceivePermission(socket, &permission);
+    const bool orphaned = BecomesReadable(socket, kGuardCheckInterval) && !ReceivePermission(socket, &permission);
     killing = orphaned || SystemClock().Now() >= std::min(permission.kill_at, leftovers_end);
   }
 }
@@ -144,7 +144,7 @@ int WatchOver(pid_t command, pid_t terminal_group, int socket, GuardedCommand::P
   if (child < 0) std::perror("error: cannot start the command");
   // Not only a group of its own: within the same session, the command's end could orphan the caller's group, which brings it SIGHUP.
   setsid();
-  _exit(WatchOver(child, terminal_group, socket, permission));
+  _exit(SuperviseProcesses(child, terminal_group, socket, permission));
 }
 
 }  // namespace

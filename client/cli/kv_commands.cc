@@ -4,9 +4,9 @@
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
+#include "client/cli/coordination_options.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/pages.h"
-#include "client/cli/path_options.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
 #include "client/cpp/key_watch.h"
@@ -15,9 +15,9 @@ namespace flotilla::cli {
 namespace {
 
 constexpr size_t kKvValueBytesMax = size_t{64} << 10;
-constexpr Duration kKvLooksEvery = std::chrono::milliseconds(200);
+constexpr Duration kKvPollInterval = std::chrono::milliseconds(200);
 
-struct KvLine {
+struct KvOptions {
   std::string path;
   std::optional<std::string> value;
   std::optional<int64_t> if_revision;
@@ -44,13 +44,13 @@ int FailNoSuchKey(Session& session, const std::string& key) {
   return session.Fail(client::Error(client::ErrorCode::kNotFound, "KEY_NOT_FOUND", client::Retry::kNever, "there is no key " + key));
 }
 
-int KvGet(Session& session, const KvLine& line) {
+int KvGet(Session& session, const KvOptions& options) {
   v1::GetRequest request;
-  request.set_key(line.path);
-  request.set_stale_ok(line.stale);
+  request.set_key(options.path);
+  request.set_stale_ok(options.stale);
   v1::GetResponse response;
   if (const client::Error error = session.Call(CoordinationMethod("Get"), request, &response); !error.ok()) return session.Fail(error);
-  if (!response.has_entry()) return FailNoSuchKey(session, line.path);
+  if (!response.has_entry()) return FailNoSuchKey(session, options.path);
   const std::string text = session.json() ? KvJson(response.entry()).dump() : response.entry().value();
   // A file that was put comes back as it was, unless it is text without a last line feed.
   session.out() << text << (IsUtf8(text) && !text.ends_with('\n') ? "\n" : "");
@@ -58,29 +58,29 @@ int KvGet(Session& session, const KvLine& line) {
 }
 
 template <typename Request>
-Request KvWriteOf(const KvLine& line) {
+Request KvWriteOf(const KvOptions& options) {
   Request request;
-  request.set_key(line.path);
+  request.set_key(options.path);
   request.set_request_id(client::NewRequestId());
-  if (line.if_revision || line.if_absent) request.set_expected_revision(line.if_revision.value_or(0));
-  if (line.fence) {
-    request.mutable_fence()->set_name(line.fence->name);
-    request.mutable_fence()->set_token(line.fence->token);
+  if (options.if_revision || options.if_absent) request.set_expected_revision(options.if_revision.value_or(0));
+  if (options.fence) {
+    request.mutable_fence()->set_name(options.fence->name);
+    request.mutable_fence()->set_token(options.fence->token);
   }
   return request;
 }
 
-int TellKvWritten(Session& session, const std::string& verb, const std::string& key, int64_t revision) {
+int ReportKvWrite(Session& session, const std::string& verb, const std::string& key, int64_t revision) {
   if (session.json()) session.out() << nlohmann::ordered_json{{"key", key}, {"revision", revision}}.dump() << "\n";
   else session.Say(verb + " " + key + " at revision " + std::to_string(revision));
   return kExitOk;
 }
 
-int KvPut(Session& session, const KvLine& line) {
-  auto request = KvWriteOf<v1::PutRequest>(line);
+int KvPut(Session& session, const KvOptions& options) {
+  auto request = KvWriteOf<v1::PutRequest>(options);
   std::string& value = *request.mutable_value();
-  if (line.value) {
-    value = *line.value;
+  if (options.value) {
+    value = *options.value;
   } else {
     const TextSource input = session.input();
     value.resize(kKvValueBytesMax + 1);
@@ -91,20 +91,20 @@ int KvPut(Session& session, const KvLine& line) {
   }
   v1::PutResponse response;
   if (const client::Error error = session.Call(CoordinationMethod("Put"), request, &response); !error.ok()) return session.Fail(error);
-  return TellKvWritten(session, "put", line.path, response.revision());
+  return ReportKvWrite(session, "put", options.path, response.revision());
 }
 
-int KvDelete(Session& session, const KvLine& line) {
+int KvDelete(Session& session, const KvOptions& options) {
   v1::DeleteResponse response;
-  const client::Error error = session.Call(CoordinationMethod("Delete"), KvWriteOf<v1::DeleteRequest>(line), &response);
+  const client::Error error = session.Call(CoordinationMethod("Delete"), KvWriteOf<v1::DeleteRequest>(options), &response);
   if (!error.ok()) return session.Fail(error);
-  return response.deleted() ? TellKvWritten(session, "deleted", line.path, response.revision()) : FailNoSuchKey(session, line.path);
+  return response.deleted() ? ReportKvWrite(session, "deleted", options.path, response.revision()) : FailNoSuchKey(session, options.path);
 }
 
-int KvList(Session& session, const KvLine& line) {
+int KvList(Session& session, const KvOptions& options) {
   v1::RangeRequest request;
-  request.set_prefix(line.path);
-  request.set_stale_ok(line.stale);
+  request.set_prefix(options.path);
+  request.set_stale_ok(options.stale);
   v1::RangeResponse all;
   if (const client::Error error = CallAllPages(session, CoordinationMethod("Range"), request, &all); !error.ok())
     return session.Fail(error);
@@ -133,22 +133,22 @@ void PrintKvEvent(Session& session, const char* event, const v1::KeyValue& entry
   session.out() << event << "\t" << entry.revision() << "\t" << entry.key() << "\t" << Excerpt(entry.value(), kKvValueBytesMax) << "\n";
 }
 
-int KvWatch(Session& session, const KvLine& line) {
+int KvWatch(Session& session, const KvOptions& options) {
   v1::WatchRequest request;
-  *(line.exact ? request.mutable_key() : request.mutable_prefix()) = line.path;
-  request.set_start_revision(line.from_revision);
-  request.set_with_state(line.with_state);
+  *(options.exact ? request.mutable_key() : request.mutable_prefix()) = options.path;
+  request.set_start_revision(options.from_revision);
+  request.set_with_state(options.with_state);
   client::KeyWatch watch(session.client(), request);
-  for (uint64_t left = line.count.value_or(~uint64_t{0}); left > 0; session.out().flush()) {
+  for (uint64_t left = options.count.value_or(~uint64_t{0}); left > 0; session.out().flush()) {
     if (session.ShouldEnd()) return kExitInterrupted;
-    const client::Result<v1::WatchResponse> news = watch.Next(kKvLooksEvery);
-    if (!news.ok()) return session.Fail(news.error());
-    if (news->compacted()) session.Say("some changes are not kept any more; the present state follows");
-    if (news->starts_over()) session.out() << (session.json() ? R"({"event":"reset"})" : "reset") << "\n";
-    for (const v1::KeyValue& entry : news->state()) PrintKvEvent(session, "state", entry);
+    const client::Result<v1::WatchResponse> events = watch.Next(kKvPollInterval);
+    if (!events.ok()) return session.Fail(events.error());
+    if (events->compacted()) session.Say("some changes are not kept any more; the present state follows");
+    if (events->starts_over()) session.out() << (session.json() ? R"({"event":"reset"})" : "reset") << "\n";
+    for (const v1::KeyValue& entry : events->state()) PrintKvEvent(session, "state", entry);
     // The changes of one revision come in one message. All are printed, so that resuming at the next revision skips none.
     int64_t revision = 0;
-    for (const v1::KeyValue& change : news->changes()) {
+    for (const v1::KeyValue& change : events->changes()) {
       if (left == 0 && change.revision() != revision) break;
       PrintKvEvent(session, change.deleted() ? "delete" : "put", change);
       revision = change.revision();
@@ -159,16 +159,16 @@ int KvWatch(Session& session, const KvLine& line) {
 }
 
 // With the path that every verb takes. The line lives as long as the command.
-KvLine& BindKvLine(CLI::App& command, Session& session, const std::string& argument, int (*run)(Session&, const KvLine&)) {
-  const auto line = std::make_shared<KvLine>();
-  AddPathArgument(command, argument, line->path, "A path such as /billing/settings")->required();
-  command.callback([&session, line, run] { session.action = std::bind_front(run, std::ref(session), *line); });
-  return *line;
+KvOptions& BindKvOptions(CLI::App& command, Session& session, const std::string& argument, int (*run)(Session&, const KvOptions&)) {
+  const auto options = std::make_shared<KvOptions>();
+  AddPathArgument(command, argument, options->path, "A path such as /billing/settings")->required();
+  command.callback([&session, options, run] { session.action = std::bind_front(run, std::ref(session), *options); });
+  return *options;
 }
 
-void AddKvConditions(CLI::App& command, KvLine& line) {
-  command.add_option("--if-revision", line.if_revision, "Only if this is the revision of its last change");
-  AddFenceFlag(command, line.fence);
+void AddKvConditions(CLI::App& command, KvOptions& options) {
+  command.add_option("--if-revision", options.if_revision, "Only if this is the revision of its last change");
+  AddFenceFlag(command, options.fence);
 }
 
 }  // namespace
@@ -179,10 +179,10 @@ void AddKvCommands(CLI::App& app, Session& session) {
   kv.require_subcommand(1);
 
   CLI::App& get = *kv.add_subcommand("get", "Print the value of a key; with -o json its revision too");
-  get.add_flag("--stale", BindKvLine(get, session, "KEY", KvGet).stale, kStaleHelp);
+  get.add_flag("--stale", BindKvOptions(get, session, "KEY", KvGet).stale, kStaleHelp);
 
   CLI::App& put = *kv.add_subcommand("put", "Set a key");
-  KvLine& putting = BindKvLine(put, session, "KEY", KvPut);
+  KvOptions& putting = BindKvOptions(put, session, "KEY", KvPut);
   put.add_option(
       "VALUE",
       [&putting](const CLI::results_t& words) {
@@ -194,13 +194,13 @@ void AddKvCommands(CLI::App& app, Session& session) {
   put.add_flag("--if-absent", putting.if_absent, "Only if it does not exist")->excludes("--if-revision");
 
   CLI::App& remove = *kv.add_subcommand("delete", "Delete a key");
-  AddKvConditions(remove, BindKvLine(remove, session, "KEY", KvDelete));
+  AddKvConditions(remove, BindKvOptions(remove, session, "KEY", KvDelete));
 
   CLI::App& list = *kv.add_subcommand("list", "The keys that begin with a prefix");
-  list.add_flag("--stale", BindKvLine(list, session, "PREFIX", KvList).stale, kStaleHelp);
+  list.add_flag("--stale", BindKvOptions(list, session, "PREFIX", KvList).stale, kStaleHelp);
 
   CLI::App& watch = *kv.add_subcommand("watch", "Print every change of the keys that begin with a prefix");
-  KvLine& watching = BindKvLine(watch, session, "PREFIX", KvWatch);
+  KvOptions& watching = BindKvOptions(watch, session, "PREFIX", KvWatch);
   watch.add_flag("--exact", watching.exact, "Only the key of this very name");
   watch.add_option("--from-revision", watching.from_revision, "The first revision to print; default: from now on");
   watch.add_flag("--state", watching.with_state, "Begin with the keys as they are")->excludes("--from-revision");

@@ -5,10 +5,10 @@
 #include <thread>
 
 #include "client/cli/commands.h"
+#include "client/cli/coordination_options.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/guarded_command.h"
 #include "client/cli/pages.h"
-#include "client/cli/path_options.h"
 #include "client/cli/session.h"
 #include "client/cli/signals.h"
 #include "client/cli/table.h"
@@ -17,10 +17,10 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr Duration kLockLooksEvery = std::chrono::milliseconds(50);
-constexpr Duration kReleaseLooksEvery = std::chrono::milliseconds(200);
+constexpr Duration kLockCheckInterval = std::chrono::milliseconds(50);
+constexpr Duration kReleaseCheckInterval = std::chrono::milliseconds(200);
 
-struct LockLine {
+struct LockCommandOptions {
   client::LockOptions lock;
   std::string ttl = "10s";
   std::string wait;
@@ -36,7 +36,7 @@ struct LockLine {
 // --- run, elect
 
 // A flotilla that the command runs has to reach the cluster that gave the lock.
-GuardedCommand::Environment EnvironmentOfCommand(const Session& session, const LockLine& line) {
+GuardedCommand::Environment EnvironmentOfCommand(const Session& session, const LockCommandOptions& line) {
   GuardedCommand::Environment environment = {{"FLOTILLA_LOCK_NAME", line.lock.name}};
   if (session.options.profile.empty()) return environment;
   environment["FLOTILLA_PROFILE"] = session.options.profile;
@@ -50,7 +50,7 @@ GuardedCommand::Environment EnvironmentOfCommand(const Session& session, const L
   return environment;
 }
 
-client::Result<std::unique_ptr<client::Lock>> WaitForLock(Session& session, const LockLine& line, const RelayedSignals& signals) {
+client::Result<std::unique_ptr<client::Lock>> WaitForLock(Session& session, const LockCommandOptions& line, const RelayedSignals& signals) {
   client::LockOptions options = line.lock;
   options.ttl = *ParseDuration(line.ttl);
   options.wait = line.try_once ? Duration::zero() : ParseDuration(line.wait);
@@ -69,7 +69,7 @@ int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lo
   client::Error lost;
   GuardedCommand::Permission permission{.token = lock.token(), .kill_at = {}};
   signals.Take();  // a reload that was asked for before the command's start could kill it before it has a handler
-  for (std::optional<int> status;; status = command.Wait(kLockLooksEvery)) {
+  for (std::optional<int> status;; status = command.Wait(kLockCheckInterval)) {
     if (lost.ok()) {
       permission.kill_at = lock.valid_until();
       // A tenth of the TTL lies between SIGTERM and SIGKILL.
@@ -84,7 +84,7 @@ int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lo
   }
 }
 
-int RunUnderLock(Session& session, const LockLine& line) {
+int RunUnderLock(Session& session, const LockCommandOptions& line) {
   // As it was typed: the parser takes "[a,b]" for a list.
   const auto dashes = std::find(session.arguments.begin(), session.arguments.end(), "--");
   if (session.arguments.end() - dashes < 2 || line.parsed_command.front() != dashes[1]) {
@@ -114,7 +114,7 @@ std::string LockModeText(const v1::LockState& lock, const v1::LockUser& user) {
 
 std::string LockTokenText(const v1::LockUser& user) { return user.token() == 0 ? "" : std::to_string(user.token()); }
 
-int ListLocks(Session& session, const LockLine& line) {
+int ListLocks(Session& session, const LockCommandOptions& line) {
   v1::ListLocksRequest request;
   request.set_prefix(line.lock.name);
   v1::ListLocksResponse all;
@@ -136,7 +136,7 @@ int ListLocks(Session& session, const LockLine& line) {
   return kExitOk;
 }
 
-client::Result<v1::DescribeLockResponse> LookAtLock(Session& session, const std::string& name) {
+client::Result<v1::DescribeLockResponse> GetLockState(Session& session, const std::string& name) {
   v1::DescribeLockRequest request;
   request.set_name(name);
   v1::DescribeLockResponse response;
@@ -144,8 +144,8 @@ client::Result<v1::DescribeLockResponse> LookAtLock(Session& session, const std:
   return response;
 }
 
-int DescribeLock(Session& session, const LockLine& line) {
-  const auto described = LookAtLock(session, line.lock.name);
+int DescribeLock(Session& session, const LockCommandOptions& line) {
+  const auto described = GetLockState(session, line.lock.name);
   if (!described.ok()) return session.Fail(described.error());
   if (session.json()) {
     session.PrintJson(*described);
@@ -168,8 +168,8 @@ int DescribeLock(Session& session, const LockLine& line) {
 }
 
 int AwaitRevokedHolders(Session& session, const std::string& name) {
-  for (bool said = false; !session.interrupted(); std::this_thread::sleep_for(kReleaseLooksEvery)) {
-    const auto described = LookAtLock(session, name);
+  for (bool said = false; !session.interrupted(); std::this_thread::sleep_for(kReleaseCheckInterval)) {
+    const auto described = GetLockState(session, name);
     if (!described.ok()) return session.Fail(described.error());
     const auto& holders = described->lock().holders();
     const auto stopping = std::find_if(holders.begin(), holders.end(), [](const v1::LockUser& holder) { return holder.revoked(); });
@@ -180,7 +180,7 @@ int AwaitRevokedHolders(Session& session, const std::string& name) {
   return kExitInterrupted;
 }
 
-int ReleaseLock(Session& session, const LockLine& line) {
+int ReleaseLock(Session& session, const LockCommandOptions& line) {
   v1::ForceUnlockRequest request;
   request.set_name(line.lock.name);
   request.set_at_once(line.now);
@@ -198,34 +198,34 @@ int ReleaseLock(Session& session, const LockLine& line) {
 
 // --- The command line
 
-std::string WrongLockTtl(const std::string& text) {
+std::string CheckLockTtl(const std::string& text) {
   const std::optional<Duration> ttl = ParseDuration(text);
   return ttl && *ttl >= std::chrono::seconds(5) && *ttl <= std::chrono::seconds(60) ? ""
                                                                                     : "'" + Excerpt(text) + "' is no time from 5s to 60s";
 }
 
-std::string WrongLockWait(const std::string& text) {
+std::string CheckLockWait(const std::string& text) {
   return ParseDuration(text) ? "" : "'" + Excerpt(text) + "' is no time; use 500ms, 10s or 2m";
 }
 
 // The line lives as long as the command.
-LockLine& BindLockLine(CLI::App& command, Session& session, int (*run)(Session&, const LockLine&)) {
-  const auto line = std::make_shared<LockLine>();
+LockCommandOptions& BindLockOptions(CLI::App& command, Session& session, int (*run)(Session&, const LockCommandOptions&)) {
+  const auto line = std::make_shared<LockCommandOptions>();
   command.callback([&session, line, run] { session.action = std::bind_front(run, std::ref(session), *line); });
   return *line;
 }
 
-LockLine& AddRunOptions(CLI::App& command, Session& session) {
-  LockLine& line = BindLockLine(command, session, RunUnderLock);
+LockCommandOptions& AddRunOptions(CLI::App& command, Session& session) {
+  LockCommandOptions& line = BindLockOptions(command, session, RunUnderLock);
   line.command = &command;
   AddPathArgument(command, "NAME", line.lock.name, "A path such as /billing/nightly")->required();
   command.add_option("COMMAND", line.parsed_command, "After --; gets FLOTILLA_LOCK_NAME and FLOTILLA_LOCK_TOKEN")->required();
   command.add_option("--ttl", line.ttl, "How long others wait when this machine dies, 5s to 60s; default: 10s")
-      ->check(WrongLockTtl)
+      ->check(CheckLockTtl)
       ->type_name("TIME");
   command.add_option("--owner", line.lock.owner, "Who this is, for people; default: HOST:PID")->check(WrongUtf8);
   command.add_option("--wait", line.wait, "Give up after so long, with exit code 5; default: never")
-      ->check(WrongLockWait)
+      ->check(CheckLockWait)
       ->type_name("TIME");
   command.add_flag("--try", line.try_once, "Do not wait at all")->excludes("--wait");
   command.add_option("--raise-fence", line.topics, "Shut earlier holders out of this topic before the command starts")
@@ -241,24 +241,24 @@ void AddLockCommands(CLI::App& app, Session& session) {
   lock.require_subcommand(1);
 
   CLI::App& run = *lock.add_subcommand("run", "Run a command while a lock is held, and stop it if the lock is lost");
-  LockLine& running = AddRunOptions(run, session);
+  LockCommandOptions& running = AddRunOptions(run, session);
   run.add_flag("--shared", running.lock.shared, "Hold it together with others who say --shared");
   run.add_option("--permits", running.lock.permits, "A semaphore: so many may hold it")->check(CLI::Range(1, 1000))->excludes("--shared");
 
   CLI::App& list = *lock.add_subcommand("list", "Locks and elections that are held or waited for");
-  AddPathArgument(list, "PREFIX", BindLockLine(list, session, ListLocks).lock.name, "Only these, such as /billing");
+  AddPathArgument(list, "PREFIX", BindLockOptions(list, session, ListLocks).lock.name, "Only these, such as /billing");
 
   CLI::App& describe = *lock.add_subcommand("describe", "Who holds a lock, who waits for it, and for how long");
-  AddPathArgument(describe, "NAME", BindLockLine(describe, session, DescribeLock).lock.name, "The lock")->required();
+  AddPathArgument(describe, "NAME", BindLockOptions(describe, session, DescribeLock).lock.name, "The lock")->required();
 
   CLI::App& release = *lock.add_subcommand("release", "Take a lock away from its holders, and wait until they have stopped");
-  LockLine& releasing = BindLockLine(release, session, ReleaseLock);
+  LockCommandOptions& releasing = BindLockOptions(release, session, ReleaseLock);
   AddPathArgument(release, "NAME", releasing.lock.name, "The lock")->required();
   release.add_flag("--force")->description("Yes, although it is somebody else's")->required();
   release.add_flag("--now", releasing.now, "Give it to the next at once: the holders are known to be dead");
 
   CLI::App& elect = *app.add_subcommand("elect", "Run a command once this process is the leader, and stop it if it is no longer");
-  LockLine& electing = AddRunOptions(elect, session);
+  LockCommandOptions& electing = AddRunOptions(elect, session);
   electing.elect = true;
   elect.add_option("--value", electing.value, "What observers are told while this one leads, such as its address");
 }

@@ -10,8 +10,8 @@
 #include <thread>
 #include <vector>
 
-#include "client/cli/ailments.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/histogram.h"
 #include "client/cli/perf_report.h"
 #include "client/cli/session.h"
@@ -204,7 +204,7 @@ class Progress {
         const uint64_t now = count();
         if (session.err_is_terminal()) session.Say(std::to_string(now) + " records, " + std::to_string(now - before) + "/s");
         still = now == before ? still + 1 : 0;
-        if (still == kStandstillSeconds) SayAilments(session);
+        if (still == kStandstillSeconds) ReportHealthProblems(session);
         before = now;
       }
     });

@@ -2,9 +2,9 @@
 #include <cstdlib>
 
 #include "client/cli/commands.h"
-#include "client/cli/mistakes.h"
 #include "client/cli/perf.h"
 #include "client/cli/session.h"
+#include "client/cli/usage_errors.h"
 
 namespace flotilla::cli {
 

@@ -4,8 +4,8 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "client/cli/ailments.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/table.h"
 
 namespace flotilla::cli {
@@ -63,7 +63,7 @@ int Report(Session& session, const PerfReport& report) {
   }
   if (report.first_error.ok()) return session.interrupted() ? kExitInterrupted : kExitOk;
   const int code = session.Fail(report.first_error);
-  SayAilmentsBehind(session, report.first_error);
+  ReportHealthProblemsAfter(session, report.first_error);
   return report.records > 0 ? kExitPartial : code;
 }
 

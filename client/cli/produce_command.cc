@@ -6,17 +6,17 @@
 #include <cerrno>
 #include <cstring>
 
-#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
+#include "client/cli/coordination_options.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/files.h"
-#include "client/cli/mistakes.h"
-#include "client/cli/path_options.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/produce_outcome.h"
 #include "client/cli/record_text.h"
 #include "client/cli/session.h"
 #include "client/cli/text.h"
 #include "client/cli/text_input.h"
+#include "client/cli/usage_errors.h"
 #include "client/cpp/producer.h"
 
 namespace flotilla::cli {
@@ -98,13 +98,13 @@ class LineSender {
       const bool at_end = line.ok() && !*line;
       if (at_end) return {};
       if (line.ok() && IsLeftOut(**line, form_)) {
-        input.LeftOutBlank();
+        input.CountSkippedBlankLine();
         continue;
       }
       const LineTag tag{.input = number, .line = input.line_number()};
       client::Error error = line.ok() ? SendLine(**line, tag) : line.error();
       if (error.ok()) continue;
-      if (error.reason() != client::reasons::kLimitExceeded) return line.ok() ? error.Prefixed(input.Place()) : error;
+      if (error.reason() != client::reasons::kLimitExceeded) return line.ok() ? error.Prefixed(input.Position()) : error;
       outcome_.AddFailure(error, tag);
     }
     return {};
@@ -151,8 +151,8 @@ client::Error SendInputs(Session& session, const std::vector<std::string>& input
     const client::Error error = sender.Send(input, number);
     if (const std::string changes = input.Changes(); !changes.empty()) session.Say(changes);
     if (!error.ok()) return error;
-    if (session.interrupted() && file) session.Say("interrupted after " + input.Place());
-    if (outcome.producer_refused()) session.Say("the broker refuses this producer; stopped reading after " + input.Place());
+    if (session.interrupted() && file) session.Say("interrupted after " + input.Position());
+    if (outcome.producer_refused()) session.Say("the broker refuses this producer; stopped reading after " + input.Position());
   }
   return {};
 }
@@ -217,7 +217,7 @@ int Produce(Session& session, const ProduceOptions& options) {
   if (stopped_early) session.Fail(input_error);
   if (!error.ok()) {
     const int code = session.Fail(error);
-    SayAilmentsBehind(session, error);
+    ReportHealthProblemsAfter(session, error);
     return written > 0 ? kExitPartial : code;
   }
   return session.interrupted() ? kExitInterrupted : kExitOk;

@@ -69,7 +69,7 @@ uint64_t ProduceOutcome::failed() const {
 std::string ProduceOutcome::Text(const Failure& failure) const {
   std::string text;
   for (const Lines& lines : failure.lines) {
-    text += (text.empty() ? "" : ", ") + TextInput::PlaceOf(inputs_.at(lines.first.input), lines.first.line);
+    text += (text.empty() ? "" : ", ") + TextInput::PositionText(inputs_.at(lines.first.input), lines.first.line);
     if (lines.count > 1) text += " to " + std::to_string(lines.first.line + lines.count - 1);
   }
   if (failure.more > 0) text += " and " + std::to_string(failure.more) + " more";

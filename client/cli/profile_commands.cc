@@ -21,7 +21,7 @@ struct ProfileOptions {
 
 using ProfileChange = client::Error (*)(Session&, const ProfileOptions&, Profiles&);
 
-client::Error ProfileMistake(const std::string& text) {
+client::Error ProfileUsageError(const std::string& text) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, text);
 }
 
@@ -30,7 +30,7 @@ client::Result<Profile> ProfileOfOptions(Session& session) {
   const GlobalOptions& given = session.options;
   const auto brokers = client::ParseBrokers(given.brokers);
   if (!brokers.ok()) return brokers.error();
-  if (brokers->empty()) return ProfileMistake("a profile needs brokers; add -b HOST[:PORT],...");
+  if (brokers->empty()) return ProfileUsageError("a profile needs brokers; add -b HOST[:PORT],...");
   if (const auto keys = client::ReadTlsKeys(given.tls); !keys.ok()) return keys.error();
   if (client::Error error = client::CheckIdentity(session.client_options()); !error.ok()) return error;
   Profile profile{.brokers = *brokers, .tls = given.tls, .api_key = given.api_key, .user = given.user, .password = given.password};
@@ -42,8 +42,8 @@ client::Result<Profile> ProfileOfOptions(Session& session) {
 
 client::Error AddProfile(Session& session, const ProfileOptions& options, Profiles& profiles) {
   if (!tls::CheckName(options.name).ok() || options.name == kNoProfile) {
-    return ProfileMistake("'" + options.name +
-                          "' is no name for a profile; use up to 64 letters, digits, '.', '_' and '-', and not 'none'");
+    return ProfileUsageError("'" + options.name +
+                             "' is no name for a profile; use up to 64 letters, digits, '.', '_' and '-', and not 'none'");
   }
   if (profiles.by_name.contains(options.name) && !options.replace) {
     return client::Error(client::ErrorCode::kAlreadyExists, "PROFILE_EXISTS", client::Retry::kNever,
@@ -113,9 +113,9 @@ int ListProfiles(Session& session) {
 int ChangeProfiles(Session& session, const ProfileOptions& options, ProfileChange change) {
   const std::string& directory = session.config_directory();
   if (directory.empty()) return session.FailUsage("there is no folder for profiles; set HOME or XDG_CONFIG_HOME");
-  std::error_code told_by_saving;
-  if (std::filesystem::create_directories(directory, told_by_saving)) {
-    std::filesystem::permissions(directory, std::filesystem::perms::owner_all, told_by_saving);
+  std::error_code reported_on_save;
+  if (std::filesystem::create_directories(directory, reported_on_save)) {
+    std::filesystem::permissions(directory, std::filesystem::perms::owner_all, reported_on_save);
   }
   const FolderLock lock(directory);
   client::Result<Profiles> profiles = LoadProfiles(directory);

@@ -17,7 +17,7 @@ namespace {
 
 std::string ProfilesPath(const std::string& directory) { return directory + "/profiles.json"; }
 
-client::Error ProfilesTrouble(const std::string& text) {
+client::Error ProfilesFileError(const std::string& text) {
   return client::Error(client::ErrorCode::kFailedPrecondition, "FILE_FAILED", client::Retry::kNever, text);
 }
 
@@ -102,13 +102,13 @@ client::Result<Profiles> LoadProfiles(const std::string& directory) {
   std::error_code not_ours;  // under sudo the home folder may be that of another user
   if (directory.empty() || !std::filesystem::is_regular_file(path, not_ours)) return Profiles();
   std::ifstream file(path);
-  if (!file) return ProfilesTrouble(path + " cannot be read: " + std::strerror(errno) + "; --profile none does without it");
+  if (!file) return ProfilesFileError(path + " cannot be read: " + std::strerror(errno) + "; --profile none does without it");
   try {
     return DecodeProfiles(nlohmann::ordered_json::parse(file));
   } catch (const nlohmann::json::parse_error& error) {  // its text would quote a secret
-    return ProfilesTrouble(path + " is no JSON at byte " + std::to_string(error.byte) + "; mend or remove it");
+    return ProfilesFileError(path + " is no JSON at byte " + std::to_string(error.byte) + "; mend or remove it");
   } catch (const nlohmann::json::exception& error) {
-    return ProfilesTrouble(path + " is no file of profiles (" + error.what() + "); mend or remove it");
+    return ProfilesFileError(path + " is no file of profiles (" + error.what() + "); mend or remove it");
   }
 }
 
@@ -117,10 +117,10 @@ client::Error SaveProfiles(const std::string& directory, const Profiles& profile
   try {
     text = EncodeProfiles(profiles).dump(2) + "\n";
   } catch (const nlohmann::json::type_error&) {
-    return ProfilesTrouble("a path, a name or a secret is not UTF-8, which a profile cannot keep");
+    return ProfilesFileError("a path, a name or a secret is not UTF-8, which a profile cannot keep");
   }
   const int error = ReplaceFile(ProfilesPath(directory), text, 0600);
-  return error == 0 ? client::Error() : ProfilesTrouble(ProfilesPath(directory) + " cannot be written: " + std::strerror(error));
+  return error == 0 ? client::Error() : ProfilesFileError(ProfilesPath(directory) + " cannot be written: " + std::strerror(error));
 }
 
 ProfileInUse FindProfileInUse(const Profiles& profiles) {

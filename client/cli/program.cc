@@ -10,10 +10,10 @@
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
-#include "client/cli/mistakes.h"
 #include "client/cli/option_rules.h"
 #include "client/cli/profiles.h"
 #include "client/cli/text.h"
+#include "client/cli/usage_errors.h"
 
 namespace flotilla::cli {
 namespace {
@@ -132,7 +132,7 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
     return kExitOk;
   } catch (const CLI::ParseError& error) {
     FindOutputFormat(arguments, session.options);
-    return session.FailUsage(ExplainMistake(app, arguments, error) + "; see --help");
+    return session.FailUsage(ExplainUsageError(app, arguments, error) + "; see --help");
   }
   if (heeds_environment) TakeIdentityFromEnvironment(app, session.options);
   if (TalksToACluster(app)) {

@@ -55,7 +55,7 @@ int SetQuota(Session& session, const QuotaOptions& options) {
     v1::Quota::GetReflection()->SetInt64(request.mutable_quota(), v1::Quota::descriptor()->FindFieldByNumber(flag.field), *limit);
   }
   if (!request.has_quota()) return session.FailUsage("nothing to set; give --in, --out, --calls or --connections");
-  return TellChange(session, ChangeSecurity(session, "SetQuota", request), "set");
+  return ReportChange(session, ChangeSecurity(session, "SetQuota", request), "set");
 }
 
 std::string QuotaText(const v1::Quota& quota, const QuotaFlag& flag) {

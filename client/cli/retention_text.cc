@@ -11,11 +11,11 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr std::array<std::string_view, 7> kWithoutEnd = {"forever", "none", "never", "off", "unlimited", "infinite", "-1"};
+constexpr std::array<std::string_view, 7> kUnlimitedWords = {"forever", "none", "never", "off", "unlimited", "infinite", "-1"};
 
-bool IsWithoutEnd(std::string_view text) { return std::find(kWithoutEnd.begin(), kWithoutEnd.end(), text) != kWithoutEnd.end(); }
+bool IsUnlimited(std::string_view text) { return std::find(kUnlimitedWords.begin(), kUnlimitedWords.end(), text) != kUnlimitedWords.end(); }
 
-std::optional<int64_t> WeeksToo(std::string_view text) {
+std::optional<int64_t> ParseMillisWithWeeks(std::string_view text) {
   const bool weeks = text.ends_with('w');
   const auto duration = ParseDuration(weeks ? std::string(text.substr(0, text.size() - 1)) + "d" : std::string(text));
   if (!duration) return std::nullopt;
@@ -23,21 +23,21 @@ std::optional<int64_t> WeeksToo(std::string_view text) {
 }
 
 // A number alone could be days, seconds or milliseconds, and what goes does not come back.
-std::optional<int64_t> MillisOfDuration(std::string_view text) { return IsBareNumber(text) ? std::nullopt : WeeksToo(text); }
+std::optional<int64_t> MillisOfDuration(std::string_view text) { return IsBareNumber(text) ? std::nullopt : ParseMillisWithWeeks(text); }
 
-std::optional<std::string> KeptMillis(std::string_view text) {
-  if (IsWithoutEnd(text)) return "-1";
+std::optional<std::string> RetentionMillis(std::string_view text) {
+  if (IsUnlimited(text)) return "-1";
   const auto millis = MillisOfDuration(text);
   return millis && *millis > 0 ? std::optional(std::to_string(*millis)) : std::nullopt;
 }
 
-std::optional<std::string> KeptBytes(std::string_view text) {
-  if (IsWithoutEnd(text)) return "-1";
+std::optional<std::string> RetentionBytes(std::string_view text) {
+  if (IsUnlimited(text)) return "-1";
   const auto bytes = ParseBytes(text);
   return bytes && *bytes > 0 ? std::optional(std::to_string(*bytes)) : std::nullopt;
 }
 
-client::Error Wrong(std::string message) {
+client::Error RetentionUsageError(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, std::move(message));
 }
 
@@ -53,13 +53,14 @@ void AddRetentionOptions(CLI::App& command, RetentionOptions* options) {
 
 client::Error PutRetention(const RetentionOptions& options, std::string_view prefix, std::vector<std::string>* settings) {
   if (!options.time.empty()) {
-    const auto millis = KeptMillis(options.time);
-    if (!millis) return Wrong("--retention '" + options.time + "' is no time; write it with its unit: 7d, 12h, 30m; or forever");
+    const auto millis = RetentionMillis(options.time);
+    if (!millis)
+      return RetentionUsageError("--retention '" + options.time + "' is no time; write it with its unit: 7d, 12h, 30m; or forever");
     settings->push_back(std::string(prefix) + "retention_ms=" + *millis);
   }
   if (!options.bytes.empty()) {
-    const auto bytes = KeptBytes(options.bytes);
-    if (!bytes) return Wrong("--retention-bytes '" + options.bytes + "' is no size; write 10GiB, 500MiB; or none");
+    const auto bytes = RetentionBytes(options.bytes);
+    if (!bytes) return RetentionUsageError("--retention-bytes '" + options.bytes + "' is no size; write 10GiB, 500MiB; or none");
     settings->push_back(std::string(prefix) + "retention_bytes=" + *bytes);
   }
   return {};
@@ -67,7 +68,7 @@ client::Error PutRetention(const RetentionOptions& options, std::string_view pre
 
 std::string PlainValue(std::string_view setting, const std::string& text) {
   if (const std::optional<int64_t> whole = ParseWholeNumber(text)) return std::to_string(*whole);
-  if (IsWithoutEnd(text)) return IsTime(setting) || IsSize(setting) ? "-1" : text;
+  if (IsUnlimited(text)) return IsTime(setting) || IsSize(setting) ? "-1" : text;
   std::optional<int64_t> number;
   if (setting.ends_with("_ms") || setting.ends_with("_ms_max")) number = MillisOfDuration(text);
   if (setting.ends_with("_bytes") || setting.ends_with("_bytes_max")) number = ParseBytes(text);

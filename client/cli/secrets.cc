@@ -14,7 +14,7 @@
 namespace flotilla::cli {
 namespace {
 
-client::Error NoSecretIn(const std::string& name, const std::string& why) {
+client::Error SecretFileError(const std::string& name, const std::string& why) {
   return client::Error(client::ErrorCode::kInvalidArgument, client::reasons::kInvalidArgument, client::Retry::kNever,
                        (name.empty() ? "the standard input" : name) + " " + why);
 }
@@ -27,10 +27,10 @@ client::Result<std::string> ReadOnlyLine(const TextSource& source) {
     if (!line.ok()) return line.error();
     if (!*line) break;
     if ((*line)->empty()) continue;
-    if (!secret.empty()) return NoSecretIn(source.name, "has several lines; it is to hold the secret alone");
+    if (!secret.empty()) return SecretFileError(source.name, "has several lines; it is to hold the secret alone");
     secret = **line;
   }
-  if (secret.empty()) return NoSecretIn(source.name, "is empty; it is to hold the secret");
+  if (secret.empty()) return SecretFileError(source.name, "is empty; it is to hold the secret");
   return secret;
 }
 
@@ -39,7 +39,7 @@ client::Result<std::string> ReadOnlyLine(const TextSource& source) {
 client::Result<std::string> ReadSecretFile(Session& session, const std::string& path) {
   if (path == "-") return ReadOnlyLine(session.input());
   InputFile file(path, [&session] { return session.interrupted(); });
-  if (file.error() != 0) return NoSecretIn(path, std::string("cannot be read: ") + std::strerror(file.error()));
+  if (file.error() != 0) return SecretFileError(path, std::string("cannot be read: ") + std::strerror(file.error()));
   std::istream in(&file);
   return ReadOnlyLine({.in = in, .name = path, .error = [&file] { return file.error(); }});
 }

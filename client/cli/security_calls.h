@@ -34,14 +34,14 @@ client::Error ChangeSecurity(Session& session, const std::string& method, Reques
   return error;
 }
 // Says `done` and the warnings, or the error; returns the exit code.
-int TellChange(Session& session, const client::Error& error, const std::string& done, const std::vector<std::string>& warnings = {});
+int ReportChange(Session& session, const client::Error& error, const std::string& done, const std::vector<std::string>& warnings = {});
 // A verb of `noun` that does `action` once the whole command line is parsed.
 CLI::App& AddVerb(CLI::App& noun, const std::string& name, const std::string& help, Session& session, const std::function<int()>& action);
 
 // Makes the user "admin", who may do everything; its API key.
 client::Result<std::string> MakeFirstAdministrator(Session& session);
 // Who uses the topic. Empty where the cluster does not know it, or the caller may not.
-v1::GetTopicUsageResponse AskTopicUsage(Session& session, const std::string& topic);
+v1::GetTopicUsageResponse GetTopicUsage(Session& session, const std::string& topic);
 void PrintTopicUsage(Session& session, const v1::GetTopicUsageResponse& usage);
 
 }  // namespace flotilla::cli

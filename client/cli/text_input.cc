@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kLineBytesMax = size_t{64} << 20;
 constexpr size_t kMarkBytesMax = 4;
 
-client::Error WrongText(std::string message) {
+client::Error TextInputError(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, std::move(message));
 }
 
@@ -36,7 +36,7 @@ void AppendUtf8(uint32_t point, std::string* out) {
 
 }  // namespace
 
-std::string TextInput::PlaceOf(const std::string& name, uint64_t line) {
+std::string TextInput::PositionText(const std::string& name, uint64_t line) {
   return (name.empty() ? "" : name + ": ") + "line " + std::to_string(line);
 }
 
@@ -56,7 +56,7 @@ client::Result<std::optional<std::string_view>> TextInput::Next() {
     line.remove_suffix(1);
     ++windows_lines_;
   }
-  if (encoding_ > Encoding::kBytes && !IsUtf8(line)) return WrongText(Place() + ": broken UTF-16; save the file as UTF-8");
+  if (encoding_ > Encoding::kBytes && !IsUtf8(line)) return TextInputError(Position() + ": broken UTF-16; save the file as UTF-8");
   return std::optional(line);
 }
 
@@ -69,10 +69,10 @@ client::Result<std::optional<std::string_view>> TextInput::LastLine() {
     unfinished_ = true;
     return std::optional<std::string_view>();
   }
-  if (encoding_ > Encoding::kBytes && !IsUtf8(text_)) return WrongText(Place() + ": broken UTF-16; save the file as UTF-8");
+  if (encoding_ > Encoding::kBytes && !IsUtf8(text_)) return TextInputError(Position() + ": broken UTF-16; save the file as UTF-8");
   if (!options_.raw && line_number_ == 1 && text_.find('\r') != std::string::npos && text_.find('\r') + 1 < text_.size()) {
-    return WrongText(Place() + ": its lines end with CR alone, as old Macs wrote them; write them anew with tr '\\r' '\\n'" +
-                     (options_.json ? "" : ", or take all as one record with --raw"));
+    return TextInputError(Position() + ": its lines end with CR alone, as old Macs wrote them; write them anew with tr '\\r' '\\n'" +
+                          (options_.json ? "" : ", or take all as one record with --raw"));
   }
   return std::optional(std::string_view(text_));
 }
@@ -95,15 +95,16 @@ client::Error TextInput::SkipLongLine() {
 
 client::Result<std::string> TextInput::Rest() {
   while (Fill()) {
-    if (text_.size() > kLineBytesMax) return WrongText("more than " + std::to_string(kLineBytesMax) + " bytes; no request is that long");
+    if (text_.size() > kLineBytesMax)
+      return TextInputError("more than " + std::to_string(kLineBytesMax) + " bytes; no request is that long");
   }
   if (source_.error() != 0) return ReadError();
   return text_.substr(std::exchange(next_, text_.size()));
 }
 
 client::Error TextInput::ReadError() const {
-  return WrongText("cannot read " + (source_.name.empty() ? "the standard input" : "'" + source_.name + "'") + ": " +
-                   std::strerror(source_.error()));
+  return TextInputError("cannot read " + (source_.name.empty() ? "the standard input" : "'" + source_.name + "'") + ": " +
+                        std::strerror(source_.error()));
 }
 
 std::string TextInput::Changes() const {

@@ -50,11 +50,11 @@ class TextInput {
   // Of the line that was returned last, from 1.
   uint64_t line_number() const { return line_number_; }
   // "a.txt: line 7"
-  std::string Place() const { return PlaceOf(source_.name, line_number_); }
-  static std::string PlaceOf(const std::string& name, uint64_t line);
+  std::string Position() const { return PositionText(source_.name, line_number_); }
+  static std::string PositionText(const std::string& name, uint64_t line);
 
   // The caller left out the last line, because it is blank.
-  void LeftOutBlank() { ++blank_lines_; }
+  void CountSkippedBlankLine() { ++blank_lines_; }
   // What was changed, in a sentence. Empty: nothing.
   std::string Changes() const;
 

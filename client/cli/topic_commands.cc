@@ -1,10 +1,10 @@
 #include <CLI/CLI.hpp>
 
 #include "client/cli/admin_text.h"
-#include "client/cli/ailments.h"
 #include "client/cli/commands.h"
 #include "client/cli/config_text.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/pages.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/security_calls.h"
@@ -91,7 +91,7 @@ int Create(Session& session, const TopicOptions& options) {
   session.Say(options.dry_run ? "would be created"
               : unled         ? "decided, but not every partition has a leader yet, so not all can be written"
                               : "created");
-  if (unled) SayAilments(session);
+  if (unled) ReportHealthProblems(session);
   PrintTopics(session, {&response.topic()});
   return kExitOk;
 }
@@ -147,7 +147,7 @@ int Describe(Session& session, const TopicOptions& options) {
   config_request.mutable_resource()->mutable_topic()->set_name(options.topic);
   v1::GetConfigResponse config;
   if (client::Error error = session.Call(TopicMethod("GetConfig"), config_request, &config); !error.ok()) return session.Fail(error);
-  const v1::GetTopicUsageResponse usage = AskTopicUsage(session, options.topic);
+  const v1::GetTopicUsageResponse usage = GetTopicUsage(session, options.topic);
   if (session.json()) {
     session.out() << "{\"topic\":" << ToJson(topic.topic(), false) << ",\"partitions\":[";
     for (int i = 0; i < partitions.partitions_size(); ++i) {

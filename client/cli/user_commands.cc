@@ -33,7 +33,7 @@ client::Result<std::string> NewPassword(Session& session, const UserOptions& opt
                        password.empty() ? "no password was typed; without a terminal use --new-password-file" : "the two passwords differ");
 }
 
-void SayUserWarnings(Session& session, const std::vector<std::string>& warnings) {
+void PrintUserWarnings(Session& session, const std::vector<std::string>& warnings) {
   for (const std::string& warning : warnings) session.Say("warning: " + warning);
 }
 
@@ -75,10 +75,10 @@ int CreateUser(Session& session, const UserOptions& options) {
   if (error.ok() && options.admin) error = MakeAdministrator(session, options.name, &warnings);
   if (!error.ok()) return session.Fail(error);
   if (options.key) {
-    SayUserWarnings(session, warnings);
+    PrintUserWarnings(session, warnings);
     return AddApiKey(session, options.name);
   }
-  return TellChange(session, {}, password->empty() ? "it is known by a certificate with its name" : "it logs in with --user", warnings);
+  return ReportChange(session, {}, password->empty() ? "it is known by a certificate with its name" : "it logs in with --user", warnings);
 }
 
 int AlterUser(Session& session, const UserOptions& options) {
@@ -93,7 +93,7 @@ int AlterUser(Session& session, const UserOptions& options) {
   request.set_user(options.name);
   std::vector<std::string> warnings;
   const client::Error error = ChangeSecurity<v1::UpdateUserResponse>(session, "UpdateUser", request, &warnings);
-  return TellChange(session, error, "changed", warnings);
+  return ReportChange(session, error, "changed", warnings);
 }
 
 // A password must not leave this machine in plain text, even to be refused.
@@ -109,7 +109,7 @@ int DeleteUser(Session& session, const std::string& name) {
   request.set_user(name);
   std::vector<std::string> warnings;
   const client::Error error = ChangeSecurity<v1::DeleteUserResponse>(session, "DeleteUser", request, &warnings);
-  return TellChange(session, error, "deleted", warnings);
+  return ReportChange(session, error, "deleted", warnings);
 }
 
 int DeleteApiKey(Session& session, const UserOptions& options) {
@@ -117,7 +117,7 @@ int DeleteApiKey(Session& session, const UserOptions& options) {
   request.set_user(options.name);
   // A whole key stands for its id, and stays out of the audit log.
   request.set_key_id(options.key_id.starts_with("flk_") ? options.key_id.substr(4, 8) : options.key_id);
-  return TellChange(session, ChangeSecurity(session, "DeleteApiKey", request), "deleted");
+  return ReportChange(session, ChangeSecurity(session, "DeleteApiKey", request), "deleted");
 }
 
 int ListUsers(Session& session) {
@@ -139,7 +139,7 @@ int ListUsers(Session& session) {
 
 }  // namespace
 
-int TellChange(Session& session, const client::Error& error, const std::string& done, const std::vector<std::string>& warnings) {
+int ReportChange(Session& session, const client::Error& error, const std::string& done, const std::vector<std::string>& warnings) {
   if (!error.ok()) return session.Fail(error);
   if (session.json()) {
     v1::AddGrantsResponse response;  // all responses with warnings have this one field
@@ -148,7 +148,7 @@ int TellChange(Session& session, const client::Error& error, const std::string& 
     return kExitOk;
   }
   session.Say(done);
-  SayUserWarnings(session, warnings);
+  PrintUserWarnings(session, warnings);
   return kExitOk;
 }
 

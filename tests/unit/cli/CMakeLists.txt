@@ -6,7 +6,7 @@ flotilla_test(
           cli_test.cc
           groups_test.cc
           inputs_test.cc
-          mistakes_test.cc
+          usage_errors_test.cc
           nodes_test.cc
           option_rules_test.cc
           streams_test.cc

@@ -4,7 +4,7 @@
 #include "client/cli/exit_codes.h"
 #include "storage/tls/key_files.h"
 #include "tests/support/scratch_directory.h"
-#include "tests/unit/cli/program_scene.h"
+#include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {
 namespace {
@@ -13,13 +13,13 @@ using ::testing::AllOf;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-class CertTest : public ProgramScene {
+class CertTest : public CliFixture {
  protected:
   const ScratchDirectory scratch_;
   const std::string folder_ = scratch_ / "certs";
 };
 
-TEST_F(CertTest, ThreeCommandsMakeAClusterThatBelongsTogether) {
+TEST_F(CertTest, NodeAndClientCertificatesShareOneAuthority) {
   ASSERT_EQ(Run({"cert", "init", folder_}), kExitOk) << err;
   ASSERT_EQ(Run({"cert", "node", "n1", "--address", "10.0.0.1,n1.example.org", "--dir", folder_}), kExitOk) << err;
   EXPECT_THAT(out, HasSubstr("wrote " + folder_ + "/n1.crt"));
@@ -41,7 +41,7 @@ TEST_F(CertTest, ThreeCommandsMakeAClusterThatBelongsTogether) {
   EXPECT_THAT(out, AllOf(HasSubstr("flotilla.internal n1 10.0.0.1 n1.example.org"), HasSubstr("in 730 days")));
 }
 
-TEST_F(CertTest, NothingIsOverwrittenUnasked) {
+TEST_F(CertTest, OverwritingNeedsReplace) {
   ASSERT_EQ(Run({"cert", "init", folder_}), kExitOk) << err;
   EXPECT_EQ(Run({"cert", "init", folder_}), kExitPrecondition);
   ASSERT_EQ(Run({"cert", "node", "n1", "--address", "10.0.0.1", "--dir", folder_}), kExitOk) << err;
@@ -52,7 +52,7 @@ TEST_F(CertTest, NothingIsOverwrittenUnasked) {
   EXPECT_THAT(out, HasSubstr("flotilla.internal n1 10.0.0.1"));
 }
 
-TEST_F(CertTest, MistakesAreExplained) {
+TEST_F(CertTest, UsageErrorsAreExplained) {
   EXPECT_EQ(Run({"cert", "node", "n1", "--dir", folder_}), kExitPrecondition);
   EXPECT_THAT(err, HasSubstr("flotilla cert init"));
   ASSERT_EQ(Run({"cert", "init", folder_}), kExitOk) << err;

@@ -4,7 +4,7 @@
 
 #include "client/cli/exit_codes.h"
 #include "tests/support/scratch_directory.h"
-#include "tests/unit/cli/program_scene.h"
+#include "tests/unit/cli/cli_fixture.h"
 #include "tests/unit/client/fake_groups.h"
 
 namespace flotilla::cli {
@@ -14,7 +14,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-class GroupsTest : public ProgramScene {
+class GroupsTest : public CliFixture {
  protected:
   GroupsTest() {
     log->CreateTopic("orders", 1);
@@ -27,7 +27,7 @@ class GroupsTest : public ProgramScene {
   }
 };
 
-TEST_F(GroupsTest, WhatWasPrintedIsCommittedAndNothingElse) {
+TEST_F(GroupsTest, OnlyPrintedRecordsAreCommitted) {
   EXPECT_EQ(Run({"consume", "orders", "-g", "billing", "-n", "2"}), kExitOk) << err;
   EXPECT_EQ(out, "a\nb\n");
   EXPECT_EQ(Committed(), 2);
@@ -37,7 +37,7 @@ TEST_F(GroupsTest, WhatWasPrintedIsCommittedAndNothingElse) {
   EXPECT_EQ(Committed(), 3);
 }
 
-TEST_F(GroupsTest, WhatCouldNotBePrintedIsNotCommitted) {
+TEST_F(GroupsTest, UnprintedRecordsAreNotCommitted) {
   std::istringstream in;
   std::ostringstream full;
   full.setstate(std::ios::badbit);
@@ -46,7 +46,7 @@ TEST_F(GroupsTest, WhatCouldNotBePrintedIsNotCommitted) {
   EXPECT_LE(Committed(), 0);
 }
 
-TEST_F(GroupsTest, TheRecordThatStopsAGroupIsSavedCopiedAndPassed) {
+TEST_F(GroupsTest, SkipSavesAndCopiesThePoisonRecord) {
   const ScratchDirectory directory;
   const std::string file = directory / "night.jsonl";
   log->CreateTopic("dead", 1);
@@ -66,7 +66,7 @@ TEST_F(GroupsTest, TheRecordThatStopsAGroupIsSavedCopiedAndPassed) {
   EXPECT_THAT(log->Values("dead", 0), ElementsAre("b", "b"));
 }
 
-TEST_F(GroupsTest, NothingIsPassedThatCouldNotBeSaved) {
+TEST_F(GroupsTest, SkipFailsIfTheRecordCannotBeSaved) {
   broker.groups().Reset("billing", "orders", 0, 1);
   EXPECT_EQ(Run({"group", "skip", "billing", "orders/0", "--save", "/nowhere/file", "--yes"}), kExitFailed);
   EXPECT_EQ(Run({"group", "skip", "billing", "orders/0", "--copy-to", "missing", "--yes"}), kExitNotFound);
@@ -77,7 +77,7 @@ TEST_F(GroupsTest, NothingIsPassedThatCouldNotBeSaved) {
   EXPECT_EQ(Committed(), 3);
 }
 
-TEST_F(GroupsTest, AGroupGoesWhereAnotherOneIs) {
+TEST_F(GroupsTest, ResetCopiesTheOffsetsOfAnotherGroup) {
   broker.groups().Reset("billing", "orders", 0, 2);
   EXPECT_EQ(Run({"group", "reset", "audit", "--to-group", "billing", "--dry-run"}), kExitOk) << err;
   EXPECT_EQ(out, "PARTITION  OLD  NEW\norders/0   -    2\n");
@@ -92,7 +92,7 @@ TEST_F(GroupsTest, AGroupGoesWhereAnotherOneIs) {
   EXPECT_EQ(Run({"group", "reset", "audit"}), kExitUsage);
 }
 
-TEST_F(GroupsTest, ConsumeResumesAtOffsetsOfItsOwn) {
+TEST_F(GroupsTest, ConsumeResumesAtGivenOffsets) {
   log->CreateTopic("orders", 3);
   EXPECT_EQ(Run({"produce", "orders", "-p", "1"}, "d\ne\n"), kExitOk) << err;
   EXPECT_EQ(Run({"produce", "orders", "-p", "2"}, "f\n"), kExitOk) << err;

@@ -4,7 +4,7 @@
 
 #include "client/cli/exit_codes.h"
 #include "client/cli/text_input.h"
-#include "tests/unit/cli/program_scene.h"
+#include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {
 namespace {
@@ -37,7 +37,7 @@ std::string Utf16(const std::string& text, bool big_endian = false, bool marked 
   return out;
 }
 
-class InputsTest : public ProgramScene {
+class InputsTest : public CliFixture {
  protected:
   InputsTest() {
     log->CreateTopic("logs", 1);
@@ -83,7 +83,7 @@ TEST_F(InputsTest, TextIsTheSameHoweverItWasSaved) {
   }
 }
 
-TEST_F(InputsTest, WhatIsChangedIsToldInALine) {
+TEST_F(InputsTest, NormalizationIsReportedInOneLine) {
   Produced(
       "\xef\xbb\xbf"
       "a\r\nb\r\n");
@@ -120,7 +120,7 @@ TEST_F(InputsTest, JsonLinesAreTheSameHoweverTheyWereSaved) {
   }
 }
 
-TEST_F(InputsTest, JsonThatIsNoneIsToldWithCauseAndLine) {
+TEST_F(InputsTest, InvalidJsonIsReportedWithCauseAndLine) {
   const auto refusal = [this](const std::string& line) {
     EXPECT_THAT(Produced("{\"value\":\"a\"}\n" + line + "\n", {"--jsonl"}), ElementsAre("a"));
     EXPECT_EQ(code, kExitPartial);
@@ -140,14 +140,14 @@ TEST_F(InputsTest, LinesOfOldMacsAreNotOneRecord) {
   EXPECT_THAT(Produced("10 %\r20 %\r\n"), ElementsAre("10 %\r20 %")) << "a CR within a line is part of it";
 }
 
-TEST_F(InputsTest, BrokenUtf16IsToldWithItsLine) {
+TEST_F(InputsTest, InvalidUtf16IsReportedWithItsLine) {
   EXPECT_THAT(Produced(Utf16("a\n") + "\x3d\xd8" + Utf16("x\n", false, false)), ElementsAre("a"));
   EXPECT_THAT(err, HasSubstr("line 2: broken UTF-16"));
   EXPECT_THAT(Produced(Utf16("a\nb") + "c"), ElementsAre("a"));
   EXPECT_THAT(err, HasSubstr("line 2: broken UTF-16"));
 }
 
-TEST_F(InputsTest, ADirectoryIsNoInput) {
+TEST_F(InputsTest, ADirectoryIsRefusedAsInput) {
   const std::string good = File("good", "a\n");
   EXPECT_EQ(Run({"produce", "logs", good, directory}), kExitUsage);
   EXPECT_THAT(err, HasSubstr("is a directory"));
@@ -158,7 +158,7 @@ TEST_F(InputsTest, ADirectoryIsNoInput) {
   EXPECT_THAT(err, HasSubstr("Is a directory"));
 }
 
-TEST_F(InputsTest, InputThatCannotBeReadIsNoEnd) {
+TEST_F(InputsTest, AReadErrorIsNotEndOfInput) {
   in_error = [] { return EIO; };
   EXPECT_EQ(Run({"produce", "logs"}, "a\n"), kExitPartial);
   EXPECT_THAT(err, HasSubstr("cannot read the standard input: Input/output error"));
@@ -169,7 +169,7 @@ TEST_F(InputsTest, ARequestIsReadAsItWasSaved) {
   EXPECT_EQ(Run({"call", "AdminService/GetTopic", "-d", "@" + file}), kExitOk) << err;
 }
 
-TEST_F(InputsTest, AFailedRecordIsToldWithItsFileAndLine) {
+TEST_F(InputsTest, AFailedRecordIsReportedWithItsFileAndLine) {
   log->refuse = [](const v1::ProduceItem& item) -> std::unique_ptr<v1::Error> {
     for (const v1::Record& record : item.batch().records().records()) {
       if (record.value() != "long") continue;
@@ -191,7 +191,7 @@ TEST_F(InputsTest, ALineThatNoRecordCanHoldFailsAlone) {
   EXPECT_THAT(err, HasSubstr("produced 2 records, 1 failed"));
 }
 
-TEST(TextInputTest, ALineLongerThanMemoryAllowsIsPassedOver) {
+TEST(TextInputTest, AnOversizedLineIsSkipped) {
   std::istringstream in("a\n" + std::string(size_t{70} << 20, 'x') + "\nb\n");
   TextInput input({.in = in, .name = "a.txt"}, {});
   EXPECT_EQ(**input.Next(), "a");

@@ -7,7 +7,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/text.h"
-#include "tests/unit/cli/program_scene.h"
+#include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {
 namespace {
@@ -155,7 +155,7 @@ TEST_F(EveryOptionTest, NamesAreUtf8AndFileNamesAreBytes) {
   }
 }
 
-using OptionRulesTest = ProgramScene;
+using OptionRulesTest = CliFixture;
 
 TEST_F(OptionRulesTest, AnUnexpectedArgumentIsQuotedAsTyped) {
   EXPECT_EQ(Run({"topic", "list", "[a]"}), kExitUsage);

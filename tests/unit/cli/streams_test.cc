@@ -8,7 +8,7 @@
 
 #include "client/cli/exit_codes.h"
 #include "client/cli/files.h"
-#include "tests/unit/cli/program_scene.h"
+#include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {
 namespace {
@@ -39,7 +39,7 @@ class Pipe {
   int ends_[2] = {-1, -1};
 };
 
-class StreamsTest : public ProgramScene {
+class StreamsTest : public CliFixture {
  protected:
   StreamsTest() {
     std::signal(SIGPIPE, SIG_IGN);  // as main does
@@ -56,7 +56,7 @@ class StreamsTest : public ProgramScene {
   }
 };
 
-TEST_F(StreamsTest, OutputThatCannotBeWrittenIsNoSuccess) {
+TEST_F(StreamsTest, AWriteErrorFailsTheCommand) {
   EXPECT_EQ(Run({"produce", "logs"}, "a\nb\n"), kExitOk) << err;
   const int full = open("/dev/full", O_WRONLY | O_CLOEXEC);
   ASSERT_GE(full, 0);
@@ -79,7 +79,7 @@ TEST_F(StreamsTest, OutputThatCannotBeWrittenIsNoSuccess) {
   close(full);
 }
 
-TEST_F(StreamsTest, WhoReadsNothingMoreEndsAConsumerThatWaits) {
+TEST_F(StreamsTest, AClosedPipeEndsAnIdleConsumer) {
   Pipe pipe;
   std::thread reader([&pipe] {
     std::this_thread::sleep_for(std::chrono::milliseconds(200));  // the consumer waits for records by now, or soon
@@ -90,7 +90,7 @@ TEST_F(StreamsTest, WhoReadsNothingMoreEndsAConsumerThatWaits) {
   EXPECT_THAT(err, IsEmpty());
 }
 
-TEST_F(StreamsTest, WhoReadsNothingMoreEndsEveryWatch) {
+TEST_F(StreamsTest, AClosedPipeEndsEveryWatch) {
   v1::GetNodeResponse stuck;
   stuck.mutable_node()->set_mode(v1::NODE_MODE_DRAINING);
   stuck.mutable_evacuation()->set_leaders_left(1);
@@ -106,7 +106,7 @@ TEST_F(StreamsTest, WhoReadsNothingMoreEndsEveryWatch) {
   }
 }
 
-TEST_F(StreamsTest, WhatChangesSomethingIsDoneThoughNobodyReads) {
+TEST_F(StreamsTest, AClosedPipeDoesNotCancelAChange) {
   Pipe pipe;
   pipe.CloseReader();
   EXPECT_EQ(RunInto(pipe.writer(), {"topic", "create", "more"}), kExitNoReader);
@@ -131,7 +131,7 @@ class InterruptTest : public StreamsTest {
   }
 };
 
-TEST_F(InterruptTest, ProduceEndsWithWhatWasTyped) {
+TEST_F(InterruptTest, ProduceSendsTheLinesTypedSoFar) {
   Pipe pipe;  // stays open: nothing says that the input ended
   pipe.Write("a\nb\nhalf a li");
   EXPECT_EQ(RunInterrupted({"produce", "logs"}, pipe, [this] { return log->Values("logs", 0).size() == 2; }), kExitInterrupted);
@@ -140,14 +140,14 @@ TEST_F(InterruptTest, ProduceEndsWithWhatWasTyped) {
   EXPECT_THAT(err, HasSubstr("produced 2 records"));
 }
 
-TEST_F(InterruptTest, WhatWasTypedBeforeTheInterruptIsWrittenThoughNobodyHadReadIt) {
+TEST_F(InterruptTest, UnreadInputIsProducedAfterAnInterrupt) {
   Pipe pipe;
   pipe.Write("a\nb\n");
   EXPECT_EQ(RunInterrupted({"produce", "logs"}, pipe, [] { return true; }), kExitInterrupted);
   EXPECT_THAT(log->Values("logs", 0), ElementsAre("a", "b"));
 }
 
-TEST_F(InterruptTest, AQuestionIsNoTrap) {
+TEST_F(InterruptTest, AnInterruptCancelsAConfirmationPrompt) {
   Pipe pipe;
   in_is_terminal = true;
   EXPECT_EQ(RunInterrupted({"topic", "delete", "logs"}, pipe, [] { return true; }), kExitInterrupted);

@@ -8,10 +8,10 @@
 namespace flotilla::cli {
 
 // Says what the cluster's health has to tell, if a broker answers soon.
-void SayAilments(Session& session);
+void ReportHealthProblems(Session& session);
 
 // The same after `error`, if it is one that a sick cluster explains.
-void SayAilmentsBehind(Session& session, const client::Error& error);
+void ReportHealthProblemsAfter(Session& session, const client::Error& error);
 
 // Adds to a timeout which partitions of `topic` have no leader; of all topics if `topic` is empty. Other errors are returned unchanged.
 client::Error WithLeaderlessPartitions(Session& session, const client::Error& error, const std::string& topic);

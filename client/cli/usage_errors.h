@@ -12,7 +12,7 @@ struct Choice {
   std::string name;
   int value = 0;
   // What other programs call it. Not taken, but understood.
-  std::vector<std::string> elsewhere = {};
+  std::vector<std::string> kafka_names = {};
 };
 // For Option::transform.
 CLI::Validator OneOf(std::vector<Choice> choices);
@@ -22,6 +22,6 @@ CLI::Validator AcksChoice();
 CLI::Validator CodecChoice();
 
 // "'topics' is no command; did you mean 'flotilla topic'?" `app` has parsed `arguments`, and thrown `error`.
-std::string ExplainMistake(const CLI::App& app, const std::vector<std::string>& arguments, const CLI::ParseError& error);
+std::string ExplainUsageError(const CLI::App& app, const std::vector<std::string>& arguments, const CLI::ParseError& error);
 
 }  // namespace flotilla::cli

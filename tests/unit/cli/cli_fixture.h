@@ -13,7 +13,7 @@
 
 namespace flotilla::cli {
 
-class ProgramScene : public ::testing::Test {
+class CliFixture : public ::testing::Test {
  protected:
   // Runs the program with `around`, whose streams are those given or `err`; what it prints is in `out` and `err`.
   int Run(std::vector<std::string> arguments, const std::string& input = "") {

@@ -1,4 +1,4 @@
-#include "client/cli/mistakes.h"
+#include "client/cli/usage_errors.h"
 
 #include <algorithm>
 #include <numeric>
@@ -10,7 +10,7 @@ namespace flotilla::cli {
 namespace {
 
 // How many letters have to be changed, added or left out.
-size_t Distance(const std::string& a, const std::string& b) {
+size_t EditDistance(const std::string& a, const std::string& b) {
   std::vector<size_t> row(b.size() + 1);
   std::iota(row.begin(), row.end(), size_t{0});
   for (size_t i = 1; i <= a.size(); ++i) {
@@ -28,7 +28,7 @@ std::string Nearest(const std::string& word, const std::vector<std::string>& kno
   std::string nearest;
   size_t distance_max = std::max<size_t>(1, word.size() / 3) + 1;
   for (const std::string& candidate : known) {
-    const size_t distance = Distance(word, candidate);
+    const size_t distance = EditDistance(word, candidate);
     if (distance >= distance_max || distance >= candidate.size()) continue;
     distance_max = distance;
     nearest = candidate;
@@ -37,7 +37,7 @@ std::string Nearest(const std::string& word, const std::vector<std::string>& kno
 }
 
 // "a, b or c"
-std::string Either(const std::vector<std::string>& names) {
+std::string AlternativesText(const std::vector<std::string>& names) {
   std::string text;
   for (size_t i = 0; i < names.size(); ++i) text += (i == 0 ? "" : i + 1 == names.size() ? " or " : ", ") + names[i];
   return text;
@@ -80,18 +80,19 @@ CLI::Validator OneOf(std::vector<Choice> choices) {
                 return std::string();
               }
               names.push_back(choice.name);
-              if (std::count(choice.elsewhere.begin(), choice.elsewhere.end(), text) > 0) meant = choice.name;
+              if (std::count(choice.kafka_names.begin(), choice.kafka_names.end(), text) > 0) meant = choice.name;
             }
             if (meant.empty()) meant = Nearest(text, names);
-            return "'" + text + "' is not known here; " + (meant.empty() ? "use " : "did you mean " + meant + "? Use ") + Either(names);
+            return "'" + text + "' is not known here; " + (meant.empty() ? "use " : "did you mean " + meant + "? Use ") +
+                   AlternativesText(names);
           },
           ""};
 }
 
 CLI::Validator AcksChoice() {
-  return OneOf({{.name = "quorum", .value = static_cast<int>(client::Acks::kQuorum), .elsewhere = {"all", "-1"}},
-                {.name = "leader", .value = static_cast<int>(client::Acks::kLeader), .elsewhere = {"1"}},
-                {.name = "none", .value = static_cast<int>(client::Acks::kNone), .elsewhere = {"0"}}});
+  return OneOf({{.name = "quorum", .value = static_cast<int>(client::Acks::kQuorum), .kafka_names = {"all", "-1"}},
+                {.name = "leader", .value = static_cast<int>(client::Acks::kLeader), .kafka_names = {"1"}},
+                {.name = "none", .value = static_cast<int>(client::Acks::kNone), .kafka_names = {"0"}}});
 }
 
 CLI::Validator CodecChoice() {
@@ -100,7 +101,7 @@ CLI::Validator CodecChoice() {
                 {.name = "zstd", .value = static_cast<int>(client::Codec::kZstd)}});
 }
 
-std::string ExplainMistake(const CLI::App& app, const std::vector<std::string>& arguments, const CLI::ParseError& error) {
+std::string ExplainUsageError(const CLI::App& app, const std::vector<std::string>& arguments, const CLI::ParseError& error) {
   const CLI::App* command = &app;
   std::string whole_name = app.get_name();
   while (!command->get_subcommands().empty()) {
@@ -112,7 +113,7 @@ std::string ExplainMistake(const CLI::App& app, const std::vector<std::string>& 
   const bool misses_something = dynamic_cast<const CLI::RequiredError*>(&error) != nullptr;
   const bool is_about_them = misses_something || dynamic_cast<const CLI::ExtrasError*>(&error) != nullptr;
   if (unexpected.empty() && misses_something && !commands.empty()) {
-    return "'" + whole_name + "' alone does nothing; add " + Either(commands);
+    return "'" + whole_name + "' alone does nothing; add " + AlternativesText(commands);
   }
   if (unexpected.empty() || !is_about_them) return error.what();
 
@@ -125,7 +126,7 @@ std::string ExplainMistake(const CLI::App& app, const std::vector<std::string>& 
   if (commands.empty()) return "'" + first + "' is one argument too many for '" + whole_name + "'";
   const std::string nearest = Nearest(first, commands);
   if (!nearest.empty()) return "'" + first + "' is no command; did you mean '" + whole_name + " " + nearest + "'?";
-  return "'" + first + "' is no command of '" + whole_name + "'; there are " + Either(commands);
+  return "'" + first + "' is no command of '" + whole_name + "'; there are " + AlternativesText(commands);
 }
 
 }  // namespace flotilla::cli

@@ -1,4 +1,4 @@
-#include "client/cli/ailments.h"
+#include "client/cli/health_hints.h"
 
 #include "client/cli/admin_text.h"
 #include "flotilla/v1/admin.pb.h"
@@ -8,29 +8,29 @@ namespace flotilla::cli {
 namespace {
 
 constexpr Duration kHealthTimeout = std::chrono::seconds(2);
-constexpr int kAilmentsMax = 5;
+constexpr int kHealthProblemsMax = 5;
 
 }  // namespace
 
-void SayAilments(Session& session) {
+void ReportHealthProblems(Session& session) {
   v1::GetHealthResponse health;
   const client::Error error =
       session.Call("/flotilla.v1.ClusterService/GetHealth", v1::GetHealthRequest(), &health, {.timeout = kHealthTimeout});
   if (!error.ok()) return;
-  int said = 0;
+  int reported = 0;
   for (const v1::HealthProblem& problem : health.problems()) {
     // That topics suffer from it is known already.
-    const bool is_one = problem.severity() >= v1::HEALTH_STATUS_WARNING && !problem.has_topic() && problem.kind() != "INSECURE";
-    if (is_one && said++ < kAilmentsMax) session.Say(problem.kind() + ": " + problem.message());
+    const bool relevant = problem.severity() >= v1::HEALTH_STATUS_WARNING && !problem.has_topic() && problem.kind() != "INSECURE";
+    if (relevant && reported++ < kHealthProblemsMax) session.Say(problem.kind() + ": " + problem.message());
   }
-  if (said > kAilmentsMax) session.Say("and more; flotilla cluster health has all");
+  if (reported > kHealthProblemsMax) session.Say("and more; flotilla cluster health has all");
 }
 
-void SayAilmentsBehind(Session& session, const client::Error& error) {
-  const bool may_be = error.reason() == client::reasons::kOutcomeUnknown || error.reason() == client::reasons::kTimedOut ||
-                      error.reason() == client::reasons::kNoLeader || error.reason() == client::reasons::kClosed ||
-                      error.reason() == client::reasons::kBufferFull || error.reason() == client::reasons::kDeadlineExceeded;
-  if (may_be) SayAilments(session);
+void ReportHealthProblemsAfter(Session& session, const client::Error& error) {
+  const bool health_may_explain = error.reason() == client::reasons::kOutcomeUnknown || error.reason() == client::reasons::kTimedOut ||
+                                  error.reason() == client::reasons::kNoLeader || error.reason() == client::reasons::kClosed ||
+                                  error.reason() == client::reasons::kBufferFull || error.reason() == client::reasons::kDeadlineExceeded;
+  if (health_may_explain) ReportHealthProblems(session);
 }
 
 client::Error WithLeaderlessPartitions(Session& session, const client::Error& error, const std::string& topic) {
@@ -38,7 +38,7 @@ client::Error WithLeaderlessPartitions(Session& session, const client::Error& er
   v1::ListPartitionsRequest request;
   if (!topic.empty()) request.mutable_topic()->set_name(topic);
   request.set_filter(v1::PARTITION_FILTER_LEADERLESS);
-  request.set_page_size(kAilmentsMax);
+  request.set_page_size(kHealthProblemsMax);
   v1::ListPartitionsResponse leaderless;
   const client::Error failure = session.Call("/flotilla.v1.AdminService/ListPartitions", request, &leaderless, {.timeout = kHealthTimeout});
   if (!failure.ok() || leaderless.partitions().empty()) return error;

@@ -2,7 +2,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/text.h"
 #include "client/cpp/client.h"
-#include "tests/unit/cli/program_scene.h"
+#include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {
 namespace {
@@ -13,44 +13,46 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::Not;
 
-class MistakesTest : public ProgramScene {
+class UsageErrorsTest : public CliFixture {
  protected:
   // What is said about a line that is wrong.
-  std::string Told(const std::vector<std::string>& arguments) {
+  std::string UsageError(const std::vector<std::string>& arguments) {
     EXPECT_EQ(Run(arguments), kExitUsage) << arguments.front();
     return err;
   }
 };
 
-TEST_F(MistakesTest, TheNearestRightOneIsNamed) {
-  EXPECT_THAT(Told({"topics", "list"}), HasSubstr("'topics' is no command; did you mean 'flotilla topic'?"));
-  EXPECT_THAT(Told({"topic", "crate", "logs"}), HasSubstr("did you mean 'flotilla topic create'?"));
-  EXPECT_THAT(Told({"topic", "create", "logs", "--partitons", "3"}), HasSubstr("has no option --partitons; did you mean --partitions?"));
-  EXPECT_THAT(Told({"produce", "logs", "--acks", "1"}), AllOf(HasSubstr("did you mean leader?"), HasSubstr("quorum, leader or none")));
-  EXPECT_THAT(Told({"perf", "produce", "logs", "--acks", "all"}), HasSubstr("did you mean quorum?"));
-  EXPECT_THAT(Told({"topic", "list", "-o", "jsn"}), HasSubstr("did you mean json?"));
+TEST_F(UsageErrorsTest, TheClosestMatchIsSuggested) {
+  EXPECT_THAT(UsageError({"topics", "list"}), HasSubstr("'topics' is no command; did you mean 'flotilla topic'?"));
+  EXPECT_THAT(UsageError({"topic", "crate", "logs"}), HasSubstr("did you mean 'flotilla topic create'?"));
+  EXPECT_THAT(UsageError({"topic", "create", "logs", "--partitons", "3"}),
+              HasSubstr("has no option --partitons; did you mean --partitions?"));
+  EXPECT_THAT(UsageError({"produce", "logs", "--acks", "1"}),
+              AllOf(HasSubstr("did you mean leader?"), HasSubstr("quorum, leader or none")));
+  EXPECT_THAT(UsageError({"perf", "produce", "logs", "--acks", "all"}), HasSubstr("did you mean quorum?"));
+  EXPECT_THAT(UsageError({"topic", "list", "-o", "jsn"}), HasSubstr("did you mean json?"));
 }
 
-TEST_F(MistakesTest, WhatIsThereIsNamedWhereNothingIsNear) {
-  EXPECT_THAT(Told({"topic"}), HasSubstr("'flotilla topic' alone does nothing; add create, list, describe,"));
-  EXPECT_THAT(Told({"topic", "frobnicate"}), HasSubstr("'frobnicate' is no command of 'flotilla topic'; there are create,"));
-  EXPECT_THAT(Told({"topic", "list", "logs"}), HasSubstr("'logs' is one argument too many"));
+TEST_F(UsageErrorsTest, AlternativesAreListedWithoutACloseMatch) {
+  EXPECT_THAT(UsageError({"topic"}), HasSubstr("'flotilla topic' alone does nothing; add create, list, describe,"));
+  EXPECT_THAT(UsageError({"topic", "frobnicate"}), HasSubstr("'frobnicate' is no command of 'flotilla topic'; there are create,"));
+  EXPECT_THAT(UsageError({"topic", "list", "logs"}), HasSubstr("'logs' is one argument too many"));
 }
 
-TEST_F(MistakesTest, TheVersionIsAnswered) {
+TEST_F(UsageErrorsTest, VersionFlagPrintsTheVersion) {
   EXPECT_EQ(Run({"--version"}), kExitOk);
   EXPECT_THAT(out, HasSubstr("flotilla 0."));
 }
 
-TEST_F(MistakesTest, TimesThatDoNotExistAreRefused) {
+TEST_F(UsageErrorsTest, TimesThatDoNotExistAreRefused) {
   log->CreateTopic("logs", 1);
-  EXPECT_THAT(Told({"consume", "logs", "--from-time", "2026-11-31"}), HasSubstr("'2026-11-31' does not exist in the calendar"));
-  EXPECT_THAT(Told({"consume", "logs", "--from-time", "20261218"}), HasSubstr("did you mean 2026-12-18?"));
-  EXPECT_THAT(Told({"consume", "logs", "--from-time", "1700000000"}),
+  EXPECT_THAT(UsageError({"consume", "logs", "--from-time", "2026-11-31"}), HasSubstr("'2026-11-31' does not exist in the calendar"));
+  EXPECT_THAT(UsageError({"consume", "logs", "--from-time", "20261218"}), HasSubstr("did you mean 2026-12-18?"));
+  EXPECT_THAT(UsageError({"consume", "logs", "--from-time", "1700000000"}),
               HasSubstr("did you mean 1700000000000, which is 2023-11-14T22:13:20.000Z?"));
 }
 
-TEST(ParseTimeTest, OnlyRealTimesAreTimes) {
+TEST(ParseTimeTest, InvalidDatesAreRefused) {
   EXPECT_EQ(ParseTime("2023-11-14 22:13:20", 0), 1'700'000'000'000);
   EXPECT_EQ(ParseTime("2023-11-14T23:13:20+01:00", 0), 1'700'000'000'000);
   EXPECT_EQ(ParseTime("2023-11-14T17:43:20,25-0430", 0), 1'700'000'000'250);
@@ -64,7 +66,7 @@ TEST(ParseTimeTest, OnlyRealTimesAreTimes) {
   }
 }
 
-TEST(ExcerptTest, NothingReachesTheTerminalThatItWouldObey) {
+TEST(ExcerptTest, ControlCharactersAreEscaped) {
   EXPECT_EQ(Excerpt("a\x1b[2J\t"), "a\\x1b[2J\\x09");
   EXPECT_EQ(Excerpt("caf\xc3\xa9"), "caf\xc3\xa9");
   EXPECT_EQ(Excerpt("caf\xe9"), "caf\\xe9");
@@ -83,26 +85,26 @@ TEST(ParseBrokersTest, ListsAreReadAsPeopleTypeThem) {
   EXPECT_THAT(*client::ParseBrokers({" , "}), IsEmpty());
 }
 
-TEST(ParseBrokersTest, WhatIsNoAddressIsToldAsWhatItIs) {
-  const auto told = [](const std::string& broker) {
+TEST(ParseBrokersTest, InvalidAddressesAreExplained) {
+  const auto error_of = [](const std::string& broker) {
     const auto brokers = client::ParseBrokers({"good:1," + broker});
     return brokers.ok() ? std::string() : std::string(brokers.error().message());
   };
-  EXPECT_THAT(told("http://a:9650"), AllOf(HasSubstr("it is no URL; write a:9650"), Not(HasSubstr("good"))));
-  EXPECT_THAT(told("https://a:9650/console"), HasSubstr("write a:9650"));
-  EXPECT_THAT(told("a:9650/"), HasSubstr("write a:9650"));
-  EXPECT_THAT(told("host:b:9650"), HasSubstr("more than one colon"));
-  for (const char* port : {"a:", "a:0", "a:65536", "a:99999999999", ":9650"}) EXPECT_THAT(told(port), HasSubstr("1 to 65535")) << port;
+  EXPECT_THAT(error_of("http://a:9650"), AllOf(HasSubstr("it is no URL; write a:9650"), Not(HasSubstr("good"))));
+  EXPECT_THAT(error_of("https://a:9650/console"), HasSubstr("write a:9650"));
+  EXPECT_THAT(error_of("a:9650/"), HasSubstr("write a:9650"));
+  EXPECT_THAT(error_of("host:b:9650"), HasSubstr("more than one colon"));
+  for (const char* port : {"a:", "a:0", "a:65536", "a:99999999999", ":9650"}) EXPECT_THAT(error_of(port), HasSubstr("1 to 65535")) << port;
 }
 
-TEST_F(MistakesTest, AWrongAddressIsAMistakeOfTheLine) {
+TEST_F(UsageErrorsTest, AnInvalidAddressIsAUsageError) {
   for (const std::vector<std::string>& command :
        std::vector<std::vector<std::string>>{{"topic", "list"}, {"call", "--list"}, {"produce", "logs"}, {"consume", "logs"}}) {
     std::vector<std::string> arguments = command;
     arguments.insert(arguments.end(), {"-b", "http://127.0.0.1:1"});
-    EXPECT_THAT(Told(arguments), HasSubstr("write 127.0.0.1:1"));
+    EXPECT_THAT(UsageError(arguments), HasSubstr("write 127.0.0.1:1"));
   }
-  EXPECT_THAT(Told({"-b", "a:1,", "b:2", "topic", "list"}), HasSubstr("a list with spaces needs quotes: 'a:1, b:2'"));
+  EXPECT_THAT(UsageError({"-b", "a:1,", "b:2", "topic", "list"}), HasSubstr("a list with spaces needs quotes: 'a:1, b:2'"));
 }
 
 }  // namespace
