@@ -1,17 +1,20 @@
-# The program `flotilla`: everything but main is a library, so that tests can run it.
+# The CLI `flotilla`. Everything but main is a library, so that tests can run it.
 find_package(CLI11 REQUIRED)
 find_package(nlohmann_json REQUIRED)
+
+# CLI11's header takes 9 s to compile. Only these sources include it, and they are always compiled as one unit.
+set_source_files_properties(command_line.cc completion_command.cc option_rules.cc program.cc usage_errors.cc PROPERTIES UNITY_GROUP cli11)
 
 flotilla_library(
   flotilla_cli_program
   SOURCES acl_commands.cc
           admin_text.cc
-          health_hints.cc
           auth_commands.cc
           balance_command.cc
           call_command.cc
           cert_commands.cc
           cluster_commands.cc
+          command_line.cc
           completion_command.cc
           config_command.cc
           config_text.cc
@@ -24,11 +27,11 @@ flotilla_library(
           group_skip_command.cc
           group_text.cc
           guarded_command.cc
+          health_hints.cc
           histogram.cc
           key_commands.cc
           kv_commands.cc
           lock_commands.cc
-          usage_errors.cc
           move_commands.cc
           node_commands.cc
           node_text.cc
@@ -60,14 +63,16 @@ flotilla_library(
           tracked_output.cc
           unsafe_recover_command.cc
           upgrade_command.cc
+          usage_errors.cc
           user_commands.cc
           version_command.cc
           watch.cc
   HEADERS messages
   PUBLIC flotilla_client flotilla_messages
   PRIVATE flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
-# CLI11 is a library of templates: instantiated once for eight files, not for each. Names in anonymous namespaces differ between files.
-set_target_properties(flotilla_cli_program PROPERTIES UNITY_BUILD ON)
+if(NOT FLOTILLA_UNITY)
+  flotilla_unite(flotilla_cli_program)
+endif()
 target_compile_definitions(flotilla_cli_program PRIVATE FLOTILLA_VERSION="0.1.0")
 
 flotilla_binary(flotilla_cli SOURCES main.cc LIBRARIES flotilla_cli_program flotilla_allocator absl::synchronization)

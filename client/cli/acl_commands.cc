@@ -1,7 +1,7 @@
-// `acl`: who may do what.
-#include <CLI/CLI.hpp>
+// `acl`: grants, revokes, lists and checks permissions.
 #include <algorithm>
 #include <cctype>
+#include <memory>
 #include <set>
 #include <sstream>
 
@@ -26,17 +26,17 @@ struct AclOptions {
 };
 
 // "read" of ACTION_READ, "topic" of RESOURCE_KIND_TOPIC.
-std::string AclWord(const std::string& value) { return CLI::detail::to_lower(value.substr(value.rfind('_') + 1)); }
+std::string AclWord(const std::string& value) { return LowerCase(value.substr(value.rfind('_') + 1)); }
 
-// 0: the enum has no value that is called so.
+// 0: the enum has no value of this name.
 int AclNumber(const google::protobuf::EnumDescriptor& values, const std::string& word) {
   for (int i = 1; i < values.value_count(); ++i) {
-    if (AclWord(values.value(i)->name()) == CLI::detail::to_lower(word)) return values.value(i)->number();
+    if (AclWord(values.value(i)->name()) == LowerCase(word)) return values.value(i)->number();
   }
   return 0;
 }
 
-// Each action on each resource. Returns what is wrong, or nothing.
+// Adds a grant for each action on each resource. Returns the error message, or "".
 std::string ParseGrants(const AclOptions& options, Grants* grants) {
   std::string actions = options.actions;
   std::replace_if(
@@ -48,7 +48,7 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     grant.set_kind(static_cast<v1::ResourceKind>(AclNumber(*v1::ResourceKind_descriptor(), resource.substr(0, colon))));
     if (colon != std::string::npos) grant.set_name(resource.substr(colon + 1));
     if (grant.kind() == v1::RESOURCE_KIND_UNSPECIFIED || grant.name().empty() != (grant.kind() == v1::RESOURCE_KIND_CLUSTER)) {
-      return "'" + Excerpt(resource) + "' is no resource; write cluster, topic:NAME, group:NAME, user:NAME or path:NAME";
+      return "'" + Excerpt(resource) + "' is not a resource; write cluster, topic:NAME, group:NAME, user:NAME or path:NAME";
     }
     grant.set_prefix(grant.name().ends_with('*'));
     if (grant.prefix()) grant.mutable_name()->pop_back();
@@ -58,12 +58,12 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     for (std::string word; words >> word;) {
       grant.set_action(static_cast<v1::Action>(AclNumber(*v1::Action_descriptor(), word)));
       if (grant.action() == v1::ACTION_UNSPECIFIED) {
-        return "'" + Excerpt(word) + "' is no action; use read, write, describe, create, delete, alter or admin";
+        return "'" + Excerpt(word) + "' is not an action; use read, write, describe, create, delete, alter or admin";
       }
       *grants->Add() = grant;
     }
   }
-  return grants->empty() ? "no action is named" : "";
+  return grants->empty() ? "no action is given" : "";
 }
 
 // "topic:orders", "group:shop.*", "cluster".
@@ -162,29 +162,29 @@ int CheckAccess(Session& session, const AclOptions& options) {
 
 }  // namespace
 
-void AddAclCommands(CLI::App& app, Session& session) {
-  CLI::App& acl = *app.add_subcommand("acl", "Who may do what, once auth is enabled")->require_subcommand(1);
+void AddAclCommands(Command app, Session& session) {
+  const Command acl = app.AddCommand("acl", "Manage access control lists (ACLs); they apply once auth is enabled").RequireSubcommand();
   auto options = std::make_shared<AclOptions>();
-  CLI::App& grant = AddVerb(acl, "grant", "Allow actions on resources, or deny them", session,
-                            [&session, options] { return AddGrants(session, *options); });
-  CLI::App& revoke = AddVerb(acl, "revoke", "Take back what acl grant did with the same words", session,
-                             [&session, options] { return RemoveGrants(session, *options); });
-  AddVerb(acl, "list", "The grants; marks those whose topic or user does not exist", session, [&session, options] {
+  const Command grant =
+      AddVerb(acl, "grant", "Allow or deny actions on resources", session, [&session, options] { return AddGrants(session, *options); });
+  const Command revoke = AddVerb(acl, "revoke", "Remove grants; takes the same arguments as acl grant", session,
+                                 [&session, options] { return RemoveGrants(session, *options); });
+  AddVerb(acl, "list", "List grants, and mark those whose topic or user does not exist", session, [&session, options] {
     return ListGrants(session, options->subject);
-  }).add_option("SUBJECT", options->subject, "Only those that hold for this user or role");
-  CLI::App& check = AddVerb(acl, "check", "Whether a user may do something, and why; exit code 6 if not", session,
-                            [&session, options] { return CheckAccess(session, *options); });
+  }).AddOption("SUBJECT", options->subject, "Only the grants that apply to this user or role; default: all subjects");
+  const Command check = AddVerb(acl, "check", "Check whether a user is allowed an action, and explain why; exit code 6 if denied", session,
+                                [&session, options] { return CheckAccess(session, *options); });
 
-  check.add_option("USER", options->subject, "The user")->required();
-  for (CLI::App* verb : {&grant, &revoke}) {
-    verb->add_option("SUBJECT", options->subject, "A user, role:NAME, or '*' for every user")->required();
-    verb->add_flag("--deny", options->deny, "A denial, which wins over all that allows");
+  check.AddOption("USER", options->subject, "User name").Required();
+  for (const Command verb : {grant, revoke}) {
+    verb.AddOption("SUBJECT", options->subject, "A user, role:NAME, or '*' for every user").Required();
+    verb.AddFlag("--deny", options->deny, "The grant is a denial, which overrides every grant that allows");
   }
-  for (CLI::App* verb : {&grant, &revoke, &check}) {
-    verb->add_option("ACTIONS", options->actions, "read, write, describe, create, delete, alter, admin; several with commas")->required();
-    verb->add_option("RESOURCE", options->resources, "cluster, or topic:, group:, user: or path: with NAME, 'PREFIX*' or '*'")->required();
+  for (const Command verb : {grant, revoke, check}) {
+    verb.AddOption("ACTIONS", options->actions, "Comma-separated: read, write, describe, create, delete, alter, admin").Required();
+    verb.AddOption("RESOURCE", options->resources, "cluster, or topic:, group:, user: or path: with NAME, 'PREFIX*' or '*'").Required();
   }
-  grant.add_flag("--force", options->force, "Also if no administrator is left");
+  grant.AddFlag("--force", options->force, "Apply it even if no administrator remains");
 }
 
 }  // namespace flotilla::cli

@@ -1,5 +1,6 @@
-// `auth`: whether permissions are in force. `audit`: what was changed, refused and used.
-#include <CLI/CLI.hpp>
+// `auth`: enables and configures access control. `audit`: prints the audit log.
+
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/security_calls.h"
@@ -9,7 +10,7 @@
 namespace flotilla::cli {
 namespace {
 
-// A description is worth having without its last part.
+// `topic describe` omits the usage rather than wait long for it.
 constexpr Duration kTopicUsageTimeout = std::chrono::seconds(5);
 
 struct AuthOptions {
@@ -29,7 +30,7 @@ int ShowAuth(Session& session) {
   const v1::AuthSettings& settings = auth.settings();
   Table table({"FIELD", "VALUE"});
   table.Add({"mode", settings.mode() == v1::AUTH_MODE_ON ? "on" : settings.mode() == v1::AUTH_MODE_TRIAL ? "trial" : "off"});
-  table.Add({"administrators", CLI::detail::join(auth.administrators())});
+  table.Add({"administrators", JoinText(auth.administrators())});
   table.Add({"token-lifetime", SpanText(settings.token_lifetime_ms())});
   table.Add({"audit-retention", SpanText(settings.audit_retention_ms())});
   for (const std::string& rule : settings.certificate_rules()) table.Add({"certificate-rule", Excerpt(rule, rule.size())});
@@ -56,7 +57,7 @@ int SetAuth(Session& session, const AuthOptions& options) {
   for (const auto& [text, set] : {std::pair(options.token_lifetime, &v1::AuthSettings::set_token_lifetime_ms),
                                   std::pair(options.audit_retention, &v1::AuthSettings::set_audit_retention_ms)}) {
     const int64_t ms = ParseDuration(text).value_or(Duration()) / std::chrono::milliseconds(1);
-    if (!text.empty() && ms <= 0) return session.FailUsage("'" + Excerpt(text) + "' is no time; use 30m, 12h or 90d");
+    if (!text.empty() && ms <= 0) return session.FailUsage("'" + Excerpt(text) + "' is not a duration; use 30m, 12h or 90d");
     (settings.*set)(ms);
   }
   for (const std::string& rule : options.certificate_rules) settings.add_certificate_rules(rule);
@@ -121,7 +122,7 @@ v1::GetTopicUsageResponse GetTopicUsage(Session& session, const std::string& top
   request.mutable_topic()->set_name(topic);
   v1::GetTopicUsageResponse usage;
   const client::Error error = session.Call(SecurityMethod("GetTopicUsage"), request, &usage, {.timeout = kTopicUsageTimeout});
-  if (!error.ok() && error.retry() != client::Retry::kNever) session.Say("who uses the topic is not known now: " + error.ToString());
+  if (!error.ok() && error.retry() != client::Retry::kNever) session.Say("the topic's usage is unavailable: " + error.ToString());
   return usage;
 }
 
@@ -138,28 +139,44 @@ void PrintTopicUsage(Session& session, const v1::GetTopicUsageResponse& usage) {
   if (!usage.usages().empty()) table.Print(session.out());
 }
 
-void AddAuthCommands(CLI::App& app, Session& session) {
-  CLI::App& auth = *app.add_subcommand("auth", "Whether permissions are in force")->require_subcommand(1);
-  auto options = std::make_shared<AuthOptions>();
-  CLI::App& enable = AddVerb(auth, "enable", "Allow only what was granted; ask as an administrator", session,
-                             [&session, options] { return SetAuthMode(session, options->trial ? v1::AUTH_MODE_TRIAL : v1::AUTH_MODE_ON); });
-  enable.add_flag("--trial", options->trial, "Refuse nothing, and log what would be refused");
-  AddVerb(auth, "disable", "Allow everything to whoever can connect", session,
-          [&session] { return SetAuthMode(session, v1::AUTH_MODE_OFF); });
-  AddVerb(auth, "status", "The mode, the administrators and the settings", session, [&session] { return ShowAuth(session); });
-  AddVerb(auth, "whoami", "Which user the cluster takes you for", session, [&session] { return WhoAmI(session); });
-  CLI::App& set = AddVerb(auth, "set", "Change settings", session, [&session, options] { return SetAuth(session, *options); });
-  set.add_option("--token-lifetime", options->token_lifetime, "How long a login lasts")->type_name("TIME");
-  set.add_option("--audit-retention", options->audit_retention, "How long the audit log keeps an event")->type_name("TIME");
-  set.add_option("--certificate-rule", options->certificate_rules,
-                 "Where a certificate has the user's name: 'cn:*', 'dns:*.example.org'; replaces all rules")
-      ->type_name("RULE")
-      ->allow_extra_args(false);
-  set.add_flag("--force", options->force, "Even if the new rules no longer map your own certificate to your user");
+bool TopicsMayBeHidden(Session& session) {
+  v1::GetIdentityResponse identity;
+  const client::Error error = session.Call("/flotilla.v1.LoginService/GetIdentity", v1::GetIdentityRequest(), &identity);
+  if (!error.ok() || identity.mode() != v1::AUTH_MODE_ON) return false;
+  v1::CheckAccessRequest request;
+  request.set_user(identity.user());
+  request.mutable_wanted()->set_action(v1::ACTION_DESCRIBE);
+  request.mutable_wanted()->set_kind(v1::RESOURCE_KIND_TOPIC);
+  request.mutable_wanted()->set_prefix(true);
+  v1::CheckAccessResponse access;
+  return !session.Call(SecurityMethod("CheckAccess"), request, &access).ok() || !access.allowed();
+}
 
-  CLI::App& audit = AddVerb(app, "audit", "Who changed what, and who was refused", session,
-                            [&session, options] { return ShowAudit(session, options->since); });
-  audit.add_option("--since", options->since, "From when on: 2h, 2026-11-23; default: 1d")->type_name("TIME");
+void AddAuthCommands(Command app, Session& session) {
+  const Command auth = app.AddCommand("auth", "Enable, disable and configure authentication and authorization").RequireSubcommand();
+  auto options = std::make_shared<AuthOptions>();
+  const Command enable =
+      AddVerb(auth, "enable", "Enforce authentication and ACLs; run it as an administrator", session,
+              [&session, options] { return SetAuthMode(session, options->trial ? v1::AUTH_MODE_TRIAL : v1::AUTH_MODE_ON); });
+  enable.AddFlag("--trial", options->trial, "Deny nothing, but record in the audit log what would be denied");
+  AddVerb(auth, "disable", "Stop enforcing ACLs: every client that can connect may do everything", session,
+          [&session] { return SetAuthMode(session, v1::AUTH_MODE_OFF); });
+  AddVerb(auth, "status", "Show the auth mode, the administrators and the auth settings", session,
+          [&session] { return ShowAuth(session); });
+  AddVerb(auth, "whoami", "Print the user that you are authenticated as", session, [&session] { return WhoAmI(session); });
+  const Command set = AddVerb(auth, "set", "Change auth settings", session, [&session, options] { return SetAuth(session, *options); });
+  set.AddOption("--token-lifetime", options->token_lifetime, "How long a login token is valid; default: unchanged").ValueName("TIME");
+  set.AddOption("--audit-retention", options->audit_retention, "Retention of the audit log; default: unchanged").ValueName("TIME");
+  set.AddOption("--certificate-rule", options->certificate_rules,
+                "Maps certificates to user names: 'cn:*', 'dns:*.example.org'; replaces all rules; default: unchanged")
+      .ValueName("RULE")
+      .RepeatableWithOneArgument();
+  set.AddFlag("--force", options->force, "Apply the rules even if they no longer map your own certificate to your user");
+
+  const Command audit = AddVerb(app, "audit", "Show the audit log: changes and denied requests", session,
+                                [&session, options] { return ShowAudit(session, options->since); });
+  audit.AddOption("--since", options->since, "Show events since this time or for this duration: 2026-11-23, 2h; default: 1d")
+      .ValueName("TIME");
 }
 
 }  // namespace flotilla::cli

@@ -1,4 +1,5 @@
-#include <CLI/CLI.hpp>
+
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -25,7 +26,7 @@ struct BalanceOptions {
 };
 
 std::string ProgressText(const v1::GetBalanceResponse& balance) {
-  if (!balance.active() && balance.moves_running() == 0) return "no balancing is under way";
+  if (!balance.active() && balance.moves_running() == 0) return "no balancing is in progress";
   std::string text = std::to_string(balance.percent()) + "%, moves running " + std::to_string(balance.moves_running()) + ", waiting " +
                      std::to_string(balance.moves_waiting()) + ", " + ByteText(balance.bytes_left()) + " left";
   if (balance.remaining_ms() > 0) text += ", " + SpanText(balance.remaining_ms()) + " to go";
@@ -43,7 +44,7 @@ void PrintStatus(Session& session, const v1::GetBalanceResponse& balance) {
 
 int Watch(Session& session) {
   v1::GetBalanceResponse last;
-  const int code = WatchProgress(session, "balancing goes on by itself; flotilla partition moves", [&] {
+  const int code = WatchProgress(session, "balancing continues in the background; flotilla partition moves", [&] {
     Look look;
     v1::GetBalanceResponse balance;
     look.error = session.Call(kGet, v1::GetBalanceRequest(), &balance);
@@ -66,9 +67,9 @@ int Start(Session& session, const BalanceOptions& options) {
   if (const client::Error error = session.Call(kStart, request, &response); !error.ok()) return session.Fail(error);
   if (options.apply && options.watch) return Watch(session);
   if (session.json()) return session.PrintJson(response), kExitOk;
-  if (response.move_count() == 0 && response.leader_change_count() == 0) return session.Say("all is even already"), kExitOk;
+  if (response.move_count() == 0 && response.leader_change_count() == 0) return session.Say("the cluster is already balanced"), kExitOk;
   session.Say(std::to_string(response.move_count()) + " moves, " + ByteText(response.bytes_total()) + " to copy; leaders of " +
-              std::to_string(response.leader_change_count()) + " partitions change; " + (options.apply ? "begun" : "nothing was begun"));
+              std::to_string(response.leader_change_count()) + " partitions change; " + (options.apply ? "begun" : "nothing was started"));
   Table table({"TOPIC", "PARTITION", "FROM", "TO", "SIZE"});
   for (const v1::PlannedMove& move : response.moves()) {
     table.Add({TopicText(move.partition().topic()), std::to_string(move.partition().partition()), std::to_string(move.from_node_id()),
@@ -92,8 +93,8 @@ int Cancel(Session& session, const BalanceOptions& options) {
   if (options.watch) return Watch(session);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(response.metadata_version() == 0
-                  ? "no balancing was under way"
-                  : "called off, with " + std::to_string(response.moves_cancelled()) + " moves that were running");
+                  ? "no balancing was in progress"
+                  : "cancelled, with " + std::to_string(response.moves_cancelled()) + " moves that were running");
   return kExitOk;
 }
 
@@ -104,17 +105,16 @@ int Balance(Session& session, const BalanceOptions& options) {
 
 }  // namespace
 
-void AddBalanceCommand(CLI::App& cluster, Session& session) {
-  CLI::App& command = *cluster.add_subcommand("balance", "Spread replicas over racks, nodes and bytes, and leaders over nodes");
+void AddBalanceCommand(Command cluster, Session& session) {
+  const Command command = cluster.AddCommand("balance", "Balance replicas across racks, nodes and disks, and leaders across nodes");
   auto options = std::make_shared<BalanceOptions>();
-  auto* what = command.add_option_group("what");
-  what->add_flag("--plan", options->plan, "Show what would be moved");
-  what->add_flag("--apply", options->apply, "Begin");
-  what->add_flag("--status", options->status, "How far it is");
-  what->add_flag("--cancel", options->cancel, "Call it off, and what is on its way");
-  what->require_option(1);
-  command.add_flag("--watch", options->watch, "Show progress until all is even");
-  command.callback([&session, options] { session.action = [&session, options] { return Balance(session, *options); }; });
+  const Command what = command.AddExclusiveOptions("action");
+  what.AddFlag("--plan", options->plan, "Show the planned replica moves without starting them");
+  what.AddFlag("--apply", options->apply, "Start balancing");
+  what.AddFlag("--status", options->status, "Show the progress");
+  what.AddFlag("--cancel", options->cancel, "Cancel balancing, including the moves in progress");
+  command.AddFlag("--watch", options->watch, "Show progress until the cluster is balanced");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return Balance(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

@@ -2,8 +2,8 @@
 #include <google/protobuf/dynamic_message.h>
 #include <google/protobuf/util/json_util.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
@@ -41,7 +41,7 @@ int List(Session& session, Reflection& reflection) {
     const auto found = reflection.FindService(service);
     if (!found.ok() && found.error().code() == client::ErrorCode::kNotFound) {
       // Nodes of earlier versions do not describe gRPC's health service.
-      session.Say(service + " is there, but does not say what its methods are");
+      session.Say(service + " does not describe its methods");
       continue;
     }
     if (!found.ok()) return session.Fail(found.error());
@@ -69,7 +69,7 @@ int Call(Session& session, const CallCommandOptions& options) {
   if (options.list || options.method.empty()) return List(session, reflection);
 
   const size_t slash = options.method.rfind('/');
-  if (slash == std::string::npos) return session.Fail(Usage("'" + options.method + "' is no method; write SERVICE/METHOD"));
+  if (slash == std::string::npos) return session.Fail(Usage("'" + options.method + "' is not a method; write SERVICE/METHOD"));
   const auto service = reflection.FindService(WholeName(options.method.substr(0, slash), reflection));
   if (!service.ok()) return session.Fail(service.error());
   const auto* method = (*service)->FindMethodByName(options.method.substr(slash + 1));
@@ -82,7 +82,7 @@ int Call(Session& session, const CallCommandOptions& options) {
   if (!data.ok()) return session.Fail(data.error());
   if (session.interrupted()) return kExitInterrupted;  // the request may not be whole
   if (const auto status = google::protobuf::util::JsonStringToMessage(*data, request.get()); !status.ok()) {
-    return session.Fail(Usage("the JSON is no " + method->input_type()->full_name() + ": " + status.ToString()));
+    return session.Fail(Usage("the JSON is not a valid " + method->input_type()->full_name() + ": " + status.ToString()));
   }
   const std::unique_ptr<google::protobuf::Message> answer(factory.GetPrototype(method->output_type())->New());
   const bool streaming = method->server_streaming();
@@ -105,13 +105,13 @@ int Call(Session& session, const CallCommandOptions& options) {
 
 }  // namespace
 
-void AddCallCommand(CLI::App& app, Session& session) {
-  CLI::App& command = *app.add_subcommand("call", "Call any method of a broker with JSON");
+void AddCallCommand(Command app, Session& session) {
+  const Command command = app.AddCommand("call", "Call any gRPC method of a broker with a JSON request");
   auto options = std::make_shared<CallCommandOptions>();
-  command.add_option("METHOD", options->method, "SERVICE/METHOD, such as ClusterService/GetHealth; --list has them all");
-  command.add_option("-d,--data", options->data, "The request; @FILE or @- reads it");
-  command.add_flag("--list", options->list, "All methods there are");
-  command.callback([&session, options] { session.action = [&session, options] { return Call(session, *options); }; });
+  command.AddOption("METHOD", options->method, "SERVICE/METHOD, such as ClusterService/GetHealth; default: list the methods");
+  command.AddOption("-d,--data", options->data, "The request as JSON; @FILE reads it from a file, @- from standard input");
+  command.AddFlag("--list", options->list, "List all methods");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return Call(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

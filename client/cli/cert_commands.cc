@@ -1,9 +1,10 @@
-// flotilla cert: an authority of one's own, and certificates for nodes and clients. Talks to no broker.
-#include <CLI/CLI.hpp>
+// `cert`: a private CA, and certificates for nodes and clients. Contacts no broker.
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <iterator>
+#include <memory>
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
@@ -31,7 +32,7 @@ struct CertOptions {
   std::vector<std::string> serials;
 };
 
-// Where a certificate and its key are, in one's folder.
+// The paths of a certificate and its key in the CA directory.
 struct CertPaths {
   CertPaths(const std::string& directory, const std::string& name)
       : certificate((std::filesystem::path(directory) / (name + ".crt")).lexically_normal().string()),
@@ -68,14 +69,14 @@ client::Result<tls::Issued> ReadAuthority(const std::string& directory) {
   if (certificate.ok() && key.ok()) return tls::Issued{.certificate = *certificate, .key = *key};
   return (certificate.ok() ? key : certificate)
       .error()
-      .Prefixed("the authority's files are in the folder that flotilla cert init made (--dir)");
+      .Prefixed("the CA's files are in the directory that flotilla cert init created (--dir)");
 }
 
 std::string RevocationsPath(const std::string& directory) {
   return (std::filesystem::path(directory) / "ca.crl").lexically_normal().string();
 }
 
-// Without serials it only sees to it that there is a list.
+// With no serials, this only creates the revocation list if it is missing.
 client::Error AddRevocations(const std::string& directory, const tls::Issued& authority, const std::vector<std::string>& serials) {
   const FolderLock lock(directory);
   const std::string path = RevocationsPath(directory);
@@ -84,7 +85,8 @@ client::Error AddRevocations(const std::string& directory, const tls::Issued& au
   if (exists && serials.empty()) return {};
   const client::Result<std::string> old = exists ? ReadCertFile(path) : client::Result<std::string>("");
   if (!old.ok()) return old.error();
-  if (exists && old->empty()) return CertUsageError(path + " is empty, and what it named would count again; copy it back from a node");
+  if (exists && old->empty())
+    return CertUsageError(path + " is empty, so revoked certificates would be valid again; copy it back from a node");
   const Result<std::string> list = tls::Revoke(authority, *old, serials, SystemClock().WallMillis() / 1000);
   return list.ok() ? WriteCertFile(path, *list, 0644) : CertUsageError(std::string(list.status().message()));
 }
@@ -100,7 +102,7 @@ bool CertExists(const CertPaths& paths) {
 }
 
 client::Error CertExistsError(const std::string& path, const std::string& advice) {
-  return client::Error(client::ErrorCode::kAlreadyExists, "FILE_EXISTS", client::Retry::kNever, path + " is there already; " + advice);
+  return client::Error(client::ErrorCode::kAlreadyExists, "FILE_EXISTS", client::Retry::kNever, path + " already exists; " + advice);
 }
 
 int ShowIssued(Session& session, const CertPaths& paths, const tls::Issued& issued, const std::string& next) {
@@ -109,7 +111,7 @@ int ShowIssued(Session& session, const CertPaths& paths, const tls::Issued& issu
     session.out() << nlohmann::ordered_json{{"certificate", paths.certificate}, {"key", paths.key}, {"ends", ends}}.dump() << std::endl;
     return kExitOk;
   }
-  session.out() << "wrote " << paths.certificate << " and " << paths.key << ", good until " << ends << std::endl;
+  session.out() << "wrote " << paths.certificate << " and " << paths.key << ", valid until " << ends << std::endl;
   session.Say(next);
   return kExitOk;
 }
@@ -121,8 +123,7 @@ int InitAuthority(Session& session, const CertOptions& options) {
   if (failed) return session.Fail(CertFileError(options.directory, "cannot be made", failed.value()));
   if (is_new) std::filesystem::permissions(options.directory, std::filesystem::perms::owner_all, failed);
   if (CertExists(paths)) {
-    return session.Fail(
-        CertExistsError(paths.certificate, "a second authority would be one that nobody trusts: use this one, or another folder"));
+    return session.Fail(CertExistsError(paths.certificate, "no node would trust a second CA: use this one, or another directory"));
   }
   if (const flotilla::Status name = tls::CheckName(options.name); !name.ok())
     return session.Fail(CertUsageError(std::string(name.message())));
@@ -131,13 +132,13 @@ int InitAuthority(Session& session, const CertOptions& options) {
   if (const client::Error error = AddRevocations(options.directory, issued, {}); !error.ok()) return session.Fail(error);
   return ShowIssued(session, paths, issued,
                     "Keep " + paths.key +
-                        " to yourself: who has it can let anybody in. No node and no client needs it.\nNext, for each node:\n" +
+                        " secret: anyone who has it can issue certificates. No node and no client needs it.\nNext, for each node:\n" +
                         "  flotilla cert node NAME --address ADDRESS --dir " + options.directory);
 }
 
 std::string NextForNode(const std::string& directory, const CertPaths& paths, const std::string& host) {
   const std::string there = " root@" + (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":/etc/flotilla/";
-  return "Copy them to the node, with the authority's certificate and its list of revoked ones:\n  scp " +
+  return "Copy them to the node, with the CA certificate and the revocation list:\n  scp " +
          CertPaths(directory, kAuthorityName).certificate + " " + RevocationsPath(directory) + there + "\n  scp " + paths.certificate +
          there + "node.crt\n  scp " + paths.key + there + "node.key\n  ssh root@" + host +
          " chown flotilla: /etc/flotilla/node.key\nand write into its /etc/flotilla/flotilla.yaml, the same on every node:\n"
@@ -166,8 +167,7 @@ int IssueCertificate(Session& session, const CertOptions& options, bool is_node)
   if (options.name == kAuthorityName) return session.Fail(CertUsageError("'ca' is the authority itself; choose another name"));
   const client::Result<tls::Issued> authority = ReadAuthority(options.directory);
   if (!authority.ok()) return session.Fail(authority.error());
-  if (CertExists(paths) && !options.replace)
-    return session.Fail(CertExistsError(paths.certificate, "--replace puts a new one in its place"));
+  if (CertExists(paths) && !options.replace) return session.Fail(CertExistsError(paths.certificate, "add --replace to overwrite it"));
   const std::optional<tls::Certificate> replaced = CertificateAt(paths.certificate);
   const std::vector<std::string>& hosts = replaced && options.hosts.empty() ? replaced->hosts : options.hosts;
   const Result<tls::Issued> issued = tls::MakeCertificate(*authority, {.name = options.name, .is_node = is_node, .hosts = hosts},
@@ -177,11 +177,12 @@ int IssueCertificate(Session& session, const CertOptions& options, bool is_node)
   if (const client::Error error = WriteIssued(paths, *issued); !error.ok()) return session.Fail(error);
   const std::string host = options.hosts.empty() ? options.name : options.hosts.front();
   std::string next = is_node ? NextForNode(options.directory, paths, host) : NextForClient(authority_paths, paths);
-  if (replaced) next += "\nThe old certificate counts until it ends, or until: flotilla cert revoke --serial " + replaced->serial;
+  if (replaced)
+    next += "\nThe old certificate stays valid until it expires; to revoke it: flotilla cert revoke --serial " + replaced->serial;
   return ShowIssued(session, paths, *issued, next);
 }
 
-// `named`: a certificate of the folder, or a file.
+// `named` is a certificate name in the CA directory, or a file.
 client::Result<std::string> SerialToRevoke(const std::string& directory, const tls::Issued& authority, const std::string& named) {
   std::error_code ignored;
   const std::string in_folder = CertPaths(directory, named).certificate;
@@ -197,7 +198,8 @@ client::Result<std::string> SerialToRevoke(const std::string& directory, const t
 }
 
 int RevokeCertificates(Session& session, const CertOptions& options) {
-  if (options.revoked.empty() && options.serials.empty()) return session.FailUsage("name a certificate, or give its number with --serial");
+  if (options.revoked.empty() && options.serials.empty())
+    return session.FailUsage("name a certificate, or give its serial number with --serial");
   const client::Result<tls::Issued> authority = ReadAuthority(options.directory);
   if (!authority.ok()) return session.Fail(authority.error());
   std::vector<std::string> serials = options.serials;
@@ -216,7 +218,7 @@ int RevokeCertificates(Session& session, const CertOptions& options) {
   }
   for (const std::string& serial : serials) session.out() << "revoked " << serial << " in " << path << std::endl;
   session.Say(
-      "No node knows it yet. Copy the list to every node, to the file that tls.crl names; it counts there within 5 seconds:\n  scp " +
+      "No node knows it yet. Copy the list to every node, to the file that tls.crl names; it takes effect within 5 seconds:\n  scp " +
       path + " root@HOST:/etc/flotilla/ca.crl");
   return kExitOk;
 }
@@ -244,7 +246,7 @@ std::string CertExpiryText(const tls::Certificate& certificate, int64_t now_s) {
   constexpr int64_t kDay = int64_t{24} * 60 * 60;
   const int64_t days = (certificate.end_s - now_s + kDay / 2) / kDay;
   const std::string date = tls::DateText(certificate.end_s);
-  return certificate.end_s <= now_s ? date + ", it has ended" : date + ", in " + std::to_string(days) + " days";
+  return certificate.end_s <= now_s ? date + ", expired" : date + ", in " + std::to_string(days) + " days";
 }
 
 int InspectCertificate(Session& session, const CertOptions& options) {
@@ -289,62 +291,60 @@ int InspectCertificate(Session& session, const CertOptions& options) {
   return kExitOk;
 }
 
-void AddIssueOptions(CLI::App& command, CertOptions& options) {
-  command.add_option("NAME", options.name, "What it is called, and its files: NAME.crt and NAME.key")->required();
-  command.add_option("--address", options.hosts, "Names and addresses of its machine; any number of them")
-      ->delimiter(',')
-      ->type_name("HOST")
-      ->allow_extra_args(false)
-      ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-  command.add_option("--dir", options.directory, "The folder that flotilla cert init made; default: this one")->type_name("DIR");
-  command.add_flag("--replace", options.replace,
-                   "Put it in the place of the one with this name, with the addresses of that one unless others are given");
+void AddIssueOptions(Command command, CertOptions& options) {
+  command.AddOption("NAME", options.name, "Common name of the certificate; the files are NAME.crt and NAME.key").Required();
+  command.AddOption("--address", options.hosts, "Host names and IP addresses to add to the certificate, comma-separated; default: none")
+      .CommaSeparated()
+      .ValueName("HOST")
+      .RepeatableWithOneArgument();
+  command.AddOption("--dir", options.directory, "The CA directory that flotilla cert init created; default: the current directory")
+      .ValueName("DIR");
+  command.AddFlag("--replace", options.replace, "Replace the certificate of this name; keeps its addresses unless --address is given");
 }
 
-void AddDaysOption(CLI::App& command, CertOptions& options, const std::string& usual) {
-  command.add_option("--days", options.days, "How long it is good; default: " + usual + ", and never longer than its authority")
-      ->check(CLI::Range(1, tls::kDaysMax))
-      ->type_name("N");
+void AddDaysOption(Command command, CertOptions& options, const std::string& usual) {
+  command.AddOption("--days", options.days, "Validity in days, at most until the CA expires; default: " + usual)
+      .InRange(1, tls::kDaysMax)
+      .ValueName("N");
 }
 
 }  // namespace
 
-void AddCertCommands(CLI::App& app, Session& session) {
-  CLI::App& cert = *app.add_subcommand("cert", "Make and look at certificates for TLS");
-  cert.require_subcommand(1);
+void AddCertCommands(Command app, Session& session) {
+  const Command cert = app.AddCommand("cert", "Create, revoke and inspect TLS certificates");
+  cert.RequireSubcommand();
 
-  CLI::App& init = *cert.add_subcommand("init", "Make an authority in a folder: who has a certificate from it belongs to the cluster");
+  const Command init = cert.AddCommand("init", "Create the cluster's certificate authority (CA) in a directory");
   auto authority = std::make_shared<CertOptions>(CertOptions{.name = "flotilla-ca", .days = tls::kAuthorityDays});
-  init.add_option("DIR", authority->directory, "The folder; it is made if it is missing")->required();
-  init.add_option("--name", authority->name, "What the authority is called; default: flotilla-ca");
+  init.AddOption("DIR", authority->directory, "The CA directory; it is created if it does not exist").Required();
+  init.AddOption("--name", authority->name, "Common name of the CA");
   AddDaysOption(init, *authority, "10 years");
-  init.callback([&session, authority] { session.action = [&session, authority] { return InitAuthority(session, *authority); }; });
+  init.OnParsed([&session, authority] { session.action = [&session, authority] { return InitAuthority(session, *authority); }; });
 
   for (const bool is_node : {true, false}) {
-    CLI::App& issue =
-        *cert.add_subcommand(is_node ? "node" : "client", is_node ? "Make a certificate for a node" : "Make a certificate for a client");
+    const Command issue = cert.AddCommand(is_node ? "node" : "client", is_node ? "Issue a node certificate" : "Issue a client certificate");
     auto options = std::make_shared<CertOptions>();
     AddIssueOptions(issue, *options);
     AddDaysOption(issue, *options, "2 years");
-    issue.callback([&session, options, is_node] {
+    issue.OnParsed([&session, options, is_node] {
       session.action = [&session, options, is_node] { return IssueCertificate(session, *options, is_node); };
     });
   }
 
-  CLI::App& revoke = *cert.add_subcommand("revoke", "Take certificates back: put them on the list that nodes read (ca.crl)");
+  const Command revoke = cert.AddCommand("revoke", "Revoke certificates: add them to the certificate revocation list (ca.crl)");
   auto revoked = std::make_shared<CertOptions>();
-  revoke.add_option("NAME", revoked->revoked, "Certificates of the folder, or files");
-  revoke.add_option("--serial", revoked->serials, "The number of a certificate whose file is gone")
-      ->type_name("HEX")
-      ->allow_extra_args(false)
-      ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-  revoke.add_option("--dir", revoked->directory, "The folder that flotilla cert init made; default: this one")->type_name("DIR");
-  revoke.callback([&session, revoked] { session.action = [&session, revoked] { return RevokeCertificates(session, *revoked); }; });
+  revoke.AddOption("NAME", revoked->revoked, "Names of certificates in the CA directory, or certificate files; default: only --serial");
+  revoke.AddOption("--serial", revoked->serials, "Serial number of a certificate to revoke without its file; default: none")
+      .ValueName("HEX")
+      .RepeatableWithOneArgument();
+  revoke.AddOption("--dir", revoked->directory, "The CA directory that flotilla cert init created; default: the current directory")
+      .ValueName("DIR");
+  revoke.OnParsed([&session, revoked] { session.action = [&session, revoked] { return RevokeCertificates(session, *revoked); }; });
 
-  CLI::App& inspect = *cert.add_subcommand("inspect", "Show whose a certificate is, what it is for, and when it ends");
+  const Command inspect = cert.AddCommand("inspect", "Show a certificate's name, purpose, issuer and expiry");
   auto inspected = std::make_shared<CertOptions>();
-  inspect.add_option("FILE", inspected->file, "A file of certificates (PEM), or a list of revoked ones")->required();
-  inspect.callback([&session, inspected] { session.action = [&session, inspected] { return InspectCertificate(session, *inspected); }; });
+  inspect.AddOption("FILE", inspected->file, "A PEM file with certificates or with a certificate revocation list").Required();
+  inspect.OnParsed([&session, inspected] { session.action = [&session, inspected] { return InspectCertificate(session, *inspected); }; });
 }
 
 }  // namespace flotilla::cli

@@ -1,4 +1,4 @@
-#include <CLI/CLI.hpp>
+#include <memory>
 #include <utility>
 
 #include "client/cli/admin_text.h"
@@ -62,12 +62,12 @@ int Init(Session& session, const v1::InitClusterRequest& request) {
   if (request.validate_only()) {
     session.Say("all seeds answer, and none is in a cluster");
   } else {
-    session.Say(response.already_initialized() ? "the cluster existed already" : "the cluster is founded");
+    session.Say(response.already_initialized() ? "the cluster was already initialized" : "the cluster is initialized");
     session.out() << response.cluster_id() << std::endl;
   }
   if (response.nodes_size() > 0) PrintNodes(session, response.nodes());
   if (key.empty()) return kExitOk;
-  session.Say("\nthe API key of the user admin is shown this once; keep it. flotilla auth enable brings permissions into force");
+  session.Say("\nthe API key of the user admin is shown this once; keep it. flotilla auth enable enforces the ACLs");
   session.out() << key << "\n";
   return kExitOk;
 }
@@ -144,26 +144,26 @@ int Health(Session& session, const HealthOptions& options) {
 
 }  // namespace
 
-void AddClusterCommands(CLI::App& app, Session& session) {
-  CLI::App& cluster = *app.add_subcommand("cluster", "The cluster as a whole")->require_subcommand(1);
+void AddClusterCommands(Command app, Session& session) {
+  const Command cluster = app.AddCommand("cluster", "Initialize, inspect, configure and upgrade the cluster").RequireSubcommand();
 
-  CLI::App& init = *cluster.add_subcommand(
-      "init", "Make a cluster of the broker that is named, and its seeds; once. Waits for them to answer, at most --timeout");
+  const Command init =
+      cluster.AddCommand("init", "Initialize a new cluster from the given broker and its seeds; waits up to --timeout for them");
   auto request = std::make_shared<v1::InitClusterRequest>();
-  init.add_flag_callback(
-      "--if-needed", [request] { request->set_if_needed(true); }, "Do nothing when it exists already");
-  init.add_flag_callback(
-      "--dry-run", [request] { request->set_validate_only(true); }, "Only check");
-  init.callback([&session, request] { session.action = [&session, request] { return Init(session, *request); }; });
+  init.AddFlagCallback(
+      "--if-needed", [request] { request->set_if_needed(true); }, "Succeed if the cluster is already initialized");
+  init.AddFlagCallback(
+      "--dry-run", [request] { request->set_validate_only(true); }, "Validate the request, and change nothing");
+  init.OnParsed([&session, request] { session.action = [&session, request] { return Init(session, *request); }; });
 
-  CLI::App& info = *cluster.add_subcommand("info", "What the broker that is named says about itself");
-  info.callback([&session] { session.action = [&session] { return Info(session); }; });
+  const Command info = cluster.AddCommand("info", "Show the cluster id, version and feature level that the given broker reports");
+  info.OnParsed([&session] { session.action = [&session] { return Info(session); }; });
 
-  CLI::App& health = *cluster.add_subcommand("health", "Whether all is well, and what to do if not; exit code 9 if not");
+  const Command health = cluster.AddCommand("health", "Show the cluster's health and how to fix problems; exit code 9 if it is unhealthy");
   auto options = std::make_shared<HealthOptions>();
-  health.add_flag("--watch", options->watch, "Every second, until interrupted");
-  health.add_flag("--exit-when-healthy", options->exit_when_healthy, "Wait until all is well, at most --timeout");
-  health.callback([&session, options] { session.action = [&session, options] { return Health(session, *options); }; });
+  health.AddFlag("--watch", options->watch, "Repeat every second until interrupted");
+  health.AddFlag("--exit-when-healthy", options->exit_when_healthy, "Wait up to --timeout until the cluster is healthy");
+  health.OnParsed([&session, options] { session.action = [&session, options] { return Health(session, *options); }; });
 
   AddUpgradeCommand(cluster, session);
   AddQuorumCommand(cluster, session);

@@ -74,8 +74,9 @@ void PrintFish(std::ostream& out, const std::vector<Place>& places) {
 
 }  // namespace
 
-void AddCompletionCommand(CLI::App& app, Session& session) {
-  CLI::App& command = *app.add_subcommand("completion", "A script that lets a shell complete: source <(flotilla completion bash)");
+void AddCompletionCommand(Command root, Session& session) {
+  CLI::App& app = root.app();
+  CLI::App& command = *app.add_subcommand("completion", "Print a shell completion script: source <(flotilla completion bash)");
   auto shell = std::make_shared<std::string>();
   command.add_option("SHELL", *shell, "bash, zsh or fish")->required()->check(CLI::IsMember({"bash", "zsh", "fish"}));
   command.callback([&app, &session, shell] {

@@ -1,4 +1,5 @@
-#include <CLI/CLI.hpp>
+
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/config_text.h"
@@ -33,15 +34,15 @@ int Config(Session& session, const ConfigOptions& options) {
 
 }  // namespace
 
-void AddConfigCommand(CLI::App& cluster, Session& session) {
-  CLI::App& command = *cluster.add_subcommand("config", "Settings of the cluster, and defaults of topics: shown, or changed");
+void AddConfigCommand(Command cluster, Session& session) {
+  const Command command = cluster.AddCommand("config", "Show or change cluster settings and topic defaults");
   auto options = std::make_shared<ConfigOptions>();
   ConfigChange* change = &options->change;
-  command.add_option("--set", change->set, "NAME=VALUE")->type_name("SETTING")->expected(1)->take_all();
-  command.add_option("--unset", change->unset, "Back to the default")->type_name("NAME")->expected(1)->take_all();
-  command.add_flag("--dry-run", change->dry_run, "Only check");
+  command.AddOption("--set", change->set, "Set a cluster setting, NAME=VALUE; repeatable; default: none").ValueName("SETTING").Repeatable();
+  command.AddOption("--unset", change->unset, "Reset a setting to its default; repeatable; default: none").ValueName("NAME").Repeatable();
+  command.AddFlag("--dry-run", change->dry_run, "Validate the request, and change nothing");
   AddRetentionOptions(command, &options->retention);
-  command.callback([&session, options] { session.action = [&session, options] { return Config(session, *options); }; });
+  command.OnParsed([&session, options] { session.action = [&session, options] { return Config(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

@@ -36,6 +36,11 @@ int ConfirmConfigChange(Session& session, v1::UpdateConfigRequest request, std::
   return session.Confirm(question, topic.empty() ? "delete" : topic) ? kExitOk : kExitUsage;
 }
 
+client::Error ConflictingSetting(const std::string& name, const std::string& conflict) {
+  return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever,
+                       name + " is " + conflict + "; give only one of them");
+}
+
 }  // namespace
 
 client::Error PutSettings(const std::vector<std::string>& settings, google::protobuf::Map<std::string, std::string>* out) {
@@ -43,10 +48,12 @@ client::Error PutSettings(const std::vector<std::string>& settings, google::prot
     const size_t equals = setting.find('=');
     if (equals == std::string::npos || equals == 0) {
       return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever,
-                           "'" + setting + "' is no setting; write NAME=VALUE");
+                           "'" + setting + "' is not a setting; write NAME=VALUE");
     }
     const std::string name = setting.substr(0, equals);
-    (*out)[name] = PlainValue(name, setting.substr(equals + 1));
+    const std::string value = PlainValue(name, setting.substr(equals + 1));
+    if (out->contains(name) && out->at(name) != value) return ConflictingSetting(name, "set to both " + out->at(name) + " and " + value);
+    (*out)[name] = value;
   }
   return {};
 }
@@ -68,7 +75,10 @@ int AlterConfig(Session& session, const v1::ConfigResource& resource, const Conf
   v1::UpdateConfigRequest request;
   *request.mutable_resource() = resource;
   if (client::Error error = PutSettings(change.set, request.mutable_set_values()); !error.ok()) return session.Fail(error);
-  for (const std::string& name : change.unset) request.add_unset_names(name);
+  for (const std::string& name : change.unset) {
+    if (request.set_values().contains(name)) return session.Fail(ConflictingSetting(name, "both set and unset"));
+    request.add_unset_names(name);
+  }
   if (request.set_values().empty() && request.unset_names().empty()) {
     return session.FailUsage("nothing to change; give --set NAME=VALUE or --unset NAME");
   }

@@ -1,6 +1,6 @@
-#include <CLI/CLI.hpp>
 #include <charconv>
 #include <chrono>
+#include <memory>
 #include <sstream>
 
 #include "client/cli/commands.h"
@@ -86,7 +86,8 @@ int Consume(Session& session, const ConsumeOptions& options) {
   const client::Result<Starts> starts = StartsOf(options);
   if (!starts.ok()) return session.Fail(starts.error());
   const bool names_places = !starts->places.empty();
-  if (names_places && !options.group.empty()) return session.FailUsage("--from names partitions, but a group keeps its own places");
+  if (names_places && !options.group.empty())
+    return session.FailUsage("--from names partitions, but a group starts at its committed offsets");
   if (names_places && !options.partitions.empty()) return session.FailUsage("name the partitions in --from or with -p, not in both");
   const auto format = RecordFormat::Parse(options.format);
   if (!format.ok()) return session.Fail(format.error());
@@ -170,31 +171,41 @@ int Consume(Session& session, const ConsumeOptions& options) {
 
 }  // namespace
 
-void AddConsumeCommand(CLI::App& app, Session& session) {
-  CLI::App& command = *app.add_subcommand("consume", "Print records");
+void AddConsumeCommand(Command app, Session& session) {
+  const Command command = app.AddCommand("consume", "Read records from a topic and print them");
   auto options = std::make_shared<ConsumeOptions>();
-  command.add_option("TOPIC", options->topic, "The topic")->required();
-  auto* partitions =
-      command.add_option("-p,--partition", options->partitions, "Only these, 0,1,...")->delimiter(',')->expected(1)->take_all();
-  auto* from = command.add_option("--from", options->from,
-                                  "start, end, an offset, or -N for the last N of each partition; to resume: 0:17,1:3,start");
-  command.add_option("--from-time", options->from_time, "A time: 2026-01-31T12:00:00Z, milliseconds, or -10m")->excludes(from);
-  command.add_option("-n,--count", options->count, "End after so many records");
-  command.add_flag("--until-end", options->until_end, "End where the partitions end now");
-  auto* format =
-      command.add_option("-f,--format", options->format, "%t topic %p partition %o offset %k key %v value %h headers %d time %s size");
-  command.add_flag("--json", options->json, "An object per line, also with -o json")->excludes(format);
-  command.add_option("-g,--group", options->group, "As a member of this group: members share the topic and commit offsets")
-      ->excludes(partitions);
-  command.add_option("--rack", options->rack, "Where this member runs: it prefers partitions that are led in this rack")->needs("--group");
-  command.add_flag("--skip-trimmed", options->skip_trimmed, "Go on at the oldest record when the next ones are gone")->excludes("--group");
-  command.footer(
+  command.AddOption("TOPIC", options->topic, "Topic name").Required();
+  const Option partitions = command.AddOption("-p,--partition", options->partitions, "Partitions to read, comma-separated; default: all")
+                                .CommaSeparated()
+                                .Repeatable();
+  const Option from = command.AddOption(
+      "--from", options->from,
+      "Where to start: start, end, an offset, -N for the last N records of each partition, or offsets by partition as in 0:17,1:3,start");
+  command
+      .AddOption("--from-time", options->from_time,
+                 "Start at a timestamp: 2026-01-31T12:00:00Z, Unix milliseconds, or -10m; default: use --from")
+      .Excludes(from);
+  command.AddOption("-n,--count", options->count, "Exit after this many records; default: no limit");
+  command.AddFlag("--until-end", options->until_end, "Exit at the current end offsets instead of waiting for new records");
+  const Option format =
+      command.AddOption("-f,--format", options->format,
+                        "Output template: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %d timestamp, %s value size");
+  command.AddFlag("--json", options->json, "Print one JSON object per record, as -o json does").Excludes(format);
+  command
+      .AddOption("-g,--group", options->group,
+                 "Join this consumer group: members share the partitions and commit offsets; default: no group")
+      .Excludes(partitions);
+  command.AddOption("--rack", options->rack, "This member's rack: it prefers partitions whose leader is in the same rack; default: none")
+      .Needs("--group");
+  command.AddFlag("--skip-trimmed", options->skip_trimmed, "Continue at the log start offset if the next records were deleted")
+      .Excludes("--group");
+  command.SetFooter(
       "With --group, a record is committed once the next program has read it from the pipe, or once it is written to anything else.\n"
       "That does not mean that it was processed. If that program dies, the record it was working on and all that it has buffered\n"
       "(most programs read 4 KiB or more at a time) are not delivered again. A client package commits only processed records.\n"
-      "--from and --from-time count only in partitions without a committed offset.");
-  command.callback([&session, options, from] {
-    options->start_option = !options->from_time.empty() ? "--from-time" : from->count() > 0 ? "--from" : "";
+      "--from and --from-time apply only to partitions without a committed offset.");
+  command.OnParsed([&session, options, from] {
+    options->start_option = !options->from_time.empty() ? "--from-time" : from.given() ? "--from" : "";
     session.action = [&session, options] { return Consume(session, *options); };
   });
 }

@@ -13,7 +13,7 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr size_t kFileBufferBytes = size_t{64} << 10;  // what a pipe holds
+constexpr size_t kFileBufferBytes = size_t{64} << 10;  // the capacity of a pipe
 constexpr int kInterruptCheckMs = 100;
 
 int OpenToRead(const std::string& path) {

@@ -1,4 +1,4 @@
-// Descriptors as streams that know why they end: a disk is full, a reader went away, somebody interrupted.
+// Stream buffers over file descriptors that report why they ended: a full disk, a closed pipe, an interrupt.
 #pragma once
 
 #include <sys/types.h>
@@ -10,24 +10,24 @@
 
 namespace flotilla::cli {
 
-// Ends where the file ends, on an error, and on an interrupt, also while nothing comes. What had come before the interrupt is
-// still read: somebody typed it.
+// Ends at end of file, on an error, or on an interrupt, even while a read is blocked. Input that arrived before the interrupt is still
+// read.
 class InputFile final : public std::streambuf {
  public:
-  // Stays open.
+  // The descriptor is not closed.
   InputFile(int descriptor, std::function<bool()> interrupted);
   // Opens the file; error() says whether that worked.
   InputFile(const std::string& path, std::function<bool()> interrupted);
   ~InputFile() override;
 
-  // Why it ended, as errno has it. 0: not because of an error.
+  // The errno that ended the input, or 0.
   int error() const { return error_; }
 
  protected:
   int_type underflow() override;
 
  private:
-  // False: nothing comes any more.
+  // False: the input has ended.
   bool WaitForBytes();
 
   const int descriptor_;
@@ -38,16 +38,16 @@ class InputFile final : public std::streambuf {
   bool final_read_ = false;
 };
 
-// Writes all or says why not. SIGPIPE has to be ignored.
+// Writes every byte, or sets error(). SIGPIPE must be ignored.
 class OutputFile final : public std::streambuf {
  public:
-  // Stays open.
+  // The descriptor is not closed.
   explicit OutputFile(int descriptor);
   ~OutputFile() override;
 
-  // Why it takes no more, as errno has it. 0: it does.
+  // The errno of the failed write, or 0.
   int error() const { return error_; }
-  // Whoever read it has gone away, though nothing was written to find out. Any thread.
+  // Whether the reader has closed the pipe. Detected without writing. Any thread.
   bool abandoned() const;
 
  protected:
@@ -60,11 +60,11 @@ class OutputFile final : public std::streambuf {
   int error_ = 0;
 };
 
-// Whole or not at all. Who may read the file is settled before anything is in it. A symbolic link stays, and its target is
-// replaced. Returns errno, or 0.
+// Replaces a file atomically. The mode is set before any content is written. A symbolic link stays, and its target is replaced. Returns
+// errno, or 0.
 int ReplaceFile(const std::string& path, const std::string& text, mode_t mode);
 
-// Makes runs of this program take turns that read a file of the folder, change it and write it. Does nothing if there is no such folder.
+// Serializes read-modify-write of a directory's files between CLI processes. Does nothing if the directory does not exist.
 class FolderLock {
  public:
   explicit FolderLock(const std::string& path);

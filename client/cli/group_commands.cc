@@ -1,13 +1,14 @@
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_text.h"
 #include "client/cli/pages.h"
+#include "client/cli/security_calls.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
 #include "client/cli/text.h"
@@ -57,27 +58,27 @@ void PrintMembers(Session& session, const v1::GetGroupResponse& group) {
   table.Print(session.out());
 }
 
-// Names the record at which the partition stands, if it is known to be in the way.
+// Reports the record at the committed offset if it is known to block the partition.
 void ReportBlockingRecord(Session& session, const std::string& group, const v1::GroupPartition& partition) {
   std::string why;
   if (partition.not_receivable_bytes() != 0) {
     why = "has " + std::to_string(partition.not_receivable_bytes()) + " bytes, more than its member can receive";
-  } else if (partition.lost_deliveries() > 1) {  // once is any member that died
-    why = "was in the hands of " + std::to_string(partition.lost_deliveries()) + " members when they went away";
+  } else if (partition.lost_deliveries() > 1) {  // any member that dies causes one lost delivery
+    why = "was delivered to " + std::to_string(partition.lost_deliveries()) + " members that failed before committing it";
   } else {
     return;
   }
   session.Say(GroupPartitionText(partition) + ": the record at offset " + std::to_string(partition.offset()) + " " + why +
-              "; to see and pass it: flotilla group skip " + group + " " + GroupPartitionText(partition));
+              "; to inspect and skip it: flotilla group skip " + group + " " + GroupPartitionText(partition));
 }
 
-// One word, so that the columns stay in place.
+// A single word, so that the columns can be split at spaces.
 std::string LagText(const v1::GroupPartition& partition) {
   if (partition.has_lag_records()) return std::to_string(partition.lag_records());
   return partition.lag_error().reason() == v1::ERROR_REASON_NO_LEADER ? "no-leader" : "unknown";
 }
 
-// A line for each reason, however many partitions it holds for.
+// Prints one line per reason, not per partition.
 void ReportUnknownLag(Session& session, const v1::GetGroupResponse& group) {
   std::map<v1::ErrorReason, std::vector<const v1::GroupPartition*>> by_reason;
   for (const v1::GroupPartition& partition : group.partitions()) {
@@ -111,16 +112,16 @@ void PrintPartitions(Session& session, const v1::GetGroupResponse& group) {
 
 void PrintDescription(Session& session, const v1::GetGroupResponse& group) {
   if (group.members().empty()) {
-    session.Say("nobody is in the group");
+    session.Say("the group has no members");
   } else {
     PrintMembers(session, group);
     session.out() << "\n";
   }
   PrintPartitions(session, group);
   if (group.last_change().empty()) return;
-  std::string text = "partitions last changed hands at " + TimeText(group.last_change_time_ms()) + ": " + group.last_change();
+  std::string text = "last rebalance at " + TimeText(group.last_change_time_ms()) + ": " + group.last_change();
   if (group.partitions_changing_hands() != 0) {
-    text += "; still on their way: " + std::to_string(group.partitions_changing_hands());
+    text += "; partitions still being reassigned: " + std::to_string(group.partitions_changing_hands());
   } else if (group.has_last_change_took_ms()) {
     text += "; that took " + SpanText(group.last_change_took_ms());
   }
@@ -129,16 +130,7 @@ void PrintDescription(Session& session, const v1::GetGroupResponse& group) {
 
 void PrintLag(Session& session, const v1::GetGroupResponse& group) {
   PrintPartitions(session, group);
-  int64_t records = 0;
-  int64_t oldest_ms = 0;
-  int unknown = 0;
-  for (const v1::GroupPartition& partition : group.partitions()) {
-    records += partition.lag_records();
-    oldest_ms = std::max(oldest_ms, partition.lag_ms());
-    unknown += partition.has_lag_records() ? 0 : 1;
-  }
-  session.Say("records that wait: " + std::to_string(records) + (records == 0 ? "" : ", the oldest for " + SpanText(oldest_ms)));
-  if (unknown != 0) session.Say("partitions that are not counted, because their lag is unknown: " + std::to_string(unknown));
+  session.Say(TotalLagText(group, TopicsMayBeHidden(session)));
 }
 
 int ShowGroup(Session& session, const GroupOptions& options, void (*print)(Session&, const v1::GetGroupResponse&)) {
@@ -156,7 +148,7 @@ int DescribeGroup(Session& session, const GroupOptions& options) { return ShowGr
 int ShowLag(Session& session, const GroupOptions& options) { return ShowGroup(session, options, PrintLag); }
 
 int DeleteOffsets(Session& session, const GroupOptions& options) {
-  const std::string what = "deletes the places of group " + options.group + " in " + options.topic;
+  const std::string what = "deletes the committed offsets of group " + options.group + " in " + options.topic;
   if (!options.dry_run && !session.Confirm(what, options.group)) return kExitUsage;
   v1::DeleteOffsetsRequest request;
   request.set_group(options.group);
@@ -170,17 +162,17 @@ int DeleteOffsets(Session& session, const GroupOptions& options) {
   v1::DeleteOffsetsResponse response;
   if (client::Error error = session.Call(GroupMethod("DeleteOffsets"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
-  if (response.offsets().empty()) return session.Say("group " + options.group + " has no place in " + options.topic), kExitOk;
+  if (response.offsets().empty()) return session.Say("group " + options.group + " has no committed offset in " + options.topic), kExitOk;
   Table table({"PARTITION", "OFFSET"});
   for (const v1::GroupOffset& committed : response.offsets())
     table.Add({GroupPartitionText(committed), std::to_string(committed.offset())});
   table.Print(session.out());
-  session.Say(options.dry_run ? "nothing was changed" : "these places are forgotten");
+  session.Say(options.dry_run ? "nothing was changed" : "these committed offsets were deleted");
   return kExitOk;
 }
 
 int DeleteGroup(Session& session, const GroupOptions& options) {
-  if (!session.Confirm("deletes group " + options.group + " with its places in all topics", options.group)) return kExitUsage;
+  if (!session.Confirm("deletes group " + options.group + " with its committed offsets in all topics", options.group)) return kExitUsage;
   v1::DeleteGroupRequest request;
   request.set_group(options.group);
   request.set_force(options.force);
@@ -193,41 +185,42 @@ int DeleteGroup(Session& session, const GroupOptions& options) {
 
 }  // namespace
 
-void AddGroupCommands(CLI::App& app, Session& session) {
-  CLI::App& group = *app.add_subcommand("group", "Consumer groups: who is in them, and how far they are")->require_subcommand(1);
+void AddGroupCommands(Command app, Session& session) {
+  const Command group = app.AddCommand("group", "Inspect and manage consumer groups").RequireSubcommand();
   const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const GroupOptions&)) {
     auto options = std::make_shared<GroupOptions>();
-    CLI::App& command = *group.add_subcommand(verb, about);
-    command.callback([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
-    return std::pair<CLI::App&, GroupOptions&>(command, *options);
+    const Command command = group.AddCommand(verb, about);
+    command.OnParsed([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
+    return std::pair<Command, GroupOptions&>(command, *options);
   };
-  const auto take_name = [](CLI::App& command, GroupOptions& options) {
-    command.add_option("GROUP", options.group, "The group's name")->required();
+  const auto take_name = [](Command command, GroupOptions& options) {
+    command.AddOption("GROUP", options.group, "Consumer group name").Required();
   };
   {
-    auto [command, options] = add("list", "All groups", ListGroups);
-    command.add_option("--prefix", options.prefix, "Only names that begin with this");
+    auto [command, options] = add("list", "List consumer groups", ListGroups);
+    command.AddOption("--prefix", options.prefix, "Only names with this prefix; default: all");
   }
   {
-    auto [command, options] = add("describe", "Its members, and how far it is in each partition", DescribeGroup);
+    auto [command, options] = add("describe", "Show a group's members, assignments, committed offsets and lag", DescribeGroup);
     take_name(command, options);
   }
   {
-    auto [command, options] = add("lag", "What waits for it, in records and in time", ShowLag);
+    auto [command, options] = add("lag", "Show a group's lag, in records and in time", ShowLag);
     take_name(command, options);
   }
   AddGroupResetCommand(group, session);
   AddGroupSkipCommand(group, session);
   {
-    auto [command, options] = add("delete", "Forget a group with its places", DeleteGroup);
+    auto [command, options] = add("delete", "Delete a group and its committed offsets", DeleteGroup);
     take_name(command, options);
-    command.add_flag("--force", options.force, "Also while it has members");
+    command.AddFlag("--force", options.force, "Delete the group even if it has active members");
   }
   {
-    auto [command, options] = add("delete-offsets", "Forget its places in a topic that it does not read any more", DeleteOffsets);
+    auto [command, options] =
+        add("delete-offsets", "Delete a group's committed offsets for a topic that it no longer consumes", DeleteOffsets);
     take_name(command, options);
-    command.add_option("TOPIC,--topic", options.topic, "TOPIC or TOPIC/PARTITION")->required();
-    command.add_flag("--dry-run", options.dry_run, "Show the places, and change nothing");
+    command.AddOption("TOPIC,--topic", options.topic, "TOPIC or TOPIC/PARTITION").Required();
+    command.AddFlag("--dry-run", options.dry_run, "Show the offsets that would be deleted, and change nothing");
   }
 }
 

@@ -11,7 +11,7 @@
 namespace flotilla::cli {
 namespace {
 
-// Below the default of --timeout, so that --until-end outwaits a predecessor that was killed.
+// Below the default of --timeout, so that --until-end outlasts the session of a killed member.
 constexpr Duration kGroupSessionTimeout = std::chrono::seconds(15);
 constexpr Duration kReaderGrace = std::chrono::seconds(1);
 // A pipe does not signal that it has become empty.
@@ -23,7 +23,7 @@ void WarnIfStartIsIgnored(Session& session, const GroupConsumeOptions& options) 
   v1::GetGroupRequest request;
   request.set_group(options.group);
   v1::GetGroupResponse group;
-  // Joining reports what is wrong with the cluster.
+  // An error is ignored here: joining the group reports it.
   if (!session.Call("/flotilla.v1.GroupService/GetGroup", request, &group, {.timeout = kOffsetsCheckTimeout}).ok()) return;
   const auto is_committed = [&](const v1::GroupPartition& one) { return one.topic().name() == options.topic && one.has_offset(); };
   if (std::none_of(group.partitions().begin(), group.partitions().end(), is_committed)) return;
@@ -78,7 +78,7 @@ class PrintingMember {
       StoreOffsets();
       if (!written) {
         if (client::Error refusal = consumer_->refusal(); !refusal.ok()) return refusal;
-        progress_at_ = SystemClock().Now();  // it is not the cluster that is slow
+        progress_at_ = SystemClock().Now();  // the reader is slow, not the cluster
         continue;
       }
       if (consumer_->at_end()) break;

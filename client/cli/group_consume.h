@@ -21,8 +21,8 @@ struct GroupConsumeOptions {
   std::string rack;
   client::StartAt start;          // in partitions without a committed offset
   std::string start_option;       // the option that chose `start`; empty: it is the default
-  std::optional<uint64_t> count;  // end after so many
-  bool until_end = false;         // end where this member's partitions end when it gets them
+  std::optional<uint64_t> count;  // exit after this many records
+  bool until_end = false;         // exit at the end offsets that the partitions have when they are assigned
   std::function<void(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record)> print;
 };
 
@@ -35,7 +35,7 @@ client::Error ConsumeByPolling(Session& session, const GroupConsumeOptions& opti
 // --- For both kinds of members
 
 inline constexpr int32_t kGroupRecordsPerPoll = 1000;
-// How late an interrupt is noticed.
+// Bounds the delay until an interrupt is noticed.
 inline constexpr Duration kGroupPollEvery = std::chrono::milliseconds(100);
 
 // Writes `output` and waits for its reader, until `done` says so or the command has to end. `done` calls TakeOffsets. False: the reader

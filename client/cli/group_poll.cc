@@ -8,7 +8,7 @@
 namespace flotilla::cli {
 namespace {
 
-// How late an interrupt is noticed.
+// Bounds the delay until an interrupt is noticed.
 constexpr int32_t kGroupWaitMillis = 1000;
 constexpr Duration kGroupHeartbeatEvery = std::chrono::seconds(3);
 constexpr int32_t kListOffsetsItemsMax = 1000;
@@ -25,7 +25,7 @@ v1::StartPosition GroupStart(const client::StartAt& start) {
   return position;
 }
 
-// A PolledRecord has the fields of a Record, and a few more that a cursor passes over.
+// A PolledRecord has the fields of a Record, and a few more that a cursor ignores.
 client::FetchedMessage MessageOf(const v1::PolledRecord& record, const std::string& set) {
   client::FetchedMessage message;
   message.topic = record.topic();
@@ -87,7 +87,7 @@ class PollingMember {
   }
 
  private:
-  // A token commits a whole answer, so it is handed back only when the reader has taken all of its records.
+  // A token commits a whole response, so it is sent back only when the reader has taken all of its records.
   client::Error Deliver(const v1::PollResponse& answer) {
     for (const v1::PolledRecord& record : answer.records()) {
       const std::string set = SetOf(record);
@@ -99,7 +99,7 @@ class PollingMember {
     for (const v1::PollNotice& notice : answer.notices()) session_.Say(notice.message());
     client::Error refused;
     MonotonicTime heartbeat_at = SystemClock().Now() + kGroupHeartbeatEvery;
-    // Only a command with an end of its own gives up on its reader.
+    // The reader times out only with --count or --until-end.
     const Duration timeout = options_.count || options_.until_end ? session_.timeout() : Duration::max();
     const bool in_time = AwaitReader(session_, output_, timeout, [&] {
       output_.TakeOffsets();

@@ -1,5 +1,5 @@
-#include <CLI/CLI.hpp>
 #include <charconv>
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -24,7 +24,7 @@ struct ResetOptions {
   bool dry_run = false;
 };
 
-// Where to go on, out of --to and --to-time.
+// The target of the reset, from --to or --to-time.
 client::Result<v1::StartPosition> PositionOf(const ResetOptions& options) {
   v1::StartPosition position;
   if (!options.to_time.empty()) {
@@ -41,7 +41,7 @@ client::Result<v1::StartPosition> PositionOf(const ResetOptions& options) {
     int64_t number = 0;
     const char* end = options.to.data() + options.to.size();
     const auto [rest, error] = std::from_chars(options.to.data(), end, number);
-    if (options.to.empty()) return GroupUsage("say where to go on: --to, --to-time or --to-group");
+    if (options.to.empty()) return GroupUsage("give the target of the reset: --to, --to-time or --to-group");
     if (error != std::errc() || rest != end) {
       return GroupUsage("--to is '" + options.to + "'; use start, end, an offset, or -N for the last N records; for a time, --to-time");
     }
@@ -78,7 +78,7 @@ client::Result<v1::ResetOffsetsResponse> ResetTo(Session& session, const ResetOp
   return response;
 }
 
-// --- To the place of another group
+// --- Reset to the committed offsets of another group
 
 std::vector<v1::GroupPartition> CommittedOffsetsIn(const v1::GetGroupResponse& group, const std::string& topic) {
   const auto only = ParsePartition(topic);
@@ -91,7 +91,7 @@ std::vector<v1::GroupPartition> CommittedOffsetsIn(const v1::GetGroupResponse& g
   return offsets;
 }
 
-// A group that does not exist yet begins there.
+// Creates the group by committing `offsets`.
 client::Result<v1::ResetOffsetsResponse> CreateGroupAt(Session& session, const ResetOptions& options,
                                                        const std::vector<v1::GroupPartition>& offsets) {
   v1::ResetOffsetsResponse changes;
@@ -120,7 +120,7 @@ client::Result<v1::ResetOffsetsResponse> ResetToGroup(Session& session, const Re
   if (!other.ok()) return other.error();
   const std::vector<v1::GroupPartition> offsets = CommittedOffsetsIn(*other, options.topic);
   if (offsets.empty()) {
-    return GroupUsage("group " + options.to_group + " has no place" + (options.topic.empty() ? "" : " in " + options.topic));
+    return GroupUsage("group " + options.to_group + " has no committed offset" + (options.topic.empty() ? "" : " in " + options.topic));
   }
   const client::Result<v1::GetGroupResponse> own = GetGroup(session, options.group);
   if (own.error().reason() == "CONSUMER_GROUP_NOT_FOUND") return CreateGroupAt(session, options, offsets);
@@ -133,7 +133,7 @@ client::Result<v1::ResetOffsetsResponse> ResetToGroup(Session& session, const Re
     request.mutable_position()->set_offset(committed.offset());
     v1::ResetOffsetsResponse response;
     client::Error error = session.Call(GroupMethod("ResetOffsets"), request, &response);
-    if (error.reason() == "OFFSET_OUT_OF_RANGE") {  // trimmed: the other group begins there, too
+    if (error.reason() == "OFFSET_OUT_OF_RANGE") {  // trimmed: the other group also resumes at the log start offset
       request.mutable_position()->set_point(v1::START_POINT_EARLIEST);
       error = session.Call(GroupMethod("ResetOffsets"), request, &response);
     }
@@ -154,28 +154,31 @@ int ResetGroup(Session& session, const ResetOptions& options) {
   }
   if (session.json()) return session.PrintJson(*changes), kExitOk;
   PrintChanges(session, *changes);
-  session.Say(options.dry_run ? "nothing was changed" : "the group goes on at the new offsets");
+  session.Say(options.dry_run ? "nothing was changed" : "the committed offsets were reset");
   return kExitOk;
 }
 
 }  // namespace
 
-void AddGroupResetCommand(CLI::App& group, Session& session) {
-  CLI::App& command = *group.add_subcommand("reset", "Go on at another place");
+void AddGroupResetCommand(Command group, Session& session) {
+  const Command command = group.AddCommand("reset", "Reset a group's committed offsets");
   auto options = std::make_shared<ResetOptions>();
-  command.add_option("GROUP", options->group, "The group's name")->required();
-  command.add_option("--topic", options->topic, "Only there: TOPIC or TOPIC/PARTITION; default: in all its topics");
-  auto* to =
-      command.add_option("--to", options->to, "start (earliest), end (latest), -N for the last N records, or an offset of one partition");
-  auto* time =
-      command.add_option("--to-time", options->to_time, "A time: 2026-01-31T12:00:00Z, milliseconds, or -10m for ten minutes back");
-  auto* other =
-      command.add_option("--to-group", options->to_group, "Where this other group is; a group that does not exist yet begins there");
-  time->excludes(to);
-  other->excludes(to)->excludes(time);
-  command.add_flag("--force", options->force, "Also while it has members");
-  command.add_flag("--dry-run", options->dry_run, "Show the old and the new places, and change nothing");
-  command.callback([&session, options] { session.action = [&session, options] { return ResetGroup(session, *options); }; });
+  command.AddOption("GROUP", options->group, "Consumer group name").Required();
+  command.AddOption("--topic", options->topic, "Reset only this TOPIC or TOPIC/PARTITION; default: all topics of the group");
+  const Option to = command.AddOption("--to", options->to,
+                                      "Reset to earliest (start), latest (end), -N for the last N records, or an offset of one partition; "
+                                      "default: use --to-time or --to-group");
+  const Option time = command.AddOption(
+      "--to-time", options->to_time,
+      "Reset to a timestamp: 2026-01-31T12:00:00Z, Unix milliseconds, or -10m for ten minutes ago; default: use --to or --to-group");
+  const Option other =
+      command.AddOption("--to-group", options->to_group,
+                        "Copy the committed offsets of this group, creating GROUP if needed; default: use --to or --to-time");
+  time.Excludes(to);
+  other.Excludes(to).Excludes(time);
+  command.AddFlag("--force", options->force, "Reset the offsets even if the group has active members");
+  command.AddFlag("--dry-run", options->dry_run, "Show the old and the new offsets, and change nothing");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return ResetGroup(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

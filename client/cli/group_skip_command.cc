@@ -1,7 +1,7 @@
-#include <CLI/CLI.hpp>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -19,7 +19,7 @@ namespace flotilla::cli {
 namespace {
 
 constexpr size_t kShownBytesMax = 2000;
-constexpr Duration kSkipReadWait = std::chrono::milliseconds(100);  // how late an interrupt is noticed
+constexpr Duration kSkipReadWait = std::chrono::milliseconds(100);  // bounds the delay until an interrupt is noticed
 
 struct SkipOptions {
   std::string group;
@@ -43,7 +43,7 @@ client::Result<int64_t> CommittedOffsetOf(Session& session, const SkipOptions& o
     const bool meant = row.topic().name() == partition.topic().name() && row.partition() == partition.partition();
     if (meant && row.has_offset()) return row.offset();
   }
-  return GroupUsage("group " + options.group + " has no place in " + options.partition);
+  return GroupUsage("group " + options.group + " has no committed offset in " + options.partition);
 }
 
 client::Result<StuckRecord> ReadStuck(Session& session, const v1::PartitionRef& partition, int64_t offset) {
@@ -60,8 +60,9 @@ client::Result<StuckRecord> ReadStuck(Session& session, const v1::PartitionRef& 
     if (!event.ok()) return event.error();
     if (event->kind == client::ConsumerEvent::Kind::kPartitionError) return event->error.Prefixed(name);
     if (event->kind == client::ConsumerEvent::Kind::kEnded) {
-      return client::Error(client::ErrorCode::kOutOfRange, "OFFSET_OUT_OF_RANGE", client::Retry::kNever,
-                           name + " ends at offset " + std::to_string(offset) + ", where the group is: there is no record to go past");
+      return client::Error(
+          client::ErrorCode::kOutOfRange, "OFFSET_OUT_OF_RANGE", client::Retry::kNever,
+          name + " ends at offset " + std::to_string(offset) + ", the group's committed offset: there is no record to skip");
     }
     client::RecordCursor cursor(event->message);
     if (!cursor.Next()) continue;
@@ -70,17 +71,17 @@ client::Result<StuckRecord> ReadStuck(Session& session, const v1::PartitionRef& 
     return stuck;
   }
   return client::Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kTimedOut, client::Retry::kSafe,
-                       name + ": the record did not come in time");
+                       name + ": timed out reading the record");
 }
 
-// Behind what is in the file: it may be the third record of this night.
+// Appends, so that one file can collect several skipped records.
 client::Error Save(const StuckRecord& stuck, const std::string& path) {
   std::ofstream file(path, std::ios::app);
   file << stuck.json << "\n";
   file.close();
   if (file) return {};
   return client::Error(client::ErrorCode::kResourceExhausted, "OUTPUT_FAILED", client::Retry::kNever,
-                       "cannot write '" + path + "': " + std::strerror(errno) + "; the group was not moved");
+                       "cannot write '" + path + "': " + std::strerror(errno) + "; the committed offset is unchanged");
 }
 
 client::Error Copy(Session& session, const StuckRecord& stuck, client::Producer& producer, const std::string& topic) {
@@ -92,12 +93,12 @@ client::Error Copy(Session& session, const StuckRecord& stuck, client::Producer&
   if (record.has_value()) copy.value = record.value();
   if (record.has_timestamp_ms()) copy.timestamp_ms = record.timestamp_ms();
   const auto written = producer.SendAndWait(copy);
-  if (!written.ok()) return written.error().Prefixed("the record was not copied, and the group was not moved");
+  if (!written.ok()) return written.error().Prefixed("the record was not copied, and the committed offset is unchanged");
   session.Say("copied to " + topic + "/" + std::to_string(written->partition) + " offset " + std::to_string(written->offset));
   return {};
 }
 
-// OK: it is safe to go past the record.
+// Saves and copies the record as requested. OK: it is safe to skip it.
 client::Error BackUpRecord(Session& session, const SkipOptions& options, const StuckRecord& stuck) {
   std::unique_ptr<client::Producer> producer;
   if (!options.copy_to.empty()) {  // a topic that does not exist is noticed before anything is written
@@ -111,10 +112,10 @@ client::Error BackUpRecord(Session& session, const SkipOptions& options, const S
   return producer == nullptr ? client::Error() : Copy(session, stuck, *producer, options.copy_to);
 }
 
-// What people need at night, when one record stops everything.
+// Moves the committed offset past a poison record that blocks its partition.
 int SkipRecord(Session& session, const SkipOptions& options) {
   const auto partition = ParsePartition(options.partition);
-  if (!partition) return session.FailUsage("'" + options.partition + "' is no partition; write TOPIC/NUMBER");
+  if (!partition) return session.FailUsage("'" + options.partition + "' is not a partition; write TOPIC/NUMBER");
   if (options.copy_to == partition->topic().name()) {
     return session.FailUsage("--copy-to is the topic of the record: the group would get it again; name another one");
   }
@@ -128,14 +129,14 @@ int SkipRecord(Session& session, const SkipOptions& options) {
 
   const std::string where = options.partition + " offset " + std::to_string(offset);
   if (!options.dry_run) {
-    if (!session.Confirm("group " + options.group + " goes past the record at " + where, options.group)) return kExitUsage;
+    if (!session.Confirm("group " + options.group + " skips the record at " + where, options.group)) return kExitUsage;
     if (stuck.ok()) {
       if (const client::Error error = BackUpRecord(session, options, *stuck); !error.ok()) return session.Fail(error);
     }
-    // It may have been handled at last; then going past it would be going back.
+    // The group may have committed the record meanwhile. A reset would then move the offset backwards.
     const client::Result<int64_t> now = CommittedOffsetOf(session, options, *partition);
     if (now.ok() && *now > offset) {
-      session.Say("group " + options.group + " has dealt with it meanwhile, and is at offset " + std::to_string(*now));
+      session.Say("group " + options.group + " has committed the record meanwhile, and is at offset " + std::to_string(*now));
       if (session.json()) session.PrintJson(v1::ResetOffsetsResponse());
       return kExitOk;
     }
@@ -161,15 +162,16 @@ int SkipRecord(Session& session, const SkipOptions& options) {
 
 }  // namespace
 
-void AddGroupSkipCommand(CLI::App& group, Session& session) {
-  CLI::App& command = *group.add_subcommand("skip", "Go past the record at which a partition stands");
+void AddGroupSkipCommand(Command group, Session& session) {
+  const Command command = group.AddCommand("skip", "Skip the poison record at a group's committed offset in one partition");
   auto options = std::make_shared<SkipOptions>();
-  command.add_option("GROUP", options->group, "The group's name")->required();
-  command.add_option("PARTITION", options->partition, "TOPIC/NUMBER")->required();
-  command.add_option("--save", options->save, "Add the record to this file before, as produce --jsonl reads it");
-  command.add_option("--copy-to", options->copy_to, "Write the record to this topic before");
-  command.add_flag("--dry-run", options->dry_run, "Only show which record it is");
-  command.callback([&session, options] { session.action = [&session, options] { return SkipRecord(session, *options); }; });
+  command.AddOption("GROUP", options->group, "Consumer group name").Required();
+  command.AddOption("PARTITION", options->partition, "The partition, as TOPIC/NUMBER").Required();
+  command.AddOption("--save", options->save,
+                    "First append the record to this file, in the format of produce --jsonl; default: do not save");
+  command.AddOption("--copy-to", options->copy_to, "First copy the record to this dead-letter topic; default: do not copy");
+  command.AddFlag("--dry-run", options->dry_run, "Show the record, and change nothing");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return SkipRecord(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

@@ -1,7 +1,10 @@
 #include "client/cli/group_text.h"
 
+#include <algorithm>
+
 #include "client/cli/admin_text.h"
 #include "client/cli/table.h"
+#include "client/cli/text.h"
 
 namespace flotilla::cli {
 
@@ -26,6 +29,23 @@ void PrintChanges(Session& session, const v1::ResetOffsetsResponse& response) {
                change.has_old_offset() ? std::to_string(change.old_offset()) : "", std::to_string(change.new_offset())});
   }
   table.Print(session.out());
+}
+
+std::string TotalLagText(const v1::GetGroupResponse& group, bool topics_may_be_hidden) {
+  int64_t records = 0;
+  int64_t oldest_ms = 0;
+  int unknown = 0;
+  for (const v1::GroupPartition& partition : group.partitions()) {
+    records += partition.lag_records();
+    oldest_ms = std::max(oldest_ms, partition.lag_ms());
+    unknown += partition.has_lag_records() ? 0 : 1;
+  }
+  const bool all_unknown = unknown == group.partitions_size() && (unknown != 0 || topics_may_be_hidden);
+  std::string text = all_unknown ? "total lag: unknown" : "total lag: " + std::to_string(records) + " records";
+  if (records != 0) text += ", the oldest is " + SpanText(oldest_ms) + " old";
+  if (unknown != 0) text += "\npartitions that are not counted, because their lag is unknown: " + std::to_string(unknown);
+  if (topics_may_be_hidden) text += "\ntopics that you may not describe are not counted; their lag is unknown";
+  return text;
 }
 
 }  // namespace flotilla::cli

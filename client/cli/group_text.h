@@ -1,4 +1,4 @@
-// What the commands about groups share.
+// Helpers shared by the `group` commands.
 #pragma once
 
 #include <string>
@@ -12,7 +12,10 @@ namespace flotilla::cli {
 std::string GroupMethod(const char* name);
 client::Error GroupUsage(std::string message);
 client::Result<v1::GetGroupResponse> GetGroup(Session& session, const std::string& group);
-// Old places and new ones.
+// Prints the old and the new committed offsets.
 void PrintChanges(Session& session, const v1::ResetOffsetsResponse& response);
+
+// The summary of `group lag`. It is "unknown" if no partition has a known lag. GetGroup omits topics that the caller may not describe.
+std::string TotalLagText(const v1::GetGroupResponse& group, bool topics_may_be_hidden);
 
 }  // namespace flotilla::cli

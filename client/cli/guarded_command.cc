@@ -26,9 +26,9 @@ namespace flotilla::cli {
 namespace {
 
 constexpr Duration kGuardCheckInterval = std::chrono::milliseconds(20);
-// What the command leaves behind gets SIGTERM, and so long to end.
+// Processes that outlive the command get SIGTERM, and SIGKILL after this time.
 constexpr Duration kLeftoversGrace = std::chrono::seconds(15);
-// As shells have them.
+// The exit statuses that shells use.
 constexpr int kStatusCannotRun = 126;
 constexpr int kStatusNoSuchCommand = 127;
 constexpr int kStatusSignalled = 128;
@@ -95,7 +95,7 @@ void RelaySignals(pid_t command, uint32_t signals) {
   }
 }
 
-// Until no process is left. Returns the status of the command.
+// Runs until no descendant is left. Returns the exit status of the command.
 int SuperviseProcesses(pid_t command, pid_t terminal_group, int socket, GuardedCommand::Permission permission) {
   std::optional<int> ended;
   MonotonicTime leftovers_end = MonotonicTime::max();
@@ -129,7 +129,7 @@ int SuperviseProcesses(pid_t command, pid_t terminal_group, int socket, GuardedC
   sigfillset(&all);
   sigprocmask(SIG_SETMASK, &all, &blocked_before);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
-  // Whoever kills the program by its name, or its process group, does not hit the guard.
+  // With a name of its own, the guard survives when the CLI is killed by name.
   prctl(PR_SET_NAME, "lock-guard");
   GuardedCommand::Permission permission;
   if (!ReceivePermission(socket, &permission) || SystemClock().Now() >= permission.kill_at) _exit(kStatusCannotRun);
@@ -142,7 +142,8 @@ int SuperviseProcesses(pid_t command, pid_t terminal_group, int socket, GuardedC
   const pid_t child = fork();
   if (child == 0) BecomeCommand(command, blocked_before);
   if (child < 0) std::perror("error: cannot start the command");
-  // Not only a group of its own: within the same session, the command's end could orphan the caller's group, which brings it SIGHUP.
+  // A new session, not only a new process group: in the same session, the command's exit could orphan the caller's group, which would then
+  // get SIGHUP.
   setsid();
   _exit(SuperviseProcesses(child, terminal_group, socket, permission));
 }
@@ -150,7 +151,7 @@ int SuperviseProcesses(pid_t command, pid_t terminal_group, int socket, GuardedC
 }  // namespace
 
 GuardedCommand::GuardedCommand(const std::vector<std::string>& command, const Environment& environment) {
-  // If whoever started this program ignored the signal, no exit status could be read.
+  // If the parent process left SIGCHLD ignored, no exit status could be read.
   std::signal(SIGCHLD, SIG_DFL);
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends.data()) != 0) {

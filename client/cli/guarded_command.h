@@ -1,7 +1,7 @@
-// A command that cannot outlive its permission to run, nor leave a process behind.
+// Runs a command that cannot outlive its lease or leave a process behind.
 //
-// Between this program and the command stands a small process, the guard. It adopts whatever the command starts, and kills all of it when
-// the permission is not extended in time or this program is gone. So it also works while this program is frozen, and after kill -9.
+// A small guard process is the command's parent and subreaper. It kills all its descendants when the lease is not extended in time or the
+// CLI has exited. So this also works while the CLI is suspended, and after kill -9.
 #pragma once
 
 #include <sys/types.h>
@@ -21,14 +21,14 @@ class GuardedCommand {
   // Changes to the command's environment. A variable without a value is removed.
   using Environment = std::map<std::string, std::optional<std::string>>;
 
-  // Forks the guard: make this before the program has threads.
+  // Forks the guard, so construct this before the process has threads.
   GuardedCommand(const std::vector<std::string>& command, const Environment& environment);
-  // Kills what is left, and waits for that.
+  // Kills the remaining processes, and waits for them.
   ~GuardedCommand();
   GuardedCommand(const GuardedCommand&) = delete;
   GuardedCommand& operator=(const GuardedCommand&) = delete;
 
-  // Why there is no guard, as errno has it; 0: there is one.
+  // The errno if the guard could not be started, or 0.
   int error() const { return error_; }
 
   struct Permission {
@@ -39,7 +39,7 @@ class GuardedCommand {
     bool ctrl_c = false;
     uint32_t signals = 0;  // to send to the command's first process, with bit N for signal N
   };
-  // The first one starts the command.
+  // Sends the lease to the guard. The first call starts the command.
   void Permit(const Permission& permission) const;
   // The command's exit status as a shell gives it, once all its processes have ended; nothing: not within `timeout`.
   std::optional<int> Wait(Duration timeout);

@@ -19,11 +19,11 @@ void ReportHealthProblems(Session& session) {
   if (!error.ok()) return;
   int reported = 0;
   for (const v1::HealthProblem& problem : health.problems()) {
-    // That topics suffer from it is known already.
+    // Problems of single topics are omitted: the failure has already shown them.
     const bool relevant = problem.severity() >= v1::HEALTH_STATUS_WARNING && !problem.has_topic() && problem.kind() != "INSECURE";
     if (relevant && reported++ < kHealthProblemsMax) session.Say(problem.kind() + ": " + problem.message());
   }
-  if (reported > kHealthProblemsMax) session.Say("and more; flotilla cluster health has all");
+  if (reported > kHealthProblemsMax) session.Say("and more; see flotilla cluster health");
 }
 
 void ReportHealthProblemsAfter(Session& session, const client::Error& error) {

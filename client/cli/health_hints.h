@@ -1,4 +1,4 @@
-// Why something did not work, when the cluster is sick: a full disk, a lost majority.
+// Adds the cluster's health problems, such as a full disk or a lost quorum, to the report of a failure.
 #pragma once
 
 #include <string>
@@ -7,10 +7,10 @@
 
 namespace flotilla::cli {
 
-// Says what the cluster's health has to tell, if a broker answers soon.
+// Prints the cluster's health problems, if a broker responds within a short timeout.
 void ReportHealthProblems(Session& session);
 
-// The same after `error`, if it is one that a sick cluster explains.
+// The same, but only if an unhealthy cluster can explain `error`.
 void ReportHealthProblemsAfter(Session& session, const client::Error& error);
 
 // Adds to a timeout which partitions of `topic` have no leader; of all topics if `topic` is empty. Other errors are returned unchanged.

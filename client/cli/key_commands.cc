@@ -1,5 +1,6 @@
-// `get` and `scan`: topics that keep the newest record of each key, read by key.
-#include <CLI/CLI.hpp>
+// `get` and `scan`: read a compacted topic by key.
+
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
@@ -16,13 +17,13 @@ constexpr int32_t kScanPage = 10'000;
 struct KeyOptions {
   std::string topic;
   std::optional<std::string> after;
-  std::string key;  // of get; of scan what keys begin with
+  std::string key;  // get: the key; scan: the key prefix
   std::optional<uint64_t> count;
   std::string format;
   bool json = false;
 };
 
-// A stored record as consumers see one.
+// Prints a stored record as `consume` would.
 void PrintStored(Session& session, const KeyOptions& options, const RecordFormat& format, const v1::StoredRecord& stored) {
   v1::RecordSet set;
   *set.add_records() = stored.record();
@@ -79,32 +80,33 @@ int ScanKeys(Session& session, const KeyOptions& options) {
   return left == 0 ? kExitOk : kExitInterrupted;
 }
 
-void AddFormat(CLI::App& command, KeyOptions& options) {
-  auto* format =
-      command.add_option("-f,--format", options.format, "%t topic %p partition %o offset %k key %v value %h headers %d time %s size");
-  command.add_flag("--json", options.json, "An object per line as consume --json prints it, also with -o json")->excludes(format);
+void AddFormat(Command command, KeyOptions& options) {
+  const Option format =
+      command.AddOption("-f,--format", options.format,
+                        "Output template: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %d timestamp, %s value size");
+  command.AddFlag("--json", options.json, "Print one JSON object per record, as consume --json and -o json do").Excludes(format);
 }
 
 }  // namespace
 
-void AddKeyCommands(CLI::App& app, Session& session) {
-  CLI::App& get = *app.add_subcommand("get", "Print the newest record of a key, in a topic with cleanup compact");
+void AddKeyCommands(Command app, Session& session) {
+  const Command get = app.AddCommand("get", "Print the latest record of a key in a compacted topic");
   auto wanted = std::make_shared<KeyOptions>();
   wanted->format = "%v\\n";
-  get.add_option("TOPIC", wanted->topic, "The topic")->required();
-  get.add_option("KEY", wanted->key, "The key")->required();
+  get.AddOption("TOPIC", wanted->topic, "Topic name").Required();
+  get.AddOption("KEY", wanted->key, "Record key").Required();
   AddFormat(get, *wanted);
-  get.callback([&session, wanted] { session.action = [&session, wanted] { return GetKey(session, *wanted); }; });
+  get.OnParsed([&session, wanted] { session.action = [&session, wanted] { return GetKey(session, *wanted); }; });
 
-  CLI::App& scan = *app.add_subcommand("scan", "Print the newest records of all keys, in the order of the keys");
+  const Command scan = app.AddCommand("scan", "Print the latest record of every key in a compacted topic, in key order");
   auto all = std::make_shared<KeyOptions>();
   all->format = "%k\\t%v\\n";
-  scan.add_option("TOPIC", all->topic, "The topic")->required();
-  scan.add_option("--prefix", all->key, "Only keys that begin with this");
-  scan.add_option("--after", all->after, "Only keys behind this one");
-  scan.add_option("-n,--count", all->count, "End after so many records");
+  scan.AddOption("TOPIC", all->topic, "Topic name").Required();
+  scan.AddOption("--prefix", all->key, "Only keys with this prefix; default: all keys");
+  scan.AddOption("--after", all->after, "Only keys that sort after this one; default: from the first key");
+  scan.AddOption("-n,--count", all->count, "Exit after this many records; default: no limit");
   AddFormat(scan, *all);
-  scan.callback([&session, all] { session.action = [&session, all] { return ScanKeys(session, *all); }; });
+  scan.OnParsed([&session, all] { session.action = [&session, all] { return ScanKeys(session, *all); }; });
 }
 
 }  // namespace flotilla::cli

@@ -1,6 +1,6 @@
-// `kv`: small keys.
-#include <CLI/CLI.hpp>
+// `kv`: the key-value store.
 #include <cstring>
+#include <memory>
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
@@ -52,7 +52,7 @@ int KvGet(Session& session, const KvOptions& options) {
   if (const client::Error error = session.Call(CoordinationMethod("Get"), request, &response); !error.ok()) return session.Fail(error);
   if (!response.has_entry()) return FailNoSuchKey(session, options.path);
   const std::string text = session.json() ? KvJson(response.entry()).dump() : response.entry().value();
-  // A file that was put comes back as it was, unless it is text without a last line feed.
+  // The value is printed unchanged, except that text gets a final line feed if it has none.
   session.out() << text << (IsUtf8(text) && !text.ends_with('\n') ? "\n" : "");
   return kExitOk;
 }
@@ -143,7 +143,7 @@ int KvWatch(Session& session, const KvOptions& options) {
     if (session.ShouldEnd()) return kExitInterrupted;
     const client::Result<v1::WatchResponse> events = watch.Next(kKvPollInterval);
     if (!events.ok()) return session.Fail(events.error());
-    if (events->compacted()) session.Say("some changes are not kept any more; the present state follows");
+    if (events->compacted()) session.Say("some revisions were compacted; the current state follows");
     if (events->starts_over()) session.out() << (session.json() ? R"({"event":"reset"})" : "reset") << "\n";
     for (const v1::KeyValue& entry : events->state()) PrintKvEvent(session, "state", entry);
     // The changes of one revision come in one message. All are printed, so that resuming at the next revision skips none.
@@ -158,53 +158,49 @@ int KvWatch(Session& session, const KvOptions& options) {
   return kExitOk;
 }
 
-// With the path that every verb takes. The line lives as long as the command.
-KvOptions& BindKvOptions(CLI::App& command, Session& session, const std::string& argument, int (*run)(Session&, const KvOptions&)) {
+// Also adds the path argument that every subcommand takes. The options live as long as the command.
+KvOptions& BindKvOptions(Command command, Session& session, const std::string& argument, int (*run)(Session&, const KvOptions&)) {
   const auto options = std::make_shared<KvOptions>();
-  AddPathArgument(command, argument, options->path, "A path such as /billing/settings")->required();
-  command.callback([&session, options, run] { session.action = std::bind_front(run, std::ref(session), *options); });
+  AddPathArgument(command, argument, options->path, "A path such as /billing/settings").Required();
+  command.OnParsed([&session, options, run] { session.action = std::bind_front(run, std::ref(session), *options); });
   return *options;
 }
 
-void AddKvConditions(CLI::App& command, KvOptions& options) {
-  command.add_option("--if-revision", options.if_revision, "Only if this is the revision of its last change");
+void AddKvConditions(Command command, KvOptions& options) {
+  command.AddOption("--if-revision", options.if_revision,
+                    "Only if the key was last changed at this revision (compare-and-swap); default: unconditional");
   AddFenceFlag(command, options.fence);
 }
 
 }  // namespace
 
-void AddKvCommands(CLI::App& app, Session& session) {
-  constexpr char kStaleHelp[] = "What the asked node has, even without a majority";
-  CLI::App& kv = *app.add_subcommand("kv", "Small keys: settings and the like");
-  kv.require_subcommand(1);
+void AddKvCommands(Command app, Session& session) {
+  constexpr char kStaleHelp[] = "Allow a stale read from the contacted node, which works without a quorum";
+  const Command kv = app.AddCommand("kv", "Read, write and watch the key-value store");
+  kv.RequireSubcommand();
 
-  CLI::App& get = *kv.add_subcommand("get", "Print the value of a key; with -o json its revision too");
-  get.add_flag("--stale", BindKvOptions(get, session, "KEY", KvGet).stale, kStaleHelp);
+  const Command get = kv.AddCommand("get", "Print the value of a key; with -o json its revision too");
+  get.AddFlag("--stale", BindKvOptions(get, session, "KEY", KvGet).stale, kStaleHelp);
 
-  CLI::App& put = *kv.add_subcommand("put", "Set a key");
+  const Command put = kv.AddCommand("put", "Set a key");
   KvOptions& putting = BindKvOptions(put, session, "KEY", KvPut);
-  put.add_option(
-      "VALUE",
-      [&putting](const CLI::results_t& words) {
-        putting.value = words.front();  // as typed, also when it is empty
-        return true;
-      },
-      "Up to 64 KiB; default: the standard input");
+  put.AddRawOption(
+      "VALUE", [&putting](const std::string& value) { putting.value = value; }, "The value, up to 64 KiB; default: read standard input");
   AddKvConditions(put, putting);
-  put.add_flag("--if-absent", putting.if_absent, "Only if it does not exist")->excludes("--if-revision");
+  put.AddFlag("--if-absent", putting.if_absent, "Only if the key does not exist").Excludes("--if-revision");
 
-  CLI::App& remove = *kv.add_subcommand("delete", "Delete a key");
+  const Command remove = kv.AddCommand("delete", "Delete a key");
   AddKvConditions(remove, BindKvOptions(remove, session, "KEY", KvDelete));
 
-  CLI::App& list = *kv.add_subcommand("list", "The keys that begin with a prefix");
-  list.add_flag("--stale", BindKvOptions(list, session, "PREFIX", KvList).stale, kStaleHelp);
+  const Command list = kv.AddCommand("list", "List the keys with a prefix");
+  list.AddFlag("--stale", BindKvOptions(list, session, "PREFIX", KvList).stale, kStaleHelp);
 
-  CLI::App& watch = *kv.add_subcommand("watch", "Print every change of the keys that begin with a prefix");
+  const Command watch = kv.AddCommand("watch", "Print every change to the keys with a prefix");
   KvOptions& watching = BindKvOptions(watch, session, "PREFIX", KvWatch);
-  watch.add_flag("--exact", watching.exact, "Only the key of this very name");
-  watch.add_option("--from-revision", watching.from_revision, "The first revision to print; default: from now on");
-  watch.add_flag("--state", watching.with_state, "Begin with the keys as they are")->excludes("--from-revision");
-  watch.add_option("-n,--count", watching.count, "End after so many changes and the rest of the last one's revision");
+  watch.AddFlag("--exact", watching.exact, "Treat PREFIX as one exact key");
+  watch.AddOption("--from-revision", watching.from_revision, "First revision to print; default: the next change");
+  watch.AddFlag("--state", watching.with_state, "Print the current keys and values first").Excludes("--from-revision");
+  watch.AddOption("-n,--count", watching.count, "Exit after this many changes, completing the last revision; default: no limit");
 }
 
 }  // namespace flotilla::cli

@@ -1,8 +1,9 @@
-// `lock` and `elect`: commands that run on one machine at a time, and who holds what.
-#include <CLI/CLI.hpp>
+// `lock` and `elect`: run a command under a lock, and inspect and revoke locks.
 #include <algorithm>
 #include <cstring>
+#include <memory>
 #include <thread>
+#include <utility>
 
 #include "client/cli/commands.h"
 #include "client/cli/coordination_options.h"
@@ -30,20 +31,18 @@ struct LockCommandOptions {
   std::vector<std::string> topics;
   std::vector<std::string> parsed_command;
   bool now = false;
-  const CLI::App* command = nullptr;
+  bool force = false;
 };
 
 // --- run, elect
 
-// A flotilla that the command runs has to reach the cluster that gave the lock.
+// A nested CLI call must reach the cluster that granted the lock.
 GuardedCommand::Environment EnvironmentOfCommand(const Session& session, const LockCommandOptions& line) {
   GuardedCommand::Environment environment = {{"FLOTILLA_LOCK_NAME", line.lock.name}};
   if (session.options.profile.empty()) return environment;
   environment["FLOTILLA_PROFILE"] = session.options.profile;
-  const CLI::App* root = line.command;
-  while (root->get_parent() != nullptr) root = root->get_parent();
   // --profile turns these variables off, and FLOTILLA_PROFILE does not.
-  if (!root->get_option("--brokers")->get_envname().empty()) return environment;
+  if (!session.ignores_environment) return environment;
   for (const char* name : {"BROKERS", "CA", "CERT", "KEY", "TLS_NAME", "API_KEY", "USER", "PASSWORD"}) {
     environment[std::string("FLOTILLA_") + name] = std::nullopt;
   }
@@ -68,7 +67,7 @@ int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lo
                               "lock " + lock.fence().name + " was not renewed in time");
   client::Error lost;
   GuardedCommand::Permission permission{.token = lock.token(), .kill_at = {}};
-  signals.Take();  // a reload that was asked for before the command's start could kill it before it has a handler
+  signals.Take();  // discard earlier signals: they could kill the command before it has a handler
   for (std::optional<int> status;; status = command.Wait(kLockCheckInterval)) {
     if (lost.ok()) {
       permission.kill_at = lock.valid_until();
@@ -85,7 +84,7 @@ int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lo
 }
 
 int RunUnderLock(Session& session, const LockCommandOptions& line) {
-  // As it was typed: the parser takes "[a,b]" for a list.
+  // The command is taken from the raw arguments, because CLI11 reads "[a,b]" as a list.
   const auto dashes = std::find(session.arguments.begin(), session.arguments.end(), "--");
   if (session.arguments.end() - dashes < 2 || line.parsed_command.front() != dashes[1]) {
     return session.FailUsage("write the lock's name, then --, then the command: NAME -- COMMAND...");
@@ -200,67 +199,72 @@ int ReleaseLock(Session& session, const LockCommandOptions& line) {
 
 std::string CheckLockTtl(const std::string& text) {
   const std::optional<Duration> ttl = ParseDuration(text);
-  return ttl && *ttl >= std::chrono::seconds(5) && *ttl <= std::chrono::seconds(60) ? ""
-                                                                                    : "'" + Excerpt(text) + "' is no time from 5s to 60s";
+  return ttl && *ttl >= std::chrono::seconds(5) && *ttl <= std::chrono::seconds(60)
+             ? ""
+             : "'" + Excerpt(text) + "' is not a duration from 5s to 60s";
 }
 
 std::string CheckLockWait(const std::string& text) {
-  return ParseDuration(text) ? "" : "'" + Excerpt(text) + "' is no time; use 500ms, 10s or 2m";
+  return ParseDuration(text) ? "" : "'" + Excerpt(text) + "' is not a duration; use 500ms, 10s or 2m";
 }
 
-// The line lives as long as the command.
-LockCommandOptions& BindLockOptions(CLI::App& command, Session& session, int (*run)(Session&, const LockCommandOptions&)) {
+// The options live as long as the command.
+LockCommandOptions& BindLockOptions(Command command, Session& session, int (*run)(Session&, const LockCommandOptions&)) {
   const auto line = std::make_shared<LockCommandOptions>();
-  command.callback([&session, line, run] { session.action = std::bind_front(run, std::ref(session), *line); });
+  command.OnParsed([&session, line, run] { session.action = std::bind_front(run, std::ref(session), *line); });
   return *line;
 }
 
-LockCommandOptions& AddRunOptions(CLI::App& command, Session& session) {
+LockCommandOptions& AddRunOptions(Command command, Session& session) {
   LockCommandOptions& line = BindLockOptions(command, session, RunUnderLock);
-  line.command = &command;
-  AddPathArgument(command, "NAME", line.lock.name, "A path such as /billing/nightly")->required();
-  command.add_option("COMMAND", line.parsed_command, "After --; gets FLOTILLA_LOCK_NAME and FLOTILLA_LOCK_TOKEN")->required();
-  command.add_option("--ttl", line.ttl, "How long others wait when this machine dies, 5s to 60s; default: 10s")
-      ->check(CheckLockTtl)
-      ->type_name("TIME");
-  command.add_option("--owner", line.lock.owner, "Who this is, for people; default: HOST:PID")->check(WrongUtf8);
-  command.add_option("--wait", line.wait, "Give up after so long, with exit code 5; default: never")
-      ->check(CheckLockWait)
-      ->type_name("TIME");
-  command.add_flag("--try", line.try_once, "Do not wait at all")->excludes("--wait");
-  command.add_option("--raise-fence", line.topics, "Shut earlier holders out of this topic before the command starts")
-      ->allow_extra_args(false)
-      ->type_name("TOPIC");
+  AddPathArgument(command, "NAME", line.lock.name, "A path such as /billing/nightly").Required();
+  command.AddOption("COMMAND", line.parsed_command, "The command to run, after --; it gets FLOTILLA_LOCK_NAME and FLOTILLA_LOCK_TOKEN")
+      .Required();
+  command.AddOption("--ttl", line.ttl, "Lease time: the lock expires this long after its last renewal; 5s to 60s")
+      .Check(CheckLockTtl)
+      .ValueName("TIME");
+  command.AddOption("--owner", line.lock.owner, "Owner name that lock list and lock describe show; default: HOST:PID").Check(WrongUtf8);
+  command.AddOption("--wait", line.wait, "Timeout for acquiring the lock, then exit code 5; default: wait forever")
+      .Check(CheckLockWait)
+      .ValueName("TIME");
+  command.AddFlag("--try", line.try_once, "Exit with code 5 at once if the lock is held").Excludes("--wait");
+  command
+      .AddOption("--raise-fence", line.topics, "Fence earlier holders off this topic before the command starts; repeatable; default: none")
+      .RepeatableWithOneArgument()
+      .ValueName("TOPIC");
   return line;
 }
 
 }  // namespace
 
-void AddLockCommands(CLI::App& app, Session& session) {
-  CLI::App& lock = *app.add_subcommand("lock", "Locks and semaphores");
-  lock.require_subcommand(1);
+void AddLockCommands(Command app, Session& session) {
+  const Command lock = app.AddCommand("lock", "Run commands under distributed locks and semaphores, and manage them");
+  lock.RequireSubcommand();
 
-  CLI::App& run = *lock.add_subcommand("run", "Run a command while a lock is held, and stop it if the lock is lost");
+  const Command run = lock.AddCommand("run", "Run a command while a lock is held, and stop it if the lock is lost");
   LockCommandOptions& running = AddRunOptions(run, session);
-  run.add_flag("--shared", running.lock.shared, "Hold it together with others who say --shared");
-  run.add_option("--permits", running.lock.permits, "A semaphore: so many may hold it")->check(CLI::Range(1, 1000))->excludes("--shared");
+  run.AddFlag("--shared", running.lock.shared, "Acquire the lock in shared mode");
+  run.AddOption("--permits", running.lock.permits, "Use a semaphore with this many permits; default: a lock")
+      .InRange(1, 1000)
+      .Excludes("--shared");
 
-  CLI::App& list = *lock.add_subcommand("list", "Locks and elections that are held or waited for");
-  AddPathArgument(list, "PREFIX", BindLockOptions(list, session, ListLocks).lock.name, "Only these, such as /billing");
+  const Command list = lock.AddCommand("list", "List the locks and elections that have holders or waiters");
+  AddPathArgument(list, "PREFIX", BindLockOptions(list, session, ListLocks).lock.name,
+                  "Only locks with this prefix, such as /billing; default: all locks");
 
-  CLI::App& describe = *lock.add_subcommand("describe", "Who holds a lock, who waits for it, and for how long");
-  AddPathArgument(describe, "NAME", BindLockOptions(describe, session, DescribeLock).lock.name, "The lock")->required();
+  const Command describe = lock.AddCommand("describe", "Show a lock's holders and waiters");
+  AddPathArgument(describe, "NAME", BindLockOptions(describe, session, DescribeLock).lock.name, "Lock name").Required();
 
-  CLI::App& release = *lock.add_subcommand("release", "Take a lock away from its holders, and wait until they have stopped");
+  const Command release = lock.AddCommand("release", "Revoke a lock from its holders, and wait until they have stopped");
   LockCommandOptions& releasing = BindLockOptions(release, session, ReleaseLock);
-  AddPathArgument(release, "NAME", releasing.lock.name, "The lock")->required();
-  release.add_flag("--force")->description("Yes, although it is somebody else's")->required();
-  release.add_flag("--now", releasing.now, "Give it to the next at once: the holders are known to be dead");
+  AddPathArgument(release, "NAME", releasing.lock.name, "Lock name").Required();
+  release.AddFlag("--force", releasing.force, "Required: confirms that you revoke another process's lock").Required();
+  release.AddFlag("--now", releasing.now, "Do not wait for the holders to stop; use it only if they are known to be dead");
 
-  CLI::App& elect = *app.add_subcommand("elect", "Run a command once this process is the leader, and stop it if it is no longer");
+  const Command elect = app.AddCommand("elect", "Join a leader election, run a command while leading, and stop it if leadership is lost");
   LockCommandOptions& electing = AddRunOptions(elect, session);
   electing.elect = true;
-  elect.add_option("--value", electing.value, "What observers are told while this one leads, such as its address");
+  elect.AddOption("--value", electing.value, "Value that observers see while this process leads, such as its address; default: empty");
 }
 
 }  // namespace flotilla::cli

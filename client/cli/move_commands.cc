@@ -1,5 +1,5 @@
-#include <CLI/CLI.hpp>
 #include <algorithm>
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -87,7 +87,7 @@ client::Error ListReplicas(Session& session, const v1::PartitionRef& ref, int64_
 int Watch(Session& session, const v1::Move& begun, int64_t version) {
   const v1::PartitionRef& ref = begun.partition();
   v1::Move last = begun;
-  const int code = WatchProgress(session, "the move goes on by itself; flotilla partition moves", [&] {
+  const int code = WatchProgress(session, "the move continues in the background; flotilla partition moves", [&] {
     Look look;
     v1::ListMovesResponse moves;
     look.error = ListAll(session, 0, &moves);
@@ -112,14 +112,14 @@ int Watch(Session& session, const v1::Move& begun, int64_t version) {
   const bool arrived = std::all_of(begun.to_node_ids().begin(), begun.to_node_ids().end(),
                                    [&](int32_t node) { return std::find(nodes.begin(), nodes.end(), node) != nodes.end(); });
   if (session.json()) session.PrintJson(last);
-  session.Say(PartitionText(ref) + (arrived ? ": done" : ": it was called off, or another change took its place"));
+  session.Say(PartitionText(ref) + (arrived ? ": done" : ": the move was cancelled or superseded"));
   return arrived ? kExitOk : kExitPrecondition;
 }
 
 template <typename Request, typename Response>
 int Change(Session& session, const MoveOptions& options, const char* method, Request request) {
   const std::optional<v1::PartitionRef> ref = ParsePartition(options.partition);
-  if (!ref) return session.FailUsage("'" + options.partition + "' is no partition; write TOPIC/NUMBER");
+  if (!ref) return session.FailUsage("'" + options.partition + "' is not a partition; write TOPIC/NUMBER");
   *request.mutable_partition() = *ref;
   request.set_validate_only(options.dry_run);
   request.set_request_id(client::NewRequestId());
@@ -127,7 +127,7 @@ int Change(Session& session, const MoveOptions& options, const char* method, Req
   if (client::Error error = session.Call(MoveMethod(method), request, &response); !error.ok()) return session.Fail(error);
   if (options.watch && !options.dry_run) return Watch(session, response.move(), response.metadata_version());
   if (session.json()) return session.PrintJson(response), kExitOk;
-  if (options.dry_run) session.Say("only checked; this would be done");
+  if (options.dry_run) session.Say("nothing was changed; this would be done");
   PrintMoves(session, {&response.move()});
   return kExitOk;
 }
@@ -142,9 +142,10 @@ int Move(Session& session, const MoveOptions& options) {
 }
 
 int Rebuild(Session& session, const MoveOptions& options) {
-  const bool agreed = options.dry_run || session.Confirm("the replica of " + options.partition + " on node " +
-                                                             std::to_string(options.node) + " is deleted and built anew from the others",
-                                                         options.partition);
+  const bool agreed =
+      options.dry_run || session.Confirm("the replica of " + options.partition + " on node " + std::to_string(options.node) +
+                                             " is deleted and rebuilt from the other replicas",
+                                         options.partition);
   if (!agreed) return kExitUsage;
   v1::RebuildReplicaRequest request;
   request.set_node_id(options.node);
@@ -152,7 +153,7 @@ int Rebuild(Session& session, const MoveOptions& options) {
 }
 
 int WatchAll(Session& session, const MoveOptions& options) {
-  return WatchProgress(session, "moves go on by themselves", [&] {
+  return WatchProgress(session, "the moves continue in the background", [&] {
     Look look;
     v1::ListMovesResponse moves;
     look.error = ListAll(session, options.node, &moves);
@@ -189,34 +190,35 @@ int List(Session& session, const MoveOptions& options) {
 
 }  // namespace
 
-void AddMoveCommands(CLI::App& partition, Session& session) {
+void AddMoveCommands(Command partition, Session& session) {
   const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const MoveOptions&)) {
     auto options = std::make_shared<MoveOptions>();
-    CLI::App& command = *partition.add_subcommand(verb, about);
-    command.callback([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
-    return std::pair<CLI::App&, MoveOptions&>(command, *options);
+    const Command command = partition.AddCommand(verb, about);
+    command.OnParsed([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
+    return std::pair<Command, MoveOptions&>(command, *options);
   };
   {
-    auto [command, options] = add("move", "Move a replica to another node: it learns, votes, and then the old one goes", Move);
-    command.add_option("PARTITION", options.partition, "TOPIC/NUMBER")->required();
-    command.add_option("--from", options.from, "The node whose replica goes");
-    command.add_option("--to", options.to, "The node that gets one; default: the best place");
-    auto* cancel = command.add_flag("--cancel", options.cancel, "Call off what is under way: the partition gets back what it had");
-    cancel->excludes("--from")->excludes("--to");
-    command.add_flag("--watch", options.watch, "Show progress until it is done");
-    command.add_flag("--dry-run", options.dry_run, "Only check");
+    auto [command, options] =
+        add("move", "Reassign a replica to another node; the old replica is deleted once the new one is in sync", Move);
+    command.AddOption("PARTITION", options.partition, "The partition, as TOPIC/NUMBER").Required();
+    command.AddOption("--from", options.from, "Id of the source node; default: none, required without --cancel");
+    command.AddOption("--to", options.to, "Id of the target node; default: chosen by the controller");
+    const Option cancel = command.AddFlag("--cancel", options.cancel, "Cancel the move in progress, and restore the previous replicas");
+    cancel.Excludes("--from").Excludes("--to");
+    command.AddFlag("--watch", options.watch, "Show progress until the operation is complete");
+    command.AddFlag("--dry-run", options.dry_run, "Validate the request, and change nothing");
   }
   {
-    auto [command, options] = add("rebuild", "Delete a damaged replica and build it anew from the others", Rebuild);
-    command.add_option("PARTITION", options.partition, "TOPIC/NUMBER")->required();
-    command.add_option("--node", options.node, "The node whose replica is damaged")->required();
-    command.add_flag("--watch", options.watch, "Show progress until it is done");
-    command.add_flag("--dry-run", options.dry_run, "Only check");
+    auto [command, options] = add("rebuild", "Delete a damaged replica, and rebuild it from the other replicas", Rebuild);
+    command.AddOption("PARTITION", options.partition, "The partition, as TOPIC/NUMBER").Required();
+    command.AddOption("--node", options.node, "Id of the node with the damaged replica").Required();
+    command.AddFlag("--watch", options.watch, "Show progress until the operation is complete");
+    command.AddFlag("--dry-run", options.dry_run, "Validate the request, and change nothing");
   }
   {
-    auto [command, options] = add("moves", "Changes of replicas that are under way", List);
-    command.add_option("--node", options.node, "Only to or from this node");
-    command.add_flag("--watch", options.watch, "Show progress until there are none");
+    auto [command, options] = add("moves", "List the replica moves in progress", List);
+    command.AddOption("--node", options.node, "Only moves to or from this node; default: all nodes");
+    command.AddFlag("--watch", options.watch, "Show progress until all moves are complete");
   }
 }
 

@@ -1,4 +1,5 @@
-#include <CLI/CLI.hpp>
+
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -51,28 +52,29 @@ std::string NameOf(const NodeOptions& options) { return "node " + std::to_string
 // Until the node is drained or gone, or is in use again.
 int Watch(Session& session, const NodeOptions& options) {
   v1::GetNodeResponse last;
-  const int code = WatchProgress(session, "what was begun goes on by itself; flotilla node describe " + std::to_string(options.node), [&] {
-    Look look;
-    v1::GetNodeResponse response;
-    look.error = Get(session, options.node, &response);
-    if (look.error.reason() == "NODE_NOT_FOUND") {
-      session.Say(NameOf(options) + " is removed");
-      return Look{.end = kExitOk};
-    }
-    if (!look.error.ok()) return look;
-    last = response;
-    if (!response.has_evacuation()) {
-      session.Say(NameOf(options) + " is in use: it was called off");
-      return Look{.end = kExitPrecondition};
-    }
-    const v1::Evacuation& evacuation = response.evacuation();
-    look.line = NameOf(options) + ": " + EvacuationText(evacuation);
-    if (!evacuation.complete() && evacuation.obstacles_size() > 0) look.line += ": " + evacuation.obstacles(0);
-    look.mark = evacuation.ShortDebugString();
-    const bool drains = response.node().mode() == v1::NODE_MODE_DRAINING;
-    if (evacuation.complete() && drains) look.end = kExitOk;
-    return look;
-  });
+  const int code =
+      WatchProgress(session, "the operation continues in the background; flotilla node describe " + std::to_string(options.node), [&] {
+        Look look;
+        v1::GetNodeResponse response;
+        look.error = Get(session, options.node, &response);
+        if (look.error.reason() == "NODE_NOT_FOUND") {
+          session.Say(NameOf(options) + " is removed");
+          return Look{.end = kExitOk};
+        }
+        if (!look.error.ok()) return look;
+        last = response;
+        if (!response.has_evacuation()) {
+          session.Say(NameOf(options) + " is in use: the operation was cancelled");
+          return Look{.end = kExitPrecondition};
+        }
+        const v1::Evacuation& evacuation = response.evacuation();
+        look.line = NameOf(options) + ": " + EvacuationText(evacuation);
+        if (!evacuation.complete() && evacuation.obstacles_size() > 0) look.line += ": " + evacuation.obstacles(0);
+        look.mark = evacuation.ShortDebugString();
+        const bool drains = response.node().mode() == v1::NODE_MODE_DRAINING;
+        if (evacuation.complete() && drains) look.end = kExitOk;
+        return look;
+      });
   if (session.json() && last.has_node()) session.PrintJson(last);
   return code;
 }
@@ -117,7 +119,7 @@ bool ConfirmGone(Session& session, const NodeOptions& options, int* code) {
   }
   const v1::Node& node = response.node();
   *code = kExitUsage;
-  return session.Confirm(NameOf(options) + " (" + node.name() + ", " + node.client_address() + ") leaves the cluster for good; its " +
+  return session.Confirm(NameOf(options) + " (" + node.name() + ", " + node.client_address() + ") leaves the cluster permanently; its " +
                              std::to_string(node.replica_count()) + " replicas are built on other nodes first",
                          node.name());
 }
@@ -126,7 +128,7 @@ int Decommission(Session& session, const NodeOptions& options) {
   int code = kExitOk;
   if (!ConfirmGone(session, options, &code)) return code;
   return ChangeMode<v1::DecommissionNodeRequest, v1::DecommissionNodeResponse>(
-      session, options, "DecommissionNode", "is being decommissioned; it goes by itself when it has no replicas left",
+      session, options, "DecommissionNode", "is being decommissioned; it is removed automatically when it has no replicas left",
       "could be decommissioned");
 }
 
@@ -144,7 +146,8 @@ int Remove(Session& session, const NodeOptions& options) {
     session.Say(NameOf(options) +
                 (response.removed() ? " could be removed" : " could be removed once its replicas are built on other nodes"));
   } else {
-    session.Say(NameOf(options) + (response.removed() ? " is removed" : " goes by itself when its replicas are built on other nodes"));
+    session.Say(NameOf(options) +
+                (response.removed() ? " is removed" : " is removed automatically when its replicas are rebuilt on other nodes"));
   }
   return kExitOk;
 }
@@ -185,46 +188,51 @@ int SafeToStop(Session& session, const NodeOptions& options) {
 
 }  // namespace
 
-void AddNodeCommands(CLI::App& app, Session& session) {
-  CLI::App& node = *app.add_subcommand("node", "The brokers of the cluster")->require_subcommand(1);
-  node.add_subcommand("list", "All nodes, dead ones too")->callback([&session] { session.action = [&session] { return List(session); }; });
+void AddNodeCommands(Command app, Session& session) {
+  const Command node = app.AddCommand("node", "Inspect, drain and remove nodes (brokers)").RequireSubcommand();
+  node.AddCommand("list", "List all nodes, including dead ones").OnParsed([&session] {
+    session.action = [&session] { return List(session); };
+  });
   const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const NodeOptions&)) {
     auto options = std::make_shared<NodeOptions>();
-    CLI::App& command = *node.add_subcommand(verb, about);
-    command.add_option("NODE", options->node, "Its id")->required();
-    command.callback([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
-    return std::pair<CLI::App&, NodeOptions&>(command, *options);
+    const Command command = node.AddCommand(verb, about);
+    command.AddOption("NODE", options->node, "Node id").Required();
+    command.OnParsed([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
+    return std::pair<Command, NodeOptions&>(command, *options);
   };
-  const auto take_dry_run = [](CLI::App& command, NodeOptions& options) { command.add_flag("--dry-run", options.dry_run, "Only check"); };
-  const auto take_watch = [](CLI::App& command, NodeOptions& options, const char* about) {
-    command.add_flag("--watch", options.watch, about);
+  const auto take_dry_run = [](Command command, NodeOptions& options) {
+    command.AddFlag("--dry-run", options.dry_run, "Validate the request, and change nothing");
   };
-  add("describe", "One node, and how far it is drained or decommissioned", Describe);
+  const auto take_watch = [](Command command, NodeOptions& options, const char* about) {
+    command.AddFlag("--watch", options.watch, about);
+  };
+  add("describe", "Show a node, and the progress of its drain or decommissioning", Describe);
   {
-    auto [command, options] = add("drain", "Move leaderships off a node and keep them away; its replicas stay", Drain);
-    take_watch(command, options, "Show progress until it leads nothing that another node can lead");
+    auto [command, options] = add("drain", "Move partition leadership off a node for maintenance; its replicas stay", Drain);
+    take_watch(command, options, "Show progress until the node is drained");
     take_dry_run(command, options);
   }
   {
-    auto [command, options] = add("undrain", "Put a drained node back into use", Undrain);
+    auto [command, options] = add("undrain", "Return a drained node to service", Undrain);
     take_dry_run(command, options);
   }
   {
-    auto [command, options] = add("safe-to-stop", "Whether everything goes on without a node; exit code 5 if not", SafeToStop);
-    command.add_flag("--wait", options.wait, "Until it is, at most --timeout");
+    auto [command, options] =
+        add("safe-to-stop", "Check that every partition keeps its quorum if a node stops; exit code 5 if not", SafeToStop);
+    command.AddFlag("--wait", options.wait, "Wait up to --timeout until the node is safe to stop");
   }
   {
-    auto [command, options] = add("decommission", "Move a node's replicas to other nodes, then remove it for good", Decommission);
-    take_watch(command, options, "Show progress until it is removed");
+    auto [command, options] = add("decommission", "Move a node's replicas to other nodes, then remove it permanently", Decommission);
+    take_watch(command, options, "Show progress until the node is removed");
     take_dry_run(command, options);
   }
   {
-    auto [command, options] = add("recommission", "Call a decommissioning off: the node is in use again", Recommission);
+    auto [command, options] = add("recommission", "Cancel a decommissioning, and return the node to service", Recommission);
     take_dry_run(command, options);
   }
   {
-    auto [command, options] = add("remove", "Remove a dead node for good; its replicas are built on other nodes first", Remove);
-    take_watch(command, options, "Show progress until it is removed");
+    auto [command, options] = add("remove", "Remove a dead node permanently, after rebuilding its replicas on other nodes", Remove);
+    take_watch(command, options, "Show progress until the node is removed");
     take_dry_run(command, options);
   }
 }

@@ -55,7 +55,7 @@ ValueRule RuleFor(const std::string& command, const CLI::Option& option) {
     if (row.option == name && (row.command.empty() || row.command == command)) return row.rule;
   }
   if (option.get_items_expected_max() == 0) return {};  // a flag
-  // CLI11 tells an option's type only as the help shows it: "INT:INT in [1 - 64]".
+  // CLI11 exposes an option's type only as help text: "INT:INT in [1 - 64]".
   const std::string described = option.get_type_name();
   const std::string type = described.substr(0, described.find(':'));
   if (type == "INT" || type == "N" || type == "LEVEL") return {.kind = ValueKind::kSigned};

@@ -1,4 +1,5 @@
-#include <CLI/CLI.hpp>
+
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -71,24 +72,25 @@ int Transfer(Session& session, const TransferOptions& options) {
 
 }  // namespace
 
-void AddPartitionCommands(CLI::App& app, Session& session) {
-  CLI::App& partition = *app.add_subcommand("partition", "Partitions and their leaders")->require_subcommand(1);
+void AddPartitionCommands(Command app, Session& session) {
+  const Command partition =
+      app.AddCommand("partition", "Inspect partitions, transfer leadership and reassign replicas").RequireSubcommand();
 
-  CLI::App& list = *partition.add_subcommand("list", "Partitions with leaders, replicas and offsets");
+  const Command list = partition.AddCommand("list", "List partitions with their leaders, replicas and offsets");
   auto options = std::make_shared<ListOptions>();
-  list.add_option("TOPIC", options->topic, "Only of this topic");
-  list.add_option("--node", options->node, "Only with a replica on this node");
-  auto* under = list.add_flag("--under-replicated", options->under_replicated, "Only with a replica that is not in sync");
-  list.add_flag("--leaderless", options->leaderless, "Only without a leader")->excludes(under);
-  list.callback([&session, options] { session.action = [&session, options] { return List(session, *options); }; });
+  list.AddOption("TOPIC", options->topic, "Only partitions of this topic; default: all topics");
+  list.AddOption("--node", options->node, "Only partitions with a replica on this node; default: all nodes");
+  const Option under = list.AddFlag("--under-replicated", options->under_replicated, "Only partitions with a replica that is not in sync");
+  list.AddFlag("--leaderless", options->leaderless, "Only partitions without a leader").Excludes(under);
+  list.OnParsed([&session, options] { session.action = [&session, options] { return List(session, *options); }; });
 
-  CLI::App& transfer = *partition.add_subcommand("transfer-leader", "Hand a partition over to another replica");
+  const Command transfer = partition.AddCommand("transfer-leader", "Transfer a partition's leadership to another replica");
   auto target = std::make_shared<TransferOptions>();
-  transfer.add_option("TOPIC", target->topic, "The topic")->required();
-  transfer.add_option("PARTITION", target->partition, "The partition")->required();
-  transfer.add_option("--to", target->to, "The node that shall lead; default: whichever is furthest");
-  transfer.add_flag("--dry-run", target->dry_run, "Only check");
-  transfer.callback([&session, target] { session.action = [&session, target] { return Transfer(session, *target); }; });
+  transfer.AddOption("TOPIC", target->topic, "Topic name").Required();
+  transfer.AddOption("PARTITION", target->partition, "Partition number").Required();
+  transfer.AddOption("--to", target->to, "Id of the new leader; default: the most up-to-date replica");
+  transfer.AddFlag("--dry-run", target->dry_run, "Validate the request, and change nothing");
+  transfer.OnParsed([&session, target] { session.action = [&session, target] { return Transfer(session, *target); }; });
 
   AddMoveCommands(partition, session);
   AddUnsafeRecoverCommand(partition, session);

@@ -1,5 +1,5 @@
-#include <CLI/CLI.hpp>
 #include <cstdlib>
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/perf.h"
@@ -8,41 +8,42 @@
 
 namespace flotilla::cli {
 
-void AddPerfCommands(CLI::App& app, Session& session) {
-  CLI::App& perf = *app.add_subcommand("perf", "Measure")->require_subcommand(1);
-  const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const PerfOptions&)) -> CLI::App& {
+void AddPerfCommands(Command app, Session& session) {
+  const Command perf = app.AddCommand("perf", "Benchmark throughput and latency").RequireSubcommand();
+  const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const PerfOptions&)) -> Command {
     auto options = std::make_shared<PerfOptions>();
-    CLI::App& command = *perf.add_subcommand(verb, about);
-    command.add_option("TOPIC", options->topic, "The topic")->required();
-    command.add_option("-n,--count", options->count, "End after so many records");
-    command.add_option("--seconds", options->seconds, "End after so many seconds; default: 10, if no count is given");
+    const Command command = perf.AddCommand(verb, about);
+    command.AddOption("TOPIC", options->topic, "Topic name").Required();
+    command.AddOption("-n,--count", options->count, "Exit after this many records; default: no limit");
+    command.AddOption("--seconds", options->seconds, "Run for this many seconds; default: 10 without --count");
     if (run != PerfConsume) {
-      command.add_option("--rate", options->rate, "Records per second, whatever the broker does (open loop); default: as fast as goes")
-          ->check([](const std::string& text) { return std::strtod(text.c_str(), nullptr) > 0 ? "" : "the rate must be above 0"; });
-      command.add_option("--size", options->record_bytes, "Bytes of a record's value")->check(CLI::Range(8, 8'000'000));
-      command.add_option("--key-size", options->key_bytes, "Bytes of a key that is different each time; 0: no keys")
-          ->check(CLI::Range(0, 1024));
-      command.add_option("--batch-bytes", options->batch_bytes, "When a batch is full, such as 256KiB");
-      command.add_option("--linger", options->linger, "How long a record waits for others, such as 2ms");
-      command.add_option("--outstanding", options->outstanding,
-                         "Records on their way at a time (closed loop); default: what the buffer holds");
-      command.add_option("--in-flight", options->in_flight, "Batches of a partition on their way at a time");
-      command.add_option("--buffer", options->buffer_bytes, "Bytes that may wait for acknowledgement, such as 64MiB");
-      command.add_option("--producers", options->producers, "Producers, each with a thread of its own")->check(CLI::Range(1, 64));
-      command.add_option("--partitions", options->partitions, "Create the topic with so many partitions, if there is none");
-      command.add_option("--replicas", options->replicas, "And with so many replicas");
-      command.add_option("--acks", options->acks, "quorum, leader or none")->transform(AcksChoice());
-      command.add_flag("!--no-idempotence", options->idempotent, "Duplicates are allowed; more than 5 in flight too");
+      command.AddOption("--rate", options->rate, "Target records per second (open loop); default: unthrottled for produce, 1000 for e2e")
+          .Check([](const std::string& text) { return std::strtod(text.c_str(), nullptr) > 0 ? "" : "the rate must be above 0"; });
+      command.AddOption("--size", options->record_bytes, "Value size in bytes").InRange(8, 8'000'000);
+      command.AddOption("--key-size", options->key_bytes, "Key size in bytes, with a different key for each record; default: 0, no keys")
+          .InRange(0, 1024);
+      command.AddOption("--batch-bytes", options->batch_bytes, "Maximum batch size");
+      command.AddOption("--linger", options->linger, "How long a batch waits for more records");
+      command.AddOption("--outstanding", options->outstanding, "Maximum records in flight (closed loop); default: limited by --buffer");
+      command.AddOption("--in-flight", options->in_flight, "Maximum batches in flight per partition");
+      command.AddOption("--buffer", options->buffer_bytes, "Producer buffer size for unacknowledged records");
+      command.AddOption("--producers", options->producers, "Number of producers, each on its own thread").InRange(1, 64);
+      command.AddOption("--partitions", options->partitions,
+                        "Create the topic with this many partitions if it does not exist; default: do not create it");
+      command.AddOption("--replicas", options->replicas, "Replication factor of the created topic; default: the cluster's default");
+      command.AddChoice("--acks", options->acks, AcksChoices(), "Required acknowledgement: quorum, leader or none").ValueName("ACKS");
+      command.AddFlag("!--no-idempotence", options->idempotent,
+                      "Disable idempotence, which allows duplicates and more than 5 batches in flight");
     } else {
-      command.add_flag("--follow", options->follow, "Go on at the end; default: stop there");
-      command.add_option("-g,--group", options->group, "As a member of this group, from its place on; what is read is committed");
+      command.AddFlag("--follow", options->follow, "Wait for new records instead of stopping at the end offsets");
+      command.AddOption("-g,--group", options->group, "Consume in this group from its committed offsets, and commit; default: no group");
     }
-    command.callback([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
+    command.OnParsed([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
     return command;
   };
-  add("produce", "Write as fast as goes, or at a rate; the time until a record is acknowledged", PerfProduce);
-  add("consume", "Read from the beginning as fast as goes", PerfConsume);
-  add("e2e", "Write at a rate (1000/s) and read; the time from one to the other", PerfEndToEnd);
+  add("produce", "Measure produce throughput and acknowledgement latency", PerfProduce);
+  add("consume", "Measure consume throughput from the start of a topic", PerfConsume);
+  add("e2e", "Measure end-to-end latency from producer to consumer", PerfEndToEnd);
 }
 
 }  // namespace flotilla::cli

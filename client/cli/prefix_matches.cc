@@ -13,7 +13,7 @@
 namespace flotilla::cli {
 namespace {
 
-// An urgent denial does not wait long for coordinators that are down.
+// Short, so that unavailable coordinators do not delay an urgent denial.
 constexpr Duration kMatchesTimeout = std::chrono::seconds(3);
 constexpr size_t kMatchesShown = 20;
 constexpr int32_t kMatchesPageSize = 1000;
@@ -34,7 +34,7 @@ class PrefixMatches {
   }
   client::Error AddUsers() { return AddPages<v1::ListUsersResponse>(SecurityMethod("ListUsers"), v1::ListUsersRequest()); }
   client::Error AddPaths() {
-    // To ask for locks or keys would create the coordinators of a cluster that has none.
+    // Listing locks or keys would create the coordinator topic in a cluster that has none.
     v1::GetQuorumRequest coordinators;
     coordinators.mutable_partition()->mutable_topic()->set_topic_namespace("system");
     coordinators.mutable_partition()->mutable_topic()->set_name("coordinators");

@@ -1,10 +1,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <memory>
+#include <utility>
 
 #include "client/cli/commands.h"
 #include "client/cli/coordination_options.h"
@@ -175,7 +176,7 @@ int Produce(Session& session, const ProduceOptions& options) {
   std::vector<client::HeaderView> headers;
   for (const std::string& header : options.headers) {
     const size_t equals = header.find('=');
-    if (equals == std::string::npos) return session.FailUsage("'" + header + "' is no header; write KEY=VALUE");
+    if (equals == std::string::npos) return session.FailUsage("'" + header + "' is not a header; write KEY=VALUE");
     const std::string_view view = header;
     headers.push_back({view.substr(0, equals), view.substr(equals + 1)});
   }
@@ -205,7 +206,7 @@ int Produce(Session& session, const ProduceOptions& options) {
                     options.partition, headers);
   const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl}, sender, outcome);
   if (session.interrupted() && !(*producer)->Flush(kQuietWait).ok()) {
-    session.Say("waiting for records that are not acknowledged; interrupt again to leave them to chance");
+    session.Say("waiting for records that are not acknowledged; interrupt again to exit without knowing their outcome");
   }
   const client::Error close_error = (*producer)->Close(session.timeout() + std::chrono::seconds(1));
   const uint64_t written = outcome.written();
@@ -225,27 +226,26 @@ int Produce(Session& session, const ProduceOptions& options) {
 
 }  // namespace
 
-void AddProduceCommand(CLI::App& app, Session& session) {
-  CLI::App& command = *app.add_subcommand("produce", "Write lines of the standard input, or of files, as records");
+void AddProduceCommand(Command app, Session& session) {
+  const Command command = app.AddCommand("produce", "Write each line of standard input, or of files, to a topic as a record");
   auto options = std::make_shared<ProduceOptions>();
-  command.add_option("TOPIC", options->topic, "The topic")->required();
-  command.add_option("FILE", options->files, "Files to read; - is the standard input");
-  command.add_option("-K,--key-delimiter", options->key_delimiter, "What stands between key and value, such as : or \\t");
-  command.add_flag("--jsonl", options->jsonl, "Each line is an object as consume --json prints it")->excludes("--key-delimiter");
-  command.add_flag("--tombstones", options->tombstones, "An empty value deletes the key");
-  command.add_option("-H,--header", options->headers, "KEY=VALUE, for every record")->expected(1)->take_all();
-  command.add_option("-p,--partition", options->partition, "Where they go, unless a JSON line names a partition; default: by the key");
-  command.add_flag("--repartition", options->repartition, "Ignore the partitions that JSON lines name")->needs("--jsonl");
-  command.add_flag("--raw", options->raw, "Every byte of a line counts: no decoding, and CR and blank lines stay")->excludes("--jsonl");
+  command.AddOption("TOPIC", options->topic, "Topic name").Required();
+  command.AddOption("FILE", options->files, "Files to read, with - for standard input; default: standard input");
+  command.AddOption("-K,--key-delimiter", options->key_delimiter,
+                    "Separator between key and value, such as : or \\t; default: records have no key");
+  command.AddFlag("--jsonl", options->jsonl, "Read each line as a JSON object in the format of consume --json").Excludes("--key-delimiter");
+  command.AddFlag("--tombstones", options->tombstones, "Send an empty value as a tombstone");
+  command.AddOption("-H,--header", options->headers, "Add a header KEY=VALUE to every record; repeatable; default: none").Repeatable();
+  command.AddOption("-p,--partition", options->partition, "Target partition, unless a JSON line names one; default: chosen by the key");
+  command.AddFlag("--repartition", options->repartition, "Ignore the partitions that JSON lines name").Needs("--jsonl");
+  command.AddFlag("--raw", options->raw, "Keep every byte: do not decode UTF-16, strip CR or skip blank lines").Excludes("--jsonl");
   AddFenceFlag(command, options->fence);
-  command.add_option("--acks", options->acks, "When a record counts as written: quorum, leader or none")
-      ->transform(AcksChoice())
-      ->type_name("ACKS");
-  command.add_option("--compression", options->compression, "How batches travel and are stored: none, lz4 or zstd")
-      ->transform(CodecChoice())
-      ->type_name("CODEC");
-  command.add_option("--linger", options->linger, "How long records wait for others");
-  command.callback([&session, options] { session.action = [&session, options] { return Produce(session, *options); }; });
+  command.AddChoice("--acks", options->acks, AcksChoices(), "Required acknowledgement: quorum (Kafka's all), leader or none")
+      .ValueName("ACKS");
+  command.AddChoice("--compression", options->compression, CodecChoices(), "Compression codec for batches: none, lz4 or zstd")
+      .ValueName("CODEC");
+  command.AddOption("--linger", options->linger, "How long a batch waits for more records");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return Produce(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

@@ -8,7 +8,7 @@
 namespace flotilla::cli {
 namespace {
 
-// What a person reads at a time.
+// Limits on the size of the error report.
 constexpr size_t kFailuresMax = 10;
 constexpr size_t kLineRangesMax = 8;
 

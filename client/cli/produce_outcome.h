@@ -1,4 +1,4 @@
-// What became of the records that `produce` sent, and from which lines those came that failed.
+// Counts the delivery results of `produce`, and maps failed records to their input lines.
 #pragma once
 
 #include <atomic>
@@ -12,7 +12,7 @@
 
 namespace flotilla::cli {
 
-// A line of an input, in 8 bytes: goes with each record and comes back with what became of it (Delivery.tags).
+// Identifies an input line in 8 bytes. It is attached to each record, and returned in Delivery.tags.
 struct LineTag {
   size_t input = 0;
   uint64_t line = 0;
@@ -31,7 +31,7 @@ class ProduceOutcome {
   explicit ProduceOutcome(std::vector<std::string> inputs) : inputs_(std::move(inputs)) {}
 
   void Add(const client::Delivery& delivery);
-  // One that was never sent.
+  // For a record that was never sent.
   void AddFailure(const client::Error& error, LineTag tag);
 
   // The broker has refused the producer itself, so every further record would fail too: no permission, or a lock that was lost.

@@ -1,6 +1,6 @@
-// flotilla profile: addresses, files and secrets under a name. Talks to no broker.
-#include <CLI/CLI.hpp>
+// `profile`: manages connection profiles. Contacts no broker.
 #include <filesystem>
+#include <memory>
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
@@ -43,11 +43,11 @@ client::Result<Profile> ProfileOfOptions(Session& session) {
 client::Error AddProfile(Session& session, const ProfileOptions& options, Profiles& profiles) {
   if (!tls::CheckName(options.name).ok() || options.name == kNoProfile) {
     return ProfileUsageError("'" + options.name +
-                             "' is no name for a profile; use up to 64 letters, digits, '.', '_' and '-', and not 'none'");
+                             "' is not a valid profile name; use up to 64 letters, digits, '.', '_' and '-', and not 'none'");
   }
   if (profiles.by_name.contains(options.name) && !options.replace) {
     return client::Error(client::ErrorCode::kAlreadyExists, "PROFILE_EXISTS", client::Retry::kNever,
-                         "the profile '" + options.name + "' is there already; --replace puts this one in its place");
+                         "the profile '" + options.name + "' already exists; add --replace to overwrite it");
   }
   const client::Result<Profile> profile = ProfileOfOptions(session);
   if (!profile.ok()) return profile.error();
@@ -67,7 +67,7 @@ client::Error RemoveProfile(Session& /*session*/, const ProfileOptions& options,
   return {};
 }
 
-// Never the secret.
+// The kind of credential, never the secret itself.
 std::string IdentityOfProfile(const Profile& profile) {
   if (!profile.api_key.empty()) return "api-key";
   if (!profile.user.empty()) return "user:" + profile.user;
@@ -105,7 +105,7 @@ int ListProfiles(Session& session) {
   }
   for (const auto& [name, overrides] : used.overrides) {
     session.Say("the environment overrides " + std::string(name == used.name ? "parts of " : "") + "profile " + name + ": " +
-                CLI::detail::join(overrides, ", "));
+                JoinText(overrides, ", "));
   }
   return kExitOk;
 }
@@ -125,25 +125,25 @@ int ChangeProfiles(Session& session, const ProfileOptions& options, ProfileChang
   return ListProfiles(session);
 }
 
-void AddProfileChange(CLI::App& command, Session& session, const std::shared_ptr<ProfileOptions>& options, ProfileChange change) {
-  command.add_option("NAME", options->name, "The profile")->required();
-  command.callback(
+void AddProfileChange(Command command, Session& session, const std::shared_ptr<ProfileOptions>& options, ProfileChange change) {
+  command.AddOption("NAME", options->name, "Profile name").Required();
+  command.OnParsed(
       [&session, options, change] { session.action = [&session, options, change] { return ChangeProfiles(session, *options, change); }; });
 }
 
 }  // namespace
 
-void AddProfileCommands(CLI::App& app, Session& session) {
-  CLI::App& profile = *app.add_subcommand("profile", "Keep addresses, files and secrets under a name");
-  profile.require_subcommand(1);
+void AddProfileCommands(Command app, Session& session) {
+  const Command profile = app.AddCommand("profile", "Manage connection profiles: brokers, TLS files and credentials under a name");
+  profile.RequireSubcommand();
   auto options = std::make_shared<ProfileOptions>();
 
-  CLI::App& add = *profile.add_subcommand("add", "Keep what -b, --ca, --cert, --key, --api-key-file, --user and the like say");
-  add.add_flag("--replace", options->replace, "Put it in the place of the one with this name");
+  const Command add = profile.AddCommand("add", "Save the given -b, --ca, --cert, --key, --tls-name and credentials as a profile");
+  add.AddFlag("--replace", options->replace, "Replace an existing profile of this name");
   AddProfileChange(add, session, options, AddProfile);
-  AddProfileChange(*profile.add_subcommand("use", "Use this profile from now on, or 'none'"), session, options, UseProfile);
-  AddProfileChange(*profile.add_subcommand("remove", "Forget a profile and its secrets"), session, options, RemoveProfile);
-  profile.add_subcommand("list", "Show the profiles, without their secrets")->callback([&session] {
+  AddProfileChange(profile.AddCommand("use", "Set the current profile; 'none' clears it"), session, options, UseProfile);
+  AddProfileChange(profile.AddCommand("remove", "Delete a profile and its credentials"), session, options, RemoveProfile);
+  profile.AddCommand("list", "List profiles, without their secrets").OnParsed([&session] {
     session.action = [&session] { return ListProfiles(session); };
   });
 }

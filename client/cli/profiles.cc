@@ -21,7 +21,7 @@ client::Error ProfilesFileError(const std::string& text) {
   return client::Error(client::ErrorCode::kFailedPrecondition, "FILE_FAILED", client::Retry::kNever, text);
 }
 
-// By their keys in the file.
+// The profile's string fields, by their JSON keys.
 std::vector<std::pair<const char*, std::string*>> TextsOfProfile(Profile& profile) {
   return {{"ca", &profile.tls.ca_file},           {"cert", &profile.tls.cert_file}, {"key", &profile.tls.key_file},
           {"tls_name", &profile.tls.server_name}, {"api_key", &profile.api_key},    {"user", &profile.user},
@@ -49,7 +49,7 @@ nlohmann::ordered_json EncodeProfiles(Profiles profiles) {
   return file;
 }
 
-// Whoever names other brokers means another cluster, which is not to get this one's secrets.
+// Other brokers mean another cluster, which must not get this profile's secrets.
 bool IsProfileFor(const Profile& profile, const std::vector<std::string>& brokers) {
   if (brokers.empty()) return true;
   const auto given = client::ParseBrokers(brokers);
@@ -58,7 +58,7 @@ bool IsProfileFor(const Profile& profile, const std::vector<std::string>& broker
 }
 
 void FillFromProfile(const Profile& profile, GlobalOptions& options) {
-  // A secret counts before a certificate, so the profile's would hide a certificate that was given.
+  // A secret takes precedence over a certificate, so the profile's secret would override a certificate that was given.
   const bool names_a_certificate = !options.tls.cert_file.empty() || !options.tls.key_file.empty();
   if (!names_a_certificate && options.api_key.empty() && options.user.empty()) {
     options.api_key = profile.api_key;
@@ -106,9 +106,9 @@ client::Result<Profiles> LoadProfiles(const std::string& directory) {
   try {
     return DecodeProfiles(nlohmann::ordered_json::parse(file));
   } catch (const nlohmann::json::parse_error& error) {  // its text would quote a secret
-    return ProfilesFileError(path + " is no JSON at byte " + std::to_string(error.byte) + "; mend or remove it");
+    return ProfilesFileError(path + " has invalid JSON at byte " + std::to_string(error.byte) + "; fix or remove it");
   } catch (const nlohmann::json::exception& error) {
-    return ProfilesFileError(path + " is no file of profiles (" + error.what() + "); mend or remove it");
+    return ProfilesFileError(path + " is not a valid profiles file (" + error.what() + "); fix or remove it");
   }
 }
 
@@ -165,7 +165,7 @@ client::Error CompleteOptions(Session& session) {
   if (client::Error error = ReadSecrets(session); !error.ok()) return error;
   if (client::Error error = ApplyProfile(session.config_directory(), options); !error.ok()) return error;
   if (options.brokers.empty()) options.brokers = {"127.0.0.1:9650"};
-  // What is wrong besides is told by the client, with the first call.
+  // The client reports any other invalid combination on its first call.
   if (options.user.empty() || !options.password.empty() || !options.api_key.empty() || options.tls.ca_file.empty()) return {};
   options.password = session.AskSecret("password of " + options.user + ": ");
   if (!options.password.empty()) return {};

@@ -1,5 +1,4 @@
-// Profiles: how a cluster is reached and who we are there, under a name. All are in one file, profiles.json, which only its owner may
-// read.
+// A profile is a named set of brokers, TLS files and credentials. All are stored in profiles.json, which only its owner can read.
 #pragma once
 
 #include <map>
@@ -10,7 +9,7 @@
 
 namespace flotilla::cli {
 
-// Stands for no profile.
+// The name that selects no profile.
 inline constexpr char kNoProfile[] = "none";
 
 struct Profile {
@@ -25,7 +24,7 @@ struct Profiles {
   std::string current;  // "": none is in use
   std::map<std::string, Profile> by_name;
 
-  // NOT_FOUND names those that there are.
+  // A NOT_FOUND error lists the existing profiles.
   client::Result<Profile> Find(const std::string& name) const;
 };
 
@@ -42,7 +41,7 @@ struct ProfileInUse {
 };
 ProfileInUse FindProfileInUse(const Profiles& profiles);
 
-// Puts the secrets that options name by their files into the options.
+// Reads --api-key-file and --password-file into the session's options.
 client::Error ReadSecrets(Session& session);
 // Before a command talks to a cluster: reads the secrets, takes from the profile what was not given, and asks for a missing password.
 client::Error CompleteOptions(Session& session);

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "client/cli/commands.h"
+#include "client/cli/examples.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/option_rules.h"
 #include "client/cli/profiles.h"
@@ -18,52 +19,77 @@
 namespace flotilla::cli {
 namespace {
 
-using AddCommands = void (*)(CLI::App&, Session&);
+using AddCommands = void (*)(Command, Session&);
 // In the order in which help shows them.
 constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,   AddTopicCommands, AddPartitionCommands, AddGroupCommands,
                                      AddProduceCommand,  AddConsumeCommand, AddKeyCommands,   AddLockCommands,      AddKvCommands,
                                      AddPerfCommands,    AddCallCommand,    AddCertCommands,  AddProfileCommands,   AddUserCommands,
                                      AddAclCommands,     AddAuthCommands,   AddQuotaCommands, AddCompletionCommand, AddVersionCommand};
 
-void AddGlobalOptions(CLI::App& app, GlobalOptions& options) {
-  app.add_option("-b,--brokers", options.brokers, "Brokers to start from, HOST[:PORT],...; one that is dead does no harm")
-      ->delimiter(',')
-      ->envname("FLOTILLA_BROKERS")
-      ->type_name("LIST")
-      ->allow_extra_args(false)
-      ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-  app.add_option("-o,--output", options.output, "How to print: table, wide or json")
-      ->transform(OneOf({{.name = "table", .value = static_cast<int>(OutputFormat::kTable)},
-                         {.name = "wide", .value = static_cast<int>(OutputFormat::kWide)},
-                         {.name = "json", .value = static_cast<int>(OutputFormat::kJson)}}))
-      ->type_name("FORMAT");
-  app.add_option("--timeout", options.timeout, "How long to wait for an answer, such as 500ms, 10s, 2m")
-      ->type_name("TIME")
-      ->check([](const std::string& text) {
+constexpr char kRootFooter[] =
+    "The options above apply to every command, and can be given anywhere on the command line.\n"
+    "flotilla COMMAND --help describes a command.\n\n"
+    "Exit codes: 0 success, 1 failure, 2 usage error, 3 cannot connect, 4 not found, 5 precondition failed, 6 permission denied,\n"
+    "7 timeout, 8 partial failure, 9 cluster unhealthy, 130 interrupted, 141 output pipe closed.";
+
+void AddGlobalOptions(Command app, GlobalOptions& options) {
+  app.AddOption("-b,--brokers", options.brokers, "Bootstrap brokers, HOST[:PORT],...; default: the profile's, or 127.0.0.1:9650")
+      .CommaSeparated()
+      .Environment("FLOTILLA_BROKERS")
+      .ValueName("LIST")
+      .RepeatableWithOneArgument();
+  app.AddChoice("-o,--output", options.output,
+                {{.name = "table", .value = static_cast<int>(OutputFormat::kTable)},
+                 {.name = "wide", .value = static_cast<int>(OutputFormat::kWide)},
+                 {.name = "json", .value = static_cast<int>(OutputFormat::kJson)}},
+                "Output format: table, wide or json")
+      .ValueName("FORMAT");
+  app.AddOption("--timeout", options.timeout, "Request timeout, such as 500ms, 10s or 2m")
+      .ValueName("TIME")
+      .Check([](const std::string& text) {
         const auto time = ParseDuration(text);
-        return time && *time > Duration::zero() ? std::string() : "'" + text + "' is no time; use 500ms, 10s or 2m";
+        return time && *time > Duration::zero() ? std::string() : "'" + text + "' is not a duration; use 500ms, 10s or 2m";
       });
-  app.add_option("--ca", options.tls.ca_file, "Speak TLS: the certificate of the authority that signed the brokers'")
-      ->envname("FLOTILLA_CA")
-      ->type_name("FILE");
-  app.add_option("--cert", options.tls.cert_file, "Our certificate, for clusters that ask clients for one")
-      ->envname("FLOTILLA_CERT")
-      ->type_name("FILE");
-  app.add_option("--key", options.tls.key_file, "Its private key")->envname("FLOTILLA_KEY")->type_name("FILE");
-  app.add_option("--tls-name", options.tls.server_name, "The name that brokers' certificates carry, if flotilla cert did not make them")
-      ->envname("FLOTILLA_TLS_NAME")
-      ->type_name("NAME");
-  app.add_option("--api-key-file", options.api_key_file, "A file with our API key; or the key itself in FLOTILLA_API_KEY")
-      ->type_name("FILE");
-  app.add_option("--user", options.user, "Log in as this user; FLOTILLA_USER does the same")->type_name("NAME");
-  app.add_option("--password-file", options.password_file, "A file with its password; default: FLOTILLA_PASSWORD, or ask")
-      ->type_name("FILE");
-  app.add_option("--profile", options.profile, "Take what is not given from this profile, or from 'none'")
-      ->envname("FLOTILLA_PROFILE")
-      ->type_name("NAME");
-  app.add_flag("--yes", options.yes, "Do not ask before what cannot be undone");
-  app.add_flag("--quiet", options.quiet, "Print data and errors alone");
-  app.add_flag("--no-color", options.no_color, "No colors; NO_COLOR does the same");
+  app.AddOption("--ca", options.tls.ca_file, "Use TLS, and trust this CA certificate; default: the profile's, or plaintext")
+      .Environment("FLOTILLA_CA")
+      .ValueName("FILE");
+  app.AddOption("--cert", options.tls.cert_file, "Client certificate for mutual TLS; default: the profile's, or none")
+      .Environment("FLOTILLA_CERT")
+      .ValueName("FILE");
+  app.AddOption("--key", options.tls.key_file, "Private key of the client certificate; default: the profile's, or none")
+      .Environment("FLOTILLA_KEY")
+      .ValueName("FILE");
+  app.AddOption("--tls-name", options.tls.server_name,
+                "Server name to verify in the brokers' certificates; '' verifies each broker's host name")
+      .Environment("FLOTILLA_TLS_NAME")
+      .ValueName("NAME");
+  app.AddOption("--api-key-file", options.api_key_file, "File with the API key; default: the key in FLOTILLA_API_KEY, or the profile's")
+      .ValueName("FILE");
+  app.AddOption("--user", options.user, "Log in as this user; default: FLOTILLA_USER, or the profile's").ValueName("NAME");
+  app.AddOption("--password-file", options.password_file,
+                "File with the user's password; default: FLOTILLA_PASSWORD, the profile's, or a prompt")
+      .ValueName("FILE");
+  app.AddOption("--profile", options.profile, "Connection profile for options that are not given, or 'none'; default: the current profile")
+      .Environment("FLOTILLA_PROFILE")
+      .ValueName("NAME");
+  app.AddFlag("--yes", options.yes, "Skip the confirmation of irreversible operations");
+  app.AddFlag("--quiet", options.quiet, "Print only data and errors");
+  app.AddFlag("--no-color", options.no_color, "Disable colors, as NO_COLOR does");
+}
+
+void AddExamples(CLI::App& app) {
+  constexpr char kTitle[] = "Examples:";
+  for (const Example& example : kExamples) {
+    CLI::App* command = &app;
+    std::istringstream names{std::string(example.command)};
+    for (std::string name; names >> name;) command = command->get_subcommand(name);
+    std::ostringstream footer;
+    const std::string before = command->get_footer();
+    footer << before;
+    if (before.find(kTitle) == std::string::npos) footer << (before.empty() ? "" : "\n\n") << kTitle;
+    footer << "\n  flotilla " << example.command << " " << example.arguments;
+    command->footer(footer.str());
+  }
 }
 
 // Whoever types --profile means that cluster, whichever the environment names.
@@ -119,10 +145,10 @@ int RunAction(const CLI::App& app, Session& session) {
 }
 
 int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& surroundings, Session& session) {
-  CLI::App app("Administers a Flotilla cluster, writes to it and reads from it.", "flotilla");
+  CLI::App app("Administer a Flotilla cluster, and produce and consume records.", "flotilla");
   DeclareCommandLine(app, session);
-  const bool heeds_environment = !NamesAProfile(arguments);
-  if (!heeds_environment) {
+  session.ignores_environment = NamesAProfile(arguments);
+  if (session.ignores_environment) {
     for (CLI::Option* option : app.get_options()) option->envname("");
   }
   try {
@@ -134,7 +160,7 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
     FindOutputFormat(arguments, session.options);
     return session.FailUsage(ExplainUsageError(app, arguments, error) + "; see --help");
   }
-  if (heeds_environment) TakeIdentityFromEnvironment(app, session.options);
+  if (!session.ignores_environment) TakeIdentityFromEnvironment(app, session.options);
   if (TalksToACluster(app)) {
     if (const client::Error error = CompleteOptions(session); !error.ok()) return session.Fail(error);
   }
@@ -148,9 +174,11 @@ void DeclareCommandLine(CLI::App& app, Session& session) {
   app.require_subcommand(1);
   app.fallthrough();  // global options may stand anywhere
   app.get_formatter()->column_width(34);
-  app.set_version_flag("--version", "flotilla " FLOTILLA_VERSION, "The version of this program");
-  AddGlobalOptions(app, session.options);
-  for (const AddCommands add : kCommands) add(app, session);
+  app.set_version_flag("--version", "flotilla " FLOTILLA_VERSION, "Print the version of the CLI");
+  AddGlobalOptions(Command(&app), session.options);
+  for (const AddCommands add : kCommands) add(Command(&app), session);
+  AddExamples(app);
+  app.footer(kRootFooter);  // last, or the commands would inherit it
   ApplyOptionRules(app);
 }
 

@@ -1,4 +1,5 @@
-#include <CLI/CLI.hpp>
+
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -17,7 +18,7 @@ int Quorum(Session& session, const std::string& partition) {
   v1::GetQuorumRequest request;
   if (!partition.empty()) {
     const std::optional<v1::PartitionRef> ref = ParsePartition(partition);
-    if (!ref) return session.FailUsage("'" + partition + "' is no partition; write TOPIC/NUMBER");
+    if (!ref) return session.FailUsage("'" + partition + "' is not a partition; write TOPIC/NUMBER");
     *request.mutable_partition() = *ref;
   }
   v1::GetQuorumResponse response;
@@ -40,11 +41,11 @@ int Quorum(Session& session, const std::string& partition) {
 
 }  // namespace
 
-void AddQuorumCommand(CLI::App& cluster, Session& session) {
-  CLI::App& command = *cluster.add_subcommand("quorum", "Who votes on the metadata, or in a partition's group, and how far each is");
+void AddQuorumCommand(Command cluster, Session& session) {
+  const Command command = cluster.AddCommand("quorum", "Show the Raft voters of the metadata log or of a partition, and their lag");
   auto partition = std::make_shared<std::string>();
-  command.add_option("PARTITION", *partition, "TOPIC/NUMBER; default: the metadata");
-  command.callback([&session, partition] { session.action = [&session, partition] { return Quorum(session, *partition); }; });
+  command.AddOption("PARTITION", *partition, "The partition, as TOPIC/NUMBER; default: the metadata log");
+  command.OnParsed([&session, partition] { session.action = [&session, partition] { return Quorum(session, *partition); }; });
 }
 
 }  // namespace flotilla::cli

@@ -1,6 +1,6 @@
-// `quota`: how much each user gets.
-#include <CLI/CLI.hpp>
+// `quota`: per-user quotas.
 #include <array>
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/pages.h"
@@ -18,10 +18,11 @@ struct QuotaFlag {
   bool bytes;
 };
 constexpr std::array kQuotaFlags = {
-    QuotaFlag{"--in", "Bytes a second that it writes, such as 10MiB", v1::Quota::kInBytesPerSecondFieldNumber, true},
-    QuotaFlag{"--out", "Bytes a second that it reads", v1::Quota::kOutBytesPerSecondFieldNumber, true},
-    QuotaFlag{"--calls", "Calls a second", v1::Quota::kCallsPerSecondFieldNumber, false},
-    QuotaFlag{"--connections", "Connections on which a call is open", v1::Quota::kConnectionsFieldNumber, false}};
+    QuotaFlag{"--in", "Produce quota in bytes per second, such as 10MiB; default: unchanged", v1::Quota::kInBytesPerSecondFieldNumber,
+              true},
+    QuotaFlag{"--out", "Consume quota in bytes per second; default: unchanged", v1::Quota::kOutBytesPerSecondFieldNumber, true},
+    QuotaFlag{"--calls", "Request quota in calls per second; default: unchanged", v1::Quota::kCallsPerSecondFieldNumber, false},
+    QuotaFlag{"--connections", "Maximum connections with an open call; default: unchanged", v1::Quota::kConnectionsFieldNumber, false}};
 
 struct QuotaOptions {
   std::string user;
@@ -29,7 +30,7 @@ struct QuotaOptions {
   std::array<std::string, kQuotaFlags.size()> limits;
 };
 
-// As SetQuotaRequest has it. A typed 0 is refused: it reads as "nothing", and would mean "everything".
+// Returns the limit as SetQuotaRequest encodes it. A typed 0 is refused: it reads as "nothing allowed", but would mean unlimited.
 std::optional<int64_t> ParseQuotaLimit(std::string_view text, bool bytes) {
   if (text == "unlimited") return 0;
   if (text == "default") return -1;
@@ -84,16 +85,16 @@ int ListQuotas(Session& session) {
 
 }  // namespace
 
-void AddQuotaCommands(CLI::App& app, Session& session) {
-  CLI::App& quota = *app.add_subcommand("quota", "How much each user gets, at all nodes together")->require_subcommand(1);
+void AddQuotaCommands(Command app, Session& session) {
+  const Command quota = app.AddCommand("quota", "Manage cluster-wide quotas per user").RequireSubcommand();
   auto options = std::make_shared<QuotaOptions>();
-  CLI::App& set = AddVerb(quota, "set", "Set limits; each may be 'unlimited', or 'default' to take it away", session,
-                          [&session, options] { return SetQuota(session, *options); });
-  set.add_option("USER", options->user, "The user");
-  set.add_flag("--default", options->everybody, "For each user that has no such limit of its own");
+  const Command set = AddVerb(quota, "set", "Set a user's quotas; a limit can be 'unlimited', or 'default' to remove it", session,
+                              [&session, options] { return SetQuota(session, *options); });
+  set.AddOption("USER", options->user, "User name; default: none, required without --default");
+  set.AddFlag("--default", options->everybody, "Set the default quota, which applies to each user without a limit of their own");
   for (size_t i = 0; i < kQuotaFlags.size(); ++i)
-    set.add_option(kQuotaFlags.at(i).name, options->limits.at(i), kQuotaFlags.at(i).help)->type_name("LIMIT");
-  AddVerb(quota, "list", "The limits that are set", session, [&session] { return ListQuotas(session); });
+    set.AddOption(kQuotaFlags.at(i).name, options->limits.at(i), kQuotaFlags.at(i).help).ValueName("LIMIT");
+  AddVerb(quota, "list", "List quotas", session, [&session] { return ListQuotas(session); });
 }
 
 }  // namespace flotilla::cli

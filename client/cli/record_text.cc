@@ -148,7 +148,7 @@ client::Error NoObject(std::string_view line) {
       return Invalid("the JSON object does not end on its line; jq -c . puts each object on a line: " + Excerpt(line));
     }
     const size_t at = error.byte > 0 ? error.byte - 1 : 0;
-    return Invalid("no JSON from character " + std::to_string(at + 1) + " on: " + Excerpt(line.substr(at)));
+    return Invalid("invalid JSON from character " + std::to_string(at + 1) + " on: " + Excerpt(line.substr(at)));
   } catch (const Json::exception&) {
     return Invalid("a number in it is larger than any that JSON libraries read; write it as a string: " + Excerpt(line));
   }

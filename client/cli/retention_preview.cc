@@ -25,7 +25,7 @@ bool LimitsRecords(std::string_view name) {
   return name == "cleanup" || TopicSettingName(name) == "retention_ms" || TopicSettingName(name) == "retention_bytes";
 }
 
-// By the names that they have in a topic.
+// Keyed by the topic setting's name, without the "topic." prefix.
 using TopicSettings = std::map<std::string, std::string>;
 
 TopicSettings TopicSettingsOf(const google::protobuf::RepeatedPtrField<v1::ConfigEntry>& entries) {
@@ -57,7 +57,7 @@ LoweredLimits LoweredLimitsOf(TopicSettings before, TopicSettings after) {
           .compacted = compacts(before["cleanup"])};
 }
 
-// What a topic inherits of the cluster's lowered limits.
+// The lowered cluster limits that a topic inherits.
 LoweredLimits InheritedLimits(const LoweredLimits& cluster, const v1::Topic& topic) {
   const auto& own = topic.config();
   const std::string cleanup = own.contains("cleanup") ? own.at("cleanup") : "delete";
@@ -175,20 +175,6 @@ void PreviewTopic(Session& session, const v1::TopicRef& topic, const LoweredLimi
   }
 }
 
-// ListTopics leaves out the topics that the caller may not describe. The cluster's defaults apply to them all the same.
-bool TopicsMayBeHidden(Session& session) {
-  v1::GetIdentityResponse identity;
-  const client::Error error = session.Call("/flotilla.v1.LoginService/GetIdentity", v1::GetIdentityRequest(), &identity);
-  if (!error.ok() || identity.mode() != v1::AUTH_MODE_ON) return false;
-  v1::CheckAccessRequest request;
-  request.set_user(identity.user());
-  request.mutable_wanted()->set_action(v1::ACTION_DESCRIBE);
-  request.mutable_wanted()->set_kind(v1::RESOURCE_KIND_TOPIC);
-  request.mutable_wanted()->set_prefix(true);
-  v1::CheckAccessResponse access;
-  return !session.Call(SecurityMethod("CheckAccess"), request, &access).ok() || !access.allowed();
-}
-
 }  // namespace
 
 bool MayDeleteRecords(const v1::UpdateConfigRequest& request) {
@@ -228,6 +214,7 @@ std::vector<std::string> PreviewDeletions(Session& session, const v1::UpdateConf
     if (session.interrupted()) break;
     PreviewTopic(session, topic.topic(), InheritedLimits(limits, topic), deadline, &sentences);
   }
+  // ListTopics omits these topics, but the cluster's defaults apply to them too.
   if (TopicsMayBeHidden(session)) sentences.emplace_back("This change may delete records of topics that you may not describe.");
   return sentences;
 }

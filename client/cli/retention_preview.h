@@ -1,7 +1,7 @@
 // How many records a change of `retention_ms`, `retention_bytes` or `cleanup` deletes, estimated before the change is made.
 //
-// Retention goes by append time, which ListOffsets cannot look up. So the first record that stays is found by a binary search with
-// Fetch, one batch a step. Without the right to read the topic, or after a third of --timeout, the result is an upper bound.
+// Retention uses the append time, which ListOffsets cannot look up. So the first retained record is found by a binary search with Fetch,
+// one batch per step. Without read permission on the topic, or after a third of --timeout, the result is an upper bound.
 #pragma once
 
 #include <string>

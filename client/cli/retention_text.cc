@@ -1,6 +1,5 @@
 #include "client/cli/retention_text.h"
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -22,7 +21,7 @@ std::optional<int64_t> ParseMillisWithWeeks(std::string_view text) {
   return std::chrono::round<std::chrono::milliseconds>(*duration).count() * (weeks ? 7 : 1);
 }
 
-// A number alone could be days, seconds or milliseconds, and what goes does not come back.
+// A unit is required: a bare number could mean days, seconds or milliseconds, and deleted records cannot be restored.
 std::optional<int64_t> MillisOfDuration(std::string_view text) { return IsBareNumber(text) ? std::nullopt : ParseMillisWithWeeks(text); }
 
 std::optional<std::string> RetentionMillis(std::string_view text) {
@@ -46,21 +45,25 @@ bool IsSize(std::string_view setting) { return setting.ends_with("retention_byte
 
 }  // namespace
 
-void AddRetentionOptions(CLI::App& command, RetentionOptions* options) {
-  command.add_option("--retention", options->time, "Records go when they are so old: 7d, 12h, forever")->type_name("TIME");
-  command.add_option("--retention-bytes", options->bytes, "The oldest go while a partition takes more: 10GiB, none")->type_name("SIZE");
+void AddRetentionOptions(Command command, RetentionOptions* options) {
+  command.AddOption("--retention", options->time, "Delete records older than this: 7d, 12h, forever; default: inherited or unchanged")
+      .ValueName("TIME");
+  command
+      .AddOption("--retention-bytes", options->bytes,
+                 "Delete the oldest records while a partition is larger than this: 10GiB, none; default: inherited or unchanged")
+      .ValueName("SIZE");
 }
 
 client::Error PutRetention(const RetentionOptions& options, std::string_view prefix, std::vector<std::string>* settings) {
   if (!options.time.empty()) {
     const auto millis = RetentionMillis(options.time);
     if (!millis)
-      return RetentionUsageError("--retention '" + options.time + "' is no time; write it with its unit: 7d, 12h, 30m; or forever");
+      return RetentionUsageError("--retention '" + options.time + "' is not a duration; write it with its unit: 7d, 12h, 30m; or forever");
     settings->push_back(std::string(prefix) + "retention_ms=" + *millis);
   }
   if (!options.bytes.empty()) {
     const auto bytes = RetentionBytes(options.bytes);
-    if (!bytes) return RetentionUsageError("--retention-bytes '" + options.bytes + "' is no size; write 10GiB, 500MiB; or none");
+    if (!bytes) return RetentionUsageError("--retention-bytes '" + options.bytes + "' is not a size; write 10GiB, 500MiB; or none");
     settings->push_back(std::string(prefix) + "retention_bytes=" + *bytes);
   }
   return {};

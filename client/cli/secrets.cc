@@ -27,10 +27,10 @@ client::Result<std::string> ReadOnlyLine(const TextSource& source) {
     if (!line.ok()) return line.error();
     if (!*line) break;
     if ((*line)->empty()) continue;
-    if (!secret.empty()) return SecretFileError(source.name, "has several lines; it is to hold the secret alone");
+    if (!secret.empty()) return SecretFileError(source.name, "has several lines; it must contain only the secret");
     secret = **line;
   }
-  if (secret.empty()) return SecretFileError(source.name, "is empty; it is to hold the secret");
+  if (secret.empty()) return SecretFileError(source.name, "is empty; it must contain the secret");
   return secret;
 }
 

@@ -8,7 +8,7 @@
 
 namespace flotilla::cli {
 
-// The one line of the file, however an editor has saved it. "-": the standard input.
+// Returns the file's only line, in any encoding and with any line ending that TextInput reads. "-" is standard input.
 client::Result<std::string> ReadSecretFile(Session& session, const std::string& path);
 
 // Asks on the process's terminal, also when the standard input is a pipe, and does not show what is typed. "": there is no terminal, or no

@@ -1,17 +1,14 @@
-// What the commands for users, grants, quotas and the audit log share, and what other commands want of them.
+// Helpers for SecurityService calls, shared by the user, ACL, quota and audit commands and used by a few others.
 #pragma once
 
 #include <functional>
 #include <string>
 #include <vector>
 
+#include "client/cli/command_line.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/session.h"
 #include "flotilla/v1/security.pb.h"
-
-namespace CLI {
-class App;
-}
 
 namespace flotilla::cli {
 
@@ -33,15 +30,18 @@ client::Error ChangeSecurity(Session& session, const std::string& method, Reques
   warnings->insert(warnings->end(), response.warnings().begin(), response.warnings().end());
   return error;
 }
-// Says `done` and the warnings, or the error; returns the exit code.
+// Prints `done` and the warnings, or the error. Returns the exit code.
 int ReportChange(Session& session, const client::Error& error, const std::string& done, const std::vector<std::string>& warnings = {});
-// A verb of `noun` that does `action` once the whole command line is parsed.
-CLI::App& AddVerb(CLI::App& noun, const std::string& name, const std::string& help, Session& session, const std::function<int()>& action);
+// Adds a subcommand of `noun` that runs `action` once the whole command line is parsed.
+Command AddVerb(Command noun, const std::string& name, const std::string& help, Session& session, const std::function<int()>& action);
 
-// Makes the user "admin", who may do everything; its API key.
+// Creates the administrator "admin", and returns its API key.
 client::Result<std::string> MakeFirstAdministrator(Session& session);
-// Who uses the topic. Empty where the cluster does not know it, or the caller may not.
+// The topic's producers and consumers. Empty if the cluster does not record them, or the caller lacks the permission.
 v1::GetTopicUsageResponse GetTopicUsage(Session& session, const std::string& topic);
 void PrintTopicUsage(Session& session, const v1::GetTopicUsageResponse& usage);
+
+// Whether responses may omit topics, because the caller lacks the permission to describe all topics.
+bool TopicsMayBeHidden(Session& session);
 
 }  // namespace flotilla::cli

@@ -54,12 +54,12 @@ std::string HintFor(const client::Error& error) {
   // These three reasons have several causes. A message that names a command knows which one it is.
   const bool names_command = error.message().find("`flotilla ") != std::string_view::npos;
   if (reason == client::reasons::kTopicNotFound && !names_command) return "flotilla topic list";
-  if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists does nothing then";
-  if (reason == client::reasons::kDeadlineExceeded && !names_command) return "give it longer with --timeout";
+  if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists succeeds if the topic exists";
+  if (reason == client::reasons::kDeadlineExceeded && !names_command) return "increase --timeout";
   if (reason == client::reasons::kNoLeader) return "flotilla partition list --leaderless; flotilla cluster health";
   if (reason == "NOT_ENOUGH_NODES" || reason == "NODE_NOT_FOUND") return "flotilla node list";
   if (reason == "QUORUM_AT_RISK") return "flotilla cluster health; start the nodes that are dead";
-  if (reason == "NODE_ALIVE") return "flotilla node decommission moves a living node's replicas first";
+  if (reason == "NODE_ALIVE") return "flotilla node decommission moves a live node's replicas first";
   if (reason == "NODE_DECOMMISSIONING") return "flotilla node recommission";
   if (reason == "MOVE_UNDER_WAY") return "flotilla partition moves; flotilla partition move TOPIC/PARTITION --cancel";
   if (reason == "MOVE_NOT_FOUND") return "flotilla partition moves";

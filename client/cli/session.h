@@ -70,6 +70,8 @@ class Session {
   GlobalOptions options;
   // The command line as it was typed.
   std::vector<std::string> arguments;
+  // --profile was given, so the variables that configure the connection do not apply.
+  bool ignores_environment = false;
 
   // What the chosen command does; returns the exit code. Set while the command line is parsed.
   std::function<int()> action;

@@ -42,4 +42,19 @@ std::string Excerpt(std::string_view line, size_t bytes_max = 80);
 // \n, \t, \r, \0, \\ and \xHH become what they mean.
 std::string Unescape(std::string_view text);
 
+// For ASCII letters only.
+std::string LowerCase(std::string text);
+std::string TrimSpace(std::string_view text);
+
+template <typename Texts>
+std::string JoinText(const Texts& texts, std::string_view separator = ",") {
+  std::string joined;
+  std::string_view before;
+  for (const auto& text : texts) {
+    joined.append(before).append(text);
+    before = separator;
+  }
+  return joined;
+}
+
 }  // namespace flotilla::cli

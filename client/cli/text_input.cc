@@ -129,10 +129,10 @@ bool TextInput::Fill() {
     ended_ = true;
     const size_t before = text_.size();
     FindEncoding(/*more_may_come=*/false);
-    if (encoding_ > Encoding::kBytes && !undecoded_.empty()) text_ += '\xff';  // half a character: no UTF-8 either
+    if (encoding_ > Encoding::kBytes && !undecoded_.empty()) text_ += '\xff';  // a truncated character becomes invalid UTF-8
     return text_.size() > before;
   }
-  // Only what is there: more may come much later.
+  // Read only the available bytes: more may arrive much later.
   const std::streamsize there = std::clamp<std::streamsize>(source_.in.rdbuf()->in_avail(), 1, 1 << 20);
   const size_t before = undecoded_.size();
   undecoded_.resize(before + static_cast<size_t>(there));
@@ -179,7 +179,7 @@ void TextInput::Decode() {
   while (at + 2 <= undecoded_.size()) {
     uint32_t point = unit(at);
     size_t size = 2;
-    if (point >> 10 == 0xd800 >> 10) {  // the first half of a pair
+    if (point >> 10 == 0xd800 >> 10) {  // a high surrogate
       if (at + 4 > undecoded_.size()) break;
       const uint32_t second = unit(at + 2);
       if (second >> 10 == 0xdc00 >> 10) {
@@ -187,7 +187,7 @@ void TextInput::Decode() {
         size = 4;
       }
     }
-    AppendUtf8(point, &text_);  // a half without the other becomes no UTF-8, which is found with its line
+    AppendUtf8(point, &text_);  // an unpaired surrogate becomes invalid UTF-8, which is reported with its line
     at += size;
   }
   undecoded_.erase(0, at);

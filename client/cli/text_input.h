@@ -1,5 +1,4 @@
-// Text as people save it, read as what they meant: lines in UTF-8, without the byte-order mark and the CR of Windows line ends,
-// also from a file in UTF-16.
+// Reads text as UTF-8 lines. Decodes UTF-16, and strips the byte-order mark and the CR of Windows line endings.
 //
 //   TextInput input({.in = file, .name = "a.txt"}, {});
 //   while (true) {
@@ -25,15 +24,15 @@ namespace flotilla::cli {
 struct TextSource {
   std::istream& in;
   std::string name;  // empty: the standard input
-  // Why `in` ended, as errno has it; 0: not because of an error.
+  // The errno that ended `in`, or 0.
   std::function<int()> error = [] { return 0; };
   std::function<bool()> interrupted = [] { return false; };
 };
 
 struct TextOptions {
-  // Every byte counts, but for the line feed between lines.
+  // Keep every byte except the line feed between lines.
   bool raw = false;
-  // JSON begins with ASCII, which shows UTF-16 without a byte-order mark.
+  // JSON begins with an ASCII character, so UTF-16 is detected even without a byte-order mark.
   bool json = false;
 };
 
@@ -41,10 +40,10 @@ class TextInput {
  public:
   TextInput(TextSource source, const TextOptions& options) : source_(std::move(source)), options_(options) {}
 
-  // The next line, until the next call; absent: there is none. LIMIT_EXCEEDED: longer than any record, the next call goes on
-  // behind it. Other errors are final.
+  // The next line, valid until the next call; absent at the end of the input. LIMIT_EXCEEDED: the line is longer than any record, and the
+  // next call continues after it. Other errors are final.
   client::Result<std::optional<std::string_view>> Next();
-  // All that is left, as it is but for its encoding.
+  // The rest of the input, unchanged except for its encoding.
   client::Result<std::string> Rest();
 
   // Of the line that was returned last, from 1.
@@ -53,15 +52,15 @@ class TextInput {
   std::string Position() const { return PositionText(source_.name, line_number_); }
   static std::string PositionText(const std::string& name, uint64_t line);
 
-  // The caller left out the last line, because it is blank.
+  // The caller skipped the last line because it is blank.
   void CountSkippedBlankLine() { ++blank_lines_; }
-  // What was changed, in a sentence. Empty: nothing.
+  // A sentence that describes how the input was normalized. Empty: it was not.
   std::string Changes() const;
 
  private:
   enum class Encoding { kUnknown, kBytes, kUtf16Little, kUtf16Big };
 
-  // False: nothing more comes.
+  // False: the input has ended.
   bool Fill();
   void FindEncoding(bool more_may_come);
   void Decode();

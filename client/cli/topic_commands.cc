@@ -1,4 +1,6 @@
-#include <CLI/CLI.hpp>
+
+#include <map>
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -89,7 +91,7 @@ int Create(Session& session, const TopicOptions& options) {
   if (session.json()) return session.PrintJson(response), kExitOk;
   const bool unled = !options.dry_run && response.topic().state() == v1::TOPIC_STATE_CREATING;
   session.Say(options.dry_run ? "would be created"
-              : unled         ? "decided, but not every partition has a leader yet, so not all can be written"
+              : unled         ? "created, but not every partition has a leader yet, so not all accept writes"
                               : "created");
   if (unled) ReportHealthProblems(session);
   PrintTopics(session, {&response.topic()});
@@ -129,7 +131,7 @@ std::string KeptText(const v1::ListPartitionsResponse& partitions, int64_t now_m
   for (const v1::PartitionDetails& details : partitions.partitions()) {
     if (details.next_expiry_time_ms() != 0 && details.next_expiry_time_ms() < next_ms + kHourMillis) goes += details.next_expiry_bytes();
   }
-  return text + "; " + ByteText(goes) + " go in " + SpanText(next_ms - now_ms) + " and the hour after it";
+  return text + "; " + ByteText(goes) + " expire in " + SpanText(next_ms - now_ms) + " and the hour after it";
 }
 
 int Describe(Session& session, const TopicOptions& options) {
@@ -180,7 +182,7 @@ int SetReplicas(Session& session, const TopicOptions& options) {
   v1::SetReplicationFactorRequest request;
   // Also one of the cluster's own: system/coordinators.
   const std::optional<v1::PartitionRef> ref = ParsePartition(options.topic + "/0");
-  if (!ref) return session.FailUsage("'" + options.topic + "' is no topic");
+  if (!ref) return session.FailUsage("'" + options.topic + "' is not a topic name");
   *request.mutable_topic() = ref->topic();
   request.set_replication_factor(*options.replication);
   request.set_validate_only(options.dry_run);
@@ -189,7 +191,7 @@ int SetReplicas(Session& session, const TopicOptions& options) {
   if (client::Error error = session.Call(TopicMethod("SetReplicationFactor"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(options.dry_run ? "would be changed"
-                              : "decided; replicas are made and deleted one partition after the other: flotilla partition moves");
+                              : "changed; replicas are added and removed one partition at a time: flotilla partition moves");
   PrintTopics(session, {&response.topic()});
   return kExitOk;
 }
@@ -234,7 +236,7 @@ int Undelete(Session& session, const TopicOptions& options) {
   v1::UndeleteTopicResponse response;
   if (client::Error error = session.Call(TopicMethod("UndeleteTopic"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
-  session.Say(options.dry_run ? "would be back" : "it is back, with its records");
+  session.Say(options.dry_run ? "would be restored" : "restored, with its records");
   PrintTopics(session, {&response.topic()});
   return kExitOk;
 }
@@ -263,64 +265,73 @@ int Trim(Session& session, const TopicOptions& options) {
 
 }  // namespace
 
-void AddTopicCommands(CLI::App& app, Session& session) {
-  CLI::App& topic = *app.add_subcommand("topic", "Topics and their config")->require_subcommand(1);
+void AddTopicCommands(Command app, Session& session) {
+  const Command topic = app.AddCommand("topic", "Create, inspect, configure and delete topics").RequireSubcommand();
   const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const TopicOptions&)) {
     auto options = std::make_shared<TopicOptions>();
-    CLI::App& command = *topic.add_subcommand(verb, about);
-    command.callback([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
-    return std::pair<CLI::App&, TopicOptions&>(command, *options);
+    const Command command = topic.AddCommand(verb, about);
+    command.OnParsed([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
+    return std::pair<Command, TopicOptions&>(command, *options);
   };
-  const auto take_name = [](CLI::App& command, TopicOptions& options) {
-    command.add_option("TOPIC", options.topic, "The topic's name")->required();
+  const auto take_name = [](Command command, TopicOptions& options) { command.AddOption("TOPIC", options.topic, "Topic name").Required(); };
+  const auto take_dry_run = [](Command command, TopicOptions& options) {
+    command.AddFlag("--dry-run", options.dry_run, "Validate the request, and change nothing");
   };
-  const auto take_dry_run = [](CLI::App& command, TopicOptions& options) { command.add_flag("--dry-run", options.dry_run, "Only check"); };
   {
-    auto [command, options] = add("create", "Create a topic, and wait for its leaders", Create);
+    auto [command, options] = add("create", "Create a topic, and wait until its partitions have leaders", Create);
     take_name(command, options);
-    command.add_option("-p,--partitions", options.partitions, "How many; default: the cluster's");
-    command.add_option("-r,--replicas", options.replication, "Of each partition: 1, 3 or 5; default: the cluster's");
-    command.add_option("--set", options.set, "Config, NAME=VALUE")->type_name("SETTING")->expected(1)->take_all();
+    command.AddOption("-p,--partitions", options.partitions, "Number of partitions; default: the cluster's default");
+    command.AddOption("-r,--replicas", options.replication, "Replication factor: 1, 3 or 5; default: the cluster's default");
+    command
+        .AddOption("--set", options.set, "Topic setting, NAME=VALUE, such as cleanup=compact; repeatable; default: the cluster's defaults")
+        .ValueName("SETTING")
+        .Repeatable();
     AddRetentionOptions(command, &options.retention);
-    command.add_flag("--if-not-exists", options.if_not_exists, "Be content when it exists");
+    command.AddFlag("--if-not-exists", options.if_not_exists, "Succeed if the topic already exists");
     take_dry_run(command, options);
   }
   {
-    auto [command, options] = add("list", "All topics", List);
-    command.add_option("--prefix", options.prefix, "Only names that begin with this");
-    command.add_flag("--deleted", options.deleted, "Those that were deleted and can be brought back");
+    auto [command, options] = add("list", "List topics", List);
+    command.AddOption("--prefix", options.prefix, "Only names with this prefix; default: all");
+    command.AddFlag("--deleted", options.deleted, "List the deleted topics that can still be restored");
   }
   {
-    auto [command, options] = add("describe", "A topic, its partitions and its config", Describe);
+    auto [command, options] = add("describe", "Show a topic's partitions, settings and usage", Describe);
     take_name(command, options);
   }
   {
-    auto [command, options] = add("alter", "Change config entries, all or none, or how many replicas there are", Alter);
+    auto [command, options] = add("alter", "Change a topic's settings atomically, or its replication factor", Alter);
     take_name(command, options);
-    auto* set = command.add_option("--set", options.set, "NAME=VALUE")->type_name("SETTING")->expected(1)->take_all();
-    auto* unset = command.add_option("--unset", options.unset, "Back to the default")->type_name("NAME")->expected(1)->take_all();
-    command.add_option("-r,--replicas", options.replication, "Of each partition: 1, 3 or 5")->excludes(set)->excludes(unset);
+    const Option set = command.AddOption("--set", options.set, "Set a topic setting, NAME=VALUE; repeatable; default: none")
+                           .ValueName("SETTING")
+                           .Repeatable();
+    const Option unset = command.AddOption("--unset", options.unset, "Reset a setting to its default; repeatable; default: none")
+                             .ValueName("NAME")
+                             .Repeatable();
+    command.AddOption("-r,--replicas", options.replication, "New replication factor: 1, 3 or 5; default: unchanged")
+        .Excludes(set)
+        .Excludes(unset);
     AddRetentionOptions(command, &options.retention);
     take_dry_run(command, options);
   }
   {
-    auto [command, options] = add("add-partitions", "Give a topic more partitions", AddPartitions);
+    auto [command, options] = add("add-partitions", "Increase a topic's number of partitions", AddPartitions);
     take_name(command, options);
-    command.add_option("--total,COUNT", options.partitions, "How many it shall have in total")->required();
+    command.AddOption("--total,COUNT", options.partitions, "New total number of partitions").Required();
     take_dry_run(command, options);
   }
   AddTopicDeleteCommand(topic, session);
   {
-    auto [command, options] = add("undelete", "Bring back a topic that was deleted, with its records", Undelete);
+    auto [command, options] = add("undelete", "Restore a deleted topic with its records", Undelete);
     take_name(command, options);
-    command.add_option("--as", options.new_name, "Under another name")->type_name("NAME");
+    command.AddOption("--as", options.new_name, "Restore it under this name; default: its old name").ValueName("NAME");
     take_dry_run(command, options);
   }
   {
     auto [command, options] = add("trim", "Delete the oldest records of a partition", Trim);
     take_name(command, options);
-    command.add_option("-p,--partition", options.partition, "The partition")->required();
-    command.add_option("--before", options.before, "The first offset to keep")->required();
+    command.AddOption("-p,--partition", options.partition, "Partition number").Required();
+    command.AddOption("--before", options.before, "Delete the records before this offset").Required();
     take_dry_run(command, options);
   }
 }

@@ -1,6 +1,6 @@
 // `topic delete`. A name can belong to one live topic and to any number of deleted ones, so the command names them all.
-#include <CLI/CLI.hpp>
 #include <algorithm>
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
@@ -93,7 +93,7 @@ std::string NamesakesText(const DeleteTarget& target) {
   return text;
 }
 
-// Somebody may have undeleted the topic while the question was open. It keeps its id then.
+// The topic may have been undeleted during the confirmation prompt. It keeps its id then.
 client::Error CheckStillDeleted(Session& session, const v1::Topic& topic) {
   const client::Result<std::vector<v1::Topic>> listed = ListDeletedTopics(session);
   if (!listed.ok()) return listed.error();
@@ -111,7 +111,7 @@ int DeleteTopic(Session& session, const TopicDeleteOptions& options) {
   const bool purges = IsDeletedTopic(topic);
   const std::string what = purges || !target->namesakes.empty() ? TopicIdentityText(topic) : "topic " + name;
   const std::string consequence = (purges ? "purges " : "deletes ") + what + " with all records of its " +
-                                  std::to_string(topic.partition_count()) + " partitions" + (now ? ", for good" : "");
+                                  std::to_string(topic.partition_count()) + " partitions" + (now ? ", permanently" : "");
   if (!options.dry_run && !session.Confirm(consequence + NamesakesText(*target), name)) return kExitUsage;
   if (const client::Error error = purges ? CheckStillDeleted(session, topic) : client::Error(); !error.ok()) return session.Fail(error);
 
@@ -129,9 +129,9 @@ int DeleteTopic(Session& session, const TopicDeleteOptions& options) {
   std::string outcome = options.dry_run ? (purges ? "would purge " : "would delete ") : (purges ? "purged " : "deleted ");
   outcome += what;
   if (!now && IsDeletedTopic(response.topic())) {
-    outcome += "; until " + TimeText(response.topic().purge_time_ms()) + " `flotilla topic undelete " + name + "` brings it back";
+    outcome += "; until " + TimeText(response.topic().purge_time_ms()) + " `flotilla topic undelete " + name + "` restores it";
   } else if (now) {
-    outcome += ", for good";
+    outcome += ", permanently";
   }
   session.Say(outcome + NamesakesText(*target));
   return kExitOk;
@@ -139,15 +139,15 @@ int DeleteTopic(Session& session, const TopicDeleteOptions& options) {
 
 }  // namespace
 
-void AddTopicDeleteCommand(CLI::App& topic, Session& session) {
-  CLI::App& command = *topic.add_subcommand("delete", "Delete a topic with all its records, which are kept for a while");
+void AddTopicDeleteCommand(Command topic, Session& session) {
+  const Command command = topic.AddCommand("delete", "Delete a topic; topic undelete can restore it during the grace period");
   auto options = std::make_shared<TopicDeleteOptions>();
-  command.add_option("TOPIC", options->topic, "The topic's name; with --deleted also its id")->required();
-  command.add_flag("--now", options->now, "Delete the records at once, for good: of the live topic, or without one as --deleted");
-  command.add_flag("--deleted", options->deleted, "Purge the most recently deleted topic of this name, and never a live one");
-  command.add_flag("--if-exists", options->if_exists, "Succeed if there is no such topic");
-  command.add_flag("--dry-run", options->dry_run, "Only say which topic would be deleted");
-  command.callback([&session, options] { session.action = [&session, options] { return DeleteTopic(session, *options); }; });
+  command.AddOption("TOPIC", options->topic, "Topic name; with --deleted also a topic id").Required();
+  command.AddFlag("--now", options->now, "Delete permanently, without a grace period; acts as --deleted if no live topic has this name");
+  command.AddFlag("--deleted", options->deleted, "Purge the most recently deleted topic of this name, and never a live one");
+  command.AddFlag("--if-exists", options->if_exists, "Succeed if there is no such topic");
+  command.AddFlag("--dry-run", options->dry_run, "Show which topic would be deleted, and change nothing");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return DeleteTopic(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

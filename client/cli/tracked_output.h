@@ -26,7 +26,7 @@ class TrackedOutput {
   // Takes the text of the next record.
   std::ostream& text() { return text_; }
   void EndRecord(int32_t partition, int64_t next_offset);
-  // The partition goes on at this offset without a record: those before it were compacted or trimmed.
+  // Advances the partition to this offset without a record: the records before it were compacted or trimmed.
   void Skip(int32_t partition, int64_t next_offset);
 
   // Writes until all is written (true), `out` has failed, or a full pipe has been waited for for about `timeout`.

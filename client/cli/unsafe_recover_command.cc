@@ -1,4 +1,5 @@
-#include <CLI/CLI.hpp>
+
+#include <memory>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -34,25 +35,25 @@ void SayWhatIsLost(Session& session, const v1::UnsafeRecovery& recovery, bool do
   const std::string uncertain = std::to_string(recovery.uncertain_from_offset());
   session.Say(std::string(done ? "given up: " : "would be given up: ") + "the replicas on nodes " + NodesText(recovery.lost_node_ids()));
   session.Say(std::string(done ? "lost: " : "would be lost: ") + "every acknowledged record at offset " + end +
-              " and above, if there were any; these offsets are given again");
+              " and above, if there were any; these offsets are reused");
   if (recovery.uncertain_from_offset() < recovery.lost_from_offset()) {
     session.Say(std::string(done ? "kept: " : "would be kept: ") + "offsets " + uncertain + " to " +
                 std::to_string(recovery.lost_from_offset() - 1) + ", which node " + std::to_string(recovery.kept_node_id()) +
-                " has and does not know to be committed: nobody may have been told that they were written");
+                " has and does not know to be committed: they may never have been acknowledged");
   }
 }
 
 void SayWhatIsForgotten(Session& session, const std::string& partition, const v1::UnsafeRecovery& recovery, bool done) {
   session.Say(std::string(done ? "given up: " : "would be given up: ") + "the replicas on nodes " + NodesText(recovery.lost_node_ids()));
   session.Say(std::string(done ? "forgotten: " : "would be forgotten: ") + "everything in " + partition +
-              "; of system/coordinators that is who is in the consumer groups that belong to this partition, and how far they are. Such a "
-              "group begins again where its members say, by default with the oldest records: what it has dealt with comes once more. The "
-              "locks and small keys of this partition are gone, too");
+              "; of system/coordinators that is the membership and the committed offsets of this partition's consumer groups. Such a "
+              "group restarts at its members' start position, by default the earliest offset, so records are redelivered. The "
+              "locks and key-value entries of this partition are lost too");
 }
 
 int Recover(Session& session, const RecoverOptions& options) {
   const std::optional<v1::PartitionRef> ref = ParsePartition(options.partition);
-  if (!ref) return session.FailUsage("'" + options.partition + "' is no partition; write TOPIC/NUMBER");
+  if (!ref) return session.FailUsage("'" + options.partition + "' is not a partition; write TOPIC/NUMBER");
   v1::UnsafeRecoverPartitionRequest request;
   *request.mutable_partition() = *ref;
   request.set_keep_node_id(options.keep);
@@ -81,15 +82,18 @@ int Recover(Session& session, const RecoverOptions& options) {
 
 }  // namespace
 
-void AddUnsafeRecoverCommand(CLI::App& partition, Session& session) {
-  CLI::App& command = *partition.add_subcommand("unsafe-recover", "Let one replica go on alone when the majority is lost for good");
+void AddUnsafeRecoverCommand(Command partition, Session& session) {
+  const Command command =
+      partition.AddCommand("unsafe-recover", "Recover a partition from one replica after permanent loss of its quorum; can lose data");
   auto options = std::make_shared<RecoverOptions>();
-  command.add_option("PARTITION", options->partition, "TOPIC/NUMBER")->required();
-  auto* keep = command.add_option("--keep-node", options->keep, "The node whose replica goes on; default: the one with the newest log");
-  command.add_flag("--begin-anew", options->begin_anew, "No copy is left: begin with an empty log; for partitions of system topics")
-      ->excludes(keep);
-  command.add_flag("--i-accept-data-loss", options->accept, "Do it; without this only what would be lost is shown");
-  command.callback([&session, options] { session.action = [&session, options] { return Recover(session, *options); }; });
+  command.AddOption("PARTITION", options->partition, "The partition, as TOPIC/NUMBER").Required();
+  const Option keep = command.AddOption("--keep-node", options->keep,
+                                        "Id of the node whose replica is kept; default: the one with the most up-to-date log");
+  command.AddFlag("--begin-anew", options->begin_anew, "Start with an empty log if no replica survives; only for system topics")
+      .Excludes(keep);
+  command.AddFlag("--i-accept-data-loss", options->accept,
+                  "Perform the recovery; without this flag the command only shows what would be lost");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return Recover(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

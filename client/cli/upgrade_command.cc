@@ -1,4 +1,5 @@
-#include <CLI/CLI.hpp>
+
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
@@ -26,7 +27,7 @@ int Upgrade(Session& session, const UpgradeOptions& options) {
   const bool rises = before != after;
   if (rises && !options.dry_run) {
     const std::string consequence = "the cluster goes from feature level " + before + " to " + after +
-                                    " for good; versions that do not know it cannot run in it any more";
+                                    " permanently; versions that do not support it can no longer join";
     if (!session.Confirm(consequence, after)) return kExitUsage;
     // What was agreed to, whatever nodes have come or changed meanwhile.
     request.set_feature_level(response.feature_level());
@@ -35,7 +36,8 @@ int Upgrade(Session& session, const UpgradeOptions& options) {
   }
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (!rises) {
-    session.out() << "the cluster is at feature level " << after << (options.level == 0 ? ", the highest that every node knows\n" : "\n");
+    session.out() << "the cluster is at feature level " << after
+                  << (options.level == 0 ? ", the highest that every node supports\n" : "\n");
   } else {
     session.out() << "the cluster " << (options.dry_run ? "would go" : "went") << " from feature level " << before << " to " << after
                   << "\n";
@@ -45,15 +47,15 @@ int Upgrade(Session& session, const UpgradeOptions& options) {
 
 }  // namespace
 
-void AddUpgradeCommand(CLI::App& cluster, Session& session) {
-  CLI::App& command = *cluster.add_subcommand(
-      "upgrade", "Let the cluster use what only newer versions know: the last step of an upgrade, without a way back");
+void AddUpgradeCommand(Command cluster, Session& session) {
+  const Command command =
+      cluster.AddCommand("upgrade", "Raise the cluster's feature level: the last, irreversible step of a rolling upgrade");
   auto options = std::make_shared<UpgradeOptions>();
-  command.add_option("--to", options->level, "Feature level; default: the highest that every node knows")
-      ->type_name("LEVEL")
-      ->check(CLI::Range(1, 1'000'000));
-  command.add_flag("--dry-run", options->dry_run, "Only check, and say what would be");
-  command.callback([&session, options] { session.action = [&session, options] { return Upgrade(session, *options); }; });
+  command.AddOption("--to", options->level, "Target feature level; default: the highest that every node supports")
+      .ValueName("LEVEL")
+      .InRange(1, 1'000'000);
+  command.AddFlag("--dry-run", options->dry_run, "Show the feature level that would be set, and change nothing");
+  command.OnParsed([&session, options] { session.action = [&session, options] { return Upgrade(session, *options); }; });
 }
 
 }  // namespace flotilla::cli

@@ -1,5 +1,6 @@
 #include "client/cli/usage_errors.h"
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <numeric>
 
@@ -9,7 +10,7 @@
 namespace flotilla::cli {
 namespace {
 
-// How many letters have to be changed, added or left out.
+// The Levenshtein distance.
 size_t EditDistance(const std::string& a, const std::string& b) {
   std::vector<size_t> row(b.size() + 1);
   std::iota(row.begin(), row.end(), size_t{0});
@@ -23,7 +24,7 @@ size_t EditDistance(const std::string& a, const std::string& b) {
   return row.back();
 }
 
-// The one that was meant. Empty: none is near enough.
+// The closest of `known`. Empty: none is close enough.
 std::string Nearest(const std::string& word, const std::vector<std::string>& known) {
   std::string nearest;
   size_t distance_max = std::max<size_t>(1, word.size() / 3) + 1;
@@ -70,35 +71,31 @@ std::string ExplainOption(const CLI::App& app, const CLI::App& command, const st
 
 }  // namespace
 
-CLI::Validator OneOf(std::vector<Choice> choices) {
-  return {[choices = std::move(choices)](std::string& text) {
-            std::vector<std::string> names;
-            std::string meant;
-            for (const Choice& choice : choices) {
-              if (choice.name == text) {
-                text = std::to_string(choice.value);
-                return std::string();
-              }
-              names.push_back(choice.name);
-              if (std::count(choice.kafka_names.begin(), choice.kafka_names.end(), text) > 0) meant = choice.name;
-            }
-            if (meant.empty()) meant = Nearest(text, names);
-            return "'" + text + "' is not known here; " + (meant.empty() ? "use " : "did you mean " + meant + "? Use ") +
-                   AlternativesText(names);
-          },
-          ""};
+std::string ResolveChoice(const std::vector<Choice>& choices, std::string& text) {
+  std::vector<std::string> names;
+  std::string meant;
+  for (const Choice& choice : choices) {
+    if (choice.name == text) {
+      text = std::to_string(choice.value);
+      return "";
+    }
+    names.push_back(choice.name);
+    if (std::count(choice.kafka_names.begin(), choice.kafka_names.end(), text) > 0) meant = choice.name;
+  }
+  if (meant.empty()) meant = Nearest(text, names);
+  return "'" + text + "' is not known here; " + (meant.empty() ? "use " : "did you mean " + meant + "? Use ") + AlternativesText(names);
 }
 
-CLI::Validator AcksChoice() {
-  return OneOf({{.name = "quorum", .value = static_cast<int>(client::Acks::kQuorum), .kafka_names = {"all", "-1"}},
-                {.name = "leader", .value = static_cast<int>(client::Acks::kLeader), .kafka_names = {"1"}},
-                {.name = "none", .value = static_cast<int>(client::Acks::kNone), .kafka_names = {"0"}}});
+std::vector<Choice> AcksChoices() {
+  return {{.name = "quorum", .value = static_cast<int>(client::Acks::kQuorum), .kafka_names = {"all", "-1"}},
+          {.name = "leader", .value = static_cast<int>(client::Acks::kLeader), .kafka_names = {"1"}},
+          {.name = "none", .value = static_cast<int>(client::Acks::kNone), .kafka_names = {"0"}}};
 }
 
-CLI::Validator CodecChoice() {
-  return OneOf({{.name = "none", .value = static_cast<int>(client::Codec::kNone)},
-                {.name = "lz4", .value = static_cast<int>(client::Codec::kLz4)},
-                {.name = "zstd", .value = static_cast<int>(client::Codec::kZstd)}});
+std::vector<Choice> CodecChoices() {
+  return {{.name = "none", .value = static_cast<int>(client::Codec::kNone)},
+          {.name = "lz4", .value = static_cast<int>(client::Codec::kLz4)},
+          {.name = "zstd", .value = static_cast<int>(client::Codec::kZstd)}};
 }
 
 std::string ExplainUsageError(const CLI::App& app, const std::vector<std::string>& arguments, const CLI::ParseError& error) {
@@ -125,8 +122,8 @@ std::string ExplainUsageError(const CLI::App& app, const std::vector<std::string
   }
   if (commands.empty()) return "'" + first + "' is one argument too many for '" + whole_name + "'";
   const std::string nearest = Nearest(first, commands);
-  if (!nearest.empty()) return "'" + first + "' is no command; did you mean '" + whole_name + " " + nearest + "'?";
-  return "'" + first + "' is no command of '" + whole_name + "'; there are " + AlternativesText(commands);
+  if (!nearest.empty()) return "'" + first + "' is not a command; did you mean '" + whole_name + " " + nearest + "'?";
+  return "'" + first + "' is not a command of '" + whole_name + "'; there are " + AlternativesText(commands);
 }
 
 }  // namespace flotilla::cli

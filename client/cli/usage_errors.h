@@ -1,27 +1,24 @@
-// What is told about a command line that is wrong: in our words, with the nearest right one.
+// Error messages for an invalid command line. They replace CLI11's, and suggest the closest valid spelling.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <string>
 #include <vector>
 
+#include "client/cli/command_line.h"
+
+namespace CLI {
+class ParseError;
+}
+
 namespace flotilla::cli {
 
-// A name that an option takes, and the number that it stands for.
-struct Choice {
-  std::string name;
-  int value = 0;
-  // What other programs call it. Not taken, but understood.
-  std::vector<std::string> kafka_names = {};
-};
-// For Option::transform.
-CLI::Validator OneOf(std::vector<Choice> choices);
-// --acks
-CLI::Validator AcksChoice();
-// --compression
-CLI::Validator CodecChoice();
+// The values of --acks and of --compression.
+std::vector<Choice> AcksChoices();
+std::vector<Choice> CodecChoices();
+// Replaces the name of a choice in `text` by its number. Returns the error message, or "".
+std::string ResolveChoice(const std::vector<Choice>& choices, std::string& text);
 
-// "'topics' is no command; did you mean 'flotilla topic'?" `app` has parsed `arguments`, and thrown `error`.
+// "'topics' is not a command; did you mean 'flotilla topic'?" `app` has parsed `arguments`, and thrown `error`.
 std::string ExplainUsageError(const CLI::App& app, const std::vector<std::string>& arguments, const CLI::ParseError& error);
 
 }  // namespace flotilla::cli

@@ -1,5 +1,7 @@
-// `user`: who there is, and their passwords, keys and roles.
-#include <CLI/CLI.hpp>
+// `user`: manages users, and their passwords, API keys and roles.
+
+#include <algorithm>
+#include <memory>
 
 #include "client/cli/commands.h"
 #include "client/cli/pages.h"
@@ -23,7 +25,7 @@ struct UserOptions {
   std::vector<std::string> old_roles;
 };
 
-// Empty: none is wanted.
+// Empty: no password was requested.
 client::Result<std::string> NewPassword(Session& session, const UserOptions& options) {
   if (!options.password_file.empty()) return ReadSecretFile(session, options.password_file);
   if (!options.ask_password) return std::string();
@@ -68,7 +70,7 @@ int CreateUser(Session& session, const UserOptions& options) {
   v1::CreateUserRequest request;
   request.set_user(options.name);
   request.set_password(*password);
-  for (const std::string& role : options.new_roles) request.add_roles(CLI::detail::trim_copy(role));
+  for (const std::string& role : options.new_roles) request.add_roles(TrimSpace(role));
   std::vector<std::string> warnings;
   client::Error error = ChangeSecurity<v1::CreateUserResponse>(session, "CreateUser", request, &warnings);
   if (error.ok()) session.Say("created user " + options.name);
@@ -78,16 +80,23 @@ int CreateUser(Session& session, const UserOptions& options) {
     PrintUserWarnings(session, warnings);
     return AddApiKey(session, options.name);
   }
-  return ReportChange(session, {}, password->empty() ? "it is known by a certificate with its name" : "it logs in with --user", warnings);
+  return ReportChange(
+      session, {}, password->empty() ? "the user authenticates with a certificate of this name" : "the user logs in with --user", warnings);
 }
 
 int AlterUser(Session& session, const UserOptions& options) {
+  for (const std::string& added : options.new_roles) {
+    const auto is_same = [&added](const std::string& removed) { return TrimSpace(removed) == TrimSpace(added); };
+    if (std::any_of(options.old_roles.begin(), options.old_roles.end(), is_same)) {
+      return session.FailUsage("role " + TrimSpace(added) + " is both added and removed; give only one of them");
+    }
+  }
   const client::Result<std::string> password = NewPassword(session, options);
   if (!password.ok()) return session.Fail(password.error());
   v1::UpdateUserRequest request;
   if (options.no_password || !password->empty()) request.set_password(*password);
-  for (const std::string& role : options.new_roles) request.add_new_roles(CLI::detail::trim_copy(role));
-  for (const std::string& role : options.old_roles) request.add_old_roles(CLI::detail::trim_copy(role));
+  for (const std::string& role : options.new_roles) request.add_new_roles(TrimSpace(role));
+  for (const std::string& role : options.old_roles) request.add_old_roles(TrimSpace(role));
   if (request.ByteSizeLong() == 0)
     return session.FailUsage("nothing to change; give --password, --no-password, --add-role or --remove-role");
   request.set_user(options.name);
@@ -115,7 +124,7 @@ int DeleteUser(Session& session, const std::string& name) {
 int DeleteApiKey(Session& session, const UserOptions& options) {
   v1::DeleteApiKeyRequest request;
   request.set_user(options.name);
-  // A whole key stands for its id, and stays out of the audit log.
+  // A complete key is reduced to its id, so that the secret stays out of the audit log.
   request.set_key_id(options.key_id.starts_with("flk_") ? options.key_id.substr(4, 8) : options.key_id);
   return ReportChange(session, ChangeSecurity(session, "DeleteApiKey", request), "deleted");
 }
@@ -130,8 +139,7 @@ int ListUsers(Session& session) {
   for (const v1::User& user : all.users()) {
     std::vector<std::string> keys;
     for (const v1::ApiKey& key : user.keys()) keys.push_back(key.key_id());
-    table.Add({user.name(), CLI::detail::join(user.roles()), user.password_set() ? "yes" : "", CLI::detail::join(keys),
-               TimeText(user.create_time_ms())});
+    table.Add({user.name(), JoinText(user.roles()), user.password_set() ? "yes" : "", JoinText(keys), TimeText(user.create_time_ms())});
   }
   table.Print(session.out());
   return kExitOk;
@@ -152,8 +160,8 @@ int ReportChange(Session& session, const client::Error& error, const std::string
   return kExitOk;
 }
 
-CLI::App& AddVerb(CLI::App& noun, const std::string& name, const std::string& help, Session& session, const std::function<int()>& action) {
-  return *noun.add_subcommand(name, help)->callback([&session, action] { session.action = action; });
+Command AddVerb(Command noun, const std::string& name, const std::string& help, Session& session, const std::function<int()>& action) {
+  return noun.AddCommand(name, help).OnParsed([&session, action] { session.action = action; });
 }
 
 client::Result<std::string> MakeFirstAdministrator(Session& session) {
@@ -168,36 +176,39 @@ client::Result<std::string> MakeFirstAdministrator(Session& session) {
   return key.key();
 }
 
-void AddUserCommands(CLI::App& app, Session& session) {
-  CLI::App& user = *app.add_subcommand("user", "Users, with their passwords, API keys and roles")->require_subcommand(1);
+void AddUserCommands(Command app, Session& session) {
+  const Command user = app.AddCommand("user", "Manage users, and their passwords, API keys and roles").RequireSubcommand();
   auto options = std::make_shared<UserOptions>();
-  CLI::App& create = AddVerb(user, "create", "Make a user; a certificate with its name is its own", session,
-                             [&session, options] { return UnlessPasswordInPlainText(session, *options, CreateUser); });
-  AddVerb(user, "list", "The users that you may see", session, [&session] { return ListUsers(session); });
-  CLI::App& alter = AddVerb(user, "alter", "Change a user's password or roles", session,
-                            [&session, options] { return UnlessPasswordInPlainText(session, *options, AlterUser); });
-  CLI::App& remove = AddVerb(user, "delete", "Delete a user", session, [&session, options] { return DeleteUser(session, options->name); });
-  CLI::App& add_key = AddVerb(user, "add-key", "Make one more API key, and print it", session,
-                              [&session, options] { return AddApiKey(session, options->name); });
-  CLI::App& delete_key =
-      AddVerb(user, "delete-key", "End an API key", session, [&session, options] { return DeleteApiKey(session, *options); });
+  const Command create = AddVerb(user, "create", "Create a user; a client certificate with the same name authenticates as this user",
+                                 session, [&session, options] { return UnlessPasswordInPlainText(session, *options, CreateUser); });
+  AddVerb(user, "list", "List the users that you may describe", session, [&session] { return ListUsers(session); });
+  const Command alter = AddVerb(user, "alter", "Change a user's password or roles", session,
+                                [&session, options] { return UnlessPasswordInPlainText(session, *options, AlterUser); });
+  const Command remove =
+      AddVerb(user, "delete", "Delete a user", session, [&session, options] { return DeleteUser(session, options->name); });
+  const Command add_key = AddVerb(user, "add-key", "Create another API key for a user, and print it", session,
+                                  [&session, options] { return AddApiKey(session, options->name); });
+  const Command delete_key =
+      AddVerb(user, "delete-key", "Revoke an API key", session, [&session, options] { return DeleteApiKey(session, *options); });
 
-  for (CLI::App* verb : {&create, &alter, &remove, &add_key, &delete_key}) verb->add_option("NAME", options->name, "The user")->required();
-  for (CLI::App* verb : {&create, &alter}) {
-    verb->add_flag("--password", options->ask_password, "Ask for a new password");
-    verb->add_option("--new-password-file", options->password_file, "Read it from a file, or from -")
-        ->type_name("FILE")
-        ->excludes("--password");
+  for (const Command verb : {create, alter, remove, add_key, delete_key}) verb.AddOption("NAME", options->name, "User name").Required();
+  for (const Command verb : {create, alter}) {
+    verb.AddFlag("--password", options->ask_password, "Prompt for a new password");
+    verb.AddOption("--new-password-file", options->password_file,
+                   "Read the new password from this file, or - for standard input; default: no new password")
+        .ValueName("FILE")
+        .Excludes("--password");
   }
-  create.add_flag("--key", options->key, "Make an API key, and print it");
-  create.add_flag("--admin", options->admin, "It may do everything");
-  alter.add_flag("--no-password", options->no_password, "Take its password away")->excludes("--password", "--new-password-file");
-  for (CLI::Option* roles : {create.add_option("--role", options->new_roles, "Its roles; flotilla acl grant role:NAME makes one"),
-                             alter.add_option("--add-role", options->new_roles, "Roles that it gets"),
-                             alter.add_option("--remove-role", options->old_roles, "Roles that it loses")}) {
-    roles->delimiter(',')->type_name("LIST")->allow_extra_args(false);
+  create.AddFlag("--key", options->key, "Create an API key, and print it");
+  create.AddFlag("--admin", options->admin, "Make the user an administrator");
+  alter.AddFlag("--no-password", options->no_password, "Remove the user's password").Excludes("--password").Excludes("--new-password-file");
+  for (const Option roles : {create.AddOption("--role", options->new_roles,
+                                              "The user's roles, comma-separated; flotilla acl grant role:NAME defines one; default: none"),
+                             alter.AddOption("--add-role", options->new_roles, "Roles to add, comma-separated; default: none"),
+                             alter.AddOption("--remove-role", options->old_roles, "Roles to remove, comma-separated; default: none")}) {
+    roles.CommaSeparated().ValueName("LIST").RepeatableWithOneArgument();
   }
-  delete_key.add_option("KEY", options->key_id, "The key's id, as user list shows it")->required();
+  delete_key.AddOption("KEY", options->key_id, "Key id, as user list shows it").Required();
 }
 
 }  // namespace flotilla::cli

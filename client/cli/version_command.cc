@@ -1,4 +1,3 @@
-#include <CLI/CLI.hpp>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
@@ -13,8 +12,8 @@ namespace {
 
 }  // namespace
 
-void AddVersionCommand(CLI::App& app, Session& session) {
-  app.add_subcommand("version", "The version of this program")->callback([&session] {
+void AddVersionCommand(Command app, Session& session) {
+  app.AddCommand("version", "Print the version of the CLI").OnParsed([&session] {
     session.action = [&session] {
       if (session.json()) session.out() << "{\"version\":\"" FLOTILLA_VERSION "\"}\n";
       else session.out() << "flotilla " FLOTILLA_VERSION "\n";

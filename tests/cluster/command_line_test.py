@@ -178,10 +178,10 @@ class OneNodeTest(CommandLineScene):
             self.assertIn(f"the live topic {self.topic} (id {live}", said.splitlines()[0])
             for deleted in ids:
                 self.assertIn(f"to purge it: flotilla topic delete --deleted {deleted}\n", said)
-        self.assertIn("brings it back", self.flotilla(*delete, "--dry-run").stderr)
+        self.assertIn("restores it", self.flotilla(*delete, "--dry-run").stderr)
         said = self.flotilla(*delete, "--deleted", "--dry-run").stderr
         self.assertIn(f"would purge the deleted topic {self.topic} (id {newer}", said)
-        self.assertNotIn("brings it back", said)
+        self.assertNotIn("restores it", said)
 
         self.assertIn(f"not affected: the live topic {self.topic}", self.flotilla("topic", "delete", "--deleted", older, "--yes").stderr)
         self.assertEqual(self.json_of(*delete, "--deleted", "--now", "--yes")["topic"]["topic"]["topic_id"], newer)

@@ -557,7 +557,7 @@ class GroupsTest(ClusterTest):
         self.write(10, partitions=2)
         self.assertEqual(places(), [])
         self.commit("a", *self.join("a", max_wait_ms=5000, session_ms=60_000), offset=4)
-        self.assertIn("records that wait: 12, the oldest for ", self.flotilla("group", "lag", self.group).stderr)
+        self.assertIn("total lag: 12 records, the oldest is ", self.flotilla("group", "lag", self.group).stderr)
         self.assertTrue(all(0 < p.standstill_ms <= p.lag_ms for p in self.describe().partitions))
         forget = ["group", "delete-offsets", self.group, "--yes"]
         self.assertIn('member "a"', self.flotilla(*forget, self.topic, code=5).stderr)

@@ -71,7 +71,7 @@ class FoundingTest(ClusterTest):
             node.start()
         cluster_id, said = init.communicate(timeout=30)
         self.assertEqual(init.returncode, 0, said)
-        self.assertIn("the cluster is founded", said)
+        self.assertIn("the cluster is initialized", said)
         self.assertEqual({info(node).cluster_id for node in self.nodes}, {cluster_id.splitlines()[0]})
 
 

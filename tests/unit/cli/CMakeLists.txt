@@ -5,11 +5,12 @@ flotilla_test(
   SOURCES cert_test.cc
           cli_test.cc
           groups_test.cc
+          help_test.cc
           inputs_test.cc
-          usage_errors_test.cc
           nodes_test.cc
           option_rules_test.cc
           streams_test.cc
           text_test.cc
+          usage_errors_test.cc
   HEADERS message_tests
   LIBRARIES flotilla_cli_program flotilla_fake_broker flotilla_proto flotilla_tls CLI11::CLI11)

@@ -1,4 +1,4 @@
-// flotilla cert: from nothing to files that fit.
+// `cert`: creates a CA and certificates that work together.
 #include <sys/stat.h>
 
 #include "client/cli/exit_codes.h"

@@ -1,4 +1,4 @@
-// The program on streams of the test, against a broker in memory.
+// Runs the CLI on the test's streams, against an in-memory broker.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -15,7 +15,7 @@ namespace flotilla::cli {
 
 class CliFixture : public ::testing::Test {
  protected:
-  // Runs the program with `around`, whose streams are those given or `err`; what it prints is in `out` and `err`.
+  // Returns the exit code. The output is stored in `out` and `err`.
   int Run(std::vector<std::string> arguments, const std::string& input = "") {
     std::istringstream in(input);
     return RunOn(std::move(arguments), in);

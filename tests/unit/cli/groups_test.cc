@@ -1,8 +1,9 @@
-// Groups as the program sees them: reading in one, moving one, and the record that stops one.
+// Consumer groups in the CLI: consuming, resetting offsets, and skipping a poison record.
 #include <fstream>
 #include <sstream>
 
 #include "client/cli/exit_codes.h"
+#include "client/cli/group_text.h"
 #include "tests/support/scratch_directory.h"
 #include "tests/unit/cli/cli_fixture.h"
 #include "tests/unit/client/fake_groups.h"
@@ -119,6 +120,17 @@ TEST_F(GroupsTest, ProduceCompresses) {
   EXPECT_EQ(Run({"produce", "orders", "--compression", "gzip"}, ""), kExitUsage);
   EXPECT_THAT(err, HasSubstr("lz4"));
   EXPECT_THAT(out, IsEmpty());
+}
+
+TEST(TotalLagTest, LagThatCannotBeSeenIsUnknownAndNotZero) {
+  v1::GetGroupResponse group;
+  EXPECT_EQ(TotalLagText(group, /*topics_may_be_hidden=*/false), "total lag: 0 records");
+  EXPECT_THAT(TotalLagText(group, /*topics_may_be_hidden=*/true), HasSubstr("total lag: unknown"));
+  group.add_partitions();
+  EXPECT_THAT(TotalLagText(group, /*topics_may_be_hidden=*/false), HasSubstr("total lag: unknown"));
+  group.add_partitions()->set_lag_records(12);
+  EXPECT_THAT(TotalLagText(group, /*topics_may_be_hidden=*/true), HasSubstr("total lag: 12 records"));
+  EXPECT_THAT(TotalLagText(group, /*topics_may_be_hidden=*/true), HasSubstr("topics that you may not describe are not counted"));
 }
 
 }  // namespace

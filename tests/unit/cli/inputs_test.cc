@@ -1,4 +1,4 @@
-// Files as people save them, and what becomes of their lines.
+// How `produce` reads files of different encodings and line endings.
 #include <filesystem>
 #include <fstream>
 
@@ -130,7 +130,7 @@ TEST_F(InputsTest, InvalidJsonIsReportedWithCauseAndLine) {
   EXPECT_THAT(refusal("{\"value\":\"caf\xe9\"}"), HasSubstr("iconv"));
   EXPECT_THAT(refusal("[{\"value\":\"b\"}]"), HasSubstr("jq -c '.[]'"));
   EXPECT_THAT(refusal("{"), HasSubstr("jq -c ."));
-  EXPECT_THAT(refusal("{\"value\":\"b\"},"), HasSubstr("no JSON from character 14 on: ,"));
+  EXPECT_THAT(refusal("{\"value\":\"b\"},"), HasSubstr("invalid JSON from character 14 on: ,"));
   EXPECT_THAT(refusal("value"), HasSubstr("not a JSON object: value"));
 }
 
@@ -199,7 +199,7 @@ TEST(TextInputTest, AnOversizedLineIsSkipped) {
   ASSERT_FALSE(too_long.ok());
   EXPECT_EQ(too_long.error().reason(), "LIMIT_EXCEEDED");
   EXPECT_EQ(**input.Next(), "b");
-  EXPECT_EQ(input.Place(), "a.txt: line 3");
+  EXPECT_EQ(input.Position(), "a.txt: line 3");
   EXPECT_EQ(*input.Next(), std::nullopt);
 }
 

@@ -138,7 +138,7 @@ TEST_F(NodesCliTest, AnUpgradeIsForGoodAndSoIsAskedFor) {
 TEST_F(NodesCliTest, AnUpgradeWithNothingToDoSaysSo) {
   broker.Script("RaiseFeatureLevel", Level(2, 2));
   EXPECT_EQ(Run({"cluster", "upgrade"}), kExitOk) << err;
-  EXPECT_EQ(out, "the cluster is at feature level 2, the highest that every node knows\n");
+  EXPECT_EQ(out, "the cluster is at feature level 2, the highest that every node supports\n");
   EXPECT_NE(Run({"cluster", "upgrade", "--to", "0"}), kExitOk);
 }
 
@@ -171,7 +171,7 @@ TEST_F(NodesCliTest, ADrainThatIsCalledOffIsNoSuccess) {
   broker.Script("DrainNode", With<v1::DrainNodeResponse>(NodeIn(v1::NODE_MODE_DRAINING)));
   broker.Script("GetNode", InUse());
   EXPECT_EQ(Run({"node", "drain", "3", "--watch"}), kExitPrecondition);
-  EXPECT_THAT(err, HasSubstr("called off"));
+  EXPECT_THAT(err, HasSubstr("cancelled"));
 }
 
 TEST_F(NodesCliTest, AWatchOutlivesALostLeader) {

@@ -1,4 +1,4 @@
-// Output that cannot be written, readers that go away, and interrupts while nothing comes.
+// Write errors, closed pipes, and interrupts while the input is idle.
 #include <fcntl.h>
 #include <unistd.h>
 

@@ -1,4 +1,4 @@
-// What people type, and what they are told when it is wrong.
+// Invalid command lines, and their error messages.
 #include "client/cli/exit_codes.h"
 #include "client/cli/text.h"
 #include "client/cpp/client.h"
@@ -15,7 +15,7 @@ using ::testing::Not;
 
 class UsageErrorsTest : public CliFixture {
  protected:
-  // What is said about a line that is wrong.
+  // The error output for an invalid command line.
   std::string UsageError(const std::vector<std::string>& arguments) {
     EXPECT_EQ(Run(arguments), kExitUsage) << arguments.front();
     return err;
@@ -23,7 +23,7 @@ class UsageErrorsTest : public CliFixture {
 };
 
 TEST_F(UsageErrorsTest, TheClosestMatchIsSuggested) {
-  EXPECT_THAT(UsageError({"topics", "list"}), HasSubstr("'topics' is no command; did you mean 'flotilla topic'?"));
+  EXPECT_THAT(UsageError({"topics", "list"}), HasSubstr("'topics' is not a command; did you mean 'flotilla topic'?"));
   EXPECT_THAT(UsageError({"topic", "crate", "logs"}), HasSubstr("did you mean 'flotilla topic create'?"));
   EXPECT_THAT(UsageError({"topic", "create", "logs", "--partitons", "3"}),
               HasSubstr("has no option --partitons; did you mean --partitions?"));
@@ -35,7 +35,7 @@ TEST_F(UsageErrorsTest, TheClosestMatchIsSuggested) {
 
 TEST_F(UsageErrorsTest, AlternativesAreListedWithoutACloseMatch) {
   EXPECT_THAT(UsageError({"topic"}), HasSubstr("'flotilla topic' alone does nothing; add create, list, describe,"));
-  EXPECT_THAT(UsageError({"topic", "frobnicate"}), HasSubstr("'frobnicate' is no command of 'flotilla topic'; there are create,"));
+  EXPECT_THAT(UsageError({"topic", "frobnicate"}), HasSubstr("'frobnicate' is not a command of 'flotilla topic'; there are create,"));
   EXPECT_THAT(UsageError({"topic", "list", "logs"}), HasSubstr("'logs' is one argument too many"));
 }
 
@@ -50,6 +50,21 @@ TEST_F(UsageErrorsTest, TimesThatDoNotExistAreRefused) {
   EXPECT_THAT(UsageError({"consume", "logs", "--from-time", "20261218"}), HasSubstr("did you mean 2026-12-18?"));
   EXPECT_THAT(UsageError({"consume", "logs", "--from-time", "1700000000"}),
               HasSubstr("did you mean 1700000000000, which is 2023-11-14T22:13:20.000Z?"));
+}
+
+TEST_F(UsageErrorsTest, ContradictorySettingsAreRefused) {
+  for (const char* verb : {"create", "alter"}) {
+    EXPECT_THAT(UsageError({"topic", verb, "logs", "--set", "retention_ms=1h", "--retention", "2h"}),
+                HasSubstr("retention_ms is set to both 3600000 and 7200000"));
+    EXPECT_THAT(UsageError({"topic", verb, "logs", "--set", "retention_bytes=1GiB", "--retention-bytes", "none"}),
+                HasSubstr("set to both"));
+    EXPECT_THAT(UsageError({"topic", verb, "logs", "--set", "cleanup=delete", "--set", "cleanup=compact"}), HasSubstr("set to both"));
+  }
+  EXPECT_THAT(UsageError({"cluster", "config", "--set", "topic.retention_ms=1h", "--retention", "2h"}), HasSubstr("set to both"));
+  EXPECT_THAT(UsageError({"topic", "alter", "logs", "--unset", "retention_ms", "--retention", "2h"}), HasSubstr("both set and unset"));
+  EXPECT_THAT(UsageError({"user", "alter", "app", "--add-role", "a,b", "--remove-role", "b"}),
+              HasSubstr("role b is both added and removed"));
+  EXPECT_EQ(Run({"topic", "create", "logs", "--set", "retention_ms=120m", "--retention", "2h"}), kExitOk) << err;
 }
 
 TEST(ParseTimeTest, InvalidDatesAreRefused) {

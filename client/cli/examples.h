@@ -1,0 +1,42 @@
+// The examples that help shows for the most used commands.
+#pragma once
+
+#include <array>
+#include <string_view>
+
+namespace flotilla::cli {
+
+struct Example {
+  std::string_view command;
+  // Without shell quoting: the test splits them at spaces.
+  std::string_view arguments;
+};
+
+inline constexpr std::array kExamples = {
+    Example{"cluster init", "-b node1.example.org --if-needed"},
+    Example{"cluster health", "--exit-when-healthy --timeout 2m"},
+    Example{"cluster config", "--set topic.retention_ms=3d --dry-run"},
+    Example{"node list", "-o wide"},
+    Example{"node drain", "2 --watch"},
+    Example{"topic create", "orders --partitions 6 --replicas 3 --retention 7d"},
+    Example{"topic create", "customers --set cleanup=compact"},
+    Example{"topic list", "--prefix shop."},
+    Example{"topic describe", "orders"},
+    Example{"topic alter", "orders --retention 30d --dry-run"},
+    Example{"topic delete", "orders --yes"},
+    Example{"partition list", "--under-replicated"},
+    Example{"produce", "orders orders.txt --key-delimiter :"},
+    Example{"produce", "orders backup.jsonl --jsonl --compression zstd"},
+    Example{"consume", "orders --from -10 --until-end"},
+    Example{"consume", "orders --group billing --json"},
+    Example{"get", "customers customer-17"},
+    Example{"group list", "--prefix billing"},
+    Example{"group describe", "billing"},
+    Example{"group lag", "billing"},
+    Example{"group reset", "billing --topic orders --to earliest --dry-run"},
+    Example{"lock run", "/billing/nightly --wait 1m -- ./nightly.sh"},
+    Example{"user create", "billing --key"},
+    Example{"acl grant", "billing read topic:orders group:billing"},
+};
+
+}  // namespace flotilla::cli
