@@ -101,11 +101,14 @@ endfunction()
 #   tests     standard and GoogleTest
 #   message_tests  messages and GoogleTest
 #   none      for what does not link glog, whose definitions belong to all of them
+#
+# No set has a header of ours. It would save a tenth of a broker unit, and each change to such a header would first wait for the set.
 set(standard_headers <algorithm> <array> <atomic> <chrono> <condition_variable> <cstdint> <deque> <filesystem> <fstream> <functional> <future>
                      <map> <memory> <mutex> <optional> <random> <set> <span> <sstream> <string> <string_view> <thread> <unordered_map>
                      <utility> <variant> <vector> <glog/logging.h>)
 set(message_headers "\"flotilla/v1/admin.pb.h\"" "\"flotilla/v1/cluster.pb.h\"" "\"flotilla/v1/consume.pb.h\"" "\"flotilla/v1/produce.pb.h\""
-                    "\"flotilla/v1/group.pb.h\"" "\"flotilla/internal/v1/peer.pb.h\"")
+                    "\"flotilla/v1/coordination.pb.h\"" "\"flotilla/v1/group.pb.h\"" "\"flotilla/v1/security.pb.h\""
+                    "\"flotilla/internal/v1/peer.pb.h\"")
 set(service_headers <grpcpp/grpcpp.h> "\"flotilla/v1/consume.grpc.pb.h\"" "\"flotilla/v1/produce.grpc.pb.h\"")
 set(test_headers <gmock/gmock.h> <gtest/gtest.h>)
 

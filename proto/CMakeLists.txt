@@ -7,8 +7,7 @@
 #
 # Includes of generated code are written as protoc does: #include "flotilla/v1/records.pb.h".
 #
-# Generated code is slow to compile: 46 s of processor time for all of it (GCC 12), 1 to 4 s for a .pb.cc, and 11 s for
-# the services, which would be 25 s if each were a source of its own, because gRPC's headers are most of it. So there are
+# Generated code is slow to compile: seconds for each source, much of it for the headers of protobuf and gRPC. So there are
 # few .proto files, one source for all services, and no mocks.
 set(FLOTILLA_PROTO_DIR ${CMAKE_CURRENT_SOURCE_DIR} PARENT_SCOPE) # for the tests
 set(generated_dir ${CMAKE_CURRENT_BINARY_DIR}/generated)
@@ -41,6 +40,10 @@ set(with_services
     flotilla/v1/security
     flotilla/internal/v1/forward
     flotilla/internal/v1/peer)
+# These are generated as with `optimize_for = CODE_SIZE`: they parse by reflection, and compile in half the time. The option is given to
+# protoc, so it changes neither the descriptors nor the code that users generate. No message on the path of a produce, fetch, poll, commit,
+# lock or Raft request belongs here.
+set(cold flotilla/v1/admin flotilla/v1/cluster flotilla/v1/security flotilla/internal/v1/node_state)
 
 # flotilla_generate(PLUGIN_ARGUMENTS... NAMES name... SUFFIXES suffix... OUTPUT variable): one protoc for all NAMES.
 function(flotilla_generate)
@@ -74,12 +77,19 @@ function(flotilla_generated_library name)
   target_compile_options(${name} PRIVATE -w -g0)
 endfunction()
 
+set(hot ${with_messages} ${with_services})
+list(REMOVE_ITEM hot ${cold})
 flotilla_generate(
   OUTPUT message_code
-  NAMES ${with_messages} ${with_services}
+  NAMES ${hot}
   SUFFIXES .pb.h .pb.cc
   PLUGIN_ARGUMENTS --cpp_out=${fresh_dir})
-flotilla_generated_library(flotilla_messages SOURCES ${message_code} PUBLIC protobuf::libprotobuf)
+flotilla_generate(
+  OUTPUT cold_message_code
+  NAMES ${cold}
+  SUFFIXES .pb.h .pb.cc
+  PLUGIN_ARGUMENTS --cpp_out=code_size:${fresh_dir})
+flotilla_generated_library(flotilla_messages SOURCES ${message_code} ${cold_message_code} PUBLIC protobuf::libprotobuf)
 
 flotilla_generate(
   OUTPUT service_code
@@ -101,7 +111,7 @@ flotilla_generate(
   OUTPUT standard_code
   NAMES grpc/health/v1/health grpc/reflection/v1/reflection grpc/reflection/v1alpha/reflection
   SUFFIXES .pb.h .pb.cc
-  PLUGIN_ARGUMENTS --cpp_out=${fresh_dir})
+  PLUGIN_ARGUMENTS --cpp_out=code_size:${fresh_dir})
 flotilla_generated_library(flotilla_standard SOURCES ${standard_code} PUBLIC protobuf::libprotobuf)
 
 flotilla_library(flotilla_partitioner SOURCES partitioner.cc HEADERS none)
