@@ -54,13 +54,13 @@ files() {
   echo "644 $MADE/flotillad.8 /usr/share/man/man8/flotillad.8"
   echo "644 $MADE/flotilla.yaml.5 /usr/share/man/man5/flotilla.yaml.5"
   echo "644 $ROOT/deploy/flotilla.yaml $SHARE/flotilla.yaml"
-  echo "644 $ROOT/deploy/RUNBOOK.md $SHARE/RUNBOOK.md"
-  echo "644 $ROOT/deploy/ACCESS.md $SHARE/ACCESS.md"
   echo "644 $ROOT/deploy/sysctl.d/60-flotilla.conf $SHARE/60-flotilla.conf"
   local file
   for file in README.md node1.yaml node2.yaml node3.yaml; do
     echo "644 $ROOT/deploy/example-3node/$file $SHARE/example-3node/$file"
   done
+  # The manual keeps its folders, so that its pages can link to each other.
+  for file in "$ROOT"/{client,deploy}/docs/*.md; do echo "644 $file $SHARE/${file#"$ROOT"/}"; done
   for file in scrape.yml alerts.yml; do echo "644 $ROOT/deploy/prometheus/$file $SHARE/prometheus/$file"; done
   echo "644 $ROOT/deploy/grafana/flotilla.json $SHARE/grafana/flotilla.json"
   for file in "$ROOT"/proto/flotilla/v1/*.proto; do echo "644 $file $SHARE/proto/flotilla/v1/${file##*/}"; done

@@ -44,7 +44,7 @@ cmake --build "$build" --target flotilla_shared_client
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
 mkdir "$copy/flotilla"
-cp -a deploy proto LICENSE "$copy/flotilla"
+cp -a --parents client/docs deploy proto LICENSE "$copy/flotilla"
 mv "$copy/flotilla/deploy/debian" "$copy/flotilla/debian"
 version=$("$build/client/cli/flotilla" version | cut -d' ' -f2)
 # 0.1.0-1 (package) is 0.1.0 (program)

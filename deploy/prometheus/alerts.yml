@@ -1,4 +1,4 @@
-# Alerts. Each has a section of the same name in RUNBOOK.md. promtool test rules alerts_test.yml
+# Alerts. Each has a section of the same name in deploy/docs/runbook.md. promtool test rules alerts_test.yml
 groups:
   - name: flotilla
     rules:
@@ -8,172 +8,172 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          runbook: RUNBOOK.md#flotillanodedown
+          runbook: deploy/docs/runbook.md#flotillanodedown
       - alert: FlotillaNodeNotInCluster
         expr: flotilla_member == 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} runs and is in no cluster"
-          runbook: RUNBOOK.md#flotillanodenotincluster
+          runbook: deploy/docs/runbook.md#flotillanodenotincluster
       - alert: FlotillaNodeDead
         expr: max(flotilla_cluster_nodes{state="dead"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "the cluster does not hear from {{ $value }} of its nodes"
-          runbook: RUNBOOK.md#flotillanodedead
+          runbook: deploy/docs/runbook.md#flotillanodedead
       - alert: FlotillaNoController
         expr: flotilla_controller_node_id == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows of nobody who leads the metadata"
-          runbook: RUNBOOK.md#flotillanocontroller
+          runbook: deploy/docs/runbook.md#flotillanocontroller
       - alert: FlotillaControllerFlapping
         expr: changes(flotilla_controller_node_id[15m]) > 3
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "the leader of the metadata changed {{ $value }} times in 15 minutes"
-          runbook: RUNBOOK.md#flotillacontrollerflapping
+          runbook: deploy/docs/runbook.md#flotillacontrollerflapping
       - alert: FlotillaLeaderless
         expr: max(flotilla_leaderless_partitions) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader: neither written nor read"
-          runbook: RUNBOOK.md#flotillaleaderless
+          runbook: deploy/docs/runbook.md#flotillaleaderless
       - alert: FlotillaUnderReplicated
         expr: sum(flotilla_under_replicated_partitions) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions have a replica that is missing or not in sync"
-          runbook: RUNBOOK.md#flotillaunderreplicated
+          runbook: deploy/docs/runbook.md#flotillaunderreplicated
       - alert: FlotillaLeadersFlapping
         expr: sum(increase(flotilla_raft_leader_changes_total[15m])) > 3 * sum(flotilla_raft_groups_led) + 3
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "leaders changed {{ $value | humanize }} times in 15 minutes, more than three times each"
-          runbook: RUNBOOK.md#flotillaleadersflapping
+          runbook: deploy/docs/runbook.md#flotillaleadersflapping
       - alert: FlotillaReplicasNotOpen
         expr: flotilla_partitions_not_open > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are not open"
-          runbook: RUNBOOK.md#flotillareplicasnotopen
+          runbook: deploy/docs/runbook.md#flotillareplicasnotopen
       - alert: FlotillaStorageFailed
         expr: time() - (flotilla_last_failure_timestamp_seconds > 0) < 3600
         for: 0m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} stopped by itself within the last hour: {{ $labels.reason }}"
-          runbook: RUNBOOK.md#flotillastoragefailed
+          runbook: deploy/docs/runbook.md#flotillastoragefailed
       - alert: FlotillaDiskFull
         expr: increase(flotilla_log_refused_disk_full_total[5m]) > 0
         for: 0m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses records: its disk is full"
-          runbook: RUNBOOK.md#flotilladiskfull
+          runbook: deploy/docs/runbook.md#flotilladiskfull
       - alert: FlotillaReclaimStalled
         expr: flotilla_disk_unreclaimed_bytes > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot free the space of deleted records"
-          runbook: RUNBOOK.md#flotillareclaimstalled
+          runbook: deploy/docs/runbook.md#flotillareclaimstalled
       - alert: FlotillaDiskUnfit
         expr: max by (instance, reason) (flotilla_disk_unfit) == 1
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "the disk of {{ $labels.instance }} is too {{ $labels.reason }} to lead with; others lead in its place"
-          runbook: RUNBOOK.md#flotilladiskunfit
+          runbook: deploy/docs/runbook.md#flotilladiskunfit
       - alert: FlotillaDiskFillsUp
         expr: predict_linear(flotilla_disk_free_bytes[1h], 4 * 3600) < 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full in less than 4 hours"
-          runbook: RUNBOOK.md#flotilladiskfillsup
+          runbook: deploy/docs/runbook.md#flotilladiskfillsup
       - alert: FlotillaFsyncSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(flotilla_fsync_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "one in a hundred synced writes on {{ $labels.instance }} takes {{ $value | humanizeDuration }} or more"
-          runbook: RUNBOOK.md#flotillafsyncslow
+          runbook: deploy/docs/runbook.md#flotillafsyncslow
       - alert: FlotillaWritesStalled
         expr: rate(flotilla_rocksdb_stall_seconds_total[5m]) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "RocksDB on {{ $labels.instance }} holds writes back for {{ $value | humanizePercentage }} of the time"
-          runbook: RUNBOOK.md#flotillawritesstalled
+          runbook: deploy/docs/runbook.md#flotillawritesstalled
       - alert: FlotillaBackgroundErrors
         expr: increase(flotilla_rocksdb_background_errors_total[10m]) > 0
         for: 0m
         labels: {severity: critical}
         annotations:
           summary: "RocksDB on {{ $labels.instance }} could not flush or compact"
-          runbook: RUNBOOK.md#flotillabackgrounderrors
+          runbook: deploy/docs/runbook.md#flotillabackgrounderrors
       - alert: FlotillaRequestsSlow
         expr: histogram_quantile(0.99, sum by (instance, method, le) (rate(flotilla_request_seconds_bucket{method=~".*Produce"}[5m]))) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "p99 of {{ $labels.method }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
-          runbook: RUNBOOK.md#flotillarequestsslow
+          runbook: deploy/docs/runbook.md#flotillarequestsslow
       - alert: FlotillaRequestsFail
         expr: sum by (instance) (rate(flotilla_requests_total{code=~"UNKNOWN|INTERNAL|UNAVAILABLE|DATA_LOSS"}[5m])) / sum by (instance) (rate(flotilla_requests_total[5m])) > 0.01
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.instance }} fail"
-          runbook: RUNBOOK.md#flotillarequestsfail
+          runbook: deploy/docs/runbook.md#flotillarequestsfail
       - alert: FlotillaGroupStandsStill
         expr: max by (group, topic) (flotilla_consumer_group_standstill_seconds) > 600
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "consumer group {{ $labels.group }} has dealt with nothing of {{ $labels.topic }} for {{ $value | humanizeDuration }}, and records wait"
-          runbook: RUNBOOK.md#flotillagroupstandsstill
+          runbook: deploy/docs/runbook.md#flotillagroupstandsstill
       - alert: FlotillaGroupFallsBehind
         expr: max by (group, topic) (flotilla_consumer_group_lag_seconds > 60 and deriv(flotilla_consumer_group_lag_seconds[10m]) > 0.05) unless max by (group, topic) (flotilla_consumer_group_standstill_seconds) > 300
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}, and more all the time"
-          runbook: RUNBOOK.md#flotillagroupfallsbehind
+          runbook: deploy/docs/runbook.md#flotillagroupfallsbehind
       - alert: FlotillaConfigNotReloaded
         expr: flotilla_config_reload_success == 0
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "the configuration file of {{ $labels.instance }} is wrong; the old settings are in force"
-          runbook: RUNBOOK.md#flotillaconfignotreloaded
+          runbook: deploy/docs/runbook.md#flotillaconfignotreloaded
       - alert: FlotillaCertificateEnds
         expr: flotilla_certificate_end_timestamp_seconds > 0 and flotilla_certificate_end_timestamp_seconds - time() < 30 * 86400
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "the certificate of the {{ $labels.port }} port of {{ $labels.instance }} ends in less than 30 days"
-          runbook: RUNBOOK.md#flotillacertificateends
+          runbook: deploy/docs/runbook.md#flotillacertificateends
       - alert: FlotillaCertificateNotTaken
         expr: flotilla_certificate_reload_success == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use the new certificate of its {{ $labels.port }} port"
-          runbook: RUNBOOK.md#flotillacertificatenottaken
+          runbook: deploy/docs/runbook.md#flotillacertificatenottaken
       - alert: FlotillaVersionsDiffer
         expr: count(count by (version) (flotilla_up_info)) > 1
         for: 2h
         labels: {severity: warning}
         annotations:
           summary: "nodes run {{ $value }} different versions: an upgrade was not finished"
-          runbook: RUNBOOK.md#flotillaversionsdiffer
+          runbook: deploy/docs/runbook.md#flotillaversionsdiffer

@@ -13,7 +13,7 @@ tests:
         alertname: FlotillaNodeDown
         exp_alerts:
           - exp_labels: {severity: critical, job: flotilla, instance: a}
-            exp_annotations: {summary: a does not answer, runbook: "RUNBOOK.md#flotillanodedown"}
+            exp_annotations: {summary: a does not answer, runbook: "deploy/docs/runbook.md#flotillanodedown"}
 
   - name: the cluster says how many nodes it misses
     interval: 1m
@@ -26,7 +26,7 @@ tests:
         alertname: FlotillaNodeDead
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: the cluster does not hear from 1 of its nodes, runbook: "RUNBOOK.md#flotillanodedead"}
+            exp_annotations: {summary: the cluster does not hear from 1 of its nodes, runbook: "deploy/docs/runbook.md#flotillanodedead"}
 
   - name: an election is no alarm, a cluster without a controller is one
     interval: 30s
@@ -38,7 +38,7 @@ tests:
         alertname: FlotillaNoController
         exp_alerts:
           - exp_labels: {severity: critical, instance: b}
-            exp_annotations: {summary: b knows of nobody who leads the metadata, runbook: "RUNBOOK.md#flotillanocontroller"}
+            exp_annotations: {summary: b knows of nobody who leads the metadata, runbook: "deploy/docs/runbook.md#flotillanocontroller"}
 
   - name: partitions without a leader
     interval: 1m
@@ -50,7 +50,7 @@ tests:
         alertname: FlotillaLeaderless
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "4 partitions have no leader: neither written nor read", runbook: "RUNBOOK.md#flotillaleaderless"}
+            exp_annotations: {summary: "4 partitions have no leader: neither written nor read", runbook: "deploy/docs/runbook.md#flotillaleaderless"}
 
   - name: a disk that fills up is seen hours before, one that is used evenly is not
     interval: 1m
@@ -62,7 +62,7 @@ tests:
         alertname: FlotillaDiskFillsUp
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: the disk of a is full in less than 4 hours, runbook: "RUNBOOK.md#flotilladiskfillsup"}
+            exp_annotations: {summary: the disk of a is full in less than 4 hours, runbook: "deploy/docs/runbook.md#flotilladiskfillsup"}
 
   - name: records refused for want of space
     interval: 1m
@@ -74,7 +74,7 @@ tests:
         alertname: FlotillaDiskFull
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "a refuses records: its disk is full", runbook: "RUNBOOK.md#flotilladiskfull"}
+            exp_annotations: {summary: "a refuses records: its disk is full", runbook: "deploy/docs/runbook.md#flotilladiskfull"}
 
   - name: a hundredth of the synced writes is slow on one node, a thousandth on the other
     interval: 1m
@@ -92,7 +92,7 @@ tests:
         alertname: FlotillaFsyncSlow
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: one in a hundred synced writes on a takes 222.8ms or more, runbook: "RUNBOOK.md#flotillafsyncslow"}
+            exp_annotations: {summary: one in a hundred synced writes on a takes 222.8ms or more, runbook: "deploy/docs/runbook.md#flotillafsyncslow"}
 
   - name: a replica that is behind for a moment is no alarm, one that stays behind is one
     interval: 1m
@@ -105,7 +105,7 @@ tests:
         alertname: FlotillaUnderReplicated
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: 3 partitions have a replica that is missing or not in sync, runbook: "RUNBOOK.md#flotillaunderreplicated"}
+            exp_annotations: {summary: 3 partitions have a replica that is missing or not in sync, runbook: "deploy/docs/runbook.md#flotillaunderreplicated"}
 
   - name: the failover of a node is no flapping
     interval: 1m
@@ -125,7 +125,7 @@ tests:
         alertname: FlotillaLeadersFlapping
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "leaders changed 60 times in 15 minutes, more than three times each", runbook: "RUNBOOK.md#flotillaleadersflapping"}
+            exp_annotations: {summary: "leaders changed 60 times in 15 minutes, more than three times each", runbook: "deploy/docs/runbook.md#flotillaleadersflapping"}
 
   - name: deleted records that stay on the disk, for a moment and for long
     interval: 1m
@@ -137,7 +137,7 @@ tests:
         alertname: FlotillaReclaimStalled
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: a cannot free the space of deleted records, runbook: "RUNBOOK.md#flotillareclaimstalled"}
+            exp_annotations: {summary: a cannot free the space of deleted records, runbook: "deploy/docs/runbook.md#flotillareclaimstalled"}
 
   - name: a disk that is too slow to lead with
     interval: 1m
@@ -150,7 +150,7 @@ tests:
         alertname: FlotillaDiskUnfit
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, reason: slow}
-            exp_annotations: {summary: the disk of a is too slow to lead with; others lead in its place, runbook: "RUNBOOK.md#flotilladiskunfit"}
+            exp_annotations: {summary: the disk of a is too slow to lead with; others lead in its place, runbook: "deploy/docs/runbook.md#flotilladiskunfit"}
 
   - name: calls that users got wrong are not failures of the cluster
     interval: 1m
@@ -164,7 +164,7 @@ tests:
         alertname: FlotillaRequestsFail
         exp_alerts:
           - exp_labels: {severity: warning, instance: b}
-            exp_annotations: {summary: 10% of the calls of b fail, runbook: "RUNBOOK.md#flotillarequestsfail"}
+            exp_annotations: {summary: 10% of the calls of b fail, runbook: "deploy/docs/runbook.md#flotillarequestsfail"}
 
   - name: a group whose workers are dead while records wait, and one that has nothing to do
     interval: 1m
@@ -180,7 +180,7 @@ tests:
           - exp_labels: {severity: warning, group: billing, topic: orders}
             exp_annotations:
               summary: consumer group billing has dealt with nothing of orders for 15m 0s, and records wait
-              runbook: "RUNBOOK.md#flotillagroupstandsstill"
+              runbook: "deploy/docs/runbook.md#flotillagroupstandsstill"
 
   - name: a group that falls behind, one that catches up, and one that stands still, of which another alert tells
     interval: 1m
@@ -199,7 +199,7 @@ tests:
           - exp_labels: {severity: warning, group: slow, topic: orders}
             exp_annotations:
               summary: "consumer group slow is 15m 0s behind in orders, and more all the time"
-              runbook: "RUNBOOK.md#flotillagroupfallsbehind"
+              runbook: "deploy/docs/runbook.md#flotillagroupfallsbehind"
 
   - name: a configuration that could not be read again
     interval: 1m
@@ -210,7 +210,7 @@ tests:
         alertname: FlotillaConfigNotReloaded
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: the configuration file of a is wrong; the old settings are in force, runbook: "RUNBOOK.md#flotillaconfignotreloaded"}
+            exp_annotations: {summary: the configuration file of a is wrong; the old settings are in force, runbook: "deploy/docs/runbook.md#flotillaconfignotreloaded"}
 
   - name: a node that stopped because of its storage tells for an hour after its next start
     interval: 1m
@@ -224,7 +224,7 @@ tests:
         alertname: FlotillaStorageFailed
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, reason: STORAGE_FAILED}
-            exp_annotations: {summary: "a stopped by itself within the last hour: STORAGE_FAILED", runbook: "RUNBOOK.md#flotillastoragefailed"}
+            exp_annotations: {summary: "a stopped by itself within the last hour: STORAGE_FAILED", runbook: "deploy/docs/runbook.md#flotillastoragefailed"}
       - {eval_time: 65m, alertname: FlotillaStorageFailed}
 
   - name: a certificate is renewed in time, and nodes without one have nothing to renew
@@ -240,7 +240,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, port: client}
             exp_annotations:
               summary: the certificate of the client port of a ends in less than 30 days
-              runbook: "RUNBOOK.md#flotillacertificateends"
+              runbook: "deploy/docs/runbook.md#flotillacertificateends"
 
   - name: a healthy cluster is silent
     interval: 1m

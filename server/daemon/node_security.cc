@@ -27,7 +27,7 @@ std::string EndWarning(const tls::KeyMaterial& keys, const std::string& port, in
   if (left > kWarnDays * kDay) {
     if (keys.authorities_end_s - now_s > kAuthorityWarnDays * kDay) return "";
     return "CERTIFICATE_ENDS: the CA certificate of its " + port + " port expires on " + tls::DateText(keys.authorities_end_s) +
-           "; create a new CA (flotilla cert init) and rotate to it as the runbook describes";
+           "; create a new CA (flotilla cert init) and rotate to it as deploy/docs/tls.md describes";
   }
   const std::string when = (left <= 0 ? " expired on " : " expires on ") + tls::DateText(keys.end_s);
   return "CERTIFICATE_ENDS: the certificate of its " + port + " port (" + keys.name + "), or a CA certificate in its chain," + when +

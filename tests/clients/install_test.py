@@ -1,5 +1,5 @@
 """Each package installs outside the checkout, from a built package and from a git address, and runs the program of
-client/README.md as it stands there. drivers.py has the other two ways: Python from git, and Node from a tarball."""
+client/docs/installing.md as it stands there. drivers.py has the other two ways: Python from git, and Node from a tarball."""
 
 import importlib.metadata
 import pathlib
@@ -30,7 +30,7 @@ class InstallTest(ClusterTest):
         if lacking := drivers.missing(["git", *drivers.TOOLS[language]]):
             self.skipTest(f"{', '.join(lacking)} is not installed")
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="flotilla_manual_")))
-        text = re.search(f"```{fence}\n(.*?)```", (drivers.ROOT / "client/README.md").read_text(), re.S)[1]
+        text = re.search(f"```{fence}\n(.*?)```", (drivers.ROOT / "client/docs/installing.md").read_text(), re.S)[1]
         self.assertIn("127.0.0.1:9650", text)
         text = text.replace("127.0.0.1:9650", self.cluster.addresses())
         text = re.sub('"orders"|"billing"', f'"{self.create_topic(replication_factor=1)}"', text)

@@ -1,4 +1,4 @@
-"""The examples of deploy/ACCESS.md, run by a shell as they stand there, one after the other."""
+"""The examples of deploy/docs/security.md, run by a shell as they stand there, one after the other."""
 import json
 import os
 import pathlib
@@ -9,7 +9,7 @@ from access_scene import AccessScene
 from nodes import cli
 from scene import main
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy" / "ACCESS.md"
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/security.md"
 
 
 class AccessManualTest(AccessScene):

@@ -396,7 +396,7 @@ class GoingTest(ClusterTest):
         self.forget(victim)
 
     def test_a_wiped_node_takes_the_place_of_its_former_self(self):
-        # What deploy/README.md tells an operator whose disk is lost.
+        # What deploy/docs/recovery.md tells an operator whose disk is lost.
         victim = self.nodes[2]
         victim_id = self.op.id_of(victim)
         self.create_topic(partitions=3)

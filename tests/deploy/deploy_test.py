@@ -246,7 +246,7 @@ class DeployTest(unittest.TestCase):
         self.wait_until_healthy()
 
     def test_9d_an_empty_disk(self):
-        """A node is replaced as README.md tells: it comes back as another one, and the old one is removed."""
+        """A node is replaced as deploy/docs/recovery.md tells: it comes back as another one, and the old one is removed."""
         with self.load() as load:
             load.wait_for(300)
             self.machines[2].kill()

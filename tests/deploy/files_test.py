@@ -139,9 +139,9 @@ class MonitoringTest(unittest.TestCase):
         self.assertIn("SUCCESS", output("promtool", "test", "rules", "alerts_test.yml", cwd=DEPLOY / "prometheus"))
 
     def test_every_alert_has_a_section_in_the_runbook(self):
-        sections = re.findall(r"^## (Flotilla\w+)$", (DEPLOY / "RUNBOOK.md").read_text(), re.M)
+        sections = re.findall(r"^## (Flotilla\w+)$", (DEPLOY / "docs/runbook.md").read_text(), re.M)
         self.assertEqual(sections, list(alerts()))
-        links = re.findall(r"runbook: RUNBOOK.md#(\w+)", (DEPLOY / "prometheus/alerts.yml").read_text())
+        links = re.findall(r"runbook: deploy/docs/runbook.md#(\w+)", (DEPLOY / "prometheus/alerts.yml").read_text())
         self.assertEqual(links, [name.lower() for name in alerts()])
 
 

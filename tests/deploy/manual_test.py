@@ -1,8 +1,10 @@
 #!/usr/bin/python3
-"""The manuals: what README.md tells a newcomer to type works word for word, links lead somewhere, lines fit."""
+"""The manuals: what they tell a newcomer to type works word for word, links lead somewhere, lines fit."""
+import contextlib
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -31,6 +33,11 @@ def commands_after(text):
     return re.sub(r"^    ", "", block, flags=re.M)
 
 
+def kill_group(leader):
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(leader, signal.SIGKILL)
+
+
 class TextTest(unittest.TestCase):
     def test_lines_fit(self):
         for manual in manuals():
@@ -55,44 +62,58 @@ class TextTest(unittest.TestCase):
 
 
 class NewcomerTest(unittest.TestCase):
-    def test_the_first_record(self):
-        """Only the address is another one: the port of --dev may be taken here."""
-        with Daemon() as daemon:
-            address = f"127.0.0.1:{daemon.client_port}"
-            path = f"{pathlib.Path(FLOTILLA).parent}:{os.environ['PATH']}"
-            environment = {**os.environ, "FLOTILLA_BROKERS": address, "PATH": path}
-            typed = commands_after("In a second terminal, write a record and read it:")
-            typed = typed.replace("$PWD/build", "/nowhere")
-            told = subprocess.run(["bash", "-ec", typed], env=environment, capture_output=True, text=True, timeout=60)
-            self.assertEqual(told.returncode, 0, told.stderr)
-            self.assertIn("hello, world", told.stdout)
+    """Only the address differs from the manual: the port of --dev may be taken here."""
 
-            program = re.search(r"```python\n(.*?)```", README, re.S)[1]
-            self.assertIn("127.0.0.1:9650", program)
-            program = program.replace("127.0.0.1:9650", address)
-            told = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
-            self.assertEqual(told.returncode, 0, told.stderr)
-            self.assertRegex(told.stdout, r"^partition \d+ offset \d+\n$")
-            # A record that is refused is an error in the result: the program says so, in the broker's words.
-            program = program.replace("ProduceItem(", "ProduceItem(partition=99, ")
-            refused = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
-            self.assertEqual(refused.returncode, 1)
-            self.assertIn("99", refused.stderr)
-            self.assertNotIn("Traceback", refused.stderr)
+    def setUp(self):
+        daemon = self.enterContext(Daemon())
+        self.address = f"127.0.0.1:{daemon.client_port}"
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="flotilla_newcomer_")))
+        # In place of the virtual environment, which needs the network: this interpreter, and the package's sources.
+        self.environment = {
+            **os.environ,
+            "FLOTILLA_BROKERS": self.address,
+            "PATH": f"{pathlib.Path(FLOTILLA).parent}:{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}",
+            "PYTHONPATH": f"{ROOT / 'client/python'}:{os.environ['PYTHONPATH']}",
+        }
+
+    def start(self, script):
+        """In a process group of its own, which ends with the test."""
+        shell = self.enterContext(subprocess.Popen(["bash", "-ec", script], cwd=self.folder, env=self.environment, text=True,
+                                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True))
+        self.addCleanup(kill_group, shell.pid)
+        return shell
+
+    def shell(self, script, status=0):
+        shell = self.start(script)
+        output = shell.communicate(timeout=90)[0]
+        self.assertEqual(shell.returncode, status, output)
+        return output
+
+    def save_program(self, page, name):
+        program = re.search(r"```python\n(.*?)```", (ROOT / page).read_text(), re.S)[1]
+        self.assertIn("127.0.0.1:9650", program)
+        (self.folder / name).write_text(program.replace("127.0.0.1:9650", self.address))
+
+    def test_the_first_record(self):
+        self.assertIn("hello, world", self.shell(commands_after("In a second terminal, write a record and read it:")))
 
     def test_two_workers_of_which_one_is_killed(self):
-        with Daemon() as daemon, tempfile.TemporaryDirectory(prefix="flotilla_workers_") as directory:
-            address = f"127.0.0.1:{daemon.client_port}"
-            (program,) = [text for text in re.findall(r"```python\n(.*?)```", README, re.S) if "PollRequest" in text]
-            self.assertIn("127.0.0.1:9650", program)
-            (pathlib.Path(directory) / "worker.py").write_text(program.replace("127.0.0.1:9650", address))
-            path = f"{pathlib.Path(FLOTILLA).parent}:{os.environ['PATH']}"
-            environment = {**os.environ, "FLOTILLA_BROKERS": address, "PATH": path}
-            typed = commands_after("Two of them share a topic, and one is killed:")
-            told = subprocess.run(["bash", "-c", typed], cwd=directory, env=environment, capture_output=True, text=True, timeout=90)
-            self.assertEqual(told.returncode, 0, told.stderr)
-            self.assertEqual(told.stdout.splitlines()[-1].strip(), "1000", told.stdout + told.stderr)
-            self.assertIn("jobs/3", told.stdout)
+        self.save_program("README.md", "worker.py")
+        self.assertIn("jobs/3", self.shell(commands_after("the other takes over after the session timeout:")))
+        self.assertEqual(set(self.shell("flotilla --quiet consume jobs --until-end -f %p")), set("0123"))
+
+    def test_raw_stubs(self):
+        self.save_program("client/docs/grpc.md", "stubs.py")
+        self.shell("flotilla topic create hello")
+        self.assertEqual(self.start("python3 stubs.py").stdout.readline(), "hello\n")
+        # A refused record is an error in the result. The program prints the broker's message.
+        refused = self.shell("sed 's/ProduceItem(/&partition=99, /' stubs.py | python3 -", status=1)
+        self.assertIn("99", refused)
+        self.assertNotIn("Traceback", refused)
+
+    def test_retention_and_compaction(self):
+        commands = re.findall(r"^    (\S.*)$", (ROOT / "client/docs/retention.md").read_text(), re.M)
+        self.assertIn("5", self.shell("\n".join(commands)).splitlines())
 
 
 if __name__ == "__main__":
