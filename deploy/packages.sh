@@ -12,7 +12,11 @@ readonly PYTHON_PACKAGES=(python3-grpcio python3-protobuf)
 # shellcheck disable=SC2034
 readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" mold)
 # shellcheck disable=SC2034
-readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed)
+readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed clang-format-22)
+# shellcheck disable=SC2034
+readonly TIDY_PACKAGES=(clang-22 clang-tidy-22 clang-tools-22)
+# shellcheck disable=SC2034
+readonly FUZZ_PACKAGES=(clang-22 libclang-rt-22-dev llvm-22) # llvm-22: names instead of addresses in reports
 # shellcheck disable=SC2034
 readonly CLIENT_TEST_PACKAGES=(python3-pip python3-setuptools python3-wheel python3-venv)
 
@@ -45,14 +49,6 @@ apt_get() {
 
 install_absent() {
   apt_get update && apt_get install -y --no-install-recommends "${absent[@]}" >/dev/null
-}
-
-# can_install PACKAGE...: false when one is missing and this release of Debian has none.
-can_install() {
-  local absent package
-  mapfile -t absent < <(command -v dpkg-query >/dev/null && missing_packages "$@")
-  ((${#absent[@]} > 0)) && apt_get update || return 0
-  for package in "${absent[@]}"; do apt-cache show "$package" >/dev/null 2>&1 || return 1; done
 }
 
 # ensure_packages PACKAGE...: installs what is missing of them; needs the network only then.

@@ -19,20 +19,20 @@ usage: tests/run.sh [--label SET] [--jobs N]
                   torture  real nodes, killed, frozen, cut off and filled up for 20 minutes (links and disks only as root)
                   abuse    real nodes and clients that want too much, take too long, or mean harm
                   deploy   three machines with systemd, as containers: the package, power cuts, full disks (root)
-                  fuzz     every fuzzer for 30 seconds (clang 14; skipped on a Debian without it)
-                  tidy     clang-tidy 14 on the sources added since the first release
+                  fuzz     every fuzzer for 30 seconds (clang 22)
+                  lint     every linter, also clang-tidy and those of the client packages (needs their tools and registries)
                   mutants  break the code on purpose; a test must notice
                   bench    benchmarks: they report, they gate nothing
                   all      all of these, one after the other, with a total
+                  ci       unit and lint, side by side: what .ci/run runs
   --jobs N      how many compilers and tests run at once (default: one per processor)
   --help        this text
 
-With CI in the environment warnings are errors.
+With CI in the environment, warnings are errors and a missing linter is a failure.
 TXT
 }
 
-readonly SETS=(unit asan tsan scenes sim crash clients torture abuse deploy fuzz tidy mutants bench)
-readonly FUZZ_PACKAGES=(clang-14 libclang-rt-14-dev llvm-14) # llvm-14: names instead of addresses in reports
+readonly SETS=(unit asan tsan scenes sim crash clients torture abuse deploy fuzz lint mutants bench)
 
 say() { printf '==> %s\n' "$*"; }
 refuse() {
@@ -56,10 +56,11 @@ step() {
 
 # ---- Sets: each leaves its result in $passed, $failed and $skipped ----------------------------------------------------
 
+# build PRESET [OPTION...]: the options are those of `cmake --build`.
 build() {
   local preset=$1
   step "configure $preset" configure "$preset" &&
-    step "build $preset" cmake --build --preset "$preset" --parallel "$jobs"
+    step "build $preset" cmake --build --preset "$preset" --parallel "$jobs" "${@:2}"
 }
 
 configure() {
@@ -68,12 +69,12 @@ configure() {
   cmake --preset "$1" ${CI:+-DFLOTILLA_WERROR=ON} >"$log" 2>&1 || { cat "$log" >&2; return 1; }
 }
 
-# ctest_set BUILD_PRESET TEST_PRESET
+# ctest_set BUILD_PRESET TEST_PRESET [BUILD_OPTION...]
 ctest_set() {
-  build "$1" || { failed=1; return; }
+  build "$1" "${@:3}" || { failed=1; return; }
   local junit=$PWD/build/$1/$2.xml status=0
   rm -f "$junit"
-  step "test $2" "${personality[@]}" ctest --preset "$2" --parallel "$jobs" --output-junit "$junit" || status=$?
+  step "test $2" env JOBS="$jobs" "${personality[@]}" ctest --preset "$2" --parallel "$jobs" --output-junit "$junit" || status=$?
   if [ -e "$junit" ]; then
     passed=$(cases run "$junit")
     failed=$(cases fail "$junit")
@@ -118,11 +119,9 @@ run_logged() {
 install_for_set() {
   local more=()
   case $1 in
-    unit)
-      more=("${DEPLOY_CHECK_PACKAGES[@]}" "${LINT_PACKAGES[@]}")
-      if has_clang_14; then more+=(clang-format-14); fi
-      ;;
-    tidy) if has_clang_14; then more=(git clang-tidy-14); fi ;;
+    unit) more=("${DEPLOY_CHECK_PACKAGES[@]}" "${LINT_PACKAGES[@]}") ;;
+    lint) more=("${LINT_PACKAGES[@]}" "${TIDY_PACKAGES[@]}") ;;
+    ci) more=("${DEPLOY_CHECK_PACKAGES[@]}" "${LINT_PACKAGES[@]}" "${TIDY_PACKAGES[@]}") ;;
     clients) more=("${CLIENT_TEST_PACKAGES[@]}" "${LINT_PACKAGES[@]}") ;;
     deploy) more=("${DEPLOY_TEST_PACKAGES[@]}" "${PACKAGING_PACKAGES[@]}") ;;
     fuzz) more=("${FUZZ_PACKAGES[@]}") ;;
@@ -130,15 +129,7 @@ install_for_set() {
   ensure_packages "${TEST_PACKAGES[@]}" "${more[@]}"
 }
 
-# Debian 12 has it. Asking apt would need the network at each run on Debian 13.
-has_clang_14() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
-
 run_set() {
-  if [ "$1" = fuzz ] && ! can_install "${FUZZ_PACKAGES[@]}"; then
-    say "skipped: this Debian has no ${FUZZ_PACKAGES[0]}"
-    skipped=1
-    return
-  fi
   install_for_set "$1" || { failed=1; return; }
   local personality=()
   case $1 in
@@ -149,9 +140,10 @@ run_set() {
       if setarch -R true 2>/dev/null; then personality=(setarch -R); fi
       ctest_set tsan tsan
       ;;
-    scenes | sim | crash | clients | torture | abuse | deploy | tidy) ctest_set release "$1" ;;
+    scenes | sim | crash | clients | torture | abuse | deploy | ci) ctest_set release "$1" ;;
+    lint) ctest_set release lint --target flotilla_python_stubs ;;
     fuzz)
-      export ASAN_SYMBOLIZER_PATH=${ASAN_SYMBOLIZER_PATH:-/usr/bin/llvm-symbolizer-14}
+      export ASAN_SYMBOLIZER_PATH=${ASAN_SYMBOLIZER_PATH:-/usr/bin/llvm-symbolizer-22}
       ctest_set fuzz fuzz
       ;;
     mutants) script_set tests/mutants/run.sh ;;
@@ -175,9 +167,9 @@ while (($# > 0)); do
   esac
 done
 [[ $jobs =~ ^[1-9][0-9]*$ ]] || refuse "--jobs is '$jobs'; use a number from 1"
-case " ${SETS[*]} all " in
+case " ${SETS[*]} all ci " in
   *" $label "*) ;;
-  *) refuse "unknown label '$label'; use one of: ${SETS[*]} all" ;;
+  *) refuse "unknown label '$label'; use one of: ${SETS[*]} all ci" ;;
 esac
 
 total_passed=0 total_failed=0 total_skipped=0

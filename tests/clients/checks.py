@@ -1,4 +1,4 @@
-"""Runs one tool of one language on its package: checks.py NAME. Exit status 77: the tool is missing."""
+"""Runs one tool of one language on its package: checks.py NAME. Exit status 77: the tool is missing, which in CI is a failure."""
 
 import os
 import pathlib
@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 
-from drivers import BUILT, HERE, ROOT, SKIPPED, TOOLS, installed, missing
+from drivers import BUILT, HERE, ROOT, SKIPPED, TOOLS, copy_sources, installed, missing
 
 
 def run(folder, *command):
@@ -25,13 +25,19 @@ def mypy(scratch):
     run(scratch, "mypy", "--package", "flotilla")
 
 
+def go_lint(_):
+    folders = [ROOT / "client/go", HERE / "go"]
+    if unformatted := subprocess.check_output(["gofmt", "-l", *folders], text=True):
+        sys.exit(f"run gofmt -w on:\n{unformatted}")
+    for folder in folders:
+        run(folder, "go", "vet", "./...")
+
+
 def go_test(_):
-    """With gofmt and go vet."""
     run(HERE / "go", "go", "test", "-count=1", "-v", ".")
 
 
 def node_test(_):
-    """With tsc."""
     for file in ("client_test.mjs", "details_test.mjs"):  # one at a time: each packs the package
         run(HERE / "node", "node", "--test", file)
 
@@ -40,6 +46,12 @@ def javac_lint(scratch):
     sources = [*ROOT.glob("client/java/src/**/*.java"), *HERE.glob("java/src/**/*.java")]
     checks = ["-Xlint:all", "-Xdoclint:all,-missing", "-Werror"]
     run(scratch, "javac", *checks, "-d", ".", "-cp", installed("java") / "jars/dependency/*", *sources)
+
+
+def tsc(scratch):
+    copy_sources("node", scratch)
+    run(scratch / "client/node", "npm", "install", "--no-audit", "--prefer-offline", "--ignore-scripts")
+    run(scratch / "client/node", "npm", "run", "build")
 
 
 def eslint(scratch):
@@ -53,9 +65,11 @@ def eslint(scratch):
 
 CHECKS = {
     "mypy": (mypy, ["mypy"]),
+    "go_lint": (go_lint, [*TOOLS["go"], "gofmt"]),
     "go_test": (go_test, TOOLS["go"]),
     "node_test": (node_test, TOOLS["node"]),
     "javac_lint": (javac_lint, TOOLS["java"]),
+    "tsc": (tsc, TOOLS["node"]),
     "eslint": (eslint, TOOLS["node"]),
 }
 
@@ -64,6 +78,8 @@ if __name__ == "__main__":
         sys.exit(f"name one of: {', '.join(CHECKS)}")
     check, tools = CHECKS[sys.argv[1]]
     if lacking := missing(tools):
+        if os.environ.get("CI"):
+            sys.exit(f"{', '.join(lacking)} is not installed, and CI skips no check")
         print(f"skipped {sys.argv[1]}: {', '.join(lacking)} is not installed")
         sys.exit(SKIPPED)
     with tempfile.TemporaryDirectory(prefix="flotilla_check_") as directory:

@@ -19,15 +19,6 @@ func TestGeneratedCodeIsThatOfTheProtos(t *testing.T) {
 	run(t, module, "./generate.sh", "--check")
 }
 
-func TestSourcesAreFormattedAndVetted(t *testing.T) {
-	t.Parallel()
-	if unformatted := run(t, ".", "gofmt", "-l", ".", module); unformatted != "" {
-		t.Errorf("gofmt -w has something to do:\n%s", unformatted)
-	}
-	run(t, ".", "go", "vet", "./...")
-	run(t, module, "go", "vet", ".")
-}
-
 func needProtoc(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("protoc"); err != nil {
