@@ -108,10 +108,10 @@ client::Error CertExistsError(const std::string& path, const std::string& advice
 int ShowIssued(Session& session, const CertPaths& paths, const tls::Issued& issued, const std::string& next) {
   const std::string ends = tls::DateText(tls::ParseCertificates(issued.certificate)->front().end_s);
   if (session.json()) {
-    session.out() << nlohmann::ordered_json{{"certificate", paths.certificate}, {"key", paths.key}, {"ends", ends}}.dump() << std::endl;
+    session.out() << nlohmann::ordered_json{{"certificate", paths.certificate}, {"key", paths.key}, {"ends", ends}}.dump() << '\n' << std::flush;
     return kExitOk;
   }
-  session.out() << "wrote " << paths.certificate << " and " << paths.key << ", valid until " << ends << std::endl;
+  session.out() << "wrote " << paths.certificate << " and " << paths.key << ", valid until " << ends << '\n' << std::flush;
   session.Say(next);
   return kExitOk;
 }
@@ -213,10 +213,10 @@ int RevokeCertificates(Session& session, const CertOptions& options) {
   if (session.json()) {
     session.out() << nlohmann::ordered_json{{"crl", path}, {"revoked", serials}}.dump(-1, ' ', false,
                                                                                       nlohmann::json::error_handler_t::replace)
-                  << std::endl;
+                  << '\n' << std::flush;
     return kExitOk;
   }
-  for (const std::string& serial : serials) session.out() << "revoked " << serial << " in " << path << std::endl;
+  for (const std::string& serial : serials) session.out() << "revoked " << serial << " in " << path << '\n' << std::flush;
   session.Say(
       "No node knows it yet. Copy the list to every node, to the file that tls.crl names; it takes effect within 5 seconds:\n  scp " +
       path + " root@HOST:/etc/flotilla/ca.crl");
@@ -230,7 +230,7 @@ int ShowRevocations(Session& session, const std::vector<tls::Revoked>& list) {
     all.push_back({{"serial", one.serial}, {"revoked", tls::DateText(one.since_s)}});
     table.Add({one.serial, tls::DateText(one.since_s)});
   }
-  if (session.json()) session.out() << all.dump(2) << std::endl;
+  if (session.json()) session.out() << all.dump(2) << '\n' << std::flush;
   else table.Print(session.out());
   return kExitOk;
 }
@@ -287,7 +287,7 @@ int InspectCertificate(Session& session, const CertOptions& options) {
     if (&one != &found->front()) session.out() << '\n';
     table.Print(session.out());
   }
-  if (session.json()) session.out() << all.dump(2, ' ', false, nlohmann::json::error_handler_t::replace) << std::endl;
+  if (session.json()) session.out() << all.dump(2, ' ', false, nlohmann::json::error_handler_t::replace) << '\n' << std::flush;
   return kExitOk;
 }
 

@@ -52,8 +52,9 @@ class PrintingMember {
     options.on_lost = [this](const Partitions& lost) { Forget(lost); };
     options.on_notice = [this](const client::GroupNotice& notice) { OnNotice(notice); };
     auto consumer = client::GroupConsumer::Open(session_.client(), options);
-    if (consumer.ok()) consumer_ = *std::move(consumer);
-    return consumer.error();
+    if (!consumer.ok()) return consumer.error();
+    consumer_ = *std::move(consumer);
+    return {};
   }
 
   // Returns why it ended early.

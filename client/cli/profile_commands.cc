@@ -96,7 +96,7 @@ int ListProfiles(Session& session) {
                    {"overridden_by", overrides}});
   }
   if (session.json()) {
-    session.out() << all.dump(2) << std::endl;
+    session.out() << all.dump(2) << '\n' << std::flush;
     return kExitOk;
   }
   table.Print(session.out());

@@ -58,7 +58,7 @@ std::string AskTerminalForSecret(const std::string& question, const std::functio
     std::ostream out(&screen);
     out << question << std::flush;
     std::getline(in, answer);
-    out << std::endl;
+    out << '\n' << std::flush;
     ::tcsetattr(terminal, TCSANOW, &usual);
   }
   ::close(terminal);

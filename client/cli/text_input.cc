@@ -144,17 +144,16 @@ bool TextInput::Fill() {
 
 void TextInput::FindEncoding(bool more_may_come) {
   if (encoding_ != Encoding::kUnknown) return;
-  const std::string_view head = undecoded_;
+  const std::string_view head = options_.raw ? std::string_view() : std::string_view(undecoded_);  // raw input has no byte order mark
   const bool may_be_marked = !head.empty() && (options_.json || head[0] == '\xef' || head[0] == '\xfe' || head[0] == '\xff');
-  if (more_may_come && !options_.raw && may_be_marked && head.size() < kMarkBytesMax && head.find('\n') == std::string_view::npos) return;
+  if (more_may_come && may_be_marked && head.size() < kMarkBytesMax && head.find('\n') == std::string_view::npos) return;
   const auto begin = [&](Encoding encoding, size_t mark_bytes) {
     encoding_ = encoding;
     had_mark_ = mark_bytes > 0;
     undecoded_.erase(0, mark_bytes);
   };
   using namespace std::string_view_literals;
-  if (options_.raw) begin(Encoding::kBytes, 0);
-  else if (head.starts_with("\xef\xbb\xbf")) begin(Encoding::kBytes, 3);
+  if (head.starts_with("\xef\xbb\xbf")) begin(Encoding::kBytes, 3);
   else if (head.starts_with("\xff\xfe")) begin(Encoding::kUtf16Little, 2);
   else if (head.starts_with("\xfe\xff")) begin(Encoding::kUtf16Big, 2);
   else if (options_.json && head.starts_with("{\0"sv)) begin(Encoding::kUtf16Little, 0);

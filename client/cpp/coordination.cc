@@ -115,6 +115,7 @@ Error Lock::AskTurn(const std::string* value, Duration wait) {
   return error;
 }
 
+// NOLINTNEXTLINE(bugprone-exception-escape): Client::ConnectionTo dereferences its Result only after ok()
 Lock::~Lock() {
   if (session_.empty()) return;
   {

@@ -59,7 +59,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   Result<FetchedMessage> NextUntil(std::unique_lock<std::mutex>& lock, MonotonicTime until);
   void Take(const v1::JoinGroupResponse& answer);
   void Read(const GroupPlaces::Changes& changes);
-  void LetGo(const std::vector<GroupPlace>& places);
+  void LetGo(const std::vector<GroupPlace>& revoked);
   void Tell(std::unique_lock<std::mutex>& lock);
   std::optional<FetchedMessage> TakeRecords(ConsumerEvent event);
   Error TakeError(const ConsumerEvent& event);

@@ -28,12 +28,12 @@ int ResetAdmin(const std::string& directory, const Talk& talk) {
   reset.set_key_id(key.kept.key_id());
   reset.set_hash(key.kept.hash());
   // Print the key first: a key that nobody has seen must not replace the existing ones.
-  if (!(talk.out << key.text << std::endl))
+  if (!(talk.out << key.text << '\n' << std::flush))
     return Fail(Status(Reason::kInvalidArgument, "the key cannot be printed; nothing was done"), talk);
   const Status written = storage::WriteFileAtomically(AdminResetPath(directory), reset.SerializeAsString());
   if (!written.ok()) return Fail(written, talk);
   talk.err << "Start the node. Once it has reached the cluster, this is the only key of the user " << security::kFirstAdministrator
-           << ", who may do everything." << std::endl;
+           << ", who may do everything.\n" << std::flush;
   return 0;
 }
 

@@ -14,7 +14,7 @@ using config::TlsMode;
 
 // A few small files.
 constexpr auto kLookEvery = std::chrono::seconds(2);
-constexpr int64_t kDay = 24 * 60 * 60;
+constexpr int64_t kDay = int64_t{24} * 60 * 60;
 // This much notice leaves the operator time to renew.
 constexpr int64_t kWarnDays = 30;
 // A new CA means new files for every node and every client.

@@ -199,6 +199,7 @@ std::string SystemGrowthObstacle(const Image& image) {
 
 std::vector<NodeId> NodesToGrow(const Image& image, const Topic& topic, Partition partition, size_t replicas, uint64_t seed) {
   std::vector<NodeId> nodes;
+  nodes.reserve(partition.replicas.size());
   for (const ReplicaId& replica : partition.replicas) nodes.push_back(replica.node);
   const auto add = [&](const ReplicaId& replica) {
     nodes.push_back(replica.node);
@@ -224,6 +225,7 @@ std::vector<NodeId> NodesToGrow(const Image& image, const Topic& topic, Partitio
 
 std::vector<NodeId> NodesToKeep(const Image& image, const Partition& partition, size_t replicas) {
   std::vector<NodeId> nodes;
+  nodes.reserve(partition.replicas.size());
   for (const ReplicaId& replica : partition.replicas) nodes.push_back(replica.node);
   const std::vector<ReplicaId> fresh = partition.NewReplicas();
   const auto rack = [&](NodeId id) {

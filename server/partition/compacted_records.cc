@@ -132,7 +132,7 @@ Result<CompactedBatch> DecodeCompacted(const Bytes& payload) {
 void CompactedWriter::Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms) {
   const bool deletes = record.deletes();
   const bool follows = records_ != 0 && offset == base_offset_ + records_ && origin == origin_ &&
-                       !(deletes && deletes_ && deleted_since_ms != deleted_since_ms_);
+                       (!deletes || !deletes_ || deleted_since_ms == deleted_since_ms_);
   if (!follows) {
     EndRun();
     base_offset_ = offset;

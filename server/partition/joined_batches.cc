@@ -33,7 +33,7 @@ PreparedBatch JoinedBatches::Join() const {
   PreparedBatch joined{.records = RecordBuffer(bytes_), .summary = {}};
   char* end = joined.records.data();
   for (const PreparedBatch& batch : batches_) {
-    end = std::copy_n(batch.records.view().data(), batch.records.size(), end);
+    end = std::ranges::copy(batch.records.view(), end).out;
     ExtendSummary(batch.summary, &joined.summary);
   }
   joined.crc32c = joined.plain_crc32c = crc32c::Value(joined.records.view());

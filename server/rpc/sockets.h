@@ -34,7 +34,7 @@ class Descriptor {
  private:
   void Close() {
     const Unwatched library_closes_too;
-    if (fd_ >= 0) ::close(fd_);
+    if (fd_ >= 0) ::close(std::exchange(fd_, -1));
   }
   int fd_ = -1;
 };

@@ -44,9 +44,11 @@ Status CheckName(std::string_view name, const std::string& field) {
 
 template <typename Request>
 ChangeAccess Once(const Request& request, decltype(ChangeAccess::decide) decide) {
-  return {.decide = std::move(decide),
-          .tag = {.request_id = request.request_id()},
-          .fingerprint = metadata::Fingerprint(request.GetTypeName()).Add(request.SerializeAsString()).value()};
+  ChangeAccess change{};
+  change.decide = std::move(decide);
+  change.tag.request_id = request.request_id();
+  change.fingerprint = metadata::Fingerprint(request.GetTypeName()).Add(request.SerializeAsString()).value();
+  return change;
 }
 
 metadata::Record Removal(const std::string& name) {

@@ -242,11 +242,11 @@ const Rule* FindRule(std::string_view method) {
 
 Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, std::string_view request) {
   std::set<Need> needs;
-  if (rule.terms.front().action == Action{}) return needs;
+  if (rule.terms.front().action == Action::kNone) return needs;
   const std::unique_ptr<Message> message = Decode(rule, request);
   if (message == nullptr) return Status(Reason::kCorruptMessage, "the request of " + std::string(rule.call) + " does not decode");
   for (const Term& term : rule.terms) {
-    if (term.action != Action{}) TermReader(image, term, &needs).Read(*message);
+    if (term.action != Action::kNone) TermReader(image, term, &needs).Read(*message);
   }
   if (needs.size() <= limits::kNeedsMax) return needs;
   return Status(Reason::kLimitExceeded, "the request names more than " + std::to_string(limits::kNeedsMax) + " resources; name fewer")

@@ -40,7 +40,7 @@ enum class Form : uint8_t {
 enum class Absent : uint8_t { kAll, kSome, kCluster, kNothing };
 
 struct Term {
-  Action action = {};  // none: the rule has no further term
+  Action action = Action::kNone;  // kNone: the rule has no further term
   Kind kind = Kind::kCluster;
   // The field path to a string or TopicRef in the request, such as "items.topic". Empty: the field is always absent.
   std::string_view field = {};

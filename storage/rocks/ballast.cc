@@ -52,7 +52,8 @@ Ballast::Ballast(Engine& engine, Options options) : engine_(engine), options_(st
 
 void Ballast::Cover(uint64_t batch_bytes) {
   in_flight_bytes_ = batch_bytes + last_batch_bytes_.exchange(batch_bytes);
-  if ((spare_bytes_ -= static_cast<int64_t>(batch_bytes)) >= 0) return;
+  const auto bytes = static_cast<int64_t>(batch_bytes);
+  if (spare_bytes_.fetch_sub(bytes) >= bytes) return;
   const MutexLock lock(mutex_);
   GrowFor(NeededBytes());
 }

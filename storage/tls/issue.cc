@@ -15,9 +15,9 @@ namespace {
 using NamePtr = std::unique_ptr<X509_NAME, FreedBy<&X509_NAME_free>>;
 using HostNames = std::unique_ptr<GENERAL_NAMES, FreedBy<&GENERAL_NAMES_free>>;
 
-constexpr int64_t kDay = 24 * 60 * 60;
+constexpr int64_t kDay = int64_t{24} * 60 * 60;
 // Clocks of other machines may be behind.
-constexpr int64_t kEarlier = 60 * 60;
+constexpr int64_t kEarlier = int64_t{60} * 60;
 constexpr size_t kNameBytesMax = 64;  // of a common name, by the standard
 constexpr size_t kHostBytesMax = 253;
 

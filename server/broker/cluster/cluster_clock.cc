@@ -77,6 +77,7 @@ void ClusterClock::Judge(size_t nodes) {
   const int64_t before_ms = WallMillis();
   std::erase_if(samples_, [this](const auto& row) { return Now() - row.second.at > kHeardFor; });
   std::vector<int64_t> ahead;
+  ahead.reserve(samples_.size());
   for (const auto& [node, heard] : samples_) ahead.push_back(heard.ahead_ms);
   const ClockVerdict verdict = CompareClocks(std::move(ahead), nodes);
   if (verdict.kind == ClockVerdict::Kind::kNotKnown) return;

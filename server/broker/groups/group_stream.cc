@@ -475,6 +475,7 @@ void GroupStream::Tick() {
   if (now - heard_at_ < around_.time.Ticks(session_)) return;
   // The session timeout has passed.
   std::vector<PartitionId> lost;
+  lost.reserve(partitions_.size());
   for (const auto& [id, held] : partitions_) lost.push_back(id);
   for (const PartitionId& id : lost) Lose(id);
 }

@@ -30,7 +30,7 @@ class Polls final {
   // Ends the group's pending polls after its offsets were reset or deleted, so that its members call again.
   void EndAllOf(const std::string& group);
   void OnDropped(GroupId group, const Status& why);
-  void OnGroupChanged(GroupId group, const std::string& name);
+  void OnGroupChanged(GroupId coordinator, const std::string& name);
   void Tick();
   size_t size() const { return polls_.size(); }
 

@@ -76,7 +76,7 @@ void Count(const locks::Store& store, LockCounters* counters) {
 }  // namespace
 
 template <typename Request>
-void LockHandler::Register(std::string_view method, Serve<Request> serve) {
+void LockHandler::Register(std::string_view method, const Serve<Request>& serve) {
   member_.board.Register<Request>(method, {.place = Place::kGroupLeader,
                                            .serve = [this, serve](uint64_t call, const Request& request) { Receive(call, request, serve); },
                                            .group = [this](const Request& request) { return RaftGroupOf(coordinators_, request); }});

@@ -48,7 +48,7 @@ class LockHandler {
   template <typename Request>
   using Serve = std::function<void(const CallContext&, const Request&)>;
   template <typename Request>
-  void Register(std::string_view method, Serve<Request> serve);
+  void Register(std::string_view method, const Serve<Request>& serve);
   template <typename Request, typename Response, typename State>
   void RegisterRule(std::string_view method, Result<Response> (*rule)(State&, const Request&));
   template <typename Request>

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "server/broker/locks/relay.h"
 
@@ -70,7 +71,7 @@ Status ParseRequest(const std::string& bytes, google::protobuf::MessageLite* req
 template <typename Response>
 void LockStream::Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
   registry_.relay.AskWithin(kCoordinatorSilenceMax, {.method = method, .request = request.SerializeAsString(), .principal = principal_},
-                            [&open = registry_.open, own = number_, then](const Result<std::string>& answer) {
+                            [&open = registry_.open, own = number_, then = std::move(then)](const Result<std::string>& answer) {
                               const auto stream = open.find(own);
                               if (stream == open.end() || stream->second->ended_) return;
                               Result<Response> response = Decoded<Response>(answer);

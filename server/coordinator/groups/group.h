@@ -157,7 +157,7 @@ class Group {
   // MEMBER_REPLACED, LIMIT_EXCEEDED.
   Result<PollGrant> Poll(const PollCall& call, Now now);
   // Notes that the records up to the token's offsets are delivered to the member.
-  void MarkDelivered(const std::string& member, const PollToken& token, Now now);
+  void MarkDelivered(const std::string& id, const PollToken& token, Now now);
   // Frees the revoked partitions that the member has released, and grants it free ones. MEMBER_REPLACED, LIMIT_EXCEEDED.
   Status Join(const JoinCall& call, Now now);
   // Gives the member the free partitions whose target it is.
@@ -171,7 +171,7 @@ class Group {
   bool NeedsRebalance(const std::string& member) const;
   // CONSUMER_GROUP_NOT_FOUND: no such member (any more); MEMBER_REPLACED.
   Status Heartbeat(const std::string& member, Now now);
-  void Leave(const std::string& member, const PollToken& done, Now now);
+  void Leave(const std::string& id, const PollToken& done, Now now);
 
   // --- committed offsets
   // Returns the first partition that the member does not own at the given epoch; null if it owns them all.
@@ -243,7 +243,7 @@ class Group {
   void Admit(const MemberCall& call, Now now);
   void Update(Member* member, const MemberCall& call, bool self_fetching, Now now);
   // `by`, if not empty, replaces the member and inherits its partitions.
-  void Remove(const std::string& member, const std::string& by, const std::string& why, Now now);
+  void Remove(const std::string& id, const std::string& by, const std::string& why, Now now);
   void Commit(const PollToken& done, Now now);
   void Give(const PartitionId& id, Partition* partition, const std::string& holder, Now now);
   static void RaiseEpoch(Partition* partition, Now now);

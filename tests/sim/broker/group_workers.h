@@ -87,7 +87,7 @@ class GroupWorker final : public GroupMember {
   void Poll();
   void Take(const v1::PollResponse& answer, uint64_t incarnation);
   // Rule: a group gets records in order, with the right content.
-  void Handle(const v1::PolledRecord& record);
+  void Handle(const v1::PolledRecord& polled);
 
   std::string done_;
 };

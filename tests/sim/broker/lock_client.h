@@ -26,7 +26,7 @@ class LockClient : public Client {
   void Call(const std::string& method, const google::protobuf::Message& request,
             std::function<void(const CallOutcome&, const Response&)> then) {
     world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.CoordinationService/" + method, request.SerializeAsString(), kCallTimeout,
-                              [this, method, then](const CallOutcome& outcome) {
+                              [this, method, then = std::move(then)](const CallOutcome& outcome) {
                                 Response response;
                                 response.ParseFromString(outcome.response);
                                 world_.Tell(place_, method, ": ", outcome.ToString());

@@ -145,7 +145,7 @@ TEST_P(DiskSpaceTest, TrimmedEntriesBetweenLiveOnesAreFreedOneTableAtATime) {
   Restart();
   disk_->Leave(2300 * kKiB);
   for (const uint64_t group : {1, 3, 5, 7}) TrimAll(group);
-  ExpectDatabaseToShrinkTo(4 * 38 * kInline + 512 * kKiB);
+  ExpectDatabaseToShrinkTo(kInline * 4 * 38 + 512 * kKiB);
   ExpectLogsWholeAfterAPowerCut();
 }
 
@@ -364,7 +364,7 @@ TEST_P(DiskSpaceTest, SweepsNeitherLoseNorReviveARow) {
   options_.memtable_bytes = 512 * kKiB;
   options_.write_once_bytes = 25'000;
   options_.sweep_after = std::chrono::milliseconds(1);
-  const auto seed = static_cast<uint64_t>(1 + GTEST_FLAG_GET(random_seed));  // --gtest_random_seed=N runs other tasks
+  const uint64_t seed = 1 + static_cast<uint64_t>(GTEST_FLAG_GET(random_seed));  // --gtest_random_seed=N runs other tasks
   Random random(seed);
   std::vector<GroupWorkload> loads;
   std::vector<std::map<std::string, std::string>> large_rows(kGroups);

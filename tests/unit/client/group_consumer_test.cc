@@ -129,7 +129,8 @@ TEST_F(GroupConsumerTest, AFailedRecordIsRedelivered) {
       if (ValuesOf(records).front() == "b") throw std::runtime_error("cannot handle b");
     });
     FAIL() << ended;
-  } catch (const std::runtime_error&) {
+  } catch (const std::runtime_error& error) {
+    EXPECT_STREQ(error.what(), "cannot handle b");
   }
   EXPECT_EQ(Committed(0), 1);
   EXPECT_THAT(Read(*Open(), 2), ElementsAre("b", "c"));

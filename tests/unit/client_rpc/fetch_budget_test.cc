@@ -110,11 +110,13 @@ class FetchBudgetTest : public testing::Test {
 
 std::vector<std::string> Numbered(uint32_t count, size_t bytes) {
   std::vector<std::string> values;
+  values.reserve(count);
   for (uint32_t i = 0; i < count; ++i) values.push_back(std::to_string(i) + std::string(bytes, 'x'));
   return values;
 }
 std::string SetOfValues(const std::vector<std::string>& values) {
   std::vector<partition::TestRecord> records;
+  records.reserve(values.size());
   for (const std::string& value : values) records.push_back({.value = value});
   return partition::EncodeSet(records);
 }

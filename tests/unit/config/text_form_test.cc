@@ -87,8 +87,7 @@ INSTANTIATE_TEST_SUITE_P(All, FormTest, testing::ValuesIn(kForms), [](const auto
 
 TEST(TextFormTest, TextInsideAValueIsPreserved) {
   for (const std::string text : {"a: \"x\t\xc2\xa0“y”\"\n", "a: 'it''s\xc2\xa0x' # “no”\n",
-                                 "a: /data/my\xc2\xa0"
-                                 "disk\n",
+                                 "a: /data/my\u00a0disk\n",
                                  "a: b # c\td\n", "a: \"two\n  lines\xc2\xa0here\"\n", "a: |\n  don't\n"}) {
     const PlainText plain = ToPlainText(text);
     EXPECT_EQ(plain.text, text);
@@ -103,6 +102,7 @@ TEST(TextFormTest, AnAmbiguousCharacterIsTheOnlyErrorAndHasItsPosition) {
                                           "e\ncluster: {name: a}\n",
                                           kHost);
   std::vector<std::string> messages;
+  messages.reserve(loaded.problems.size());
   for (const ConfigError& problem : loaded.problems) messages.push_back(problem.ToString());
   EXPECT_THAT(messages, ElementsAre("f.yaml:2:16: byte 0xf6 is no UTF-8; save the file as UTF-8",
                                     "f.yaml:2:17: byte 0xdf is no UTF-8; save the file as UTF-8"));

@@ -12,7 +12,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-constexpr int64_t kDayMillis = 24 * 60 * 60 * 1000;
+constexpr int64_t kDayMillis = int64_t{24} * 60 * 60 * 1000;
 
 class DeletedTopicsTest : public testing::Test {
  protected:

@@ -152,7 +152,7 @@ TEST_F(ReplicationTest, SomeAtATime) {
   Follow({.running_max = 5, .running_per_node_max = 100});
   EXPECT_EQ(scene_.image().moving.size(), 5u) << "they are not done";
   int rounds = 0;
-  for (; rounds < 100 && scene_.image().moving.size() != 0; ++rounds) {
+  for (; rounds < 100 && !scene_.image().moving.empty(); ++rounds) {
     scene_.SettleAll();
     Follow();
   }

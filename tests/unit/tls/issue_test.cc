@@ -12,7 +12,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
 constexpr int64_t kNow = 1'800'000'000;  // 2027-01-15
-constexpr int64_t kDay = 24 * 60 * 60;
+constexpr int64_t kDay = int64_t{24} * 60 * 60;
 
 Certificate Only(const Issued& issued) { return ParseCertificates(issued.certificate)->front(); }
 

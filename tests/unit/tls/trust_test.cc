@@ -17,7 +17,7 @@ using ::testing::HasSubstr;
 
 class TrustTest : public testing::Test, private Clock {
  protected:
-  static constexpr int64_t kOneDay = 24 * 60 * 60;
+  static constexpr int64_t kOneDay = int64_t{24} * 60 * 60;
 
   TrustTest() {
     std::ofstream(scratch_ / "ca.crt") << ours_.certificate << namesake_.certificate;
