@@ -39,8 +39,7 @@ int AclNumber(const google::protobuf::EnumDescriptor& values, const std::string&
 // Adds a grant for each action on each resource. Returns the error message, or "".
 std::string ParseGrants(const AclOptions& options, Grants* grants) {
   std::string actions = options.actions;
-  std::replace_if(
-      actions.begin(), actions.end(), [](char c) { return c == ',' || c == ';'; }, ' ');
+  std::replace_if(actions.begin(), actions.end(), [](char c) { return c == ',' || c == ';'; }, ' ');
   for (const std::string& resource : options.resources) {
     const size_t colon = resource.find(':');
     v1::Grant grant;

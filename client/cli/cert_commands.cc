@@ -108,7 +108,8 @@ client::Error CertExistsError(const std::string& path, const std::string& advice
 int ShowIssued(Session& session, const CertPaths& paths, const tls::Issued& issued, const std::string& next) {
   const std::string ends = tls::DateText(tls::ParseCertificates(issued.certificate)->front().end_s);
   if (session.json()) {
-    session.out() << nlohmann::ordered_json{{"certificate", paths.certificate}, {"key", paths.key}, {"ends", ends}}.dump() << '\n' << std::flush;
+    session.out() << nlohmann::ordered_json{{"certificate", paths.certificate}, {"key", paths.key}, {"ends", ends}}.dump() << '\n'
+                  << std::flush;
     return kExitOk;
   }
   session.out() << "wrote " << paths.certificate << " and " << paths.key << ", valid until " << ends << '\n' << std::flush;
@@ -213,7 +214,8 @@ int RevokeCertificates(Session& session, const CertOptions& options) {
   if (session.json()) {
     session.out() << nlohmann::ordered_json{{"crl", path}, {"revoked", serials}}.dump(-1, ' ', false,
                                                                                       nlohmann::json::error_handler_t::replace)
-                  << '\n' << std::flush;
+                  << '\n'
+                  << std::flush;
     return kExitOk;
   }
   for (const std::string& serial : serials) session.out() << "revoked " << serial << " in " << path << '\n' << std::flush;

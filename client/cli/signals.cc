@@ -33,7 +33,7 @@ bool HasControllingTerminal() {
 }  // namespace
 
 void CatchInterrupts() {
-  struct sigaction action {};
+  struct sigaction action{};
   action.sa_sigaction = OnInterrupt;
   action.sa_flags = static_cast<int>(SA_SIGINFO | SA_RESETHAND);  // and no SA_RESTART: a read that waits for input is woken
   for (const int signal : {SIGINT, SIGTERM}) sigaction(signal, &action, nullptr);
@@ -48,10 +48,10 @@ void DieIfSigintWasCaught() {
 }
 
 RelayedSignals::RelayedSignals() {
-  struct sigaction action {};
+  struct sigaction action{};
   action.sa_handler = OnRelayedSignal;
   action.sa_flags = SA_RESTART;
-  struct sigaction on_hangup {};
+  struct sigaction on_hangup{};
   sigaction(SIGHUP, &action, &on_hangup);
   for (const int signal : {SIGUSR1, SIGUSR2}) sigaction(signal, &action, nullptr);
   ends_with_terminal_ = on_hangup.sa_handler != SIG_IGN && HasControllingTerminal();

@@ -27,7 +27,7 @@ struct DirectoryCheck {
 };
 
 DirectoryCheck CheckDirectory(const std::string& path) {
-  struct stat status {};
+  struct stat status{};
   if (::stat(path.c_str(), &status) != 0) {
     if (errno == EACCES) return {.denied = true, .problem = "cannot be looked into by this user"};
     return {.missing = true, .problem = "is missing"};

@@ -27,7 +27,7 @@ uint64_t WithHeadroom(uint64_t needed) { return needed + std::min(needed / kHead
 }  // namespace
 
 uint64_t BallastBytes(const std::string& path) {
-  struct stat found {};
+  struct stat found{};
   if (::stat(path.c_str(), &found) != 0) return 0;
   // A copy of the directory may have made the file sparse.
   return std::min(static_cast<uint64_t>(found.st_size), static_cast<uint64_t>(found.st_blocks) * S_BLKSIZE);

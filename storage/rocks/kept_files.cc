@@ -78,7 +78,7 @@ Result<std::vector<uint64_t>> KeptFiles::Retired() {
 }
 
 uint64_t KeptFiles::AllocatedBytes(uint64_t file) const {
-  struct stat found {};
+  struct stat found{};
   return ::stat(PathOf(file).c_str(), &found) == 0 ? static_cast<uint64_t>(found.st_blocks) * S_BLKSIZE : 0;
 }
 
@@ -91,7 +91,7 @@ Status KeptFiles::Thin(uint64_t file, std::vector<Extent> needed) const {
   const std::string path = PathOf(file);
   const Result<FileHandle> opened = OpenFile(path, O_WRONLY);
   if (!opened.ok()) return opened.status();
-  struct stat found {};
+  struct stat found{};
   if (::fstat(opened->get(), &found) != 0) return FileError("look at", path, errno);
   if (found.st_nlink > 1) return Status(Reason::kDirectoryUnusable, path + " has a hard link elsewhere, which holes would damage");
   const auto page_down = [](uint64_t offset) { return static_cast<off_t>(offset / kPageBytes * kPageBytes); };

@@ -59,8 +59,7 @@ std::string HostOf(const GENERAL_NAME* name) {
     return ::inet_ntop(family, data, text.data(), text.size()) == nullptr ? "" : text.data();
   }
   std::string host(reinterpret_cast<const char*>(data), size);
-  std::replace_if(
-      host.begin(), host.end(), [](char c) { return c <= ' ' || c > '~'; }, '?');
+  std::replace_if(host.begin(), host.end(), [](char c) { return c <= ' ' || c > '~'; }, '?');
   return host;
 }
 

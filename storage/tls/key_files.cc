@@ -47,7 +47,7 @@ class Reader {
             why == ENOENT ? "is missing; flotilla cert makes it" : std::string("cannot be read: ") + std::strerror(why));
       return std::nullopt;
     }
-    struct stat status {};
+    struct stat status{};
     const bool is_file = ::fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
     std::string text;
     std::array<char, 4096> buffer;

@@ -23,7 +23,7 @@ inline uint64_t AllocatedBytesIn(const std::string& directory) {
   uint64_t bytes = 0;
   std::error_code gone;  // files come and go
   for (std::filesystem::recursive_directory_iterator at(directory, gone), end; !gone && at != end; at.increment(gone)) {
-    struct stat found {};
+    struct stat found{};
     if (::stat(at->path().c_str(), &found) == 0 && seen.insert(found.st_ino).second)
       bytes += static_cast<uint64_t>(found.st_blocks) * S_BLKSIZE;
   }

@@ -90,7 +90,7 @@ class WriteOnceTest : public DiskTest {
   uint64_t KeptBytes() const {
     uint64_t bytes = 0;
     for (const std::string& path : Kept()) {
-      struct stat found {};
+      struct stat found{};
       if (::stat(path.c_str(), &found) == 0) bytes += static_cast<uint64_t>(found.st_blocks) * S_BLKSIZE;
     }
     return bytes;

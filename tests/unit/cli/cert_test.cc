@@ -33,7 +33,7 @@ TEST_F(CertTest, NodeAndClientCertificatesShareOneAuthority) {
   EXPECT_THAT(tls::ReadKeyFiles(files("n1"), tls::Use::kPeers, now_s).problems, IsEmpty());
   EXPECT_THAT(tls::ReadKeyFiles(files("app"), tls::Use::kClient, now_s).problems, IsEmpty());
   for (const char* key : {"/ca.key", "/n1.key", "/app.key"}) {
-    struct stat status {};
+    struct stat status{};
     ASSERT_EQ(::stat((folder_ + key).c_str(), &status), 0) << key;
     EXPECT_EQ(status.st_mode & 0777, 0600u) << key;
   }

@@ -86,9 +86,8 @@ const Form kForms[] = {
 INSTANTIATE_TEST_SUITE_P(All, FormTest, testing::ValuesIn(kForms), [](const auto& param_info) { return param_info.param.name; });
 
 TEST(TextFormTest, TextInsideAValueIsPreserved) {
-  for (const std::string text : {"a: \"x\t\xc2\xa0“y”\"\n", "a: 'it''s\xc2\xa0x' # “no”\n",
-                                 "a: /data/my\u00a0disk\n",
-                                 "a: b # c\td\n", "a: \"two\n  lines\xc2\xa0here\"\n", "a: |\n  don't\n"}) {
+  for (const std::string text : {"a: \"x\t\xc2\xa0“y”\"\n", "a: 'it''s\xc2\xa0x' # “no”\n", "a: /data/my\u00a0disk\n", "a: b # c\td\n",
+                                 "a: \"two\n  lines\xc2\xa0here\"\n", "a: |\n  don't\n"}) {
     const PlainText plain = ToPlainText(text);
     EXPECT_EQ(plain.text, text);
     EXPECT_THAT(plain.changed, IsEmpty()) << text;
