@@ -25,7 +25,7 @@ usage: tests/run.sh [--label SET] [--jobs N]
                   bench    benchmarks: they report, they gate nothing
                   all      all of these, one after the other, with a total
                   ci       unit and lint, side by side: what .ci/run runs
-  --jobs N      how many compilers and tests run at once (default: one per processor)
+  --jobs N      how many processors to use (default: all)
   --help        this text
 
 With CI in the environment, warnings are errors and a missing linter is a failure.
@@ -72,9 +72,11 @@ configure() {
 # ctest_set BUILD_PRESET TEST_PRESET [BUILD_OPTION...]
 ctest_set() {
   build "$1" "${@:3}" || { failed=1; return; }
-  local junit=$PWD/build/$1/$2.xml status=0
+  local junit=$PWD/build/$1/$2.xml status=0 slots=$jobs
+  # The sets with the default tests get four slots per job: see tests/support/scheduling.cmake.
+  case $2 in release | ci) slots=$((4 * jobs)) ;; esac
   rm -f "$junit"
-  step "test $2" env JOBS="$jobs" "${personality[@]}" ctest --preset "$2" --parallel "$jobs" --output-junit "$junit" || status=$?
+  step "test $2" env JOBS="$jobs" "${personality[@]}" ctest --preset "$2" --parallel "$slots" --output-junit "$junit" || status=$?
   if [ -e "$junit" ]; then
     passed=$(cases run "$junit")
     failed=$(cases fail "$junit")
