@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <exception>
 #include <iostream>
 #include <string>
 #include <thread>
@@ -190,8 +191,12 @@ void Measure(const std::vector<std::string>& arguments) {
 }  // namespace
 }  // namespace flotilla
 
-int main(int argc, char** argv) {
+int main(int argc, char** argv) try {
   // Debian's Abseil looks for deadlocks whenever gRPC takes a lock.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   flotilla::Measure({argv + 1, argv + argc});
+  return 0;
+} catch (const std::exception& error) {
+  std::cerr << error.what() << '\n';
+  return 1;
 }

@@ -339,4 +339,7 @@ int Run(Words words) {
 }  // namespace
 }  // namespace flotilla::client
 
-int main(int argc, char** argv) { return flotilla::client::Run({argv + 1, argv + argc}); }
+int main(int argc, char** argv) try { return flotilla::client::Run({argv + 1, argv + argc}); } catch (const std::exception& error) {
+  std::cerr << error.what() << '\n';
+  return 1;
+}
