@@ -149,7 +149,7 @@ class Assignor {
 }  // namespace
 
 std::vector<uint32_t> Assign(const AssignmentInput& input) {
-  Assignor shares(input);
+  Assignor assignor(input);
   assignor.AssignUnowned();
   assignor.Balance();
   if (input.member_racks.empty()) return assignor.owners();
