@@ -31,7 +31,7 @@ flotilla_library(
     cluster/cluster_clock.cc
     cluster/membership_calls.cc
     cluster/replica_mover.cc
-    coordinators/coordinator.cc
+    coordinators/coordinator_log.cc
     coordinators/coordinator_registry.cc
     coordinators/leadership_checks.cc
     data/append_lane.cc

@@ -1,3 +1,4 @@
-# The state that a coordinator owns, as values and rules: no gRPC, no log, no clock.
+# The coordinator runtime, and the kinds of state that it runs.
+add_subdirectory(runtime)
 add_subdirectory(groups)
 add_subdirectory(locks)

@@ -83,7 +83,7 @@ void CoordinatorRegistry::LoadLedPartitions() {
 Coordinator& CoordinatorRegistry::CoordinatorOf(GroupId group) {
   std::unique_ptr<Coordinator>& coordinator = coordinators_[group];
   if (coordinator == nullptr) {
-    coordinator = std::make_unique<Coordinator>(member_, *member_.image().groups.Find(group), group, slack_, random_.Fork(),
+    coordinator = std::make_unique<Coordinator>(member_, leadership_, group, slack_, random_.Fork(),
                                                 [this, group](const Status& why) { listener_.OnDropped(group, why); });
   }
   return *coordinator;
@@ -126,7 +126,7 @@ void CoordinatorRegistry::Tick() {
     if (follow || sweep) ForgetTopics(*coordinator);
     if (sweep) coordinator->groups().Sweep(coordinator->now().wall_ms);
     if (!coordinator->groups().changed()) continue;
-    coordinator->WhenWritten([](const Status&) {});
+    coordinator->WriteSoon();
     for (const std::string& name : changed) listener_.OnGroupChanged(group, name);
   }
 }
@@ -160,7 +160,7 @@ void CoordinatorRegistry::ForgetTopics(Coordinator& coordinator) {
   member_.board.SyncMetadata([&coordinator, gone](const Status& synced) {
     if (!synced.ok() || !coordinator.ready()) return;
     for (const auto& [name, topic] : gone()) coordinator.groups().Find(name)->ForgetTopic(topic);
-    coordinator.WhenWritten([](const Status&) {});
+    coordinator.WriteSoon();
   });
 }
 

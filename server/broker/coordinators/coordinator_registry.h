@@ -53,9 +53,10 @@ class CoordinatorRegistry {
   Result<GroupId> GroupForPath(std::string_view path) const;
 
   // Call before the first coordinator is created.
-  void set_slack(const locks::Slack& slack) { slack_ = slack; }
+  void set_slack(const coordinator::Slack& slack) { slack_ = slack; }
   // Returns the coordinator of a partition of the topic. It lives as long as the registry.
   Coordinator& CoordinatorOf(GroupId group);
+  LeadershipChecks& leadership() { return leadership_; }
   // Returns the coordinators that are current().
   std::vector<Coordinator*> Ready() const;
 
@@ -79,7 +80,8 @@ class CoordinatorRegistry {
   const MemberContext member_;
   Random random_;
   Listener& listener_;
-  locks::Slack slack_;
+  coordinator::Slack slack_ = locks::limits::kLogSlack;
+  LeadershipChecks leadership_{member_};
   std::map<GroupId, std::unique_ptr<Coordinator>> coordinators_;
   raft::Tick check_at_ = 0;
   raft::Tick sweep_at_ = 0;

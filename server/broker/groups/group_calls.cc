@@ -211,16 +211,15 @@ Group* GroupCalls::Current(Coordinator& coordinator, const std::string& name) {
   if (group == nullptr) return nullptr;
   group->Expire(coordinator.now());
   if (group->changed()) {
-    coordinator.WhenWritten([](const Status&) {});
+    coordinator.WriteSoon();
     OnGroupChanged(*coordinators_.GroupFor(name), name);
   }
   return group;
 }
 
-void GroupCalls::WhenLeaderConfirmed(uint64_t id, GroupId group, std::function<void()> then) {
-  const Caller* caller = member_.board.CallerOf(id);
-  if (caller == nullptr) return;
-  resolver_.WhenLeaderConfirmed(group, *caller, [this, id, then = std::move(then)](const Status& status) {
+void GroupCalls::WhenLeaderConfirmed(uint64_t id, Coordinator& coordinator, std::function<void()> then) {
+  if (member_.board.CallerOf(id) == nullptr) return;
+  coordinator.WhenConfirmed([this, id, then = std::move(then)](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
     then();
   });
@@ -315,7 +314,7 @@ void GroupCalls::CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& req
     }
     const PartitionId* fenced = group == nullptr ? &offsets.begin()->first : group->FirstFenced(request.member(), offsets);
     if (fenced != nullptr) {
-      return WhenLeaderConfirmed(id, *coordinators_.GroupFor(request.group()), [this, id, request, partition = *fenced] {
+      return WhenLeaderConfirmed(id, coordinator, [this, id, request, partition = *fenced] {
         member_.board.Fail(id, Fenced(request, partition, member_.image()));
       });
     }
@@ -452,8 +451,7 @@ void GroupCalls::LookUpWaiting(uint64_t id, const std::vector<OffsetLookup>& off
 
 void GroupCalls::Get(uint64_t id, const v1::GetGroupRequest& request) {
   WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
-    WhenLeaderConfirmed(id, *coordinators_.GroupFor(request.group()),
-                        [this, id, request, &coordinator] { Describe(id, request, coordinator); });
+    WhenLeaderConfirmed(id, coordinator, [this, id, request, &coordinator] { Describe(id, request, coordinator); });
   });
 }
 
@@ -542,9 +540,9 @@ void GroupCalls::ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& 
   const Result<GroupId> group = coordinators_.GroupFor(request.partition());
   if (!group.ok()) return member_.board.Fail(id, group.status());
   Coordinator& coordinator = coordinators_.CoordinatorOf(*group);
-  coordinator.WhenReady([this, id, request, &coordinator, group = *group](const Status& status) {
+  coordinator.WhenReady([this, id, request, &coordinator](const Status& status) {
     if (!status.ok()) return member_.board.Fail(id, status);
-    WhenLeaderConfirmed(id, group, [this, id, request, &coordinator] { ListReady(id, request, coordinator); });
+    WhenLeaderConfirmed(id, coordinator, [this, id, request, &coordinator] { ListReady(id, request, coordinator); });
   });
 }
 

@@ -35,7 +35,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   void Enter(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
   void PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
   // Calls `then` once this node has confirmed that it still leads the coordinator, so that its state is current.
-  void WhenLeaderConfirmed(uint64_t id, GroupId group, std::function<void()> then);
+  void WhenLeaderConfirmed(uint64_t id, Coordinator& coordinator, std::function<void()> then);
   void MakeCoordinators(uint64_t id);
   // Calls `then` with the group's coordinator once that is ready. Otherwise fails the call.
   void WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then);

@@ -33,8 +33,8 @@ Status StillSubscribed(const Group& group, const Group::Member& member, const st
 
 // Without the sync, the committed offsets of a topic that this node does not know yet would be omitted, and its consumer would start over.
 void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then) {
-  const auto when_sure = [this, id, group, then](Coordinator& coordinator) {
-    WhenLeaderConfirmed(id, *coordinators_.GroupFor(group), [then, &coordinator] { then(coordinator); });
+  const auto when_sure = [this, id, then](Coordinator& coordinator) {
+    WhenLeaderConfirmed(id, coordinator, [then, &coordinator] { then(coordinator); });
   };
   member_.board.SyncMetadata([this, id, group, when_sure](const Status& synced) {
     if (!synced.ok()) return member_.board.Fail(id, synced);

@@ -81,7 +81,7 @@ void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced)
   const std::vector<HeldPartition> held = group.HeldBy(request.member());
   if (status.ok()) resolver_.FollowRecoveries(held, &group, now, join.response.mutable_notices());
   const bool changed = group.changed();
-  coordinator.WhenWritten([](const Status&) {});
+  coordinator.WriteSoon();
   if (!status.ok()) return member_.board.Fail(id, status);
 
   join.notified_revoked = group.members().at(request.member()).notified_revoked;
@@ -105,7 +105,7 @@ void Joins::MaybeAnswer(uint64_t id) {
   if (group == nullptr) return End(id, {}, nullptr);  // the group was deleted; the next call creates it again
   if (Status status = group->CheckNotDeparted(member); !status.ok()) return Fail(id, status);
   group->Grant(member, coordinator.now());
-  if (group->changed()) coordinator.WhenWritten([](const Status&) {});
+  if (group->changed()) coordinator.WriteSoon();
   const std::vector<HeldPartition> held = group->HeldBy(member);
   const bool lacks_offset = std::any_of(held.begin(), held.end(), [](const HeldPartition& partition) { return !partition.next; });
   if (lacks_offset && join.search_at <= member_.time.now()) return Search(id, held);
@@ -172,7 +172,7 @@ void Joins::End(uint64_t id, const std::vector<HeldPartition>& held, Group* grou
       AddNothingAssigned(HoldersOf(*group), response.mutable_notices());
     }
   }
-  resolver_.WhenLeaderConfirmed(join.coordinator, join.caller, [this, id](const Status& status) {
+  coordinators_.CoordinatorOf(join.coordinator).WhenConfirmed([this, id](const Status& status) {
     const auto found = joins_.find(id);
     if (found == joins_.end()) return;
     if (!status.ok()) return Fail(id, status);

@@ -7,11 +7,6 @@
 #include "server/broker/groups/group_rules.h"
 
 namespace flotilla::broker {
-namespace {
-
-constexpr Duration kProofTimeout = std::chrono::seconds(1);
-
-}  // namespace
 
 using groups::HeldPartition;
 using groups::PartitionId;
@@ -56,27 +51,7 @@ void OffsetResolver::Find(const Search& search, const std::vector<HeldPartition>
   }
 }
 
-void OffsetResolver::WhenLeaderConfirmed(GroupId coordinator, const Caller& caller, std::function<void(const Status&)> then) {
-  coordinators_.CoordinatorOf(coordinator).WhenWritten([this, coordinator, caller, then = std::move(then)](const Status& written) {
-    if (!written.ok()) return then(written);
-    const metadata::PartitionKey* own = member_.image().groups.Find(coordinator);
-    if (own == nullptr) return then(Status(Reason::kNoLeader, "the coordinator's partition was recreated; retry shortly"));
-    const uint64_t token = next_token_++;
-    proofs_[token] = {.coordinator = coordinator, .then = then};
-    // A leader reports its log end only after it has confirmed its leadership.
-    member_.reads.Locate({.partition = *own, .start = partition::Latest{}, .deadline = member_.time.In(kProofTimeout)}, caller, token,
-                         *this);
-  });
-}
-
 void OffsetResolver::OnRead(uint64_t token, ReadAnswer answer) {
-  if (const auto proof = proofs_.find(token); proof != proofs_.end()) {
-    const Proof proven = std::move(proof->second);
-    proofs_.erase(proof);
-    if (!answer.status.ok()) return proven.then(answer.status);
-    const bool here = answer.remote.value() == 0 && coordinators_.CoordinatorOf(proven.coordinator).current();
-    return proven.then(here ? Status() : Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
-  }
   const auto at = lookups_.find(token);
   const Lookup lookup = std::move(at->second);
   lookups_.erase(at);
@@ -86,7 +61,7 @@ void OffsetResolver::OnRead(uint64_t token, ReadAnswer answer) {
   // A partition without a leader is looked up again by the next call.
   if (group != nullptr && answer.status.ok()) {
     group->Begin(lookup.partition, answer.result.start_offset, coordinator.now());
-    coordinator.WhenWritten([](const Status&) {});
+    coordinator.WriteSoon();
   }
   if (--finding.open == 0) finding.then();
 }

@@ -1,5 +1,5 @@
-// Resolves a group's offsets for its members' calls: the start offset in a new partition, and the reset after an unsafe recovery. Also
-// confirms that this node is still the coordinator. Executor only.
+// Resolves a group's offsets for its members' calls: the start offset in a new partition, and the reset after an unsafe recovery.
+// Executor only.
 #pragma once
 
 #include <cstdint>
@@ -42,20 +42,12 @@ class OffsetResolver final : private ReadSink {
   // Resets a committed offset that is beyond the end of the log that survived an unsafe recovery.
   void FollowRecoveries(const std::vector<groups::HeldPartition>& partitions, groups::Group* group, groups::Now now, PollNotices* notices);
 
-  // Calls `then` in a later task, with OK if this node still leads the coordinator and its state is committed. A deposed leader that has
-  // not noticed yet may have stale state.
-  void WhenLeaderConfirmed(GroupId coordinator, const Caller& caller, std::function<void(const Status&)> then);
-
  private:
   struct Finding {
     GroupId coordinator;
     std::string group;
     size_t open = 0;
     std::function<void()> then;
-  };
-  struct Proof {
-    GroupId coordinator;
-    std::function<void(const Status&)> then;
   };
   struct Lookup {
     std::shared_ptr<Finding> finding;
@@ -67,7 +59,6 @@ class OffsetResolver final : private ReadSink {
   CoordinatorRegistry& coordinators_;
   uint64_t next_token_ = 1;
   std::map<uint64_t, Lookup> lookups_;
-  std::map<uint64_t, Proof> proofs_;
 };
 
 }  // namespace flotilla::broker

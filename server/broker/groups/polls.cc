@@ -107,7 +107,7 @@ void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   group.SetClusterView(ViewOf(member_.metadata));
   if (Status status = coordinators_.FollowSubscription(request.topics(), &group, now); !status.ok()) return member_.board.Fail(id, status);
   Result<groups::PollGrant> grant = group.Poll(CallOf(id, request, *done), now);
-  coordinator.WhenWritten([](const Status&) {});  // the write runs while the partitions are fetched
+  coordinator.WriteSoon();  // the write runs while the partitions are fetched
   if (!grant.ok()) return member_.board.Fail(id, grant.status());
 
   Poll& poll = polls_[id];

@@ -22,7 +22,7 @@ Status Replay(const std::vector<storage::Entry>& entries, locks::Store* store) {
       return Status(Reason::kDataLoss, "records of a coordinator do not decode");
     }
     for (const v1::Record& record : set.records()) {
-      if (record.key().empty()) FLOTILLA_RETURN_IF_ERROR(store->Replay(record.value(), entry.header.base_offset));
+      if (coordinator::TagOf(record) == store->tag()) FLOTILLA_RETURN_IF_ERROR(store->Replay(record, {.offset = entry.header.base_offset}));
     }
   }
   return {};

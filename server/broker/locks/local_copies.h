@@ -25,7 +25,7 @@ class LocalCopies {
 
  private:
   struct Copy {
-    locks::Store store{locks::Slack{.bytes = 0}};
+    locks::Store store{coordinator::Slack{}};
     LogIndex next;  // 0: the start of the log
     LogIndex goal;
     raft::Tick drop_at = 0;

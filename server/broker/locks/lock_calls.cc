@@ -90,11 +90,9 @@ LockCalls::LockCalls(const MemberContext& member, CoordinatorRegistry& coordinat
       coordinators_(coordinators),
       random_(random),
       relay_(member, coordinators),
-      leadership_(member),
-      handler_(member, coordinators, leadership_,
-               [this, &options] { return options.secret_number ? options.secret_number() : random_.Next(); }),
+      handler_(member, coordinators, [this, &options] { return options.secret_number ? options.secret_number() : random_.Next(); }),
       waits_(member, relay_, random_.Fork()),
-      fences_(member, relay_, leadership_),
+      fences_(member, relay_, coordinators.leadership()),
       copies_(member, around.store, around.readers),
       streams_{.time = member.time, .relay = relay_, .options = options.streams},
       watches_(streams_) {

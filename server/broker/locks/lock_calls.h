@@ -56,7 +56,6 @@ class LockCalls final : public CallService {
   const CoordinatorRegistry& coordinators_;
   Random random_;
   Relay relay_;
-  LeadershipChecks leadership_;
   LockHandler handler_;
   LockWaits waits_;
   FenceCalls fences_;

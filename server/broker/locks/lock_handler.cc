@@ -101,7 +101,7 @@ void LockHandler::Receive(uint64_t call, const Request& request, const Serve<Req
     });
   }
   Advance(coordinator);
-  serve({.call = call, .coordinator = coordinator, .decided_before = coordinator.store().log().decided()}, request);
+  serve({.call = call, .coordinator = coordinator, .decided_before = coordinator.store().decided()}, request);
   Settle(coordinator);
 }
 
@@ -113,9 +113,8 @@ void LockHandler::Await(const CallContext& context, std::string_view subject, co
       Parked{.query = query, .until = member_.time.In(std::min(wait, kLongPollTimeout)), .generation = context.coordinator.generation()});
 }
 
-LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, LeadershipChecks& leadership,
-                         std::function<uint64_t()> secret)
-    : member_(member), coordinators_(coordinators), leadership_(leadership), secret_(std::move(secret)) {
+LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, std::function<uint64_t()> secret)
+    : member_(member), coordinators_(coordinators), secret_(std::move(secret)) {
   RegisterRule(lock_methods::kCloseSession, locks::CloseSession);
   RegisterRule(lock_methods::kUnlock, locks::Unlock);
   RegisterRule(lock_methods::kForceUnlock, locks::ForceUnlock);
@@ -232,7 +231,7 @@ bool LockHandler::RetryParked(Coordinator& coordinator, uint64_t call, const Par
     member_.executor.Post([this, call] { member_.board.Fail(call, NotLedHere()); });
     return true;
   }
-  const CallContext context{.call = call, .coordinator = coordinator, .decided_before = coordinator.store().log().decided()};
+  const CallContext context{.call = call, .coordinator = coordinator, .decided_before = coordinator.store().decided()};
   const bool last = parked.until <= member_.time.now();
   return std::visit([&](const auto& query) { return TryAnswer(context, query, last); }, parked.query);
 }
@@ -251,11 +250,8 @@ void LockHandler::ReplyWhenWritten(const CallContext& context, Result<std::strin
 }
 
 void LockHandler::Reply(const CallContext& context, Result<std::string> answer) {
-  if (context.coordinator.store().log().decided() != context.decided_before) return ReplyWhenWritten(context, std::move(answer));
-  context.coordinator.WhenWritten([this, group = context.coordinator.group(), term = context.coordinator.term(),
-                                   respond = Responder(context.call, std::move(answer))](const Status& written) mutable {
-    written.ok() ? leadership_.Confirm(group, term, std::move(respond)) : respond(written);
-  });
+  if (context.coordinator.store().decided() != context.decided_before) return ReplyWhenWritten(context, std::move(answer));
+  context.coordinator.WhenConfirmed(Responder(context.call, std::move(answer)));
 }
 
 // --- Time

@@ -12,7 +12,6 @@
 #include <variant>
 
 #include "server/broker/coordinators/coordinator_registry.h"
-#include "server/broker/coordinators/leadership_checks.h"
 #include "server/broker/locks/lock_counters.h"
 
 namespace flotilla::broker {
@@ -20,8 +19,7 @@ namespace flotilla::broker {
 class LockHandler {
  public:
   // `secret` returns unguessable numbers.
-  LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, LeadershipChecks& leadership,
-              std::function<uint64_t()> secret);
+  LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, std::function<uint64_t()> secret);
 
   void Tick();
   LockCounters counters() const;
@@ -79,7 +77,6 @@ class LockHandler {
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
-  LeadershipChecks& leadership_;
   const std::function<uint64_t()> secret_;
   std::map<Subject, std::map<uint64_t, Parked>> parked_;  // by call
   raft::Tick sweep_at_ = 0;

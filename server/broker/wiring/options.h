@@ -48,7 +48,7 @@ struct BrokerOptions {
   size_t metadata_snapshot_bytes = metadata::kSnapshotAfterBytes;
   partition::PartitionOptions partition;
   StreamOptions streams;
-  locks::Slack lock_log;
+  coordinator::Slack lock_log = locks::limits::kLogSlack;
   AccessOptions access;
   // Connections of clients that the node has room for, to tell them.
   size_t connections_max = 0;

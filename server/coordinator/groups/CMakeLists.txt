@@ -3,4 +3,4 @@ flotilla_library(
   flotilla_groups
   SOURCES assignment.cc group.cc group_rebalance.cc group_rows.cc group_table.cc poll_token.cc
   HEADERS messages
-  PUBLIC flotilla_metadata flotilla_refusal flotilla_messages)
+  PUBLIC flotilla_coordinator flotilla_metadata flotilla_refusal flotilla_messages)

@@ -1,16 +1,18 @@
 #include "server/coordinator/groups/group_table.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace flotilla::groups {
 namespace {
 
 // The log may have this many extra records before snapshots are renewed. They load quickly.
 constexpr uint64_t kLogSlack = 10'000;
-// The most snapshots that one write renews.
-constexpr size_t kSnapshotsPerWrite = 50;
 
 }  // namespace
+
+GroupTable::GroupTable(Random random, size_t slack_bytes)
+    : random_(random), slack_bytes_(slack_bytes), snapshots_({.bytes = slack_bytes, .records = kLogSlack}) {}
 
 Group* GroupTable::Find(std::string_view name) {
   const auto found = groups_.find(name);
@@ -21,44 +23,32 @@ Group* GroupTable::Find(std::string_view name) {
 
 Group& GroupTable::Make(const std::string& name) {
   std::unique_ptr<Group>& group = groups_[name];
-  if (group == nullptr) {
-    group = std::make_unique<Group>(name, random_.Fork());
-    DropSnapshot(name);
-  }
+  if (group == nullptr) group = std::make_unique<Group>(name, random_.Fork());
   touched_.insert(name);
   return *group;
 }
 
 void GroupTable::Delete(const std::string& name) {
   if (groups_.erase(name) == 0) return;
-  DropSnapshot(name);
+  snapshots_.Remove(name);
   deleted_.insert(name);
 }
 
-void GroupTable::NoteSnapshot(const std::string& name, Offset at) {
-  DropSnapshot(name);
-  snapshot_offsets_[name] = at;
-  snapshots_by_offset_.emplace(at, name);
-}
-
-void GroupTable::DropSnapshot(const std::string& name) {
-  const auto found = snapshot_offsets_.find(name);
-  if (found == snapshot_offsets_.end()) return;
-  snapshots_by_offset_.erase({found->second, name});
-  snapshot_offsets_.erase(found);
-}
-
-Status GroupTable::Apply(const internal::v1::GroupChange& change, Offset at) {
+Status GroupTable::Replay(const v1::Record& record, coordinator::Position at) {
+  internal::v1::GroupChange change;
+  if (!change.ParseFromString(record.value())) {
+    return Status(Reason::kDataLoss, "the change of a group at offset " + std::to_string(at.offset.value()) + " does not decode");
+  }
   const std::string& name = change.group();
   if (change.deleted()) {
     groups_.erase(name);
-    DropSnapshot(name);
+    snapshots_.Remove(name);
     return {};
   }
   if (change.starts_over()) {
     groups_.erase(name);
     Make(name);
-    NoteSnapshot(name, at);
+    snapshots_.Put(name, name, record.value().size(), at);
   }
   Group* group = Find(name);
   return group == nullptr ? Status() : group->Apply(change);
@@ -96,35 +86,37 @@ bool GroupTable::changed() const {
   });
 }
 
-std::vector<internal::v1::GroupChange> GroupTable::TakeChanges(const WriteBudget& budget) {
-  std::vector<internal::v1::GroupChange> changes;
-  size_t bytes = 0;
-  const auto add = [&](internal::v1::GroupChange change) {
-    bytes += change.ByteSizeLong();
-    changes.push_back(std::move(change));
-  };
-  for (auto at = deleted_.begin(); at != deleted_.end(); at = deleted_.erase(at)) {
-    if (groups_.contains(*at)) continue;  // created again; its snapshot follows below
-    internal::v1::GroupChange change;
-    change.set_group(*at);
-    change.set_deleted(true);
-    add(std::move(change));
+void GroupTable::TakeRecords(coordinator::RecordWriter& out) {
+  for (const std::string& name : std::exchange(deleted_, {})) {
+    if (groups_.contains(name)) continue;  // created again; its snapshot follows below
+    internal::v1::GroupChange tombstone;
+    tombstone.set_group(name);
+    tombstone.set_deleted(true);
+    out.Add(name, tombstone.SerializeAsString());
   }
-  const auto write = [&](const std::string& name, Group& group, bool whole) {
-    if (whole) NoteSnapshot(name, budget.first + changes.size());
-    add(group.TakeChange(whole));
-  };
-  for (auto at = touched_.begin(); at != touched_.end(); at = touched_.erase(at)) {
-    if (bytes >= budget.bytes_max) return changes;
-    const auto group = groups_.find(*at);
-    if (group != groups_.end() && group->second->changed()) write(*at, *group->second, !snapshot_offsets_.contains(*at));
+  for (const std::string& name : std::exchange(touched_, {})) {
+    const auto group = groups_.find(name);
+    if (group == groups_.end() || !group->second->changed()) continue;
+    if (snapshots_.Contains(name)) {
+      out.Add(name, group->second->TakeChange(false).SerializeAsString());
+    } else {
+      WriteSnapshot(name, out);
+    }
   }
-  for (size_t i = 0; i < kSnapshotsPerWrite && !snapshots_by_offset_.empty() && bytes < budget.bytes_max; ++i) {
-    const auto [at, name] = *snapshots_by_offset_.begin();
-    if (at >= budget.first || (at >= budget.rewrite_before && budget.first - at < 2 * groups_.size() + kLogSlack)) break;
-    write(name, *groups_.at(name), true);
+}
+
+void GroupTable::RewriteOverdue(coordinator::RecordWriter& out) {
+  // A group may have grown since its last snapshot, so the bytes are counted again.
+  const uint64_t bytes_end = out.end().bytes + coordinator::kRewriteBytes;
+  for (const std::string& name : snapshots_.Overdue(out.end())) {
+    if (out.end().bytes < bytes_end) WriteSnapshot(name, out);
   }
-  return changes;
+}
+
+void GroupTable::WriteSnapshot(const std::string& name, coordinator::RecordWriter& out) {
+  std::string snapshot = groups_.at(name)->TakeChange(true).SerializeAsString();
+  snapshots_.Put(name, name, snapshot.size(), out.end());
+  out.Add(name, std::move(snapshot));
 }
 
 }  // namespace flotilla::groups

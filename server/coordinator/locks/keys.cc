@@ -68,7 +68,7 @@ Status CheckLimits(const Rows& rows, const v1::TransactRequest& request) {
 }
 
 Status Decide(const Store& store, const v1::TransactRequest& request) {
-  if (store.log().waiting_bytes() > limits::kUnwrittenBytesMax) {
+  if (store.pending_bytes() > limits::kUnwrittenBytesMax) {
     return Status(Reason::kOverloaded, "writes arrive faster than the coordinator can append them; retry shortly")
         .With("limit", limits::kUnwrittenBytesMax);
   }

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "server/coordinator/runtime/live_rows.h"
 #include "storage/base/limits.h"
 
 namespace flotilla::locks::limits {
@@ -47,11 +48,11 @@ inline constexpr size_t kKeyBytesMax = 32 * kMiB;
 inline constexpr size_t kSessionsMax = 10'000;
 inline constexpr size_t kClaimsMax = 20'000;
 inline constexpr size_t kReceiptsMax = 20'000;
-// Decided and not yet appended to the log. Further writes are refused with OVERLOADED.
+// Decided and not yet taken for a write. Further writes are refused with OVERLOADED.
 inline constexpr size_t kUnwrittenBytesMax = 16 * kMiB;
-// How far back a watch can start: the log keeps at least this much.
-inline constexpr size_t kHistoryBytes = 16 * kMiB;
-inline constexpr uint64_t kHistoryRecords = 50'000;
+// How far back a watch can start: the log keeps this much beyond twice the live rows. The records of other kinds count, but not their
+// bytes.
+inline constexpr coordinator::Slack kLogSlack{.bytes = 16 * kMiB, .records = 50'000};
 
 // --- Per node
 inline constexpr size_t kWatchesMax = 10'000;
@@ -65,13 +66,3 @@ static_assert(kPageBytes + kTransactionBytesMax + kSessionKeysMax * kPathBytesMa
 static_assert(kLockClaimsMax * (kOwnerBytesMax + 64) < 4 * kMiB, "a stub receives the description of every lock");
 
 }  // namespace flotilla::locks::limits
-
-namespace flotilla::locks {
-
-// How much the log keeps beyond twice the live rows.
-struct Slack {
-  size_t bytes = limits::kHistoryBytes;
-  uint64_t records = limits::kHistoryRecords;  // includes the records of consumer groups in between
-};
-
-}  // namespace flotilla::locks

@@ -41,6 +41,7 @@ struct Rows {
   // Both are empty where there is none.
   const Queue& QueueOf(std::string_view lock) const;
   const SessionResources& ResourcesOf(std::string_view session) const;
+  size_t size() const { return sessions.size() + claim_count + keys.size() + receipts.size(); }
 
   ByName<Shared<SessionRow>> sessions;
   std::set<std::pair<int64_t, std::string>> sessions_by_end;

@@ -10,18 +10,29 @@ namespace {
 // A longer step means that the process was paused or its clock jumped. No client could renew meanwhile, so the excess does not count.
 constexpr Duration kClockStepMax = std::chrono::milliseconds(500);
 
+std::string IdentityOf(const PathRow& row) {
+  switch (row.row_case()) {
+    case PathRow::kSession: return "s" + row.session().id();
+    case PathRow::kClaim: return "c" + std::to_string(row.claim().place());
+    case PathRow::kKey: return "k" + row.key().entry().key();
+    case PathRow::kReceipt: return "r" + row.receipt().id();
+    case PathRow::ROW_NOT_SET: break;
+  }
+  return {};
+}
+
 }  // namespace
 
 void Store::Apply(const Shared<PathRow>& row, bool rewritten) {
   rows_.Apply(row);
-  log_.Note(row);
+  decision_rows_.push_back(row);
   if (row->has_key() && !rewritten) history_.Add({row, &row->key().entry()});
 }
 
-Status Store::Replay(std::string_view record, Offset at) {
+Status Store::Replay(const v1::Record& record, coordinator::Position at) {
   PathChange change;
-  if (!change.ParseFromArray(record.data(), static_cast<int>(record.size()))) {
-    return Status(Reason::kDataLoss, "the change of locks or keys at offset " + std::to_string(at.value()) + " does not decode");
+  if (!change.ParseFromString(record.value())) {
+    return Status(Reason::kDataLoss, "the change of locks or keys at offset " + std::to_string(at.offset.value()) + " does not decode");
   }
   // The log was trimmed here, or revisions were skipped.
   if (change.revision_before() != revision_) history_.StartAt(change.revision_before() + 1);
@@ -30,22 +41,45 @@ Status Store::Replay(std::string_view record, Offset at) {
   recovery_ = change.recovery();
   committed_clock_ms_ = change.clock_ms();
   clock_ = std::chrono::milliseconds(change.clock_ms());
-  whole_ = change.row_count() == log_.row_count();
+  whole_ = change.row_count() == rows_.size();
   history_.CompleteBefore(revision_ + 1);
-  log_.Replayed(at, record.size());
+  NoteRecord(at.offset, record.value().size(), std::exchange(decision_rows_, {}));
+  ++decided_;
   return {};
 }
 
-std::vector<std::string> Store::TakeRecords(Offset first, size_t bytes_max) {
-  if (const auto overdue = log_.Overdue(first, bytes_max / 2)) {
-    decision_.set_rewritten(true);
-    for (const Shared<PathRow>& row : *overdue) {
-      *decision_.add_rows() = *row;
-      log_.Note(row);
-    }
-    Commit();
+void Store::NoteRecord(Offset at, size_t bytes, const std::vector<Shared<PathRow>>& rows) {
+  recent_.push_back({.offset = at, .bytes = log_bytes_});
+  log_bytes_ += bytes;
+  for (const Shared<PathRow>& row : rows) {
+    row->removed() ? live_.Remove(IdentityOf(*row)) : live_.Put(IdentityOf(*row), row, row->ByteSizeLong(), recent_.back());
   }
-  return log_.Take(first, bytes_max);
+}
+
+void Store::TakeRecords(coordinator::RecordWriter& out) {
+  for (Decision& decision : std::exchange(pending_, {})) {
+    NoteRecord(out.end().offset, decision.record.size(), decision.rows);
+    out.Add({}, std::move(decision.record));
+  }
+  pending_bytes_ = 0;
+}
+
+void Store::RewriteOverdue(coordinator::RecordWriter& out) {
+  if (recent_.empty()) return;
+  const coordinator::Position end{.offset = out.end().offset, .bytes = log_bytes_};
+  while (!recent_.empty() && live_.IsOverdue(recent_.front(), end)) recent_.pop_front();
+  decision_rows_ = live_.Overdue(end);
+  // The last record holds the revision and the clock, so it is replaced even if there are no rows.
+  if (decision_rows_.empty() && !recent_.empty()) return;
+  decision_.set_rewritten(true);
+  for (const Shared<PathRow>& row : decision_rows_) *decision_.add_rows() = *row;
+  Commit();
+  TakeRecords(out);
+}
+
+std::optional<Offset> Store::OldestNeeded() const {
+  if (recent_.empty()) return std::nullopt;
+  return std::min(recent_.front().offset, live_.oldest().value_or(recent_.front().offset));
 }
 
 void Store::SkipTo(int64_t revision, uint64_t recovery) {
@@ -89,9 +123,11 @@ void Store::Commit() {
   decision_.set_revision_before(history_.next_revision() - 1);
   decision_.set_clock_ms(committed_clock_ms_);
   decision_.set_recovery(recovery_);
-  decision_.set_row_count(log_.row_count());
+  decision_.set_row_count(rows_.size());
   history_.CompleteBefore(revision_ + 1);
-  log_.Enqueue(decision_.SerializeAsString());
+  pending_.push_back({.record = decision_.SerializeAsString(), .rows = std::exchange(decision_rows_, {})});
+  pending_bytes_ += pending_.back().record.size();
+  ++decided_;
   decision_.Clear();
 }
 

@@ -1,11 +1,10 @@
-// The sessions, locks and keys of one coordinator, and their records in the log. The rules (sessions.h, locks.h, keys.h) read the rows and
-// make changes. A change applies here at once, but a client may see it only after its record is committed.
+// The sessions, locks and keys of one coordinator, as a kind of state. The rules (sessions.h, locks.h, keys.h) read the rows and make
+// changes. A change applies here at once, but a client may see it only after its record is committed.
 //
-//   store.Replay(record, offset);                  // for each record of the log, from its start
 //   Advance(store, now);                           // before each call, and now and then
 //   Transact(store, request);                      // ... store.Set(row), store.Commit()
-//   log.Append(store.TakeRecords(end, 512 KiB));
-//   log.Trim(*store.log().needed_from());          // once these are committed
+//
+// One decision is one record: a PathChange without a key.
 #pragma once
 
 #include <cstdint>
@@ -19,31 +18,37 @@
 #include <vector>
 
 #include "server/coordinator/locks/history.h"
-#include "server/coordinator/locks/row_log.h"
+#include "server/coordinator/locks/limits.h"
 #include "server/coordinator/locks/rows.h"
+#include "server/coordinator/runtime/kind.h"
 #include "storage/base/clock.h"
 #include "storage/base/status.h"
 
 namespace flotilla::locks {
 
-class Store {
+class Store final : public coordinator::Kind {
  public:
-  explicit Store(const Slack& slack = {}) : log_(slack), history_(slack.bytes) {}
+  explicit Store(const coordinator::Slack& slack = limits::kLogSlack) : slack_(slack), live_(slack), history_(slack.bytes) {}
 
   const Rows& rows() const { return rows_; }
   const History& history() const { return history_; }
-  const RowLog& log() const { return log_; }
   int64_t revision() const { return revision_; }
   uint64_t recovery() const { return recovery_; }
 
   // --- the log
-  // DATA_LOSS: the record does not decode.
-  Status Replay(std::string_view record, Offset at);
+  std::string_view tag() const override { return coordinator::kKeylessTag; }
+  Status Replay(const v1::Record& record, coordinator::Position at) override;
+  void TakeRecords(coordinator::RecordWriter& out) override;
+  void RewriteOverdue(coordinator::RecordWriter& out) override;
+  std::optional<Offset> OldestNeeded() const override;
+  void Reset() override { *this = Store(slack_); }
   // Whether the replayed records contained every live row. A replica that is still catching up lacks some.
   bool whole() const { return whole_; }
-  bool changed() const { return log_.taken() < log_.decided(); }
-  // Returns the records to append at `first`: the decisions, and rows that are rewritten so that the log can be trimmed.
-  std::vector<std::string> TakeRecords(Offset first, size_t bytes_max);
+  // How many records were replayed or decided.
+  uint64_t decided() const { return decided_; }
+  // Whether decisions wait for TakeRecords, and their size.
+  bool changed() const { return !pending_.empty(); }
+  size_t pending_bytes() const { return pending_bytes_; }
 
   // --- one decision: rows, then Commit
   // For a change of keys, a fencing token, or a queue position.
@@ -71,12 +76,27 @@ class Store {
   std::set<std::string> TakeTouched() { return std::exchange(touched_, {}); }
 
  private:
-  void Apply(const Shared<PathRow>& row, bool rewritten);
+  struct Decision {
+    std::string record;
+    std::vector<Shared<PathRow>> rows;
+  };
 
+  void Apply(const Shared<PathRow>& row, bool rewritten);
+  // The record at `at` has these rows.
+  void NoteRecord(Offset at, size_t bytes, const std::vector<Shared<PathRow>>& rows);
+
+  coordinator::Slack slack_;
   Rows rows_;
-  RowLog log_;
+  coordinator::LiveRows<Shared<PathRow>> live_;
   History history_;
+  // The records that are not overdue. The log keeps them, so that the next leader has the history for watches.
+  std::deque<coordinator::Position> recent_;
+  uint64_t log_bytes_ = 0;  // of this kind only: other kinds must not shorten the history
   PathChange decision_;
+  std::vector<Shared<PathRow>> decision_rows_;
+  std::vector<Decision> pending_;
+  size_t pending_bytes_ = 0;
+  uint64_t decided_ = 0;
   int64_t revision_ = 0;
   uint64_t recovery_ = 0;
   bool whole_ = false;

@@ -115,7 +115,7 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithPaths = 40'000'000;
   static constexpr uint64_t kSeedsWithPathsEnd = 50'000'000;
   uint32_t path_clients = 0;  // of each kind
-  locks::Slack lock_log;
+  coordinator::Slack lock_log = locks::limits::kLogSlack;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
   bool single_replicas = true;  // topics without redundancy, too

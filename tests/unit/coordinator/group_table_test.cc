@@ -7,15 +7,18 @@
 namespace flotilla::groups {
 namespace {
 
+constexpr size_t kSlackBytes = 16 << 20;
+
 class GroupTableTest : public testing::Test {
  protected:
   GroupTableTest() { shapes_["orders"] = {.id = topic_, .partitions = 3}; }
 
   // Appends the changes to the log, as a coordinator does.
-  void Write(size_t bytes_max = 1 << 20) {
-    for (internal::v1::GroupChange& change : table_.TakeChanges({.first = Offset{log_.size()}, .bytes_max = bytes_max})) {
-      log_.push_back(std::move(change));
-    }
+  void Write() {
+    coordinator::RecordWriter out(table_.tag(), {.offset = Offset{log_.size()}});
+    table_.TakeRecords(out);
+    table_.RewriteOverdue(out);
+    log_.insert(log_.end(), out.records().begin(), out.records().end());
   }
   void Poll(const std::string& group, const std::string& member) {
     Group& found = table_.Make(group);
@@ -25,9 +28,9 @@ class GroupTableTest : public testing::Test {
   void Commit(const std::string& group, uint64_t offset) { table_.Make(group).ResetTo({topic_, 0}, Offset{offset}, now_); }
   // Another node takes over, and reads what is left of the log.
   GroupTable Reread() const {
-    GroupTable table(Random(9));
-    const Offset start = table_.needed_from(Offset{log_.size()});
-    for (uint64_t i = start.value(); i < log_.size(); ++i) EXPECT_TRUE(table.Apply(log_[i], Offset{i}).ok());
+    GroupTable table(Random(9), kSlackBytes);
+    const Offset start = table_.OldestNeeded().value_or(Offset{log_.size()});
+    for (uint64_t i = start.value(); i < log_.size(); ++i) EXPECT_TRUE(table.Replay(log_[i], {.offset = Offset{i}}).ok());
     return table;
   }
   static std::string Everything(GroupTable& table) {
@@ -40,8 +43,8 @@ class GroupTableTest : public testing::Test {
   const Uuid topic_ = Uuid::Random(random_);
   TopicShapes shapes_;
   Now now_{.monotonic = MonotonicTime(std::chrono::hours(1)), .wall_ms = 1'700'000'000'000};
-  GroupTable table_{Random(3)};
-  std::vector<internal::v1::GroupChange> log_;
+  GroupTable table_{Random(3), kSlackBytes};
+  std::vector<v1::Record> log_;
 };
 
 TEST_F(GroupTableTest, ReplayRestoresTheGroups) {
@@ -78,19 +81,10 @@ TEST_F(GroupTableTest, TheLogCanBeTrimmedAsItGrows) {
     Commit("busy", i);
     Write();
   }
-  const uint64_t kept = log_.size() - table_.needed_from(Offset{log_.size()}).value();
+  const uint64_t kept = log_.size() - table_.OldestNeeded().value_or(Offset{log_.size()}).value();
   EXPECT_LT(kept, 15'000U);
   GroupTable other = Reread();
   EXPECT_EQ(Everything(other), Everything(table_));
-}
-
-TEST_F(GroupTableTest, WhatDoesNotFitIntoOneWriteGoesWithTheNext) {
-  for (int i = 0; i < 100; ++i) Commit("group-" + std::to_string(i), 1);
-  Write(500);
-  EXPECT_TRUE(table_.changed());
-  while (table_.changed()) Write(500);
-  GroupTable other = Reread();
-  EXPECT_EQ(other.groups().size(), 100U);
 }
 
 }  // namespace

@@ -79,7 +79,7 @@ TEST_F(KeysTest, AFullCoordinatorNamesItsLimitAndStillDeletes) {
   v1::TransactRequest request;
   request.add_writes()->set_value(std::string(limits::kValueBytesMax, 'x'));
   Status status;
-  for (int i = 0; i < 512; ++i, AppendOnce(limits::kMiB)) {
+  for (int i = 0; i < 512; ++i, AppendOnce()) {
     ASSERT_TRUE(status.ok());
     request.mutable_writes(0)->set_key("/a/" + std::to_string(i));
     status = Transact(store_, request).status();

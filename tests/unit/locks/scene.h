@@ -25,7 +25,7 @@ Message Parsed(const std::string& text) {
 
 class LockScene : public ::testing::Test {
  protected:
-  static constexpr Slack kSlack{.bytes = 4'000, .records = 100};
+  static constexpr coordinator::Slack kSlack{.bytes = 4'000, .records = 100};
 
   void SetUp() override { Advance(store_, now_); }
 
@@ -59,24 +59,27 @@ class LockScene : public ::testing::Test {
       DropAbsentWaiters(store_);
     }
   }
-  void AppendOnce(size_t bytes_max = 1'000) {
-    for (std::string& record : store_.TakeRecords(end_, bytes_max)) log_[std::exchange(end_, end_ + 1)] = std::move(record);
-    log_.erase(log_.begin(), log_.lower_bound(store_.log().needed_from().value_or(end_)));
+  void AppendOnce() {
+    coordinator::RecordWriter out(store_.tag(), {.offset = end_});
+    store_.TakeRecords(out);
+    store_.RewriteOverdue(out);
+    for (v1::Record& record : out.records()) log_[std::exchange(end_, end_ + 1)] = std::move(record);
+    log_.erase(log_.begin(), log_.lower_bound(store_.OldestNeeded().value_or(end_)));
   }
   Store Replayed() const {
     Store store(kSlack);
-    for (const auto& [at, record] : log_) EXPECT_TRUE(store.Replay(record, at).ok());
+    for (const auto& [at, record] : log_) EXPECT_TRUE(store.Replay(record, {.offset = at}).ok());
     return store;
   }
   void ChangeLeader() {
-    while (store_.changed()) AppendOnce();
+    if (store_.changed()) AppendOnce();
     store_ = Replayed();
     Advance(store_, now_);
   }
 
   Store store_{kSlack};
   Now now_{.monotonic = {}, .wall_ms = 1'800'000'000'000};
-  std::map<Offset, std::string> log_;
+  std::map<Offset, v1::Record> log_;
   Offset end_;
 };
 

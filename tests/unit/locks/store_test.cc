@@ -51,11 +51,11 @@ TEST_F(StoreTest, AnUnsafeRecoveryEndsTheSessionsOnceAndKeepsTheKeys) {
   EXPECT_GT(store_.revision(), lost);
 }
 
-TEST_F(StoreTest, TheLogStaysShortAndHasEveryRowWhileDecisionsWaitToBeWritten) {
+TEST_F(StoreTest, TheLogStaysShortAndHasEveryRow) {
   Random random(1);
   for (int step = 0; step < 500; ++step) {
     for (uint64_t i = random.Below(6) + 1; i > 0; --i) Put("/a/" + std::to_string(random.Below(random.OneIn(9) ? 40 : 2)), "value");
-    AppendOnce(random.OneIn(3) ? 1'000 : 50);
+    AppendOnce();
     ASSERT_TRUE(Replayed().whole()) << step;
   }
   EXPECT_LT(log_.size(), 250U);
@@ -67,7 +67,7 @@ TEST_F(StoreTest, TheRevisionOutlivesALogThatOnlyGroupsWriteTo) {
   AppendOnce();
   end_ = Offset{1'000};
   AppendOnce();
-  EXPECT_EQ(store_.log().needed_from(), Offset{1'000});
+  EXPECT_EQ(store_.OldestNeeded(), Offset{1'000});
   EXPECT_EQ(Replayed().revision(), 2);
 }
 

@@ -1,0 +1,47 @@
+// Gives the coordinator runtime access to this node's replica of a partition of system/coordinators. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <variant>
+
+#include "server/broker/coordinators/leadership_checks.h"
+#include "server/coordinator/runtime/log.h"
+#include "server/partition/codec.h"
+
+namespace flotilla::broker {
+
+class CoordinatorLog final : public coordinator::Log, private AttemptSink, private partition::TrimSink {
+ public:
+  CoordinatorLog(const MemberContext& member, LeadershipChecks& leadership, GroupId group)
+      : member_(member), leadership_(leadership), partition_(*member.image().groups.Find(group)), group_(group) {}
+  ~CoordinatorLog() override;
+
+  Result<Term> LeaderTerm() const override;
+  void ConfirmLeadership(Term term, Then then) override { leadership_.Confirm(group_, term, std::move(then)); }
+  void Read(std::optional<Offset> from, std::function<void(const Result<Page>&)> then) override;
+  Status Append(const v1::RecordSet& records, Offset expected, Then then) override;
+  void Cancel() override;
+  Offset start() const override;
+  bool Trim(Offset log_start) override;
+  void Post(std::function<void()> task) override { member_.executor.Post(std::move(task)); }
+
+ private:
+  using OnAnswer = std::function<void(const AttemptAnswer&)>;
+
+  void Start(std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation, OnAnswer then);
+  void OnAttempt(uint64_t token, AttemptAnswer answer) override;
+  void OnTrimmed(uint64_t token, const Status& status, Offset log_start_offset) override;
+
+  const MemberContext member_;
+  LeadershipChecks& leadership_;
+  const metadata::PartitionKey partition_;
+  const GroupId group_;
+  partition::Decompressor decompressor_;
+  uint64_t ticket_ = 0;  // of the attempt in flight
+  uint64_t token_ = 0;   // answers with other tokens are stale
+  OnAnswer on_answer_;
+  bool trimming_ = false;
+};
+
+}  // namespace flotilla::broker
