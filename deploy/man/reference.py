@@ -56,6 +56,8 @@ def option_row(signature: str, meaning: str) -> tuple[str, str]:
         if found := re.search(pattern, signature):
             signature = signature.replace(found[0], "")
             notes.append(note.format(*(part.replace(" ", "`, `") for part in found.groups())))
+    signature = re.sub(r"^([A-Z]+) (?:TEXT|INT)\b", r"\1", signature).replace("{false}", "")
+    notes = [note for note in notes if not meaning.startswith(note.rstrip("."))]
     meaning = escape(meaning.rstrip(".") + ".") if meaning else ""
     return f"`{signature.replace(',-', ', -')}`", " ".join([meaning, *reversed(notes)]).strip()
 
@@ -82,12 +84,13 @@ def command_section(program: str, path: Sequence[str], level: str) -> Iterator[s
 
 
 def cli_page(flotillad: str, flotilla: str) -> str:
-    blocks = ["[Using the CLI](cli.md) explains values, profiles and output. The options of `flotilla` apply to all its commands."]
-    for program, exit_codes in ((flotilla, make.EXIT_CLI), (flotillad, make.EXIT_DAEMON)):
+    blocks = ["[Using the CLI](cli.md) explains values, profiles and output. The daemon, [flotillad](#flotillad), is at the end."]
+    for program in (flotilla, flotillad):
         blocks += command_section(program, (), "##")
-        blocks.append(table(["Exit code", "Meaning"], (line.split("|") for line in exit_codes.strip().splitlines())))
         for path, _ in make.commands(program):
             blocks += command_section(program, path, "###")
+    exit_codes = (line.split("|") for line in make.EXIT_DAEMON.strip().splitlines())
+    blocks += ["### Exit codes of flotillad", table(["Exit code", "Meaning"], exit_codes)]
     return page("CLI reference", *blocks)
 
 
@@ -233,8 +236,8 @@ def metrics_page(node: Node) -> str:
         "Metrics",
         paragraph("Each node serves `/metrics` for Prometheus, `/healthz` and `/readyz` at `listen.http`. `/usr/share/flotilla` has a "
                   "scrape configuration, [alerts](runbook.md) and a Grafana dashboard."),
-        paragraph("A partition is reported by its leader, and a consumer group by its coordinator, every 10 seconds. A node reports up "
-                  "to 1,000 partitions, 1,000 committed offsets and 100 users. The standby of an election counts as a lock waiter."),
+        paragraph("A partition is reported by its leader. A consumer group is reported by its coordinator, which measures the lag every "
+                  "10 seconds. A node reports its first 100 users. The standby of an election counts as a lock waiter."),
         table(["Metric", "Type", "Labels", "Meaning"], rows))
 
 
