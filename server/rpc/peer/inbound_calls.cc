@@ -198,8 +198,7 @@ void UnaryReceiver::OnHalfClose() { End(Status(Reason::kCorruptMessage, method_ 
 
 void UnaryReceiver::Answer(Result<std::string> outcome) {
   if (!outcome.ok()) return End(outcome.status());
-  Write(Encoded(*std::move(outcome)));
-  End({});
+  EndWith(Encoded(*std::move(outcome)));
 }
 
 void UnaryReceiver::Abort(const Status& why) {

@@ -114,6 +114,24 @@ void ServerStream::End(const Status& status) {
   if (finish) FinishNow();
 }
 
+void ServerStream::EndWith(EncodedMessage message) {
+  bool idle = false;
+  {
+    MutexLock lock(mutex_);
+    idle = !end_ && !writing_ && starting_ == 0;
+    if (idle) {
+      end_ = Status();
+      finished_ = true;
+    }
+  }
+  if (!idle) {
+    Write(std::move(message));
+    return End({});
+  }
+  sent_ = ToByteBuffer(std::move(message));
+  StartWriteAndFinish(&sent_, {}, ToGrpcStatus({}, &context_));
+}
+
 void ServerStream::Break(const Status& status) {
   {
     MutexLock lock(mutex_);

@@ -49,6 +49,8 @@ class ServerStream : public OrderedServerReactor, public LiveStreams::Stream, pu
   size_t waiting_bytes();
   // The first one counts. With OK what was written before still goes out.
   void End(const Status& status);
+  // Write and End({}) in one step: the message and the status go out in one write to the socket.
+  void EndWith(EncodedMessage message);
   // At once, for a caller that does not read.
   void Break(const Status& status);
 
