@@ -34,6 +34,7 @@ flotilla_library(
     coordinators/coordinator_log.cc
     coordinators/coordinator_registry.cc
     coordinators/leadership_checks.cc
+    coordinators/make_coordinators.cc
     data/append_lane.cc
     data/dispatcher.cc
     data/fence_gate.cc
@@ -65,7 +66,6 @@ flotilla_library(
     locks/lock_handler.cc
     locks/lock_stream.cc
     locks/lock_waits.cc
-    locks/relay.cc
     messages/describe.cc
     messages/paging.cc
     replicas/leader_table.cc
@@ -74,6 +74,8 @@ flotilla_library(
     replicas/replicas.cc
     routing/authorizer.cc
     routing/call_board.cc
+    routing/coordinator_router.cc
+    routing/retry.cc
     wiring/broker.cc
     wiring/cluster_life.cc
     wiring/member.cc

@@ -5,10 +5,10 @@
 #include <optional>
 #include <string>
 
+#include "server/broker/access/access_options.h"
 #include "server/broker/routing/authorizer.h"
 #include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
-#include "server/broker/wiring/options.h"
 
 namespace flotilla::broker {
 

@@ -15,7 +15,6 @@ namespace flotilla::broker {
 namespace {
 
 constexpr std::string_view kGetHealth = "/flotilla.v1.ClusterService/GetHealth";
-constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
 
 // What keeps replicas on nodes that are being decommissioned. Sizes do not matter for that.
 std::vector<std::string> Obstacles(const metadata::Image& image) {
@@ -47,21 +46,11 @@ void ClusterCalls::GetHealth(uint64_t id) {
   if (controller.node == member_.self || node == nullptr || caller == nullptr || member_.board.Forwarded(id)) {
     return HealthHere(id, controller.node == member_.self);
   }
-  internal::v1::ForwardCallRequest request;
-  request.mutable_context()->set_origin_node_id(member_.self.value());
-  request.mutable_context()->set_target_node_id(controller.node.value());
-  request.mutable_context()->set_principal(caller->principal);
-  request.mutable_context()->set_timeout_ms(limits::kDescribeTimeout / std::chrono::milliseconds(1));
-  request.set_method(std::string(kGetHealth));
-  member_.network.Call(
-      node->description.peer_address, kForwardCall, request.SerializeAsString(), 2 * limits::kDescribeTimeout,
-      [this, id](const Result<std::string>& answer) {
-        internal::v1::ForwardCallResponse forwarded;
-        v1::GetHealthResponse health;
-        if (answer.ok() && forwarded.ParseFromString(*answer) && !forwarded.has_error() && health.ParseFromString(forwarded.response())) {
-          return member_.board.Answer(id, health);
-        }
-        HealthHere(id, false);
+  member_.board.CallNode(
+      *node, {.method = kGetHealth, .principal = caller->principal, .timeout = limits::kDescribeTimeout, .grace = limits::kDescribeTimeout},
+      [this, id](const NodeResponse& response) {
+        const Result<v1::GetHealthResponse> health = Decoded<v1::GetHealthResponse>(response.bytes);
+        health.ok() ? member_.board.Answer(id, *health) : HealthHere(id, false);
       });
 }
 

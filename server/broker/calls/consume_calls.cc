@@ -12,7 +12,6 @@ namespace flotilla::broker {
 namespace {
 
 constexpr std::string_view kGrantCredit = "/flotilla.v1.ConsumeService/GrantCredit";
-constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
 
 }  // namespace
 
@@ -133,24 +132,15 @@ void ConsumeCalls::GrantCredit(uint64_t id, const v1::GrantCreditRequest& reques
   }
   const metadata::Node* there = member_.image().FindNode(*node);
   if (there == nullptr || member_.board.Forwarded(id)) return member_.board.Fail(id, gone);
-  internal::v1::ForwardCallRequest forward;
-  forward.mutable_context()->set_origin_node_id(member_.self.value());
-  forward.mutable_context()->set_target_node_id(node->value());
-  forward.mutable_context()->set_principal(member_.board.PrincipalOf(id));
-  forward.mutable_context()->set_timeout_ms(limits::kPeerCallTimeout / std::chrono::milliseconds(1));
-  forward.set_method(std::string(kGrantCredit));
-  forward.set_request(request.SerializeAsString());
-  member_.network.Call(there->description.peer_address, kForwardCall, forward.SerializeAsString(), limits::kPeerCallTimeout,
-                       [this, id, gone](const Result<std::string>& answer) {
-                         internal::v1::ForwardCallResponse forwarded;
-                         v1::GrantCreditResponse response;
-                         if (!answer.ok()) return member_.board.Fail(id, IsStranger(answer.status()) ? gone : answer.status());
-                         if (!forwarded.ParseFromString(*answer))
-                           return member_.board.Fail(id, Status(Reason::kCorruptMessage, "the other node's answer does not decode"));
-                         if (forwarded.has_error()) return member_.board.Fail(id, ToStatus(forwarded.error()));
-                         response.ParseFromString(forwarded.response());
-                         member_.board.Answer(id, response);
-                       });
+  member_.board.CallNode(*there,
+                         {.method = kGrantCredit,
+                          .request = request.SerializeAsString(),
+                          .principal = member_.board.PrincipalOf(id),
+                          .timeout = limits::kPeerCallTimeout},
+                         [this, id, gone](const NodeResponse& response) {
+                           if (!response.bytes.ok()) return member_.board.Fail(id, response.replaced ? gone : response.bytes.status());
+                           member_.board.AnswerBytes(id, *response.bytes);
+                         });
 }
 
 }  // namespace flotilla::broker

@@ -7,6 +7,7 @@
 #include "proto/partitioner.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
+#include "server/broker/routing/retry.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
 #include "server/metadata/keyed_topics.h"
@@ -16,7 +17,6 @@ namespace {
 
 constexpr std::string_view kLookup = "/flotilla.v1.ConsumeService/Lookup";
 constexpr std::string_view kScan = "/flotilla.v1.ConsumeService/Scan";
-constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
 
 constexpr size_t kLookupBytesMax = limits::kMiB;  // of keys
 constexpr int32_t kScanPageMax = 10'000;
@@ -75,15 +75,6 @@ std::optional<ScanPlace> PlaceOf(std::string_view token) {
 }
 
 std::string TokenAfterKey(std::string_view key) { return std::string(kAfterKey) + ToHex(key); }
-
-// The error is transient, so a retry may succeed.
-bool MayTryAgain(const Status& status) {
-  if (partition::IsWithoutLeader(status)) return true;
-  const Reason reason = status.reason();
-  const bool gone = reason == Reason::kOutcomeUnknown || reason == Reason::kCancelled || reason == Reason::kStorageFailed ||
-                    reason == Reason::kReplicaFaulted;
-  return gone && RefusalOf(status) == Refusal::kNone;
-}
 
 v1::StoredRecord StoredOf(const partition::KeyedRecord& record, uint32_t partition) {
   v1::StoredRecord stored;
@@ -255,57 +246,42 @@ void KeyCalls::AskHere(uint64_t token, partition::Partition& partition) {
 void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
   const Part& part = parts_.at(token);
   const Call& call = calls_.at(part.call);
-  const Duration left = std::clamp<Duration>(member_.time.Until(call.deadline), member_.time.tick(), limits::kRepeatAfter);
-  internal::v1::ForwardCallRequest request;
-  internal::v1::CallContext& context = *request.mutable_context();
-  context.set_origin_node_id(member_.self.value());
-  context.set_target_node_id(node.id.value());
-  context.set_principal(call.caller.principal);
-  context.set_client_address(call.caller.address);
-  context.set_timeout_ms(std::max<int64_t>(1, left / std::chrono::milliseconds(1)));
+  NodeCall forwarded{.method = call.lookup ? kLookup : kScan,
+                     .principal = call.caller.principal,
+                     .client_address = call.caller.address,
+                     .timeout = std::clamp<Duration>(member_.time.Until(call.deadline), member_.time.tick(), limits::kRepeatAfter)};
   if (call.lookup) {
     v1::LookupRequest lookup;
     lookup.mutable_topic()->set_topic_id(call.topic.ToString());
     for (const int i : part.keys) lookup.add_keys(call.lookup->keys(i));
-    request.set_method(std::string(kLookup));
-    request.set_request(lookup.SerializeAsString());
+    forwarded.request = lookup.SerializeAsString();
   } else {
     v1::ScanRequest scan = *call.scan;
     scan.mutable_topic()->Clear();
     scan.mutable_topic()->set_topic_id(call.topic.ToString());
     scan.set_page_size(static_cast<int32_t>(call.count));
     scan.set_page_token(std::string(kOfPartition) + std::to_string(part.partition) + (call.after ? "/" + TokenAfterKey(*call.after) : ""));
-    request.set_method(std::string(kScan));
-    request.set_request(scan.SerializeAsString());
+    forwarded.request = scan.SerializeAsString();
   }
-  const NodeId to = node.id;
-  const bool lookup = call.lookup.has_value();
-  member_.network.Call(
-      node.description.peer_address, kForwardCall, request.SerializeAsString(), left,
-      [this, token, to, lookup](const Result<std::string>& bytes) {
-        Answer answer;
-        internal::v1::ForwardCallResponse response;
-        if (!bytes.ok()) {
-          answer.status = AsOfLeader(to, bytes.status());
-        } else if (!response.ParseFromString(*bytes)) {
-          answer.status = Status(Reason::kOutcomeUnknown, "the leader's answer does not decode");
-        } else if (response.has_error()) {
-          answer.status = ToStatus(response.error());
-        } else if (lookup) {
-          v1::LookupResponse found;
-          found.ParseFromString(response.response());
-          for (v1::LookupResult& result : *found.mutable_results()) {
-            if (result.has_error() && answer.status.ok()) answer.status = ToStatus(result.error());
-            answer.records.push_back(result.has_record() ? std::optional(std::move(*result.mutable_record())) : std::nullopt);
-          }
-        } else {
-          v1::ScanResponse found;
-          found.ParseFromString(response.response());
-          for (v1::StoredRecord& record : *found.mutable_records()) answer.records.emplace_back(std::move(record));
-          if (const auto place = PlaceOf(found.next_page_token()); place) answer.upto = place->after;
-        }
-        OnAnswer(token, std::move(answer));
-      });
+  member_.board.CallNode(node, std::move(forwarded), [this, token, lookup = call.lookup.has_value()](const NodeResponse& response) {
+    Answer answer;
+    if (!response.bytes.ok()) {
+      answer.status = response.bytes.status();
+    } else if (lookup) {
+      v1::LookupResponse found;
+      found.ParseFromString(*response.bytes);
+      for (v1::LookupResult& result : *found.mutable_results()) {
+        if (result.has_error() && answer.status.ok()) answer.status = ToStatus(result.error());
+        answer.records.push_back(result.has_record() ? std::optional(std::move(*result.mutable_record())) : std::nullopt);
+      }
+    } else {
+      v1::ScanResponse found;
+      found.ParseFromString(*response.bytes);
+      for (v1::StoredRecord& record : *found.mutable_records()) answer.records.emplace_back(std::move(record));
+      if (const auto place = PlaceOf(found.next_page_token()); place) answer.upto = place->after;
+    }
+    OnAnswer(token, std::move(answer));
+  });
 }
 
 void KeyCalls::OnKeys(uint64_t token, partition::KeyAnswer answer) {
@@ -344,7 +320,7 @@ void KeyCalls::OnAnswer(uint64_t token, Answer answer) {
   if (found == parts_.end()) return;
   Part& part = found->second;
   Call& call = calls_.at(part.call);
-  const bool again = MayTryAgain(answer.status) && !call.one_partition && !call.caller.require_leader;
+  const bool again = MayRetry(answer.status, Idempotence::kReadOnly) && !call.one_partition && !call.caller.require_leader;
   if (again && call.deadline > member_.time.now()) {
     part.wait = waits_.Wait(part.group, call.deadline, token, *this);
     return;

@@ -6,14 +6,12 @@
 #include <cstdlib>
 #include <string>
 
-#include "flotilla/internal/v1/forward.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::broker {
 namespace {
 
 constexpr std::string_view kGetServerInfo = "/flotilla.v1.ClusterService/GetServerInfo";
-constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
 
 // Clocks within this distance count as agreeing.
 constexpr int64_t kToleranceMillis = 1000;
@@ -120,22 +118,14 @@ void ClockWatch::Tick() {
 }
 
 void ClockWatch::Ask(const metadata::Node& node) {
-  internal::v1::ForwardCallRequest request;
-  request.mutable_context()->set_origin_node_id(member_.self.value());
-  request.mutable_context()->set_target_node_id(node.id.value());
-  request.mutable_context()->set_timeout_ms(Millis(kAnswerMax));
-  request.set_method(std::string(kGetServerInfo));
-  member_.network.Call(node.description.peer_address, kForwardCall, request.SerializeAsString(), kAnswerMax,
-                       [this, id = node.id, asked = clock_.Now()](const Result<std::string>& answer) {
-                         const Duration took = clock_.Now() - asked;
-                         internal::v1::ForwardCallResponse forwarded;
-                         v1::GetServerInfoResponse info;
-                         const bool told = answer.ok() && forwarded.ParseFromString(*answer) && !forwarded.has_error() &&
-                                           info.ParseFromString(forwarded.response()) && took < kAnswerMax;
-                         if (!told) return;
-                         clock_.AddSample(id, info.time_ms(), took);
-                         if (!clock_.judged()) clock_.Judge(member_.image().LivingNodes().size());
-                       });
+  member_.board.CallNode(node, {.method = kGetServerInfo, .timeout = kAnswerMax},
+                         [this, id = node.id, asked = clock_.Now()](const NodeResponse& response) {
+                           const Duration took = clock_.Now() - asked;
+                           const Result<v1::GetServerInfoResponse> info = Decoded<v1::GetServerInfoResponse>(response.bytes);
+                           if (!info.ok() || took >= kAnswerMax) return;
+                           clock_.AddSample(id, info->time_ms(), took);
+                           if (!clock_.judged()) clock_.Judge(member_.image().LivingNodes().size());
+                         });
 }
 
 }  // namespace flotilla::broker

@@ -20,31 +20,6 @@ constexpr Duration kSweepInterval = std::chrono::hours(1);
 
 }  // namespace
 
-Status CoordinatorRegistry::Supported() const {
-  const uint32_t level = member_.image().feature_level();
-  if (level >= feature::kConsumerGroups.level) return {};
-  return Refuse(Refusal::kCoordinatorsMissing, "consumer groups need feature level " + std::to_string(feature::kConsumerGroups.level) +
-                                                   ", and the cluster is at " + std::to_string(level) +
-                                                   "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
-      .With("feature_level", level)
-      .With("needed", feature::kConsumerGroups.level);
-}
-
-void CoordinatorRegistry::WhenLevel(uint32_t level, const std::string& what, std::function<void(const Status&)> then) const {
-  const auto check = [this, level, what] {
-    const uint32_t now = member_.image().feature_level();
-    if (now >= level) return Status();
-    return Refuse(Refusal::kUnsupported, what + " needs feature level " + std::to_string(level) + ", and the cluster is at " +
-                                             std::to_string(now) +
-                                             "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
-        .With("feature_level", now)
-        .With("needed", level);
-  };
-  if (check().ok()) return then({});
-  // The level may just have been raised through another node.
-  member_.board.SyncMetadata([check, then = std::move(then)](const Status& synced) { then(synced.ok() ? check() : synced); });
-}
-
 const metadata::Topic* CoordinatorRegistry::topic() const {
   return member_.image().FindTopic(metadata::kSystemNamespace, metadata::kCoordinatorsTopic);
 }

@@ -40,10 +40,6 @@ class CoordinatorRegistry {
   CoordinatorRegistry(const MemberContext& member, Random random, Listener& listener)
       : member_(member), random_(random), listener_(listener) {}
 
-  // COORDINATORS_MISSING: the cluster's feature level is too low.
-  Status Supported() const;
-  // Calls `then`, perhaps at once: with OK if the cluster is at this feature level, else with UNSUPPORTED, which names `what`.
-  void WhenLevel(uint32_t level, const std::string& what, std::function<void(const Status&)> then) const;
   // Returns system/coordinators; null if this node does not know it yet.
   const metadata::Topic* topic() const;
   // The Raft group that serves the consumer group, or one of the partitions; TOPIC_NOT_FOUND.

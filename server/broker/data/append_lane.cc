@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "server/broker/data/partition_reads.h"
+#include "server/broker/routing/retry.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
 
@@ -112,8 +113,8 @@ bool AppendLane::Again(const Item& item, const Status& status) const {
       return false;
     default: return false;
   }
-  if (partition::IsWithoutLeader(status)) return !item.call.require_leader;
-  return status.reason() == Reason::kOutcomeUnknown && item.call.producer.producer_id != 0;
+  if (item.call.require_leader && partition::IsWithoutLeader(status)) return false;
+  return MayRetry(status, item.call.producer.producer_id != 0 ? Idempotence::kIdempotent : Idempotence::kNone);
 }
 
 Status AppendLane::GivenUp(const Item& item) const {

@@ -3,25 +3,10 @@
 #include <string>
 #include <utility>
 
+#include "server/broker/routing/retry.h"
 #include "server/errors/refusal.h"
 
 namespace flotilla::broker {
-namespace {
-
-// Nothing was read, and another attempt may do better.
-bool MayTryAgain(const Status& status) {
-  if (partition::IsWithoutLeader(status)) return true;
-  switch (status.reason()) {
-    case Reason::kOutcomeUnknown:
-    case Reason::kCancelled:
-    case Reason::kStorageFailed:   // that node is about to stop; another one will lead
-    case Reason::kReplicaFaulted:  // that replica takes no part any more
-      return RefusalOf(status) == Refusal::kNone;
-    default: return false;
-  }
-}
-
-}  // namespace
 
 Result<GroupId> GroupOf(const metadata::Image& image, const metadata::PartitionKey& key) {
   const metadata::Topic* topic = image.FindTopic(key.topic);
@@ -95,7 +80,7 @@ void PartitionReads::OnAttempt(uint64_t ticket, AttemptAnswer answer) {
   row.attempt = 0;
   ReadAnswer read{.status = answer.status, .result = {}, .remote = answer.remote, .epoch = answer.epoch};
   if (auto* result = std::get_if<partition::FetchResult>(&answer.result)) read.result = std::move(*result);
-  if (!MayTryAgain(answer.status)) return Finish(ticket, std::move(read));
+  if (!MayRetry(answer.status, Idempotence::kReadOnly)) return Finish(ticket, std::move(read));
   const metadata::Image& image = *around_.metadata.image();
   const Result<GroupId> group = GroupOf(image, row.call.partition);
   if (!group.ok()) return Finish(ticket, {.status = group.status()});

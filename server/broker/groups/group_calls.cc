@@ -12,53 +12,26 @@
 #include "server/broker/messages/paging.h"
 #include "server/errors/error_codec.h"
 #include "server/feature_levels.h"
-#include "server/metadata/topics.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
-
-struct GroupCalls::Method {
-  std::string_view outer;  // for clients
-  std::string_view inner;  // between nodes
-};
-
 namespace {
 
 using groups::Group;
 using groups::PartitionId;
 
-constexpr std::string_view kMakeCoordinators = "/flotilla.internal.v1.GroupService/MakeCoordinators";
-constexpr std::string_view kListOwn = "/flotilla.internal.v1.GroupService/ListOwnGroups";
-// The timeout of one forwarded attempt, on top of the call's own wait. After it the coordinator counts as frozen.
-constexpr Duration kForwardTimeout = std::chrono::seconds(5);
-// The backoff before a failed attempt is retried.
-constexpr Duration kRetryAfter = std::chrono::milliseconds(100);
+// Every group call is safe to repeat.
+constexpr CoordinatorService kGroupService{.client_prefix = "/flotilla.v1.GroupService/",
+                                           .peer_prefix = "/flotilla.internal.v1.GroupService/"};
 constexpr Duration kLookupTimeout = std::chrono::seconds(1);
 
-Duration LongestWaitOf(const v1::PollRequest& request) { return std::chrono::milliseconds(std::clamp(request.max_wait_ms(), 0, 60'000)); }
-Duration LongestWaitOf(const v1::JoinGroupRequest& request) {
+template <typename Request>
+Duration LongestWaitOf(const Request& request) {
   return std::chrono::milliseconds(std::clamp(request.max_wait_ms(), 0, 60'000));
 }
-template <typename Request>
-Duration LongestWaitOf(const Request&) {
-  return {};
-}
 
-// The feature level that a request needs beyond that of consumer groups; 0: none.
-uint32_t LevelOf(const v1::JoinGroupRequest&) { return feature::kSelfFetchingMembers.level; }
-uint32_t LevelOf(const v1::CommitOffsetsRequest& request) { return request.member().empty() ? 0 : feature::kSelfFetchingMembers.level; }
-uint32_t LevelOf(const v1::GetOffsetsRequest&) { return feature::kOffsetCalls.level; }
-uint32_t LevelOf(const v1::DeleteOffsetsRequest&) { return feature::kOffsetCalls.level; }
-template <typename Request>
-uint32_t LevelOf(const Request&) {
-  return 0;
-}
-
-// The request did not arrive, or its outcome is unknown. Every group call is safe to retry.
-bool IsRetriable(const Status& status) {
-  if (RefusalOf(status) == Refusal::kDeadlineExceeded) return true;
-  if (RefusalOf(status) != Refusal::kNone) return false;
-  return status.reason() == Reason::kOutcomeUnknown || status.reason() == Reason::kNoLeader || status.reason() == Reason::kNotLeader;
+uint32_t LevelOfCommit(const v1::CommitOffsetsRequest& request) {
+  return request.member().empty() ? 0 : feature::kSelfFetchingMembers.level;
 }
 
 Status HasMembers(const Group& group) {
@@ -81,61 +54,37 @@ Status Fenced(const v1::CommitOffsetsRequest& request, const PartitionId& partit
 }  // namespace
 
 template <typename Request>
-void GroupCalls::Register(const Method& method, void (GroupCalls::*serve)(uint64_t, const Request&), bool repeatable) {
-  member_.board.Register<Request>(method.outer, {.serve = [this, inner = method.inner](uint64_t id, const Request& request) {
-                                    // Checked here too, because the coordinator may run a version that cannot report the missing feature
-                                    // level.
-                                    coordinators_.WhenLevel(
-                                        LevelOf(request), std::string(inner.substr(inner.rfind('/') + 1)), [=, this](const Status& level) {
-                                          if (!level.ok()) return member_.board.Fail(id, level);
-                                          Enter(id, inner, request.SerializeAsString(), LongestWaitOf(request) + kForwardTimeout);
-                                        });
-                                  }});
-  member_.board.Register<Request>(method.inner,
-                                  {.place = Place::kGroupLeader,
-                                   .serve = [this, serve](uint64_t id, const Request& request) { (this->*serve)(id, request); },
-                                   .group = [this](const Request& request) { return coordinators_.GroupFor(request.group()); },
-                                   .repeatable = repeatable});
+void GroupCalls::Register(std::string_view name, void (GroupCalls::*serve)(uint64_t, const Request&),
+                          CoordinatorRouter::Route<Request> route) {
+  route.group = [this](const Request& request) { return coordinators_.GroupFor(request.group()); };
+  route.serve = std::bind_front(serve, this);
+  router_.Register(name, std::move(route));
 }
 
-GroupCalls::GroupCalls(const MemberContext& member, Decisions& decisions, raft::Executor& workers, Random random)
+GroupCalls::GroupCalls(const MemberContext& member, raft::Executor& workers, Random random)
     : member_(member),
-      decisions_(decisions),
+      router_(kGroupService, member.board, member.metadata, member.time),
       coordinators_(member_, random, *this),
       resolver_(member_, coordinators_),
       polls_(member_, workers, coordinators_, resolver_),
       joins_(member_, coordinators_, resolver_),
       lag_watch_(member_, coordinators_) {
-  // Long polls outlast the timeout of repeatable calls, so PassOn retries them.
-  Register<v1::PollRequest>({"/flotilla.v1.GroupService/Poll", "/flotilla.internal.v1.GroupService/Poll"}, &GroupCalls::Poll, false);
-  Register<v1::JoinGroupRequest>({"/flotilla.v1.GroupService/JoinGroup", "/flotilla.internal.v1.GroupService/JoinGroup"},
-                                 &GroupCalls::JoinGroup, false);
-  Register<v1::HeartbeatRequest>({"/flotilla.v1.GroupService/Heartbeat", "/flotilla.internal.v1.GroupService/Heartbeat"},
-                                 &GroupCalls::Heartbeat, true);
-  Register<v1::LeaveGroupRequest>({"/flotilla.v1.GroupService/LeaveGroup", "/flotilla.internal.v1.GroupService/LeaveGroup"},
-                                  &GroupCalls::Leave, true);
-  Register<v1::CommitOffsetsRequest>({"/flotilla.v1.GroupService/CommitOffsets", "/flotilla.internal.v1.GroupService/CommitOffsets"},
-                                     &GroupCalls::Commit, true);
-  Register<v1::GetOffsetsRequest>({"/flotilla.v1.GroupService/GetOffsets", "/flotilla.internal.v1.GroupService/GetOffsets"},
-                                  &GroupCalls::GetOffsets, true);
-  Register<v1::DeleteOffsetsRequest>({"/flotilla.v1.GroupService/DeleteOffsets", "/flotilla.internal.v1.GroupService/DeleteOffsets"},
-                                     &GroupCalls::DeleteOffsets, true);
-  Register<v1::GetGroupRequest>({"/flotilla.v1.GroupService/GetGroup", "/flotilla.internal.v1.GroupService/GetGroup"}, &GroupCalls::Get,
-                                true);
-  Register<v1::ResetOffsetsRequest>({"/flotilla.v1.GroupService/ResetOffsets", "/flotilla.internal.v1.GroupService/ResetOffsets"},
-                                    &GroupCalls::Reset, true);
-  Register<v1::DeleteGroupRequest>({"/flotilla.v1.GroupService/DeleteGroup", "/flotilla.internal.v1.GroupService/DeleteGroup"},
-                                   &GroupCalls::Delete, true);
+  Register("Poll", &GroupCalls::Poll, {.wait = LongestWaitOf<v1::PollRequest>});
+  Register("JoinGroup", &GroupCalls::JoinGroup,
+           {.wait = LongestWaitOf<v1::JoinGroupRequest>, .level = Needs(feature::kSelfFetchingMembers)});
+  Register("Heartbeat", &GroupCalls::Heartbeat);
+  Register("LeaveGroup", &GroupCalls::Leave);
+  Register<v1::CommitOffsetsRequest>("CommitOffsets", &GroupCalls::Commit, {.level = LevelOfCommit});
+  Register("GetOffsets", &GroupCalls::GetOffsets, {.level = Needs(feature::kOffsetCalls)});
+  Register("DeleteOffsets", &GroupCalls::DeleteOffsets, {.level = Needs(feature::kOffsetCalls)});
+  Register("GetGroup", &GroupCalls::Get);
+  Register("ResetOffsets", &GroupCalls::Reset);
+  Register("DeleteGroup", &GroupCalls::Delete);
   member_.board.Register<v1::ListGroupsRequest>("/flotilla.v1.GroupService/ListGroups",
                                                 {.serve = [this](uint64_t id, const auto& request) { List(id, request); }});
-  member_.board.Register<internal::v1::ListOwnGroupsRequest>(
-      kListOwn, {.place = Place::kGroupLeader,
-                 .serve = [this](uint64_t id, const auto& request) { ListOwn(id, request); },
-                 .group = [this](const auto& request) { return coordinators_.GroupFor(request.partition()); },
-                 .repeatable = true});
-  member_.board.Register<internal::v1::MakeCoordinatorsRequest>(
-      kMakeCoordinators,
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto&) { MakeCoordinators(id); }, .repeatable = true});
+  router_.RegisterInternal<internal::v1::ListOwnGroupsRequest>(
+      "ListOwnGroups", {.group = [this](const auto& request) { return coordinators_.GroupFor(request.partition()); },
+                        .serve = std::bind_front(&GroupCalls::ListOwn, this)});
 }
 
 GroupCalls::~GroupCalls() = default;
@@ -145,54 +94,7 @@ void GroupCalls::Tick() {
   polls_.Tick();
   joins_.Tick();
   lag_watch_.Tick();
-  std::vector<Retry> due;
-  std::erase_if(retries_, [&](const Retry& retry) {
-    if (retry.at <= member_.time.now()) due.push_back(retry);
-    return retry.at <= member_.time.now();
-  });
-  for (const Retry& retry : due) PassOn(retry.id, retry.inner, retry.request, retry.attempt_timeout);
-}
-
-// --- Forwarding to the coordinator
-
-void GroupCalls::Enter(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout) {
-  if (Status status = coordinators_.Supported(); !status.ok()) return member_.board.Fail(id, status);
-  if (coordinators_.topic() != nullptr) return PassOn(id, inner, request, attempt_timeout);
-  const Caller caller = *member_.board.CallerOf(id);
-  member_.board.Begin(0, kMakeCoordinators, "", caller, [this, id, inner, request, attempt_timeout](const Result<std::string>& answer) {
-    if (!answer.ok()) return member_.board.Fail(id, answer.status());
-    PassOn(id, inner, request, attempt_timeout);
-  });
-}
-
-void GroupCalls::PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout) {
-  const Caller* client = member_.board.CallerOf(id);
-  if (client == nullptr) return;
-  Caller caller = *client;
-  caller.deadline = std::min(caller.deadline, member_.time.clock().Now() + attempt_timeout);
-  member_.board.Begin(0, inner, request, caller, [this, id, inner, request, attempt_timeout](Result<std::string> answer) {
-    if (answer.ok()) return member_.board.AnswerBytes(id, *std::move(answer));
-    const Caller* waiting = member_.board.CallerOf(id);
-    const bool in_time = waiting != nullptr && waiting->deadline > member_.time.clock().Now() + limits::kLongPollMargin;
-    if (!in_time || !IsRetriable(answer.status())) return member_.board.Fail(id, answer.status());
-    retries_.push_back(
-        {.at = member_.time.In(kRetryAfter), .id = id, .inner = inner, .request = request, .attempt_timeout = attempt_timeout});
-  });
-}
-
-void GroupCalls::MakeCoordinators(uint64_t id) {
-  decisions_.Submit(metadata::CreateTopic{.topic = {.topic_namespace = "", .name = std::string(metadata::kCoordinatorsTopic), .id = {}},
-                                          .partition_count = metadata::kCoordinatorPartitions,
-                                          .replication_factor = {},
-                                          .configs = {{"record_bytes_max", std::to_string(groups::limits::kRecordBytesMax)}},
-                                          .tag = {},
-                                          .system = true},
-                    [this, id](const metadata::Answer& answer) {
-                      if (!answer.status.ok() && RefusalOf(answer.status) != Refusal::kTopicExists) {
-                        return member_.board.Fail(id, answer.status);
-                      }
-                      member_.board.Answer(id, internal::v1::MakeCoordinatorsResponse(), member_.metadata.image()->version);
-                    });
+  router_.Tick();
 }
 
 void GroupCalls::WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then) {
@@ -258,12 +160,8 @@ void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
 // --- Committed offsets
 
 void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
-  if (request.member().empty()) return Commit(id, request, false);
-  if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  coordinators_.WhenLevel(feature::kSelfFetchingMembers.level, "CommitOffsets of a member", [this, id, request](const Status& level) {
-    if (!level.ok()) return member_.board.Fail(id, level);
-    Commit(id, request, false);
-  });
+  const Status valid = request.member().empty() ? Status() : CheckMemberId(request.member(), "member");
+  valid.ok() ? Commit(id, request, false) : member_.board.Fail(id, valid);
 }
 
 void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced) {
@@ -567,19 +465,18 @@ void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest
 void GroupCalls::List(uint64_t id, const v1::ListGroupsRequest& request) {
   const Result<Page> page = PageOf(request.page_size(), request.page_token());
   if (!page.ok()) return member_.board.Fail(id, page.status());
-  if (Status status = coordinators_.Supported(); !status.ok()) return member_.board.Fail(id, status);
+  if (Status status = router_.Supported(); !status.ok()) return member_.board.Fail(id, status);
   const metadata::Topic* coordinators = coordinators_.topic();
   if (coordinators == nullptr) return member_.board.Answer(id, v1::ListGroupsResponse());
   Listing& listing = listings_[id];
   listing.open = coordinators->partitions.size();
-  const Caller caller = *member_.board.CallerOf(id);
   for (uint32_t i = 0; i < coordinators->partitions.size(); ++i) {
     internal::v1::ListOwnGroupsRequest own;
     own.set_partition(i);
     own.set_name_prefix(request.name_prefix());
     own.set_after(page->after);
     own.set_count(static_cast<uint32_t>(page->size) + 1);
-    member_.board.Begin(0, kListOwn, own.SerializeAsString(), caller, [this, id, size = page->size](const Result<std::string>& answer) {
+    router_.Send(id, own, [this, id, size = page->size](const Result<std::string>& answer) {
       Listing& all = listings_.at(id);
       v1::ListGroupsResponse part;
       if (!answer.ok()) {

@@ -12,13 +12,13 @@
 #include "server/broker/groups/group_lag.h"
 #include "server/broker/groups/joins.h"
 #include "server/broker/groups/polls.h"
-#include "server/broker/service/decisions.h"
+#include "server/broker/routing/coordinator_router.h"
 
 namespace flotilla::broker {
 
 class GroupCalls final : public CallService, private CoordinatorRegistry::Listener, private ReadSink {
  public:
-  GroupCalls(const MemberContext& member, Decisions& decisions, raft::Executor& workers, Random random);
+  GroupCalls(const MemberContext& member, raft::Executor& workers, Random random);
   ~GroupCalls() override;
 
   void Tick() override;
@@ -27,16 +27,11 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   CoordinatorRegistry& coordinators() { return coordinators_; }
 
  private:
-  struct Method;
-  // Registers a public method, and the internal method that forwards it to the coordinator.
+  // Registers a call that the group's coordinator serves.
   template <typename Request>
-  void Register(const Method& method, void (GroupCalls::*serve)(uint64_t, const Request&), bool repeatable);
-  // Forwards a client's call to the group's coordinator. Creates system/coordinators first if it is missing.
-  void Enter(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
-  void PassOn(uint64_t id, std::string_view inner, const std::string& request, Duration attempt_timeout);
+  void Register(std::string_view name, void (GroupCalls::*serve)(uint64_t, const Request&), CoordinatorRouter::Route<Request> route = {});
   // Calls `then` once this node has confirmed that it still leads the coordinator, so that its state is current.
   void WhenLeaderConfirmed(uint64_t id, Coordinator& coordinator, std::function<void()> then);
-  void MakeCoordinators(uint64_t id);
   // Calls `then` with the group's coordinator once that is ready. Otherwise fails the call.
   void WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then);
   // Returns the group after removing expired members, and notifies its pending calls of that. Null: no such group.
@@ -97,7 +92,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   }
 
   const MemberContext member_;
-  Decisions& decisions_;
+  CoordinatorRouter router_;
   CoordinatorRegistry coordinators_;
   OffsetResolver resolver_;
   Polls polls_;
@@ -106,15 +101,6 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   uint64_t next_token_ = 1;
   std::map<uint64_t, Lookups> lookups_;                                          // by call
   std::map<uint64_t, std::pair<uint64_t, groups::PartitionId>> lookup_targets_;  // by token
-  // A call that is forwarded again after a backoff.
-  struct Retry {
-    raft::Tick at = 0;
-    uint64_t id = 0;
-    std::string_view inner;
-    std::string request;
-    Duration attempt_timeout{};
-  };
-  std::vector<Retry> retries_;
   // A ListGroups call that collects the coordinators' answers.
   struct Listing {
     size_t open = 0;

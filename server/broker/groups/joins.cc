@@ -7,7 +7,6 @@
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/messages/describe.h"
-#include "server/feature_levels.h"
 
 namespace flotilla::broker {
 namespace {
@@ -35,14 +34,11 @@ groups::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& calle
 
 void Joins::Begin(uint64_t id, const v1::JoinGroupRequest& request) {
   if (Status status = CheckJoin(request); !status.ok()) return member_.board.Fail(id, status);
-  coordinators_.WhenLevel(feature::kSelfFetchingMembers.level, "JoinGroup", [this, id, request](const Status& level) {
-    if (!level.ok()) return member_.board.Fail(id, level);
-    const Result<GroupId> coordinator = coordinators_.GroupFor(request.group());
-    if (!coordinator.ok()) return member_.board.Fail(id, coordinator.status());
-    coordinators_.CoordinatorOf(*coordinator).WhenReady([this, id, request](const Status& status) {
-      if (!status.ok()) return member_.board.Fail(id, status);
-      Serve(id, request, false);
-    });
+  const Result<GroupId> coordinator = coordinators_.GroupFor(request.group());
+  if (!coordinator.ok()) return member_.board.Fail(id, coordinator.status());
+  coordinators_.CoordinatorOf(*coordinator).WhenReady([this, id, request](const Status& status) {
+    if (!status.ok()) return member_.board.Fail(id, status);
+    Serve(id, request, false);
   });
 }
 

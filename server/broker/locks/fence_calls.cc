@@ -16,31 +16,30 @@ using internal::v1::RaiseOwnFenceRequest;
 constexpr Duration kAskWithin = std::chrono::seconds(2);
 constexpr size_t kRequestsInFlightMax = 32;
 
-Relay::Request CheckFenceRequest(const Fence& fence) {
+v1::Fence CheckFenceRequest(const Fence& fence) {
   v1::Fence request;
   request.set_name(fence.name);
   request.set_token(fence.token);
-  return {.method = lock_methods::kCheckFence, .request = request.SerializeAsString()};
+  return request;
 }
 
 }  // namespace
 
-FenceCalls::FenceCalls(const MemberContext& member, Relay& relay, LeadershipChecks& leadership)
-    : member_(member), relay_(relay), leadership_(leadership) {
+FenceCalls::FenceCalls(const MemberContext& member, CoordinatorRouter& router, LeadershipChecks& leadership)
+    : member_(member), router_(router), leadership_(leadership) {
   member_.dispatcher.fences().AskWith(std::bind_front(&FenceCalls::AskCoordinator, this));
   member_.board.Register<v1::RaiseFenceRequest>("/flotilla.v1.CoordinationService/RaiseFence",
                                                 {.serve = std::bind_front(&FenceCalls::Raise, this)});
-  member_.board.Register<RaiseOwnFenceRequest>(lock_methods::kRaiseOwnFence,
-                                               {.place = Place::kGroupLeader,
-                                                .serve = std::bind_front(&FenceCalls::RaiseOwn, this),
-                                                .group = [](const RaiseOwnFenceRequest& request) { return GroupId{request.group()}; }});
+  router_.RegisterInternal<RaiseOwnFenceRequest>("RaiseOwnFence",
+                                                 {.group = [](const RaiseOwnFenceRequest& request) { return GroupId{request.group()}; },
+                                                  .serve = std::bind_front(&FenceCalls::RaiseOwn, this)});
 }
 
 void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(const Status&)>& then) {
   if (const Status valid = locks::CheckFence(fence.name, fence.token); !valid.ok()) return then(valid);
   // Produce requests are not parsed by generated code, which would have checked this.
   if (!partition::IsUtf8(fence.name)) return then(Status(Reason::kInvalidArgument, "fence.name is not UTF-8").With("field", "fence.name"));
-  relay_.AskWithin(kAskWithin, CheckFenceRequest(fence), [then](const Result<std::string>& answer) {
+  router_.SendWithin(kAskWithin, CheckFenceRequest(fence), [then](const Result<std::string>& answer) {
     const Refusal refusal = RefusalOf(answer.status());
     if (answer.ok() || refusal == Refusal::kLockFenced || refusal == Refusal::kUnsupported) return then(answer.status());
     then(Status(Reason::kNoLeader, "the lock's coordinator could not check the fencing token: " + std::string(answer.status().message())));
@@ -51,8 +50,8 @@ void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(con
 
 void FenceCalls::Raise(uint64_t call, const v1::RaiseFenceRequest& request) {
   if (const Status valid = locks::CheckFence(request.name(), request.token()); !valid.ok()) return member_.board.Fail(call, valid);
-  relay_.AskFor(call, CheckFenceRequest({.name = request.name(), .token = request.token()}),
-                std::bind_front(&FenceCalls::OnChecked, this, call, request));
+  router_.Send(call, CheckFenceRequest({.name = request.name(), .token = request.token()}),
+               std::bind_front(&FenceCalls::OnChecked, this, call, request));
 }
 
 void FenceCalls::OnChecked(uint64_t call, const v1::RaiseFenceRequest& request, const Result<std::string>& holds) {
@@ -79,8 +78,7 @@ void FenceCalls::NotifyNext(uint64_t call) {
   Raising& raising = found->second;
   raising.request.set_group(raising.unnotified.back().value());
   raising.unnotified.pop_back();
-  relay_.AskFor(call, {.method = lock_methods::kRaiseOwnFence, .request = raising.request.SerializeAsString()},
-                std::bind_front(&FenceCalls::OnNotified, this, call));
+  router_.Send(call, raising.request, std::bind_front(&FenceCalls::OnNotified, this, call));
 }
 
 void FenceCalls::OnNotified(uint64_t call, const Result<std::string>& answer) {

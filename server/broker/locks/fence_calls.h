@@ -7,13 +7,13 @@
 #include <vector>
 
 #include "server/broker/coordinators/leadership_checks.h"
-#include "server/broker/locks/relay.h"
+#include "server/broker/locks/lock_service.h"
 
 namespace flotilla::broker {
 
 class FenceCalls {
  public:
-  FenceCalls(const MemberContext& member, Relay& relay, LeadershipChecks& leadership);
+  FenceCalls(const MemberContext& member, CoordinatorRouter& router, LeadershipChecks& leadership);
 
   void Tick();
 
@@ -45,7 +45,7 @@ class FenceCalls {
   void Drain(const Draining& draining);
 
   const MemberContext member_;
-  Relay& relay_;
+  CoordinatorRouter& router_;
   LeadershipChecks& leadership_;
   std::map<uint64_t, Raising> raisings_;  // by call
   std::vector<Draining> draining_;

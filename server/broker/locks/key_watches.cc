@@ -65,7 +65,7 @@ class KeyWatches::Watch final : public LockStream {
     if (!idle_) Send(news);
   }
 
-  void AskCoordinator() { Ask<ReadChangesResponse>(lock_methods::kReadChanges, request_, std::bind_front(&Watch::OnAnswer, this)); }
+  void AskCoordinator() { Ask<ReadChangesResponse>(request_, std::bind_front(&Watch::OnAnswer, this)); }
 
   void OnAnswer(const ReadChangesResponse& answer) {
     const bool is_state = answer.message().starts_over() || !request_.state_after().empty();
@@ -99,8 +99,7 @@ void KeyWatches::Follow(const std::string& root) {
   request.mutable_watch()->set_start_revision(feed.begun ? feed.history.next_revision() : 0);
   request.set_wait(feed.begun);
   feed.asking = true;
-  registry_.relay.AskWithin(kCoordinatorSilenceMax, {.method = lock_methods::kReadChanges, .request = request.SerializeAsString()},
-                            std::bind_front(&KeyWatches::OnChanges, this, root));
+  registry_.router.SendWithin(kCoordinatorSilenceMax, request, std::bind_front(&KeyWatches::OnChanges, this, root));
 }
 
 void KeyWatches::OnChanges(const std::string& root, const Result<std::string>& answer) {

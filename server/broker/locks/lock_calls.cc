@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/broker/routing/retry.h"
 #include "server/coordinator/locks/checks.h"
 #include "server/coordinator/locks/keys.h"
 
@@ -11,11 +12,6 @@ namespace {
 
 // Streams check their timers four times a second.
 constexpr raft::Tick kStreamTicks = 5;
-
-// Without a token, a delayed duplicate could release a later grant.
-bool IsRepeatable(const v1::UnlockRequest& request) { return request.token() != 0; }
-bool IsRepeatable(const v1::ForceUnlockRequest& request) { return request.token() != 0; }
-bool IsRepeatable(const google::protobuf::MessageLite&) { return true; }
 
 v1::LockRequest AsLock(const v1::CampaignRequest& campaign) {
   v1::LockRequest lock;
@@ -43,20 +39,12 @@ void LockCalls::Register(std::string_view method, std::function<void(uint64_t, c
   member_.board.Register<Request>(method, {.serve = std::move(serve)});
 }
 
-template <typename Request>
-void LockCalls::RegisterPassing(std::string_view method, std::string_view inner) {
-  Register<Request>(method, [this, inner](uint64_t call, const Request& request) {
-    if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
-    relay_.PassOn(call, {.method = inner, .request = request.SerializeAsString(), .repeatable = IsRepeatable(request)});
-  });
-}
-
 template <typename Request, typename Response>
-void LockCalls::Read(uint64_t call, const Request& request, std::string_view path, std::string_view inner,
+void LockCalls::Read(uint64_t call, const Request& request, std::string_view path,
                      Result<Response> (*rule)(const locks::Store&, const Request&)) {
   if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
-  const auto answer_from = [this, call, request, inner, rule](const locks::Store* copy) {
-    if (copy == nullptr) return relay_.PassOn(call, {.method = inner, .request = request.SerializeAsString()});
+  const auto answer_from = [this, call, request, rule](const locks::Store* copy) {
+    if (copy == nullptr) return router_.Forward(call, request);
     member_.board.Answer(call, *rule(*copy, request));
   };
   if (!request.stale_ok() || coordinators_.topic() == nullptr) return answer_from(nullptr);
@@ -81,40 +69,33 @@ void LockCalls::Write(uint64_t call, const v1::TransactRequest& request) {
     FillResponse(*done, &response);
     member_.board.Answer(call, response);
   };
-  relay_.AskFor(call, {.method = lock_methods::kTransact, .request = request.SerializeAsString(), .repeatable = repeatable}, respond);
+  router_.Send(call, request, respond);
 }
 
-LockCalls::LockCalls(const MemberContext& member, CoordinatorRegistry& coordinators, const BrokerOptions& options,
-                     const BrokerSurroundings& around, Random random)
+LockCalls::LockCalls(const MemberContext& member, const Surroundings& around, Random random)
     : member_(member),
-      coordinators_(coordinators),
+      coordinators_(around.coordinators),
       random_(random),
-      relay_(member, coordinators),
-      handler_(member, coordinators, [this, &options] { return options.secret_number ? options.secret_number() : random_.Next(); }),
-      waits_(member, relay_, random_.Fork()),
-      fences_(member, relay_, coordinators.leadership()),
+      router_(kLockService, member.board, member.metadata, member.time),
+      handler_(member, around.coordinators, router_, [this, secret = around.secret_number] { return secret ? secret() : random_.Next(); }),
+      waits_(member.board, member.time.clock(), router_, random_.Fork()),
+      fences_(member, router_, around.coordinators.leadership()),
       copies_(member, around.store, around.readers),
-      streams_{.time = member.time, .relay = relay_, .options = options.streams},
+      streams_{.time = member.time, .router = router_, .options = around.streams},
       watches_(streams_) {
-  coordinators.set_slack(options.lock_log);
-  RegisterPassing<v1::OpenSessionRequest>("/flotilla.v1.CoordinationService/OpenSession", lock_methods::kOpenSession);
-  RegisterPassing<v1::KeepAliveRequest>("/flotilla.v1.CoordinationService/KeepAlive", lock_methods::kKeepAlive);
-  RegisterPassing<v1::CloseSessionRequest>("/flotilla.v1.CoordinationService/CloseSession", lock_methods::kCloseSession);
-  RegisterPassing<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Unlock", lock_methods::kUnlock);
-  RegisterPassing<v1::ForceUnlockRequest>("/flotilla.v1.CoordinationService/ForceUnlock", lock_methods::kForceUnlock);
-  RegisterPassing<v1::DescribeLockRequest>("/flotilla.v1.CoordinationService/DescribeLock", lock_methods::kDescribeLock);
+  // LockHandler registers the calls that are forwarded unchanged.
   Register<v1::ListLocksRequest>("/flotilla.v1.CoordinationService/ListLocks", std::bind_front(&LockCalls::ListLocks, this));
   Register<v1::LockRequest>("/flotilla.v1.CoordinationService/Lock",
                             [this](uint64_t call, const auto& lock) { waits_.Begin(call, lock, ""); });
   // The messages of Resign have the fields of Unlock's, and the answer of Campaign those of Lock's.
-  RegisterPassing<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Resign", lock_methods::kUnlock);
+  Register<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Resign",
+                              [this](uint64_t call, const auto& unlock) { router_.Forward(call, unlock); });
   Register<v1::CampaignRequest>("/flotilla.v1.CoordinationService/Campaign",
                                 [this](uint64_t call, const auto& campaign) { waits_.Begin(call, AsLock(campaign), campaign.value()); });
   Register<v1::GetRequest>("/flotilla.v1.CoordinationService/Get",
-                           [this](uint64_t call, const auto& get) { Read(call, get, get.key(), lock_methods::kGet, locks::Get); });
-  Register<v1::RangeRequest>("/flotilla.v1.CoordinationService/Range", [this](uint64_t call, const auto& range) {
-    Read(call, range, range.prefix(), lock_methods::kRange, locks::Range);
-  });
+                           [this](uint64_t call, const auto& get) { Read(call, get, get.key(), locks::Get); });
+  Register<v1::RangeRequest>("/flotilla.v1.CoordinationService/Range",
+                             [this](uint64_t call, const auto& range) { Read(call, range, range.prefix(), locks::Range); });
   Register<v1::PutRequest>("/flotilla.v1.CoordinationService/Put",
                            [this](uint64_t call, const auto& put) { Write<v1::PutResponse>(call, locks::AsTransaction(put)); });
   Register<v1::DeleteRequest>("/flotilla.v1.CoordinationService/Delete", [this](uint64_t call, const auto& removal) {
@@ -132,8 +113,7 @@ void LockCalls::ListLocks(uint64_t call, const v1::ListLocksRequest& request) {
   *own.mutable_list() = request;
   for (uint32_t partition = 0; partition < asked; ++partition) {
     own.set_partition(partition);
-    relay_.AskFor(call, {.method = lock_methods::kListOwnLocks, .request = own.SerializeAsString()},
-                  std::bind_front(&LockCalls::OnListed, this, call));
+    router_.Send(call, own, std::bind_front(&LockCalls::OnListed, this, call));
   }
 }
 
@@ -167,7 +147,7 @@ std::unique_ptr<ByteStream> LockCalls::OpenStream(std::string_view method, const
 }
 
 void LockCalls::Tick() {
-  relay_.Tick();
+  router_.Tick();
   waits_.Tick();
   handler_.Tick();
   fences_.Tick();

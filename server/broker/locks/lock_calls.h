@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -13,15 +14,21 @@
 #include "server/broker/locks/local_copies.h"
 #include "server/broker/locks/lock_handler.h"
 #include "server/broker/locks/lock_waits.h"
-#include "server/broker/wiring/options.h"
 
 namespace flotilla::broker {
 
 class LockCalls final : public CallService {
  public:
   // References outlive this.
-  LockCalls(const MemberContext& member, CoordinatorRegistry& coordinators, const BrokerOptions& options, const BrokerSurroundings& around,
-            Random random);
+  struct Surroundings {
+    CoordinatorRegistry& coordinators;
+    storage::LogStore& store;
+    raft::BlockingExecutor& readers;
+    const StreamOptions& streams;
+    // Draws a number that nobody can guess. Empty: from `random`, for simulations.
+    std::function<uint64_t()> secret_number;
+  };
+  LockCalls(const MemberContext& member, const Surroundings& around, Random random);
 
   // See ClientApi::OpenStream.
   std::unique_ptr<ByteStream> OpenStream(std::string_view method, const std::string& request, const Caller& caller, ByteSink& sink);
@@ -39,13 +46,9 @@ class LockCalls final : public CallService {
 
   template <typename Request>
   void Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve);
-  // Registers a call that is forwarded to the coordinator unchanged.
-  template <typename Request>
-  void RegisterPassing(std::string_view method, std::string_view inner);
   // Get or Range.
   template <typename Request, typename Response>
-  void Read(uint64_t call, const Request& request, std::string_view path, std::string_view inner,
-            Result<Response> (*rule)(const locks::Store&, const Request&));
+  void Read(uint64_t call, const Request& request, std::string_view path, Result<Response> (*rule)(const locks::Store&, const Request&));
   // Put, Delete or Transact.
   template <typename Response>
   void Write(uint64_t call, const v1::TransactRequest& request);
@@ -55,7 +58,7 @@ class LockCalls final : public CallService {
   const MemberContext member_;
   const CoordinatorRegistry& coordinators_;
   Random random_;
-  Relay relay_;
+  CoordinatorRouter router_;
   LockHandler handler_;
   LockWaits waits_;
   FenceCalls fences_;

@@ -5,7 +5,6 @@
 #include <set>
 #include <sstream>
 
-#include "server/broker/locks/relay.h"
 #include "server/coordinator/locks/checks.h"
 #include "server/coordinator/locks/keys.h"
 #include "server/coordinator/locks/locks.h"
@@ -49,6 +48,12 @@ Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const Reque
   return coordinators.GroupForPath(PathOf(request));
 }
 
+// Without a token, a delayed duplicate could release a later grant.
+bool IsRepeatable(const v1::UnlockRequest& request) { return request.token() != 0; }
+bool IsRepeatable(const v1::ForceUnlockRequest& request) { return request.token() != 0; }
+bool IsRepeatable(const v1::TransactRequest& request) { return !request.request_id().empty(); }
+bool IsRepeatable(const google::protobuf::MessageLite&) { return true; }
+
 template <typename Response>
 Result<std::string> Encoded(const Result<Response>& response) {
   if (!response.ok()) return response.status();
@@ -76,15 +81,19 @@ void Count(const locks::Store& store, LockCounters* counters) {
 }  // namespace
 
 template <typename Request>
-void LockHandler::Register(std::string_view method, const Serve<Request>& serve) {
-  member_.board.Register<Request>(method, {.place = Place::kGroupLeader,
-                                           .serve = [this, serve](uint64_t call, const Request& request) { Receive(call, request, serve); },
-                                           .group = [this](const Request& request) { return RaftGroupOf(coordinators_, request); }});
+CoordinatorRouter::Route<Request> LockHandler::RouteTo(const Serve<Request>& serve) {
+  CoordinatorRouter::Route<Request> route{.group = [this](const Request& request) { return RaftGroupOf(coordinators_, request); },
+                                          .serve = [this, serve](uint64_t call, const Request& request) { Receive(call, request, serve); },
+                                          .repeatable = [](const Request& request) { return IsRepeatable(request); }};
+  if constexpr (requires(const Request& request) { locks::Check(request); }) {
+    route.check = [](const Request& request) { return locks::Check(request); };
+  }
+  return route;
 }
 
 template <typename Request, typename Response, typename State>
-void LockHandler::RegisterRule(std::string_view method, Result<Response> (*rule)(State&, const Request&)) {
-  Register<Request>(method, [this, rule](const CallContext& context, const Request& request) {
+CoordinatorRouter::Route<Request> LockHandler::RouteToRule(Result<Response> (*rule)(State&, const Request&)) {
+  return RouteTo<Request>([this, rule](const CallContext& context, const Request& request) {
     Reply(context, Encoded(rule(context.coordinator.store(), request)));
   });
 }
@@ -113,31 +122,34 @@ void LockHandler::Await(const CallContext& context, std::string_view subject, co
       Parked{.query = query, .until = member_.time.In(std::min(wait, kLongPollTimeout)), .generation = context.coordinator.generation()});
 }
 
-LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, std::function<uint64_t()> secret)
+LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, CoordinatorRouter& router,
+                         std::function<uint64_t()> secret)
     : member_(member), coordinators_(coordinators), secret_(std::move(secret)) {
-  RegisterRule(lock_methods::kCloseSession, locks::CloseSession);
-  RegisterRule(lock_methods::kUnlock, locks::Unlock);
-  RegisterRule(lock_methods::kForceUnlock, locks::ForceUnlock);
-  RegisterRule(lock_methods::kDescribeLock, locks::DescribeLock);
-  RegisterRule(lock_methods::kTransact, locks::Transact);
-  RegisterRule(lock_methods::kGet, locks::Get);
-  RegisterRule(lock_methods::kRange, locks::Range);
-  Register<v1::OpenSessionRequest>(lock_methods::kOpenSession, std::bind_front(&LockHandler::OpenSession, this));
-  Register<v1::KeepAliveRequest>(lock_methods::kKeepAlive, std::bind_front(&LockHandler::KeepAlive, this));
-  Register<AcquireRequest>(lock_methods::kAcquire, std::bind_front(&LockHandler::Acquire, this));
-  Register<ListOwnLocksRequest>(lock_methods::kListOwnLocks, [this](const CallContext& context, const ListOwnLocksRequest& request) {
-    Reply(context, locks::ListLocks(context.coordinator.store(), request.list()).SerializeAsString());
-  });
-  Register<v1::Fence>(lock_methods::kCheckFence, [this](const CallContext& context, const v1::Fence& fence) {
-    const Status holds = locks::CheckHolds(context.coordinator.store(), fence);
-    Reply(context, holds.ok() ? Result<std::string>(std::string()) : holds);
-  });
-  Register<ReadLeaderRequest>(lock_methods::kReadLeader, [this](const CallContext& context, const ReadLeaderRequest& request) {
-    Await(context, request.name(), request, request.has_known_token() ? kLongPollTimeout : Duration::zero());
-  });
-  Register<ReadChangesRequest>(lock_methods::kReadChanges, [this](const CallContext& context, const ReadChangesRequest& request) {
-    Await(context, locks::RootOf(PathOf(request)), request, request.wait() ? kLongPollTimeout : Duration::zero());
-  });
+  router.Register("CloseSession", RouteToRule(locks::CloseSession));
+  router.Register("Unlock", RouteToRule(locks::Unlock));
+  router.Register("ForceUnlock", RouteToRule(locks::ForceUnlock));
+  router.Register("DescribeLock", RouteToRule(locks::DescribeLock));
+  router.Register("OpenSession", RouteTo<v1::OpenSessionRequest>(std::bind_front(&LockHandler::OpenSession, this)));
+  router.Register("KeepAlive", RouteTo<v1::KeepAliveRequest>(std::bind_front(&LockHandler::KeepAlive, this)));
+  // LockCalls, the streams and the fence gate build these requests.
+  router.RegisterInternal("Transact", RouteToRule(locks::Transact));
+  router.RegisterInternal("Get", RouteToRule(locks::Get));
+  router.RegisterInternal("Range", RouteToRule(locks::Range));
+  router.RegisterInternal("Acquire", RouteTo<AcquireRequest>(std::bind_front(&LockHandler::Acquire, this)));
+  router.RegisterInternal("ListOwnLocks",
+                          RouteTo<ListOwnLocksRequest>([this](const CallContext& context, const ListOwnLocksRequest& request) {
+                            Reply(context, locks::ListLocks(context.coordinator.store(), request.list()).SerializeAsString());
+                          }));
+  router.RegisterInternal("CheckFence", RouteTo<v1::Fence>([this](const CallContext& context, const v1::Fence& fence) {
+                            const Status holds = locks::CheckHolds(context.coordinator.store(), fence);
+                            Reply(context, holds.ok() ? Result<std::string>(std::string()) : holds);
+                          }));
+  router.RegisterInternal("ReadLeader", RouteTo<ReadLeaderRequest>([this](const CallContext& context, const ReadLeaderRequest& request) {
+                            Await(context, request.name(), request, request.has_known_token() ? kLongPollTimeout : Duration::zero());
+                          }));
+  router.RegisterInternal("ReadChanges", RouteTo<ReadChangesRequest>([this](const CallContext& context, const ReadChangesRequest& request) {
+                            Await(context, locks::RootOf(PathOf(request)), request, request.wait() ? kLongPollTimeout : Duration::zero());
+                          }));
 }
 
 // --- Requests

@@ -13,13 +13,14 @@
 
 #include "server/broker/coordinators/coordinator_registry.h"
 #include "server/broker/locks/lock_counters.h"
+#include "server/broker/locks/lock_service.h"
 
 namespace flotilla::broker {
 
 class LockHandler {
  public:
   // `secret` returns unguessable numbers.
-  LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, std::function<uint64_t()> secret);
+  LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, CoordinatorRouter& router, std::function<uint64_t()> secret);
 
   void Tick();
   LockCounters counters() const;
@@ -46,9 +47,9 @@ class LockHandler {
   template <typename Request>
   using Serve = std::function<void(const CallContext&, const Request&)>;
   template <typename Request>
-  void Register(std::string_view method, const Serve<Request>& serve);
+  CoordinatorRouter::Route<Request> RouteTo(const Serve<Request>& serve);
   template <typename Request, typename Response, typename State>
-  void RegisterRule(std::string_view method, Result<Response> (*rule)(State&, const Request&));
+  CoordinatorRouter::Route<Request> RouteToRule(Result<Response> (*rule)(State&, const Request&));
   template <typename Request>
   void Receive(uint64_t call, const Request& request, const Serve<Request>& serve);
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/broker/routing/retry.h"
 #include "server/coordinator/locks/checks.h"
 
 namespace flotilla::broker {
@@ -26,7 +27,7 @@ class KeepAliveStream final : public LockStream {
 
  private:
   void Renew() {
-    Ask<v1::KeepAliveStreamResponse>(lock_methods::kKeepAlive, renewal_, [this](const auto& renewed) { Send(renewed); });
+    Ask<v1::KeepAliveStreamResponse>(renewal_, [this](const auto& renewed) { Send(renewed); });
   }
   void Continue() override {}
 
@@ -47,9 +48,7 @@ class LeaderStream final : public LockStream {
   }
 
  private:
-  void Continue() override {
-    Ask<v1::ObserveLeaderResponse>(lock_methods::kReadLeader, request_, std::bind_front(&LeaderStream::OnLeader, this));
-  }
+  void Continue() override { Ask<v1::ObserveLeaderResponse>(request_, std::bind_front(&LeaderStream::OnLeader, this)); }
   void OnSilence() override { heartbeat_due_ = true; }
   void OnLeader(v1::ObserveLeaderResponse response) {
     const bool same = request_.has_known_token() && request_.known_token() == response.leader().token();

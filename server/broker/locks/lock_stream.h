@@ -8,7 +8,7 @@
 #include <string>
 #include <utility>
 
-#include "server/broker/locks/relay.h"
+#include "server/broker/locks/lock_service.h"
 
 namespace flotilla::broker {
 
@@ -20,7 +20,7 @@ class LockStream : public ByteStream {
   // The open streams of a node. It outlives them.
   struct Registry {
     const TickClock& time;
-    Relay& relay;
+    CoordinatorRouter& router;
     const StreamOptions& options;
     uint64_t next_number = 1;
     std::map<uint64_t, LockStream*> open = {};
@@ -46,7 +46,7 @@ class LockStream : public ByteStream {
   void Send(const google::protobuf::MessageLite& message);
   // Calls `then` if the stream is still open. A failure ends the stream.
   template <typename Response>
-  void Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then);
+  void Ask(const google::protobuf::MessageLite& request, std::function<void(Response)> then);
   uint64_t number() const { return number_; }
   bool ended() const { return ended_; }
 
@@ -69,14 +69,16 @@ std::unique_ptr<LockStream> NewLeaderStream(LockStream::Registry& registry, Byte
 Status ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
 
 template <typename Response>
-void LockStream::Ask(std::string_view method, const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
-  registry_.relay.AskWithin(kCoordinatorSilenceMax, {.method = method, .request = request.SerializeAsString(), .principal = principal_},
-                            [&open = registry_.open, own = number_, then = std::move(then)](const Result<std::string>& answer) {
-                              const auto stream = open.find(own);
-                              if (stream == open.end() || stream->second->ended_) return;
-                              Result<Response> response = Decoded<Response>(answer);
-                              response.ok() ? then(*std::move(response)) : stream->second->End(response.status());
-                            });
+void LockStream::Ask(const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
+  registry_.router.SendWithin(
+      kCoordinatorSilenceMax, request,
+      [&open = registry_.open, own = number_, then = std::move(then)](const Result<std::string>& answer) {
+        const auto stream = open.find(own);
+        if (stream == open.end() || stream->second->ended_) return;
+        Result<Response> response = Decoded<Response>(answer);
+        response.ok() ? then(*std::move(response)) : stream->second->End(response.status());
+      },
+      principal_);
 }
 
 }  // namespace flotilla::broker

@@ -6,13 +6,16 @@
 #include <map>
 #include <string>
 
-#include "server/broker/locks/relay.h"
+#include "flotilla/internal/v1/path_state.pb.h"
+#include "server/broker/locks/lock_service.h"
+#include "storage/base/random.h"
 
 namespace flotilla::broker {
 
 class LockWaits {
  public:
-  LockWaits(const MemberContext& member, Relay& relay, Random random) : member_(member), relay_(relay), random_(random) {}
+  LockWaits(CallBoard& board, const Clock& clock, CoordinatorRouter& router, Random random)
+      : board_(board), clock_(clock), router_(router), random_(random) {}
 
   // `value`: what the caller publishes as a leader.
   void Begin(uint64_t call, const v1::LockRequest& request, const std::string& value);
@@ -32,8 +35,9 @@ class LockWaits {
   // Afterwards fails the call with `why`, if it is still pending.
   void Withdraw(uint64_t call, internal::v1::AcquireRequest request, const Status& why);
 
-  const MemberContext member_;
-  Relay& relay_;
+  CallBoard& board_;
+  const Clock& clock_;
+  CoordinatorRouter& router_;
   Random random_;
   std::map<uint64_t, Wait> waits_;  // by call; each has an Acquire in flight
 };

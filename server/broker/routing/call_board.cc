@@ -6,30 +6,25 @@
 #include <vector>
 
 #include "server/broker/limits.h"
+#include "server/broker/routing/retry.h"
 #include "server/errors/error_codec.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
-
-// Nothing was done, and another attempt may find who can.
-bool FindsNoLeader(const Status& status) {
-  if (RefusalOf(status) != Refusal::kNone) return false;
-  switch (status.reason()) {
-    case Reason::kNotLeader:
-    case Reason::kNoLeader:
-    case Reason::kTransferring:
-    case Reason::kShuttingDown: return true;
-    default: return false;
-  }
-}
-
 // A newer image may have it.
 bool IsMissing(const Status& status) {
   const Refusal refusal = RefusalOf(status);
   return refusal == Refusal::kTopicNotFound || refusal == Refusal::kPartitionNotFound || refusal == Refusal::kNodeNotFound;
+}
+
+NodeResponse Unwrap(NodeId from, const Result<std::string>& answer) {
+  if (!answer.ok()) return {.bytes = AsOfLeader(from, answer.status()), .replaced = IsStranger(answer.status())};
+  Result<internal::v1::ForwardCallResponse> response = Decoded<internal::v1::ForwardCallResponse>(answer);
+  if (!response.ok()) return {.bytes = response.status()};
+  if (response->has_error()) return {.bytes = ToStatus(response->error())};
+  return {.bytes = std::move(*response->mutable_response()), .metadata_version = LogIndex{response->metadata_version()}};
 }
 
 }  // namespace
@@ -148,7 +143,6 @@ Result<GroupId> CallBoard::GroupFor(const Call& call) const {
 void CallBoard::Step(uint64_t id) {
   Call& call = calls_.at(id);
   call.wait = 0;
-  call.serving = false;
   if (call.method->place == Place::kHere) {
     return call.method->look == Look::kMonotonic && !confirmed_ ? AwaitConfirmation(id) : Serve(id);
   }
@@ -203,13 +197,12 @@ void CallBoard::Confirm() {
 
 void CallBoard::Serve(uint64_t id) {
   Call& call = calls_.at(id);
-  call.serving = true;
   // Handlers may end the call before they return.
   const Method& method = *call.method;
   const std::string request = call.request;
   if (Status status = around_.authorizer.CheckCall(call.caller.principal, method.name, request); !status.ok()) return Refused(id, status);
   if (!method.serve(id, request)) {
-    Finish(id, Status(Reason::kCorruptMessage, "the request of " + std::string(method.name) + " does not decode"));
+    Finish(id, Status(Reason::kCorruptMessage, "the request of " + method.name + " does not decode"));
   }
 }
 
@@ -227,26 +220,33 @@ void CallBoard::PassOn(uint64_t id, const Leader& leader) {
   Duration left = std::max<Duration>(around_.time.Until(call.deadline), around_.time.tick());
   // A leader that is frozen answers nobody, and another may have taken its place: what does no harm twice is asked for again.
   if (call.method->repeatable(call.request)) left = std::min(left, limits::kRepeatAfter);
+  CallNode(*node,
+           {.method = call.method->name,
+            .request = call.request,
+            .principal = call.caller.principal,
+            .client_address = call.caller.address,
+            .timeout = left},
+           [this, id](NodeResponse response) { OnPassedOn(id, std::move(response)); });
+}
+
+void CallBoard::OnPassedOn(uint64_t id, NodeResponse response) {
+  if (!calls_.contains(id)) return;
+  if (!response.bytes.ok()) return Refused(id, response.bytes.status());
+  Complete(id, *std::move(response.bytes), response.metadata_version);
+}
+
+void CallBoard::CallNode(const metadata::Node& node, NodeCall call, std::function<void(NodeResponse)> done) {
   internal::v1::ForwardCallRequest request;
   internal::v1::CallContext& context = *request.mutable_context();
   context.set_origin_node_id(around_.self.value());
-  context.set_target_node_id(leader.node.value());
-  context.set_principal(call.caller.principal);
-  context.set_client_address(call.caller.address);
-  context.set_timeout_ms(std::chrono::duration_cast<std::chrono::milliseconds>(left).count());
-  request.set_method(std::string(call.method->name));
-  request.set_request(call.request);
-  around_.network.Call(node->description.peer_address, kForwardCall, request.SerializeAsString(), left,
-                       [this, id, to = leader.node](const Result<std::string>& answer) { OnPassedOn(id, to, answer); });
-}
-
-void CallBoard::OnPassedOn(uint64_t id, NodeId to, const Result<std::string>& answer) {
-  if (!calls_.contains(id)) return;
-  if (!answer.ok()) return Refused(id, AsOfLeader(to, answer.status()));
-  internal::v1::ForwardCallResponse response;
-  if (!response.ParseFromString(*answer)) return Refused(id, Status(Reason::kOutcomeUnknown, "the leader's answer does not decode"));
-  if (response.has_error()) return Refused(id, ToStatus(response.error()));
-  Complete(id, std::move(*response.mutable_response()), LogIndex{response.metadata_version()});
+  context.set_target_node_id(node.id.value());
+  context.set_principal(std::move(call.principal));
+  context.set_client_address(std::move(call.client_address));
+  context.set_timeout_ms(call.timeout / std::chrono::milliseconds(1));
+  request.set_method(std::string(call.method));
+  request.set_request(std::move(call.request));
+  around_.network.Call(node.description.peer_address, kForwardCall, request.SerializeAsString(), call.timeout + call.grace,
+                       [to = node.id, then = std::move(done)](const Result<std::string>& answer) { then(Unwrap(to, answer)); });
 }
 
 // --- Ends
@@ -270,9 +270,9 @@ void CallBoard::Refused(uint64_t id, const Status& status) {
     // It may have been made through another node a moment ago.
     return call.synced ? Finish(id, MissingOrUnsure(status, call.unsure)) : LookAgain(id);
   }
-  const bool unknown = status.reason() == Reason::kOutcomeUnknown && RefusalOf(status) == Refusal::kNone;
+  const bool unknown = status.reason() == Reason::kOutcomeUnknown;
   call.maybe_applied |= unknown;
-  const bool again = FindsNoLeader(status) || (unknown && call.method->repeatable(call.request));
+  const bool again = MayRetry(status, call.method->repeatable(call.request) ? Idempotence::kIdempotent : Idempotence::kNone);
   const bool in_time = call.deadline > around_.time.now();
   if (again && in_time && !call.forwarded && call.method->place != Place::kHere) {
     const Result<GroupId> group = GroupFor(call);
@@ -280,7 +280,7 @@ void CallBoard::Refused(uint64_t id, const Status& status) {
     call.wait = around_.waits.Wait(group.ok() ? *group : kNoGroup, call.deadline, id, *this);
     return;
   }
-  if (FindsNoLeader(status) && call.maybe_applied) {
+  if (again && !unknown && call.maybe_applied) {
     return Finish(id,
                   Status(Reason::kOutcomeUnknown,
                          "the leader was lost after it had the call; it may have been done: look, or send it again with its request_id"));

@@ -27,6 +27,8 @@
 
 namespace flotilla::broker {
 
+inline constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
+
 // Where a call is served.
 enum class Place : uint8_t {
   kHere,
@@ -42,6 +44,26 @@ enum class Look : uint8_t {
   // The same, but never of an older one than the node had before it was restarted: what a start found on the disk may be older
   // than what was told, so that the call waits then until the leader of the metadata was heard (Confirm).
   kMonotonic,
+};
+
+// A call to one particular node, which serves it as a forwarded call.
+struct NodeCall {
+  std::string_view method;
+  std::string request = {};
+  std::string principal = {};  // empty: the node's own call
+  std::string client_address = {};
+  Duration timeout{};
+  // This node waits so much longer than `timeout`, for a response that is sent when the other node's deadline passes.
+  Duration grace{};
+};
+
+struct NodeResponse {
+  // NO_LEADER: the node was not reached. OUTCOME_UNKNOWN: the response was lost. Otherwise what the handler responded.
+  Result<std::string> bytes;
+  // The version of the metadata that has the call's changes.
+  LogIndex metadata_version = {};
+  // With NO_LEADER: another node answers at the address.
+  bool replaced = false;
 };
 
 class CallBoard final : private LeaderWaitSink, public LeaderListener {
@@ -71,7 +93,7 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
     // Of kHere.
     Look look = Look::kNone;
   };
-  // Before the first call. `name` lives as long as the board.
+  // Before the first call.
   template <typename Request>
   void Register(std::string_view name, Handler<Request> handler);
 
@@ -79,6 +101,8 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   // `done` once, perhaps before this returns; tickets are the caller's.
   void Begin(uint64_t ticket, std::string_view method, const std::string& request, const Caller& caller, CallDone done);
   void Cancel(uint64_t ticket);
+  // Sends one call to another node, without retries. Calls `done` once, in a later task.
+  void CallNode(const metadata::Node& node, NodeCall call, std::function<void(NodeResponse)> done);
   // From another node: the serialized ForwardCallRequest; answers with a serialized ForwardCallResponse.
   void BeginForwarded(const std::string& request, CallDone done);
 
@@ -107,7 +131,7 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
 
  private:
   struct Method {
-    std::string_view name;
+    std::string name;
     Place place = Place::kHere;
     // Parses and serves; CORRUPT_MESSAGE is answered by the board.
     std::function<bool(uint64_t id, const std::string& request)> serve;
@@ -126,7 +150,6 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
     bool synced = false;     // the image was brought up to date for it, or could not be
     Status unsure = {};      // why it could not be
     bool maybe_applied = false;
-    bool serving = false;
     uint64_t wait = 0;
     // An answer that waits for the image.
     std::string response;
@@ -141,7 +164,7 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   void Serve(uint64_t id);
   void LookAgain(uint64_t id);
   void PassOn(uint64_t id, const Leader& leader);
-  void OnPassedOn(uint64_t id, NodeId to, const Result<std::string>& answer);
+  void OnPassedOn(uint64_t id, NodeResponse response);
   void Refused(uint64_t id, const Status& status);
   void Complete(uint64_t id, std::string response, LogIndex version);
   // The call is there.
@@ -151,7 +174,7 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   void OnLeaderAwaited(uint64_t id) override;
 
   const Surroundings around_;
-  std::map<std::string_view, Method> methods_;
+  std::map<std::string, Method, std::less<>> methods_;
   uint64_t next_id_ = 1;
   std::map<uint64_t, Call> calls_;
   std::unordered_map<uint64_t, uint64_t> by_ticket_;
@@ -162,7 +185,7 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
 
 template <typename Request>
 void CallBoard::Register(std::string_view name, Handler<Request> handler) {
-  Method method{.name = name, .place = handler.place, .serve = {}, .group = {}, .repeatable = {}, .look = handler.look};
+  Method method{.name = std::string(name), .place = handler.place, .serve = {}, .group = {}, .repeatable = {}, .look = handler.look};
   method.serve = [serve = std::move(handler.serve)](uint64_t id, const std::string& bytes) {
     Request request;
     if (!request.ParseFromString(bytes)) return false;
@@ -183,6 +206,15 @@ void CallBoard::Register(std::string_view name, Handler<Request> handler) {
     return always;
   };
   methods_.emplace(name, std::move(method));
+}
+
+// OUTCOME_UNKNOWN if the response does not decode.
+template <typename Response>
+Result<Response> Decoded(const Result<std::string>& bytes) {
+  if (!bytes.ok()) return bytes.status();
+  Response response;
+  if (!response.ParseFromString(*bytes)) return Status(Reason::kOutcomeUnknown, "the other node's response does not decode");
+  return response;
 }
 
 // What to say of something that this node's image does not have, after SyncMetadata ended with `synced`: `missing`, or NO_LEADER

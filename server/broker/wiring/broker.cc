@@ -20,7 +20,6 @@ constexpr std::string_view kInitCluster = "/flotilla.v1.ClusterService/InitClust
 constexpr std::string_view kGetServerInfo = "/flotilla.v1.ClusterService/GetServerInfo";
 constexpr std::string_view kGetHealth = "/flotilla.v1.ClusterService/GetHealth";
 constexpr std::string_view kBootstrap = "/flotilla.internal.v1.MembershipService/Bootstrap";
-constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
 constexpr std::string_view kPublicPackage = "/flotilla.v1.";
 constexpr std::string_view kPeerPackage = "/flotilla.internal.v1.";
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/broker/calls/group_view.h"
+#include "server/broker/coordinators/make_coordinators.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/metadata/config_schema.h"
@@ -140,8 +141,14 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       key_calls_(Context(), waits_),
       producer_calls_(Context(), decisions_),
       // Draws of its own, from a number that nobody else's come from.
-      group_calls_(Context(), decisions_, around.readers, Random(Random(random).Next() ^ 0x67726f757073)),
-      lock_calls_(Context(), group_calls_.coordinators(), options, around, Random(Random(random).Next() ^ 0x7061746873)),
+      group_calls_(Context(), around.readers, Random(Random(random).Next() ^ 0x67726f757073)),
+      lock_calls_(Context(),
+                  {.coordinators = group_calls_.coordinators(),
+                   .store = around.store,
+                   .readers = around.readers,
+                   .streams = options.streams,
+                   .secret_number = options.secret_number},
+                  Random(Random(random).Next() ^ 0x7061746873)),
       membership_calls_(Context(), decisions_, sizes_,
                         {.identity = callbacks_.identity,
                          .disk_space = [this] { return disk_.space(); },
@@ -159,6 +166,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       disk_(options.disk, around.store, around.clock, options.disk_space),
       balancer_(self_, {}),
       followed_(machine_.image()) {
+  group_calls_.coordinators().set_slack(options.lock_log);
+  RegisterMakeCoordinators(board_, decisions_, machine_);
   machine_.AddListener(*this);
   leaders_.AddListener(waits_);
   leaders_.AddListener(*this);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "raft/core/raft_core.h"
+#include "server/broker/access/access_options.h"
 #include "server/broker/client_api.h"
 #include "server/broker/cluster/membership_calls.h"
 #include "server/broker/disk/disk_fitness.h"
@@ -16,20 +17,8 @@
 #include "server/partition/config.h"
 #include "storage/base/clock.h"
 #include "storage/log/log_store.h"
-#include "storage/tls/digests.h"
 
 namespace flotilla::broker {
-
-struct AccessOptions {
-  // As in security::Gate::Options.
-  bool encrypts = false;
-  bool demands_identity = false;
-  // Bytes that nobody can guess.
-  std::function<std::string(size_t count)> secrets = tls::SecretBytes;
-  // What `flotillad reset-admin` left: a serialized AdminReset, or nothing. And whom to tell when the cluster has it.
-  std::string admin_reset = {};
-  std::function<void()> on_admin_reset = [] {};
-};
 
 struct BrokerOptions {
   // Its UUID is the one written with the data.

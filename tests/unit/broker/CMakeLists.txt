@@ -17,5 +17,7 @@ flotilla_test(
           pace_test.cc
           read_end_test.cc
           replicas_test.cc
+          routing_test.cc
   HEADERS message_tests
-  LIBRARIES flotilla_broker flotilla_metadata_scene flotilla_host_cluster flotilla_memory_store)
+  LIBRARIES flotilla_broker flotilla_metadata_scene flotilla_host_cluster flotilla_memory_store flotilla_security)
+flotilla_python_test(broker_layers_test SCRIPT layers_test.py)

@@ -1,0 +1,22 @@
+// The settings of access control on a node.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "storage/tls/digests.h"
+
+namespace flotilla::broker {
+
+struct AccessOptions {
+  // As in security::Gate::Options.
+  bool encrypts = false;
+  bool demands_identity = false;
+  // Bytes that nobody can guess.
+  std::function<std::string(size_t count)> secrets = tls::SecretBytes;
+  // What `flotillad reset-admin` left: a serialized AdminReset, or nothing. And whom to tell when the cluster has it.
+  std::string admin_reset = {};
+  std::function<void()> on_admin_reset = [] {};
+};
+
+}  // namespace flotilla::broker
