@@ -127,7 +127,7 @@ std::string HoldersOf(const groups::Group& group) {
   std::vector<std::string> holders;
   for (const auto& [id, member] : group.members()) {
     const bool holds = std::any_of(group.partitions().begin(), group.partitions().end(),
-                                   [&id = id](const auto& entry) { return entry.second.holder == id; });
+                                   [&name = id](const auto& entry) { return entry.second.holder == name; });
     if (holds) holders.push_back(Quoted(id) + (member.row.address().empty() ? "" : " at " + member.row.address()));
   }
   return metadata::NamesOf(holders);
