@@ -22,7 +22,7 @@ namespace {
 // glog ends the process from a plain function: this is how it learns where the script stood.
 const Runner* g_running = nullptr;
 
-[[noreturn]] void DieWithPlace() {
+__attribute__((noreturn)) void DieWithPlace() {  // glog wants this attribute: to clang, [[noreturn]] gives another type
   if (g_running != nullptr) std::cerr << "while running " << g_running->Where() << std::endl;
   std::abort();
 }

@@ -1,6 +1,6 @@
 #include <gmock/gmock.h>
 
-#include "client/cpp/offset_resolver.h"
+#include "client/cpp/group_places.h"
 
 namespace flotilla::client {
 namespace {
@@ -32,7 +32,7 @@ class GroupPlacesTest : public ::testing::Test {
       assigned.set_revoked(one.revoked);
       assigned.set_lost_deliveries(one.lost_deliveries);
     }
-    const OffsetResolver::Changes changes = places.OnJoined(answer);
+    const GroupPlaces::Changes changes = places.OnJoined(answer);
     std::string text;
     const auto add = [&](const char* sign, const std::vector<GroupPlace>& list) {
       for (const GroupPlace& place : list) text += sign + std::to_string(place.partition);
@@ -44,11 +44,11 @@ class GroupPlacesTest : public ::testing::Test {
   }
   std::vector<int64_t> ToCommit() const {
     std::vector<int64_t> offsets;
-    for (const OffsetResolver::Commit& commit : places.ToCommit()) offsets.push_back(commit.offset);
+    for (const GroupPlaces::Commit& commit : places.ToCommit()) offsets.push_back(commit.offset);
     return offsets;
   }
 
-  OffsetResolver places{2};
+  GroupPlaces places{2};
 };
 
 TEST_F(GroupPlacesTest, OnlyProcessedRecordsAreCommitted) {
