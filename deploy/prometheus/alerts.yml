@@ -28,7 +28,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows of nobody who leads the metadata"
+          summary: "{{ $labels.instance }} knows no metadata leader"
           runbook: deploy/docs/runbook.md#flotillanocontroller
       - alert: FlotillaControllerFlapping
         expr: changes(flotilla_controller_node_id[15m]) > 3
@@ -42,7 +42,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions have no leader: neither written nor read"
+          summary: "{{ $value }} partitions have no leader: produce and fetch requests fail"
           runbook: deploy/docs/runbook.md#flotillaleaderless
       - alert: FlotillaUnderReplicated
         expr: sum(flotilla_under_replicated_partitions) > 0
@@ -70,7 +70,7 @@ groups:
         for: 0m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} stopped by itself within the last hour: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }} stopped with a fatal error within the last hour: {{ $labels.reason }}"
           runbook: deploy/docs/runbook.md#flotillastoragefailed
       - alert: FlotillaDiskFull
         expr: increase(flotilla_log_refused_disk_full_total[5m]) > 0
@@ -91,7 +91,7 @@ groups:
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} is too {{ $labels.reason }} to lead with; others lead in its place"
+          summary: "the disk of {{ $labels.instance }} is too {{ $labels.reason }}; its leaderships move to other nodes"
           runbook: deploy/docs/runbook.md#flotilladiskunfit
       - alert: FlotillaDiskFillsUp
         expr: predict_linear(flotilla_disk_free_bytes[1h], 4 * 3600) < 0
@@ -105,14 +105,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "one in a hundred synced writes on {{ $labels.instance }} takes {{ $value | humanizeDuration }} or more"
+          summary: "p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           runbook: deploy/docs/runbook.md#flotillafsyncslow
       - alert: FlotillaWritesStalled
         expr: rate(flotilla_rocksdb_stall_seconds_total[5m]) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "RocksDB on {{ $labels.instance }} holds writes back for {{ $value | humanizePercentage }} of the time"
+          summary: "RocksDB on {{ $labels.instance }} stalls writes for {{ $value | humanizePercentage }} of the time"
           runbook: deploy/docs/runbook.md#flotillawritesstalled
       - alert: FlotillaBackgroundErrors
         expr: increase(flotilla_rocksdb_background_errors_total[10m]) > 0
@@ -140,28 +140,28 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "consumer group {{ $labels.group }} has dealt with nothing of {{ $labels.topic }} for {{ $value | humanizeDuration }}, and records wait"
+          summary: "consumer group {{ $labels.group }} has made no progress on {{ $labels.topic }} for {{ $value | humanizeDuration }}, and has lag"
           runbook: deploy/docs/runbook.md#flotillagroupstandsstill
       - alert: FlotillaGroupFallsBehind
         expr: max by (group, topic) (flotilla_consumer_group_lag_seconds > 60 and deriv(flotilla_consumer_group_lag_seconds[10m]) > 0.05) unless max by (group, topic) (flotilla_consumer_group_standstill_seconds) > 300
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}, and more all the time"
+          summary: "consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}, and the lag is growing"
           runbook: deploy/docs/runbook.md#flotillagroupfallsbehind
       - alert: FlotillaConfigNotReloaded
         expr: flotilla_config_reload_success == 0
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: "the configuration file of {{ $labels.instance }} is wrong; the old settings are in force"
+          summary: "the configuration file of {{ $labels.instance }} is invalid; the previous settings stay in effect"
           runbook: deploy/docs/runbook.md#flotillaconfignotreloaded
       - alert: FlotillaCertificateEnds
         expr: flotilla_certificate_end_timestamp_seconds > 0 and flotilla_certificate_end_timestamp_seconds - time() < 30 * 86400
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of the {{ $labels.port }} port of {{ $labels.instance }} ends in less than 30 days"
+          summary: "the certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires in less than 30 days"
           runbook: deploy/docs/runbook.md#flotillacertificateends
       - alert: FlotillaCertificateNotTaken
         expr: flotilla_certificate_reload_success == 0

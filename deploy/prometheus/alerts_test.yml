@@ -38,7 +38,7 @@ tests:
         alertname: FlotillaNoController
         exp_alerts:
           - exp_labels: {severity: critical, instance: b}
-            exp_annotations: {summary: b knows of nobody who leads the metadata, runbook: "deploy/docs/runbook.md#flotillanocontroller"}
+            exp_annotations: {summary: b knows no metadata leader, runbook: "deploy/docs/runbook.md#flotillanocontroller"}
 
   - name: partitions without a leader
     interval: 1m
@@ -50,7 +50,7 @@ tests:
         alertname: FlotillaLeaderless
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "4 partitions have no leader: neither written nor read", runbook: "deploy/docs/runbook.md#flotillaleaderless"}
+            exp_annotations: {summary: "4 partitions have no leader: produce and fetch requests fail", runbook: "deploy/docs/runbook.md#flotillaleaderless"}
 
   - name: a disk that fills up is seen hours before, one that is used evenly is not
     interval: 1m
@@ -92,7 +92,7 @@ tests:
         alertname: FlotillaFsyncSlow
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: one in a hundred synced writes on a takes 222.8ms or more, runbook: "deploy/docs/runbook.md#flotillafsyncslow"}
+            exp_annotations: {summary: p99 fsync latency on a is 222.8ms, runbook: "deploy/docs/runbook.md#flotillafsyncslow"}
 
   - name: a replica that is behind for a moment is no alarm, one that stays behind is one
     interval: 1m
@@ -150,7 +150,7 @@ tests:
         alertname: FlotillaDiskUnfit
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, reason: slow}
-            exp_annotations: {summary: the disk of a is too slow to lead with; others lead in its place, runbook: "deploy/docs/runbook.md#flotilladiskunfit"}
+            exp_annotations: {summary: the disk of a is too slow; its leaderships move to other nodes, runbook: "deploy/docs/runbook.md#flotilladiskunfit"}
 
   - name: calls that users got wrong are not failures of the cluster
     interval: 1m
@@ -179,7 +179,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, group: billing, topic: orders}
             exp_annotations:
-              summary: consumer group billing has dealt with nothing of orders for 15m 0s, and records wait
+              summary: consumer group billing has made no progress on orders for 15m 0s, and has lag
               runbook: "deploy/docs/runbook.md#flotillagroupstandsstill"
 
   - name: a group that falls behind, one that catches up, and one that stands still, of which another alert tells
@@ -198,7 +198,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, group: slow, topic: orders}
             exp_annotations:
-              summary: "consumer group slow is 15m 0s behind in orders, and more all the time"
+              summary: "consumer group slow is 15m 0s behind in orders, and the lag is growing"
               runbook: "deploy/docs/runbook.md#flotillagroupfallsbehind"
 
   - name: a configuration that could not be read again
@@ -210,7 +210,7 @@ tests:
         alertname: FlotillaConfigNotReloaded
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: the configuration file of a is wrong; the old settings are in force, runbook: "deploy/docs/runbook.md#flotillaconfignotreloaded"}
+            exp_annotations: {summary: the configuration file of a is invalid; the previous settings stay in effect, runbook: "deploy/docs/runbook.md#flotillaconfignotreloaded"}
 
   - name: a node that stopped because of its storage tells for an hour after its next start
     interval: 1m
@@ -224,7 +224,7 @@ tests:
         alertname: FlotillaStorageFailed
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, reason: STORAGE_FAILED}
-            exp_annotations: {summary: "a stopped by itself within the last hour: STORAGE_FAILED", runbook: "deploy/docs/runbook.md#flotillastoragefailed"}
+            exp_annotations: {summary: "a stopped with a fatal error within the last hour: STORAGE_FAILED", runbook: "deploy/docs/runbook.md#flotillastoragefailed"}
       - {eval_time: 65m, alertname: FlotillaStorageFailed}
 
   - name: a certificate is renewed in time, and nodes without one have nothing to renew
@@ -239,7 +239,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, port: client}
             exp_annotations:
-              summary: the certificate of the client port of a ends in less than 30 days
+              summary: the certificate of the client port of a expires in less than 30 days
               runbook: "deploy/docs/runbook.md#flotillacertificateends"
 
   - name: a healthy cluster is silent

@@ -26,7 +26,7 @@ Result<std::string> CheckName(std::string_view host) {
   if (host.empty()) return Refuse("the host is missing; write host:port, for all addresses of this machine 0.0.0.0:port");
   if (host.size() > kHostBytesMax) return Refuse("a host name has at most 253 characters");
   if (host.find(':') != std::string_view::npos) {
-    return Refuse("an IPv6 address stands in brackets: [::1]:9650");
+    return Refuse("an IPv6 address must be in brackets: [::1]:9650");
   }
   if (!std::all_of(host.begin(), host.end(), IsHostCharacter)) {
     return Refuse("a host has only letters, digits, '.', '-' and '_'");
@@ -35,7 +35,7 @@ Result<std::string> CheckName(std::string_view host) {
   in_addr ignored;
   // What ends in a number is meant as an IPv4 address; nothing is looked up that only looks like one.
   if (std::all_of(last.begin(), last.end(), IsDigit) && !ParseNumeric(AF_INET, host, &ignored)) {
-    return Refuse("the host is no IPv4 address, which are four numbers from 0 to 255, such as 10.0.0.1");
+    return Refuse("the host is not an IPv4 address: use four numbers from 0 to 255, such as 10.0.0.1");
   }
   return std::string(host);
 }
@@ -67,7 +67,7 @@ Result<Address> ParseAddress(std::string_view text) {
   if (bracketed) {
     in6_addr ignored;
     if (before.back() != ']' || !ParseNumeric(AF_INET6, before.substr(1, before.size() - 2), &ignored)) {
-      return Refuse("between the brackets stands an IPv6 address: [::1]:9650");
+      return Refuse("the brackets must contain an IPv6 address: [::1]:9650");
     }
     address.host = before.substr(1, before.size() - 2);
   } else {

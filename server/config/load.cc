@@ -59,7 +59,7 @@ class Loader {
   void ReadText(std::string_view bytes) {
     const PlainText plain = ToPlainText(bytes);
     if (!plain.changed.empty()) {
-      Report(plain.first, "the file has " + Enumerated(plain.changed) + ", and is read as the plain text that it means", /*warning=*/true);
+      Report(plain.first, "the file has " + Enumerated(plain.changed) + ", and is read as if it were plain text", /*warning=*/true);
     }
     YamlDocument document = plain.errors.empty() ? ParseYaml(plain.text) : YamlDocument{.root = {.kind = YamlNode::Kind::kRefused}};
     for (const YamlError& error : plain.errors) Report(error.place, error.text);
@@ -71,7 +71,7 @@ class Loader {
     if (document.root.kind == Kind::kMap) {
       ReadSections(document.root);
     } else if (document.root.kind != Kind::kNull && document.root.kind != Kind::kRefused) {
-      Report(document.root.place, "the file is no list of sections; begin with the name of one, such as \"listen:\"");
+      Report(document.root.place, "the file is not a mapping of sections; begin with the name of one, such as \"listen:\"");
     }
   }
 
@@ -214,7 +214,7 @@ class Loader {
     Value value{.is_list = true};
     for (const YamlNode& item : node.items) {
       if (item.kind == Kind::kRefused) return bad_.push_back(&key);
-      if (item.kind != Kind::kText) return wrong(item.place, " has an entry that is no plain value; write " + key.Range());
+      if (item.kind != Kind::kText) return wrong(item.place, " has an entry that is not a plain value; write " + key.Range());
       const Value entries = ValueOf(key, item.text);
       value.texts.insert(value.texts.end(), entries.texts.begin(), entries.texts.end());
     }
@@ -235,8 +235,7 @@ class Loader {
   bool IsNew(std::map<std::string_view, YamlPlace>& seen, const YamlEntry& entry, const std::string& path) {
     const auto [place, is_new] = seen.try_emplace(entry.key, entry.place);
     if (is_new) return true;
-    Report(entry.place,
-           "duplicate key " + path + "; it stands in line " + std::to_string(place->second.line) + " already: keep one of them");
+    Report(entry.place, "duplicate key " + path + "; it is in line " + std::to_string(place->second.line) + " already: keep one of them");
     return false;
   }
 
@@ -269,8 +268,8 @@ class Loader {
       return;
     }
     bad_.push_back(setting.key);
-    ReportAt(setting, "node.name is empty and the name of this host is \"" + environment_.hostname + "\", which is no name; write " +
-                          "node.name: " + setting.key->Range());
+    ReportAt(setting, "node.name is empty and the name of this host is \"" + environment_.hostname +
+                          "\", which is not a valid node name; write " + "node.name: " + setting.key->Range());
   }
 
   // Without any file the mode stays off, which is refused with one message that names every way out.

@@ -53,7 +53,7 @@ class RelationCheck {
       if (IsLoopback(listener.address->host)) continue;
       Refuse("listen", listener.name,
              Named(listener) +
-                 " is open to other machines without TLS: whoever reaches it can read and change everything; "
+                 " is open to other machines without TLS: anyone who reaches it can read and change everything; "
                  "use tls.mode: required with the files of flotilla cert, listen on 127.0.0.1, or accept that by writing insecure: true "
                  "under tls:");
     }
@@ -71,7 +71,7 @@ class RelationCheck {
              "tls." + std::string(name) + " is empty, and tls.mode needs it; write the path of the file: flotilla cert makes it");
     }
     if (tls.peer_cert.empty() == tls.peer_key.empty()) return;
-    Refuse("tls", tls.peer_cert.empty() ? "peer_cert" : "peer_key", "tls.peer_cert and tls.peer_key belong together; write both or none");
+    Refuse("tls", tls.peer_cert.empty() ? "peer_cert" : "peer_key", "tls.peer_cert and tls.peer_key belong together; set both or neither");
   }
 
   void CheckPorts() {
@@ -82,7 +82,7 @@ class RelationCheck {
         const Address& b = *listeners[i].address;
         const bool overlap = a.host == b.host || IsWildcard(a.host) || IsWildcard(b.host) || (IsLoopback(a.host) && IsLoopback(b.host));
         if (a.port == 0 || a.port != b.port || !overlap) continue;
-        Refuse("listen", listeners[i].name, Named(listeners[i]) + " takes the port of " + Named(listeners[j]) + "; use another port");
+        Refuse("listen", listeners[i].name, Named(listeners[i]) + " uses the same port as " + Named(listeners[j]) + "; use another port");
       }
     }
   }
@@ -99,7 +99,8 @@ class RelationCheck {
     const Address* const remote = RemoteSeed();
     const Address told = AdvertisedAddress(config_, listen, advertise, listen.port);
     if (remote == nullptr || !IsLoopback(told.host)) return;
-    const std::string why = ", where others find only themselves, and cluster.seeds has " + ToString(*remote) + " on another machine; ";
+    const std::string why =
+        ", a loopback address that other machines cannot reach, and cluster.seeds has " + ToString(*remote) + " on another machine; ";
     if (advertise) {
       Refuse("listen", name == "client" ? "advertise_client" : "advertise_peer",
              "listen." + advertise_name + " is " + ToString(*advertise) + why +
@@ -127,10 +128,10 @@ class RelationCheck {
       return;
     }
     if (among_them) return;
-    Warn(
-        "cluster", "seeds",
-        "cluster.seeds does not have this node, whose advertised address is " + ToString(self) +
-            "; write the same list on every node that founds the cluster, so that any of them can; one that joins later need not be in it");
+    Warn("cluster", "seeds",
+         "cluster.seeds does not have this node, whose advertised address is " + ToString(self) +
+             "; write the same list on every node that founds the cluster, so that cluster init works on any of them; a node that joins "
+             "later need not be in the list");
   }
 
   void CheckLimits() {
@@ -150,7 +151,7 @@ class RelationCheck {
     if (raft.heartbeat * 3 < raft.election_timeout) return;
     Refuse("raft", "heartbeat",
            "raft.heartbeat is " + FormatDuration(raft.heartbeat) + "; use less than a third of raft.election_timeout, " +
-               FormatDuration(raft.election_timeout) + ", so that one lost heartbeat does not cost a leader");
+               FormatDuration(raft.election_timeout) + ", so that one lost heartbeat does not start an election");
   }
 
   void CheckMultiple(std::string_view name, Duration duration) {
@@ -213,8 +214,8 @@ std::vector<Finding> CheckDevRelations(const Config& config) {
     if (IsLoopback(listener.address->host)) continue;
     findings.push_back({.section = "listen",
                         .name = listener.name,
-                        .text = Named(listener) + " is open to other machines, and --dev serves this one only; use 127.0.0.1, or "
-                                                  "let whoever reaches it read and change everything with FLOTILLA_TLS__INSECURE=true"});
+                        .text = Named(listener) + " is open to other machines, and --dev serves this one only; use 127.0.0.1, or allow "
+                                                  "anyone who reaches it to read and change everything with FLOTILLA_TLS__INSECURE=true"});
   }
   return findings;
 }

@@ -13,11 +13,11 @@ namespace {
 constexpr size_t kErrorsMax = 20;
 constexpr size_t kIndentationDefault = 2;
 
-// A byte that is no UTF-8 stands above all letters.
+// Marks an invalid UTF-8 byte. The value is above all code points.
 constexpr char32_t kWrongByte = 0x8000'0000;
 
 bool IsTabOrSpace(char32_t c) { return c == ' ' || c == '\t'; }
-// What looks like a space and is none to YAML.
+// Unicode spaces that YAML does not treat as white space.
 bool IsWideSpace(char32_t c) {
   return c == 0xa0 || c == 0x1680 || (c >= 0x2000 && c <= 0x200a) || c == 0x202f || c == 0x205f || c == 0x3000;
 }
@@ -39,7 +39,7 @@ void PutUtf8(char32_t c, std::string* out) {
   }
 }
 
-// The letter at the beginning of `bytes`, and how many bytes it has.
+// Returns the first code point of `bytes` and its encoded length.
 std::pair<char32_t, size_t> TakeUtf8(std::string_view bytes) {
   const auto at = [&](size_t i) { return static_cast<uint8_t>(bytes[i]); };
   const uint8_t head = at(0);
@@ -70,7 +70,7 @@ std::u32string FromUtf8(std::string_view bytes) {
 
 enum class ByteOrder : uint8_t { kLittle, kBig };
 
-// Half of a pair that has no other half becomes U+FFFD.
+// An unpaired surrogate becomes U+FFFD.
 std::u32string FromUtf16(std::string_view bytes, ByteOrder order) {
   std::u32string letters;
   const auto unit = [&](size_t i) {
@@ -91,7 +91,7 @@ std::u32string FromUtf16(std::string_view bytes, ByteOrder order) {
   return letters;
 }
 
-// Without a mark a file in UTF-16 is known by its first letter, which is ASCII in every configuration.
+// Without a byte-order mark, UTF-16 is detected by the first character, which is ASCII in every configuration.
 std::optional<ByteOrder> Utf16Order(std::string_view bytes) {
   if (bytes.starts_with("\xff\xfe")) return ByteOrder::kLittle;
   if (bytes.starts_with("\xfe\xff")) return ByteOrder::kBig;
@@ -99,7 +99,7 @@ std::optional<ByteOrder> Utf16Order(std::string_view bytes) {
   return bytes[1] == '\0' ? ByteOrder::kLittle : ByteOrder::kBig;
 }
 
-class Cleaner {
+class Normalizer {
  public:
   PlainText Run(std::string_view bytes) {
     const std::u32string letters = LineEndsOf(Decode(bytes));
@@ -107,7 +107,7 @@ class Cleaner {
     for (size_t begin = 0; begin < letters.size();) {
       const size_t end = std::min(letters.find(U'\n', begin), letters.size());
       ++line_;
-      CleanLine(std::u32string_view(letters).substr(begin, end - begin));
+      NormalizeLine(std::u32string_view(letters).substr(begin, end - begin));
       if (end < letters.size()) plain_.text += '\n';
       begin = end + 1;
     }
@@ -138,13 +138,13 @@ class Cleaner {
         out += letters[i];
         continue;
       }
-      Changed("line ends of another system");
+      Changed("CR line endings");
       if (i + 1 == letters.size() || letters[i + 1] != U'\n') out += U'\n';
     }
     return out;
   }
 
-  // What a tab stands for: the step that the file uses where it has spaces.
+  // The width of a tab: the smallest indentation of the lines that are indented with spaces.
   static size_t IndentationOf(const std::u32string& letters) {
     size_t smallest = 0;
     for (size_t begin = 0; begin < letters.size();) {
@@ -157,7 +157,7 @@ class Cleaner {
     return smallest == 0 ? kIndentationDefault : smallest;
   }
 
-  void CleanLine(std::u32string_view line) {
+  void NormalizeLine(std::u32string_view line) {
     if (quote_ == 0 && line.starts_with(U"```")) return Changed("the fences of a code block");
     size_t at = 0;
     while (at < line.size()) {
@@ -184,7 +184,7 @@ class Cleaner {
     }
   }
 
-  // Until the quote is closed, perhaps on another line.
+  // Copies one character or escape sequence of a quoted string, which may span lines.
   size_t PutQuoted(std::u32string_view line, size_t at) {
     const char32_t c = line[at];
     Put(c, at);
@@ -210,7 +210,7 @@ class Cleaner {
         if (at == 0 && end < line.size()) Changed(std::string(kTabs), i);
         plain_.text.append(at == 0 ? indentation_ : 1, ' ');
       } else {
-        Changed(IsInvisible(c) ? "invisible letters" : "no-break spaces", i);
+        Changed(IsInvisible(c) ? "invisible characters" : "no-break spaces", i);
         if (!IsInvisible(c)) plain_.text += ' ';
       }
     }
@@ -223,7 +223,7 @@ class Cleaner {
         Put(line[at], at);
         continue;
       }
-      Changed("letters that are not UTF-8 in comments", at);
+      Changed("invalid UTF-8 in comments", at);
       plain_.text += '?';
     }
   }
@@ -233,7 +233,7 @@ class Cleaner {
     return at == 0 || IsOneOf(line[at - 1], ":,[{-");
   }
 
-  // Of the typographic quote at `at`; 0: it encloses no value.
+  // Returns the position of the quote that closes the typographic quote at `at`, or 0 if the two do not enclose a value.
   static size_t ClosingQuote(std::u32string_view line, size_t at) {
     if (!IsTypographicQuote(line[at])) return 0;
     for (size_t i = at + 1; i < line.size(); ++i) {
@@ -251,18 +251,18 @@ class Cleaner {
     static constexpr char kHex[] = "0123456789abcdef";
     if (plain_.errors.size() < kErrorsMax) {
       plain_.errors.push_back({{.line = line_, .column = static_cast<int>(column) + 1},
-                               std::string("byte 0x") + kHex[c >> 4 & 15] + kHex[c & 15] + " is no UTF-8; save the file as UTF-8"});
+                               std::string("byte 0x") + kHex[c >> 4 & 15] + kHex[c & 15] + " is not valid UTF-8; save the file as UTF-8"});
     }
   }
 
   PlainText plain_;
   size_t indentation_ = kIndentationDefault;
   int line_ = 0;
-  char32_t quote_ = 0;  // that is open
+  char32_t quote_ = 0;  // the quote character of the open string; 0 outside of strings
 };
 
 }  // namespace
 
-PlainText ToPlainText(std::string_view bytes) { return Cleaner().Run(bytes); }
+PlainText ToPlainText(std::string_view bytes) { return Normalizer().Run(bytes); }
 
 }  // namespace flotilla::config

@@ -23,7 +23,7 @@ struct PlainText {
   std::string text;  // UTF-8
   // The kinds of characters that were replaced, for messages: each kind once, in order of appearance. kTabs is one of them.
   std::vector<std::string> changed;
-  YamlPlace first;  // of `changed`
+  YamlPlace first;  // the position of the first replacement
   // What cannot be read, and how to fix it. If there are errors, `text` is not usable.
   std::vector<YamlError> errors;
 };

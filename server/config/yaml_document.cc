@@ -151,7 +151,7 @@ std::vector<YamlError> CheckCharacters(std::string_view text) {
       indentation = false;
     } else if ((byte < 0x20 && c != '\t' && c != '\r') || byte == 0x7f || byte >= 0xf8) {
       static constexpr char kHex[] = "0123456789abcdef";
-      errors.push_back({place, std::string("byte 0x") + kHex[byte >> 4] + kHex[byte & 15] + " is no text; write the file in UTF-8"});
+      errors.push_back({place, std::string("byte 0x") + kHex[byte >> 4] + kHex[byte & 15] + " is not text; write the file in UTF-8"});
     }
     if (c != ' ') indentation = false;
     ++place.column;

@@ -33,7 +33,7 @@ int ResetAdmin(const std::string& directory, const Talk& talk) {
   const Status written = storage::WriteFileAtomically(AdminResetPath(directory), reset.SerializeAsString());
   if (!written.ok()) return Fail(written, talk);
   talk.err << "Start the node. Once it has reached the cluster, this is the only key of the user " << security::kFirstAdministrator
-           << ", who may do everything.\n"
+           << ", who has all permissions.\n"
            << std::flush;
   return 0;
 }

@@ -1,9 +1,9 @@
 // Records why the node last stopped with a fatal error. The process exits before its metrics are scraped, so it writes the reason to its
 // data directory and reports it after the next start.
 //
-//   FailureNote note(config.node.data_dir);     // the directory is this node's
-//   ... note.last() ...                         // of a run before this one
-//   note.Write(status, clock.WallMillis());     // about to end
+//   FailureNote note(config.node.data_dir);     // after the directory is locked
+//   ... note.last() ...                         // the failure of an earlier run
+//   note.Write(status, clock.WallMillis());     // just before the process exits
 //
 //   file FAILURE = reason " " milliseconds-since-1970 "\n" text "\n", and blanks up to 4096 bytes
 //

@@ -19,7 +19,7 @@
 namespace flotilla {
 namespace {
 
-// Whether something can be written there.
+// Whether a directory exists and is writable.
 struct DirectoryCheck {
   bool missing = false;
   bool denied = false;
@@ -29,12 +29,12 @@ struct DirectoryCheck {
 DirectoryCheck CheckDirectory(const std::string& path) {
   struct stat status{};
   if (::stat(path.c_str(), &status) != 0) {
-    if (errno == EACCES) return {.denied = true, .problem = "cannot be looked into by this user"};
+    if (errno == EACCES) return {.denied = true, .problem = "is not accessible to this user"};
     return {.missing = true, .problem = "is missing"};
   }
-  if (!S_ISDIR(status.st_mode)) return {.problem = "is no directory"};
+  if (!S_ISDIR(status.st_mode)) return {.problem = "is not a directory"};
   if (::access(path.c_str(), W_OK | X_OK) == 0) return {};
-  if (errno == EROFS) return {.problem = "is on a file system that cannot be written"};
+  if (errno == EROFS) return {.problem = "is on a read-only file system"};
   return {.denied = true, .problem = "cannot be written by this user"};
 }
 
@@ -44,7 +44,7 @@ class MachineCheck {
 
   std::vector<config::Finding> Run() {
     if (config_.log.to == config::LogTarget::kFile) {
-      Add("log", "dir", config_.log.dir, CheckDirectory(config_.log.dir), "make it, for the user that runs flotillad");
+      Add("log", "dir", config_.log.dir, CheckDirectory(config_.log.dir), "create it, owned by the user that runs flotillad");
     }
     CheckDataDirectory();
     CheckListener("client", config_.listen.client);
@@ -63,7 +63,7 @@ class MachineCheck {
                          .section = section,
                          .name = name,
                          .text = key + " is " + path + ", which " + check.problem + "; " +
-                                 (check.denied ? "the one that runs flotillad has to be able to" : std::string(what_to_do))});
+                                 (check.denied ? "the user that runs flotillad needs write access" : std::string(what_to_do))});
   }
 
   // The node creates the directory if its parent exists.
@@ -84,11 +84,11 @@ class MachineCheck {
     findings_.push_back({.warning = true,
                          .section = "listen",
                          .name = name,
-                         .text = "listen." + std::string(name) + " " + ToString(address) + " is no address of this machine (" +
-                                 std::string(listener.status().message()) + "); a node does not start here with it"});
+                         .text = "listen." + std::string(name) + " " + ToString(address) + " is not an address of this machine (" +
+                                 std::string(listener.status().message()) + "); the node cannot start on this machine"});
   }
 
-  // Both ports have the same files as a rule, and the same trouble with them.
+  // Both ports usually share their files, so each problem is reported only once.
   void CheckKeyFiles() {
     if (config_.tls.mode == config::TlsMode::kOff) return;
     for (const NamedKeyFiles& named : KeyFilesOf(config_.tls)) {

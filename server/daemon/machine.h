@@ -12,7 +12,7 @@ namespace flotilla {
 // user are warnings. Opens nothing that other processes can see, but resolves the listeners' host names.
 std::vector<config::Finding> CheckMachine(const config::Config& config);
 
-// log.to: file, and its directory cannot be written. OK: it can, or is not needed.
+// DIRECTORY_UNUSABLE if log.to is file and log.dir is not writable.
 Status CheckLogDirectory(const config::LogConfig& log);
 
 // Replaces port 0 with currently free ports, because the addresses are advertised before the listeners open.

@@ -178,7 +178,9 @@ class Watch {
     if (!manager_.watchdog() || now < look_again_) return;
     look_again_ = now + *manager_.watchdog() / kLooksPerWatchdog;
     if (daemon_.Moved()) manager_.Alive();
-    else LOG_IF(WARNING, looked_) << "no_progress reason=\"ticks or answers of the own port have not moved; the watchdog is not fed\"";
+    else
+      LOG_IF(WARNING, looked_)
+          << "no_progress reason=\"the node's ticks or its port's responses have stalled; the watchdog is not notified\"";
     looked_ = true;
   }
 
@@ -281,11 +283,11 @@ int Main(int argc, char** argv) {
   app.set_version_flag("--version", std::string("flotillad ") + kVersion);
   auto* what = app.add_option_group("what");
   what->add_option("--config", arguments.config, "Run with this file");
-  what->add_option("--check-config", arguments.check_config, "Say everything that is wrong with this file; exit code 78 if anything is");
+  what->add_option("--check-config", arguments.check_config,
+                   "Check this configuration file and report all errors; exit code 78 if there are any");
   what->add_flag("--print-default-config", arguments.print_default_config, "Print every setting with its default and what it means");
-  what->add_option("--print-config", arguments.print_config,
-                   "Print every setting as it is in force with this file, and where it comes from");
-  what->add_flag("--dev", arguments.dev, "Run one node on loopback with a cluster and a directory of its own, for trying out");
+  what->add_option("--print-config", arguments.print_config, "Print the effective value and the source of every setting for this file");
+  what->add_flag("--dev", arguments.dev, "Run a single-node cluster on loopback with a temporary data directory, for development");
   what->require_option(0, 1);
   app.add_option("--dev-directory", arguments.dev_directory, "With --dev: keep the data here instead of in a temporary directory");
   CLI::App& verify =
@@ -293,20 +295,20 @@ int Main(int argc, char** argv) {
   verify.add_option("DIRECTORY", arguments.verify, "Its node.data_dir")->required();
   CLI::App& dump = *app.add_subcommand("dump-log", "Print a log of a stopped node, or the list of all of them");
   dump.add_option("DIRECTORY", arguments.dump.directory, "Its node.data_dir")->required();
-  dump.add_option("--group", arguments.dump.group, "Which one; default: the list of all");
+  dump.add_option("--group", arguments.dump.group, "The Raft group whose log is printed; default: list all logs");
   dump.add_option("--from", arguments.dump.from, "The first index; default: where the log begins");
   dump.add_option("--count", arguments.dump.count, "How many entries; default: to its end");
-  dump.add_flag("--payloads", arguments.dump.payloads, "What is in them: records with keys and sizes, members, changes of the metadata");
-  CLI::App& recover =
-      *app.add_subcommand("recover-metadata",
-                          "When a majority of the metadata's voters is lost for good: what this stopped node has of it, and "
-                          "whether to go on with that alone; exit code 5 when nothing was done");
+  dump.add_flag("--payloads", arguments.dump.payloads,
+                "Also print the entries' contents: records with keys and sizes, members, metadata changes");
+  CLI::App& recover = *app.add_subcommand("recover-metadata",
+                                          "Recover from the permanent loss of the metadata quorum: show this stopped node's metadata, and "
+                                          "optionally make it the only voter; exit code 5 when nothing was done");
   recover.add_option("DIRECTORY", arguments.recovery.directory, "Its node.data_dir")->required();
   recover.add_flag("--i-accept-data-loss", arguments.recovery.accept_data_loss,
-                   "Do it: this node is the only voter from then on, and what the metadata decided without it is lost");
-  CLI::App& reset = *app.add_subcommand("reset-admin",
-                                        "When nobody can administer the cluster: print a new API key for the user admin, which holds once "
-                                        "this stopped node is started again");
+                   "Make this node the only voter; metadata changes that it does not have are lost");
+  CLI::App& reset = *app.add_subcommand(
+      "reset-admin",
+      "Recover administrator access: print a new API key for the user admin, which takes effect when this stopped node is restarted");
   reset.add_option("DIRECTORY", arguments.reset_admin, "Its node.data_dir")->required();
   app.require_subcommand(0, 1);
   try {
@@ -315,7 +317,7 @@ int Main(int argc, char** argv) {
     return app.exit(error) == EXIT_SUCCESS ? EXIT_SUCCESS : kExitUsage;
   }
   if (app.get_subcommands().empty() == (what->count_all() == 0)) {
-    std::cerr << "flotillad: give it one thing to do, such as --config FILE; see --help\n";
+    std::cerr << "flotillad: specify exactly one action, such as --config FILE; see --help\n";
     return kExitUsage;
   }
 

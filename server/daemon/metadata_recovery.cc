@@ -32,8 +32,7 @@ Result<Found> Look(const std::string& directory, const storage::LogReader& logs)
   }
   Result<storage::GroupState> group = logs.Load(metadata::kMetadataGroup);
   if (group.status().reason() == Reason::kGroupNotFound) {
-    return Status(Reason::kInvalidArgument,
-                  "node " + std::to_string((*node)->node_id()) + " has no metadata yet; another node has to go on");
+    return Status(Reason::kInvalidArgument, "node " + std::to_string((*node)->node_id()) + " has no metadata yet; recover on another node");
   }
   if (!group.ok()) return group.status();
   const Bytes& encoded = group->configurations.empty() ? group->snapshot.configuration : group->configurations.back().payload;
@@ -88,12 +87,11 @@ int Preview(const MetadataRecoveryOptions& options, const Talk& talk) {
     talk.err << "this node is the only voter already: start it" << std::endl;
     return kExitNotDone;
   }
-  talk.err << "would be lost: whatever the metadata decided after that: topics, settings, members, replicas that moved\n"
-              "Look at every node that is left: the one with the highest term, and of those the highest index, has to go on; the others "
-              "follow it.\n"
-              "nothing was done; add --i-accept-data-loss to let this node go on as the only voter, and never start the lost ones again "
-              "with what they had"
-           << std::endl;
+  talk.err
+      << "would be lost: all later metadata changes: topics, settings, members, replica reassignments\n"
+         "Run this on every surviving node, and recover the one with the highest term, then the highest index; the others will follow it.\n"
+         "nothing was done; add --i-accept-data-loss to make this node the only voter, and never restart the lost nodes with their old data"
+      << std::endl;
   return kExitNotDone;
 }
 
@@ -124,8 +122,8 @@ int RecoverMetadata(const MetadataRecoveryOptions& options, const Talk& talk) {
   NodeStateFile file(options.directory, **store);
   if (const Status saved = file.Save(found->node); !saved.ok()) return Fail(saved, talk);
   if (const Status done = GoOn(**store, found->group, next_life); !done.ok()) return Fail(done, talk);
-  talk.out << "node " << self.node << " goes on as the metadata's only voter, as replica " << next_life
-           << ": start it, then the others that are left, and remove those that are lost (flotilla node remove)" << std::endl;
+  talk.out << "node " << self.node << " is now the metadata's only voter, as replica " << next_life
+           << ": start it, then the other surviving nodes, and remove the lost ones (flotilla node remove)" << std::endl;
   return 0;
 }
 

@@ -12,7 +12,7 @@ namespace {
 using config::ClientAuth;
 using config::TlsMode;
 
-// A few small files.
+// The interval between checks for changed TLS files, which are few and small.
 constexpr auto kLookEvery = std::chrono::seconds(2);
 constexpr int64_t kDay = int64_t{24} * 60 * 60;
 // This much notice leaves the operator time to renew.
@@ -108,7 +108,7 @@ NodeSecurity::Port NodeSecurity::PortWith(const tls::KeyWatch& keys, const tls::
 
 NodeSecurity::Port NodeSecurity::client_port() const {
   if (clients_ == nullptr) return {.plain = rpc::InsecurePeerCredentials().server, .tls = nullptr};
-  // Nodes call here too, with their peer certificates: the package drains a node before an upgrade.
+  // Nodes also use the client port, with their peer certificates: the package drains a node before an upgrade.
   const bool own_authority = !config_.tls.peer_ca.empty();
   Port port = PortWith(*clients_, *trusted_clients_, WantedBy(config_.tls.client_auth), own_authority ? peers_.get() : nullptr);
   if (own_authority) port.node_check = rpc::CheckAgainst(*trusted_peers_);

@@ -19,7 +19,7 @@
 
 namespace flotilla {
 
-// The files of the client port, and of the peer port; and what the configuration calls them.
+// The TLS files of one port, and their configuration keys. KeyFilesOf returns the client port's, then the peer port's.
 struct NamedKeyFiles {
   tls::KeyFiles files;
   tls::KeyFiles keys;
@@ -38,14 +38,14 @@ class NodeSecurity final : public http::MetricSource {
   struct Port {
     std::shared_ptr<grpc::ServerCredentials> plain;
     std::shared_ptr<grpc::ServerCredentials> tls;
-    // For every call, and again while it is open.
+    // Runs when a call starts, and periodically while it is open.
     rpc::CertificateCheck check = nullptr;
     // Checks node certificates on the client port, if nodes have their own CA.
     rpc::CertificateCheck node_check = nullptr;
     // The handshake admits unauthenticated callers, but the configuration forbids serving them.
     bool identity_demanded = false;
   };
-  // For one server each.
+  // Each result may be used for one server only.
   Port client_port() const;
   Port peer_port() const;
   std::shared_ptr<rpc::ChannelSecurity> to_peers() const;
@@ -61,7 +61,7 @@ class NodeSecurity final : public http::MetricSource {
 
   const config::Config config_;
   const Clock& clock_;
-  // Null: plain text alone.
+  // Null if TLS is off.
   std::unique_ptr<tls::KeyWatch> clients_;
   std::unique_ptr<tls::KeyWatch> peers_;
   std::unique_ptr<tls::Trust> trusted_clients_;

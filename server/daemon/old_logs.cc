@@ -40,7 +40,7 @@ std::optional<LogFile> Parse(const fs::path& path) {
   return file;
 }
 
-bool Lives(pid_t pid) { return ::kill(pid, 0) == 0 || errno == EPERM; }
+bool IsRunning(pid_t pid) { return ::kill(pid, 0) == 0 || errno == EPERM; }
 
 }  // namespace
 
@@ -60,7 +60,7 @@ int RemoveOldLogs(const std::string& directory, std::chrono::hours age) {
   for (const LogFile& file : files) {
     const fs::file_time_type written = fs::last_write_time(file.path, error);
     if (error || fs::file_time_type::clock::now() - written < age) continue;
-    if (file.time == newest[file.series] && Lives(file.pid)) continue;
+    if (file.time == newest[file.series] && IsRunning(file.pid)) continue;
     removed += fs::remove(file.path, error) ? 1 : 0;
   }
   return removed;

@@ -187,8 +187,9 @@ Status CheckOwner(const std::string& directory, const std::string& command) {
   if (::stat(directory.c_str(), &status) != 0 || status.st_uid == ::geteuid()) return {};
   const passwd* const user = ::getpwuid(status.st_uid);
   const std::string owner = user != nullptr ? user->pw_name : "#" + std::to_string(status.st_uid);
-  return Status(Reason::kDirectoryUnusable, directory + " belongs to " + owner + ", and so has to what is written there; run this as " +
-                                                owner + ": runuser -u " + owner + " -- flotillad " + command + " ...");
+  return Status(Reason::kDirectoryUnusable, directory + " belongs to " + owner +
+                                                ", who must also own the files written there; run this as " + owner + ": runuser -u " +
+                                                owner + " -- flotillad " + command + " ...");
 }
 
 int VerifyDirectory(const std::string& directory, const Talk& talk) {

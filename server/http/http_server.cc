@@ -191,7 +191,7 @@ class HttpServer::Impl {
     if (port <= 0) {
       const std::string why = errno != 0 ? std::strerror(errno) : "the host is not known";
       return Status(Reason::kInvalidArgument, "cannot listen for HTTP on " + options_.host + " port " + std::to_string(options_.port) +
-                                                  ": " + why + "; change listen.http, or write \"\" there to go without");
+                                                  ": " + why + "; change listen.http, or write \"\" there to disable HTTP");
     }
     port_ = static_cast<uint16_t>(port);
     server_.Widen(static_cast<int>(options_.waiting));

@@ -6,7 +6,7 @@ namespace flotilla::http {
 namespace {
 
 constexpr std::string_view kPaths =
-    "/metrics          numbers, as Prometheus reads them\n"
+    "/metrics          metrics in the Prometheus text format\n"
     "/healthz          200 while the process is alive\n"
     "/readyz           200 when the node can serve, else 503\n"
     "/readyz?verbose   the same, check by check\n";
@@ -17,7 +17,7 @@ std::string Line(const ReadinessCheck& check) { return check.name + ": " + (chec
 
 Page Pages::Answer(std::string_view method, std::string_view path, bool verbose) const {
   if (method != "GET" && method != "HEAD") {
-    return {.status = 405, .body = "this port only answers; use GET or HEAD\n", .allow = "GET, HEAD"};
+    return {.status = 405, .body = "this port is read-only; use GET or HEAD\n", .allow = "GET, HEAD"};
   }
   if (path == "/metrics") return Metrics();
   if (path == "/healthz") return {.body = "ok\n"};

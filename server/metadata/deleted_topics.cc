@@ -18,8 +18,9 @@ bool HasReplicaOn(const Topic& topic, const std::set<NodeId>& nodes) {
 }
 
 Status NothingToUndelete(const TopicSelector& selector) {
-  return Refuse(Refusal::kTopicNotFound, "no topic " + Describe(selector) +
-                                             " was deleted, or its time is over; `flotilla topic list --deleted` shows what can come back")
+  return Refuse(Refusal::kTopicNotFound,
+                "no topic " + Describe(selector) +
+                    " was deleted, or its grace period is over; `flotilla topic list --deleted` shows the topics that can be undeleted")
       .With("topic", selector.name)
       .With("topic_id", selector.id.nil() ? "" : selector.id.ToString());
 }
@@ -27,7 +28,7 @@ Status NothingToUndelete(const TopicSelector& selector) {
 Result<Decision> Undelete(const UndeleteTopic& request, const Image& image) {
   const TopicSelector& selector = request.topic;
   if (selector.name.empty() && selector.id.nil()) {
-    return Status(Reason::kInvalidArgument, "no topic is named; say its name, its id, or both").With("field", "topic");
+    return Status(Reason::kInvalidArgument, "no topic is specified; give its name, its id, or both").With("field", "topic");
   }
   const Topic* topic = FindSoftDeleted(selector, image);
   if (topic == nullptr) {
@@ -71,7 +72,7 @@ const Topic* FindSoftDeleted(const TopicSelector& selector, const Image& image) 
   const Topic* found = nullptr;
   for (const Topic* topic : SoftDeletedTopics(image)) {
     if (!selector.id.nil() && topic->id != selector.id) continue;
-    // The namespace of deleted topics has their ids for names.
+    // In the namespace of deleted topics, a topic's name is its id.
     const bool named = selector.name.empty() || selector.name == topic->shelved->name || selector.name == topic->name;
     if (named && (found == nullptr || topic->shelved->at_ms > found->shelved->at_ms)) found = topic;
   }
@@ -101,8 +102,8 @@ std::vector<Uuid> PurgeScheduler::Due(const View& view) {
     }
   }
   seen_ = std::move(seen);
-  if (!due.empty() || oldest == nullptr || view.now < make_room_at_) return due;
-  make_room_at_ = view.now + kBetweenPurges;
+  if (!due.empty() || oldest == nullptr || view.now < next_early_purge_at_) return due;
+  next_early_purge_at_ = view.now + kBetweenPurges;
   return {oldest->id};
 }
 

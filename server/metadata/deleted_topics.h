@@ -28,7 +28,7 @@ Result<Decision> DecideUndeletion(const UndeleteTopic& request, const Image& ima
 
 // Ordered by id.
 std::vector<const Topic*> SoftDeletedTopics(const Image& image);
-// By its id, or the one of that name that was deleted last. Null: there is none.
+// Finds a soft-deleted topic by id, or the most recently deleted topic of that name. Null: there is none.
 const Topic* FindSoftDeleted(const TopicSelector& selector, const Image& image);
 
 // Decides when soft-deleted topics are purged. Used by the metadata leader.
@@ -49,7 +49,7 @@ class PurgeScheduler {
 
  private:
   std::map<Uuid, MonotonicTime> seen_;
-  MonotonicTime make_room_at_;
+  MonotonicTime next_early_purge_at_;
 };
 Record PurgeOf(const Uuid& topic);
 

@@ -15,14 +15,14 @@
 namespace flotilla::metadata {
 
 bool IsCompacted(const Topic& topic);
-// Whether the cluster's value of the setting `name` holds where the topic has none of its own.
+// Whether the topic inherits the cluster's value of the setting `name` when it has no override.
 bool Inherits(const Topic& topic, std::string_view name, const Image& image);
-// The settings of a new topic with the cluster's `cleanup` among them: a later change of that must not reach the topic.
+// Copies the cluster's `cleanup` into a new topic's settings, so that a later change of the cluster default does not affect the topic.
 std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image);
 
 // UNSUPPORTED: settings that the cluster's feature level does not have.
 Status CheckKeySettings(const std::map<std::string, std::string>& configs, const Image& image);
-// INVALID_ARGUMENT: one of a topic's own settings would have no effect with its `cleanup`. UNSUPPORTED: not at this level.
+// INVALID_ARGUMENT: one of a topic's own settings would have no effect with its `cleanup`. UNSUPPORTED: the feature level is too low.
 Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const Image& image);
 // The same for the settings after a change, and for the change itself.
 Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic,

@@ -100,7 +100,7 @@ Status MetadataController::Stopped(const Status& why) const {
   const bool of_this_replica =
       why.reason() == Reason::kStorageFailed || why.reason() == Reason::kDataLoss || why.reason() == Reason::kReplicaFaulted;
   if (!of_this_replica || configuration_.voters.size() <= 1) return why;
-  return Status(Reason::kNoLeader, "the metadata on this node has stopped, and another node takes over; nothing was done, ask again: " +
+  return Status(Reason::kNoLeader, "the metadata on this node has stopped, and another node takes over; nothing was done, retry: " +
                                        std::string(why.message()));
 }
 
@@ -109,10 +109,10 @@ Status MetadataController::WhyNot() const {
   if (!leading_) {
     const NodeId leader = seen_.leader.node;
     if (leader == NodeId{} || leader == options_.self.node) {
-      return Status(Reason::kNoLeader, "the metadata has no leader at the moment; nothing was done, ask again");
+      return Status(Reason::kNoLeader, "the metadata has no leader at the moment; nothing was done, retry");
     }
     return Status(Reason::kNotLeader, "node " + std::to_string(leader.value()) + " leads the metadata, not node " +
-                                          std::to_string(options_.self.node.value()) + "; nothing was done, ask there")
+                                          std::to_string(options_.self.node.value()) + "; nothing was done, send the request there")
         .With("leader", leader.value());
   }
   if (PlanRecovery(*leading_->image, options_.self, 0)) {
@@ -120,8 +120,8 @@ Status MetadataController::WhyNot() const {
   }
   if (pending_.size() < options_.pending_max && confirming_.size() < options_.pending_max) return {};
   return Status(Reason::kOverloaded, std::to_string(std::max(pending_.size(), confirming_.size())) +
-                                         " changes of the metadata wait for their turn, which is the limit; "
-                                         "nothing was done, ask later")
+                                         " metadata changes are pending, which is the limit; "
+                                         "nothing was done, retry later")
       .With("limit", options_.pending_max);
 }
 
@@ -344,7 +344,7 @@ void MetadataController::MendMoves() {
 void MetadataController::RegrowSurvivors() {
   if (leading_->image->survivals.empty()) return;
   for (Record& record : PlanRegrowth(*leading_->image, DrawContext())) {
-    LOG(INFO) << "a partition that went on alone gets its replicas back: group=" << record.replicas_retargeted().group_id();
+    LOG(INFO) << "restoring the replicas of a recovered partition: group=" << record.replicas_retargeted().group_id();
     if (!Propose({std::move(record)}, Waiting{}).ok()) return;
   }
 }
@@ -358,7 +358,7 @@ void MetadataController::ResizeTopics() {
   const Context context{.now_ms = clock_.WallMillis(), .fresh_id = {}, .seed = leading_->image->version.value()};
   ResizePlan plan = PlanResizing(*leading_->image, context, options_.moves);
   for (Record& record : plan.targets) {
-    LOG(INFO) << "a partition gets as many replicas as its topic has: group=" << record.replicas_retargeted().group_id()
+    LOG(INFO) << "reassigning a partition to match its topic's replication factor: group=" << record.replicas_retargeted().group_id()
               << " replicas=" << record.replicas_retargeted().replicas_size();
     if (!Propose({std::move(record)}, Waiting{}).ok()) return;
   }

@@ -52,7 +52,7 @@ size_t Living(const Image& image, const std::vector<ReplicaId>& replicas) {
 Status CheckSettled(const PartitionChoice& choice) {
   if (!choice.partition->movement) return {};
   return About(Refuse(Refusal::kMoveUnderWay, "the replicas of partition " + choice.name() + " are being moved already, to nodes " +
-                                                  NodesOf(choice.partition->replicas) + "; wait until that is done, or call it off"),
+                                                  NodesOf(choice.partition->replicas) + "; wait until that is done, or cancel it"),
                choice);
 }
 
@@ -103,7 +103,7 @@ Result<NodeId> BestTarget(const PartitionChoice& choice, NodeId from, const Imag
   if (full != takers.end()) return CheckTarget(choice, (*full)->id, image);
   return Status(Refuse(Refusal::kNotEnoughNodes, "no node can take a replica of partition " + choice.name() + ": of " +
                                                      std::to_string(image.nodes.size()) + " nodes " + std::to_string(takers.size()) +
-                                                     " are alive and in use, and each of these has one; add a node"))
+                                                     " are alive and active, and each of these has one; add a node"))
       .With("replication_factor", choice.topic->replication_factor)
       .With("live_nodes", takers.size());
 }
@@ -140,8 +140,8 @@ Result<Decision> Rebuild(const RebuildReplica& request, const Image& image, cons
   std::vector<ReplicaId> others = partition.replicas;
   std::erase(others, partition.WantedOn(request.node));
   if (2 * Living(image, others) <= partition.replicas.size()) {
-    return QuorumAtRisk({choice->name()}, "its living replicas on other nodes than " + std::to_string(request.node.value()) +
-                                              " are no majority, so that nothing could be rebuilt from them");
+    return QuorumAtRisk({choice->name()}, "its live replicas on nodes other than " + std::to_string(request.node.value()) +
+                                              " are not a majority, so the replica cannot be rebuilt from them");
   }
   return Decision{.records = {RebuildOf(partition, request.node, MoveCause::kRebuild, context.now_ms)},
                   .outcome = {.node = request.node, .topic = choice->topic->id}};
@@ -170,12 +170,12 @@ Result<Decision> Cancel(const CancelMove& request, const Image& image, const Con
   if (!partition.movement) {
     why = "no change of the replicas of partition " + choice->name() + " is under way";
   } else if (partition.movement->cause == MoveCause::kCancelled) {
-    why = "the change of the replicas of partition " + choice->name() + " is being called off already";
+    why = "the change of the replicas of partition " + choice->name() + " is already being cancelled";
   } else if (partition.movement->cause == MoveCause::kRebuild || !CanGoBack(partition)) {
     // Or replicas, where one went on alone: without them it would stand alone again.
     why = "partition " + choice->name() + " is rebuilding a replica; the old replica is deleted, so there is no way back";
   } else if (partition.movement->settled.size() != partition.replicas.size()) {
-    why = "partition " + choice->name() + " gets as many replicas as its topic shall have; change that instead, to " +
+    why = "partition " + choice->name() + " is being reassigned to match its topic's replication factor; change that instead, to " +
           std::to_string(partition.movement->settled.size()) + ": flotilla topic alter " + choice->topic->name + " --replicas " +
           std::to_string(partition.movement->settled.size());
   }

@@ -47,7 +47,7 @@ Status CheckAnotherLeads(const Node& node, const Image& image) {
   image.nodes.ForEach([&](NodeId id, const Shared<Node>& other) { others += id != node.id && other->in_use() ? 1 : 0; });
   if (others > 0) return {};
   return Refuse(Refusal::kNotEnoughNodes, "no other node than " + Describe(node) +
-                                              " is alive and in use, so no node could take over its leaderships; "
+                                              " is alive and active, so no node could take over its leaderships; "
                                               "start another one, or undrain it")
       .With("replication_factor", uint64_t{1})
       .With("live_nodes", others);
@@ -98,7 +98,7 @@ Status CheckQuorums(const Node& node, const Image& image) {
   if (stuck.empty()) return {};
   return QuorumAtRisk(stuck, "no majority of the replicas is alive, so that those of node " + std::to_string(node.id.value()) +
                                  " cannot be moved; start their nodes first, " +
-                                 (moving ? "call off moves that wait for one that is lost, " : "") + "or give the partitions up");
+                                 (moving ? "cancel moves that wait for a lost node, " : "") + "or give the partitions up");
 }
 
 // LIMIT_EXCEEDED: the others have no room.
@@ -130,7 +130,7 @@ Status CheckDecommission(const Node& node, const Image& image) {
 
 Status CheckUndrain(const ChangeNodeMode& request, const Node& node) {
   if (node.mode != NodeMode::kDecommissioning || request.recommission) return {};
-  return Refuse(Refusal::kNodeDecommissioning, Describe(node) + " is being decommissioned, not drained; recommission it to call that off")
+  return Refuse(Refusal::kNodeDecommissioning, Describe(node) + " is being decommissioned, not drained; recommission it to cancel that")
       .With("node_id", node.id.value());
 }
 

@@ -15,7 +15,7 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
   if (choice.topic->topic_namespace != kSystemNamespace) {
     return About(
                Status(Reason::kInvalidArgument, "only partitions of system topics can be reset; read what the other partitions of topic " +
-                                                    Quoted(choice.topic->name) + " have, delete it, and make it again"),
+                                                    Quoted(choice.topic->name) + " have, then delete and recreate it"),
                choice)
         .With("field", "begin_anew");
   }
@@ -29,14 +29,14 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
   if (request.sound.empty()) return {};
   const uint64_t node = request.sound.front().node.value();
   return About(Refuse(Refusal::kReplicaExists,
-                      "node " + std::to_string(node) + " has a sound copy of partition " + choice.name() +
+                      "node " + std::to_string(node) + " has a healthy replica of partition " + choice.name() +
                           "; nothing was discarded. If that replica cannot lead, recover from it without begin_anew"),
                choice)
       .With("node_id", node);
 }
 
 // The topic's replication factor, or one replica if too few nodes are alive; the others are added later (replication.h).
-std::vector<NodeId> PlacesFor(const Topic& topic, const Image& image, uint64_t seed) {
+std::vector<NodeId> NodesForReset(const Topic& topic, const Image& image, uint64_t seed) {
   for (const uint32_t replicas : {topic.replication_factor, 1U}) {
     const Placement placement = PlaceReplicas(
         PlacementNodes(image, &topic),
@@ -50,7 +50,7 @@ Result<Decision> Begin(const ResetPartition& request, const Image& image, const 
   const Result<PartitionChoice> choice = SelectPartition(request.topic, request.partition, image);
   if (!choice.ok()) return choice.status();
   FLOTILLA_RETURN_IF_ERROR(CheckPossible(*choice, request, image));
-  const std::vector<NodeId> nodes = PlacesFor(*choice->topic, image, context.seed);
+  const std::vector<NodeId> nodes = NodesForReset(*choice->topic, image, context.seed);
   if (nodes.empty()) {
     return Refuse(Refusal::kNotEnoughNodes, "no live, active node has capacity for partition " + choice->name() + "; start one")
         .With("replication_factor", uint64_t{1})

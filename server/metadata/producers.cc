@@ -28,7 +28,7 @@ Record Reserved(const Image& image, NodeId node, uint32_t count) {
 Status CheckLatest(const ProducerEpoch& caller, const Image& image) {
   const std::string name = "producer " + std::to_string(caller.id);
   if (caller.id == 0 || caller.id >= image.next_producer) {
-    return Status(Reason::kInvalidArgument, name + " was never given to anybody; leave producer_id at 0 to get a new one")
+    return Status(Reason::kInvalidArgument, name + " was never assigned; leave producer_id at 0 to get a new one")
         .With("field", "producer_id");
   }
   const RaisedProducer* raised = image.FindRaised(caller.id);

@@ -248,7 +248,7 @@ Result<Shared<Partition>> ImageBuilder::PartitionOf(const record::PartitionCreat
   partition.preferred_leader = partition.replicas.front().node;
   if (source_ == RecordSource::kLog &&
       std::any_of(partition.replicas.begin(), partition.replicas.end(), [](const ReplicaId& id) { return id.incarnation != 0; })) {
-    return DoesNotFit("a first member that is not in its first life");
+    return DoesNotFit("a first member that is not in its first incarnation");
   }
   if (record.has_movement()) FLOTILLA_RETURN_IF_ERROR(RestoreMovement(record.movement(), &partition));
   return std::make_shared<const Partition>(std::move(partition));
@@ -521,7 +521,7 @@ Status ImageBuilder::Add(const record::PartitionBegunAnew& record) {
   Result<std::vector<ReplicaId>> replicas = ReplicasOf(record.replicas());
   if (!replicas.ok()) return replicas.status();
   if (std::any_of(replicas->begin(), replicas->end(), [](const ReplicaId& id) { return id.incarnation != 0; })) {
-    return DoesNotFit("a first member that is not in its first life");
+    return DoesNotFit("a first member that is not in its first incarnation");
   }
   const Uuid topic = image_.groups.Find(group)->topic;
   Partition after{.number = (*slot)->number, .group = image_.next_group, .replicas = *std::move(replicas), .preferred_leader = {}};

@@ -45,27 +45,27 @@ Status CheckLevel(const Image& image) {
 Status CheckSystemTopic(const Topic& topic, int64_t replication_factor, const Image& image) {
   if (topic.topic_namespace != kSystemNamespace || replication_factor >= int64_t{DefaultFactor(image)}) return {};
   return Status(Reason::kInvalidArgument,
-                NameOf(topic) + " has at least as many replicas as topics have by default, " + std::to_string(DefaultFactor(image)) +
+                NameOf(topic) + " needs at least the default replication factor, " + std::to_string(DefaultFactor(image)) +
                     "; lower that first: flotilla cluster config --set default_replication_factor=" + std::to_string(replication_factor))
       .With("field", "replication_factor");
 }
 
 // LIMIT_EXCEEDED.
-Status CheckRoom(const Topic& topic, size_t replicas, const Image& image) {
+Status CheckReplicaCapacity(const Topic& topic, size_t replicas, const Image& image) {
   uint64_t wanted = 0;
   for (const Shared<Partition>& partition : topic.partitions) wanted += replicas - std::min(replicas, partition->replicas.size());
-  uint64_t room = 0;
+  uint64_t capacity = 0;
   for (const PlacementNode& node : PlacementNodes(image, &topic)) {
     const uint64_t free = limits::kReplicasPerNodeMax - std::min<uint64_t>(limits::kReplicasPerNodeMax, node.load.replicas);
-    room += std::min<uint64_t>(free, topic.partitions.size() - node.topic.replicas);
+    capacity += std::min<uint64_t>(free, topic.partitions.size() - node.topic.replicas);
   }
-  if (wanted <= room) return {};
+  if (wanted <= capacity) return {};
   return Status(Reason::kLimitExceeded, std::to_string(replicas) + " replicas of each of " + std::to_string(topic.partitions.size()) +
                                             " partitions are " + std::to_string(wanted) + " more than now, and there is capacity for " +
-                                            std::to_string(room) + "; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
-                                            " replicas. Add nodes, or ask for fewer")
+                                            std::to_string(capacity) + "; a node holds at most " +
+                                            std::to_string(limits::kReplicasPerNodeMax) + " replicas. Add nodes, or ask for fewer")
       .With("field", "replication_factor")
-      .With("limit", room)
+      .With("limit", capacity)
       .With("value", wanted);
 }
 
@@ -85,12 +85,12 @@ Result<Decision> Change(const SetReplicationFactor& request, const Image& image)
     return decision;
   }
   FLOTILLA_RETURN_IF_ERROR(CheckSystemTopic(topic, request.replication_factor, image));
-  if (grows) FLOTILLA_RETURN_IF_ERROR(CheckRoom(topic, static_cast<size_t>(request.replication_factor), image));
+  if (grows) FLOTILLA_RETURN_IF_ERROR(CheckReplicaCapacity(topic, static_cast<size_t>(request.replication_factor), image));
   decision.records.push_back(FactorOf(topic, static_cast<uint32_t>(request.replication_factor)));
   return decision;
 }
 
-// --- partitions that follow
+// --- Reassigning partitions to match their topic's factor
 
 class Resizer {
  public:
@@ -131,7 +131,7 @@ class Resizer {
 
   const Context& context_;
   const MovePlanOptions& options_;
-  Shared<Image> after_;  // what was planned already
+  Shared<Image> after_;  // the image with the reassignments planned so far
   size_t running_;
   std::map<NodeId, size_t> receiving_;
   ResizePlan plan_;
@@ -168,7 +168,7 @@ std::vector<Record> PlanSystemGrowth(const Image& image) {
   }
   image.topics.ForEach([&](const Uuid&, const Shared<Topic>& topic) {
     if (topic->topic_namespace != kSystemNamespace || topic->replication_factor >= possible) return;
-    if (CheckRoom(*topic, possible, image).ok()) records.push_back(FactorOf(*topic, possible));
+    if (CheckReplicaCapacity(*topic, possible, image).ok()) records.push_back(FactorOf(*topic, possible));
   });
   return records;
 }
@@ -185,11 +185,11 @@ std::string SystemGrowthObstacle(const Image& image) {
       why = "they are added when the cluster is at feature level " + std::to_string(feature::kReplicationFactorChange.level) +
             ": flotilla cluster upgrade";
     } else if (nodes < wanted) {
-      why = "that takes as many nodes that are alive and in use, and there are " + std::to_string(nodes);
-    } else if (const Status room = CheckRoom(*topic, wanted, image); !room.ok()) {
-      why = std::string(room.message());
+      why = "that takes as many nodes that are alive and active, and there are " + std::to_string(nodes);
+    } else if (const Status capacity = CheckReplicaCapacity(*topic, wanted, image); !capacity.ok()) {
+      why = std::string(capacity.message());
     }
-    if (why.empty()) return;  // they are about to be made
+    if (why.empty()) return;  // the replicas are about to be added
     obstacle = NameOf(*topic) + ", which stores the committed offsets of consumer groups, has " +
                std::to_string(topic->replication_factor) + (topic->replication_factor == 1 ? " replica" : " replicas") +
                " and should have " + std::to_string(wanted) + "; " + why;

@@ -24,9 +24,9 @@ struct SetReplicationFactor {
 Result<Decision> DecideReplicationFactor(const SetReplicationFactor& request, const Image& image, const Context& context);
 
 struct ResizePlan {
-  // ReplicasRetargeted, each of another partition.
+  // ReplicasRetargeted records, at most one per partition.
   std::vector<Record> targets;
-  // Partitions that cannot get as many replicas as they should have now, for people: "orders/3: why".
+  // Messages about partitions that cannot reach their replication factor now: "orders/3: why".
   std::vector<std::string> obstacles;
 };
 // The reassignments that may start now, given those in progress, for partitions whose replica count differs from their topic's factor.
@@ -35,7 +35,7 @@ ResizePlan PlanResizing(const Image& image, const Context& context, const MovePl
 
 // Records that raise the factor of system topics, where that has become possible.
 std::vector<Record> PlanSystemGrowth(const Image& image);
-// Why system topics have fewer replicas than topics have by default, for people; empty: they do not, or there is one node.
+// A message that explains why system topics are below the default replication factor. Empty if they are not, or if there is one node.
 std::string SystemGrowthObstacle(const Image& image);
 
 // Returns the partition's nodes plus enough others to make `replicas`, preferring nodes that the partition is leaving. Empty: too few nodes

@@ -42,7 +42,7 @@ Result<std::optional<Outcome>> Recall(const RequestTag& tag, uint64_t fingerprin
   if (request == nullptr) return std::optional<Outcome>();
   if (request->fingerprint != fingerprint) {
     return Refuse(Refusal::kRequestIdReused,
-                  "request_id " + Quoted(tag.request_id) + " was used for another request; draw a new one for each request")
+                  "request_id " + Quoted(tag.request_id) + " was used for another request; generate a new one for each request")
         .With("request_id", tag.request_id);
   }
   const Topic* topic = image.FindTopic(request->topic);

@@ -40,7 +40,8 @@ Record RecordOf(const Partition& partition, const ReplicaId& kept, const ChooseS
 
 std::string NothingLeft(const PartitionChoice& choice) {
   const bool system = choice.topic->topic_namespace == kSystemNamespace;
-  return std::string("no node that answers has") + (system ? "; where none can be started any more, it can begin anew, empty" : "");
+  return std::string("no reachable node has one") +
+         (system ? "; if none can be restarted, reset the partition to empty with --begin-anew" : "");
 }
 
 Result<Decision> Choose(const ChooseSurvivor& request, const Image& image, const Context& context) {
@@ -49,8 +50,8 @@ Result<Decision> Choose(const ChooseSurvivor& request, const Image& image, const
   const Partition& partition = *choice->partition;
   if (request.quorum_alive) {
     return About(Refuse(Refusal::kQuorumAlive, "a majority of the replicas of partition " + choice->name() +
-                                                   " is there and sound, it goes on by itself; nothing was given up" +
-                                                   (partition.movement ? "; call off its move if that waits for a lost node" : "")),
+                                                   " is healthy, so it needs no recovery; nothing was discarded" +
+                                                   (partition.movement ? "; cancel its move if that waits for a lost node" : "")),
                  *choice);
   }
   if (Result<const Node*> node = SelectNode(request.keep, image); !node.ok()) return node.status();
@@ -58,8 +59,8 @@ Result<Decision> Choose(const ChooseSurvivor& request, const Image& image, const
   if (!kept.valid() || !Contains(request.sound, kept)) {
     std::string sound;
     for (const ReplicaId& replica : request.sound) sound += (sound.empty() ? "" : ", ") + std::to_string(replica.node.value());
-    return About(Refuse(Refusal::kReplicaNotFound, "node " + std::to_string(request.keep.value()) + " has no sound replica of partition " +
-                                                       choice->name() + "; " +
+    return About(Refuse(Refusal::kReplicaNotFound, "node " + std::to_string(request.keep.value()) +
+                                                       " has no healthy replica of partition " + choice->name() + "; " +
                                                        (sound.empty() ? NothingLeft(*choice) : "these nodes have: " + sound)),
                  *choice)
         .With("node_id", request.keep.value());

@@ -85,7 +85,7 @@ enum class Whose : uint8_t { kUsers, kAnybodys };
 
 Result<const Topic*> Select(const TopicSelector& selector, const Image& image, Whose whose) {
   if (selector.name.empty() && selector.id.nil()) {
-    return Status(Reason::kInvalidArgument, "no topic is named; say its name, its id, or both").With("field", "topic");
+    return Status(Reason::kInvalidArgument, "no topic is specified; give its name, its id, or both").With("field", "topic");
   }
   const bool special =
       whose == Whose::kAnybodys && (selector.topic_namespace == kSystemNamespace || selector.topic_namespace == kDeletedNamespace);

@@ -115,7 +115,7 @@ std::string_view NamespaceOf(const CreateTopic& request) { return request.system
 Status CheckNewName(const CreateTopic& request, const Image& image) {
   const TopicSelector& topic = request.topic;
   if (!topic.id.nil()) {
-    return Status(Reason::kInvalidArgument, "a new topic cannot bring its id; the cluster gives it").With("field", "topic.topic_id");
+    return Status(Reason::kInvalidArgument, "a new topic cannot specify its id; the cluster assigns it").With("field", "topic.topic_id");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckNamespace(topic.topic_namespace));
   FLOTILLA_RETURN_IF_ERROR(CheckTopicName(topic.name));

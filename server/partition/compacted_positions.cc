@@ -80,7 +80,7 @@ Result<storage::Entry> ReadCompacted(const storage::LogReader& log, GroupId grou
   const Segment::Mark* mark = segment == nullptr ? nullptr : segment->MarkFor(offset);
   if (mark == nullptr) return NothingCompacted(group, offset);
   LogIndex next = std::max(compacted.PositionOf(offset), NearestEntry(log, group, mark->index, offset));
-  // Nearly always it is that very entry.
+  // The first entry is nearly always the right one, so it is read alone.
   for (LogIndex end = next + 1; next < end;) {
     const Result<std::vector<storage::Entry>> entries = log.Read(group, next, end, {.bytes = kWalkBytes});
     if (!entries.ok()) return entries.status();

@@ -13,12 +13,12 @@
 
 namespace flotilla::partition {
 
-// Makes the rows. The group's executor.
+// Builds the rows. Runs on the group's executor.
 class CompactedPositions {
  public:
   // The entry at `index` is applied, and `segment` has its mark.
   void Note(const Segment& segment, LogIndex index, const CompactedBatch& compacted);
-  // No more entries come behind the last mark.
+  // Finishes the row of the last mark: no more entries follow it.
   void EndList();
   // Deletes the rows of these obsolete marks.
   void Forget(const std::vector<LogIndex>& marks);
@@ -28,7 +28,7 @@ class CompactedPositions {
 
  private:
   LogIndex mark_;
-  std::string list_;  // of the entries behind that mark
+  std::string list_;  // the positions of the entries after `mark_`
   std::vector<storage::StateWrite> unwritten_;
 };
 

@@ -17,7 +17,7 @@ Status Corrupt(const std::string& what) {
   return Status(Reason::kCorruptMessage, "compacted records: " + what + "; the format is unknown");
 }
 
-// Where the records of a run are in the payload.
+// Decodes the next run. Its records are a slice of `payload`.
 Result<CompactedRun> ReadRun(const Bytes& payload, ByteReader* in) {
   CompactedRun run;
   run.base_offset = Offset{in->Little<uint64_t>()};

@@ -25,21 +25,21 @@ namespace flotilla::partition {
 
 // The header of an entry with compacted records.
 struct CompactedHeader {
-  LogIndex pass;  // of which segment: the index of the entry that began it
+  LogIndex pass;  // identifies the segment: the index of the entry that began it
   Offset from;    // these offsets were scanned: [from, to)
   Offset to;
   uint32_t forgotten = 0;  // not 0: some keys were removed completely
-  // Of the removed tombstones: one past the last offset, and when the latest one passed the compaction point.
+  // One past the offset of the last removed tombstone, and when the latest removed tombstone passed the compaction point.
   Offset forgotten_end;
   int64_t forgotten_since_ms = 0;
-  // The rows of these keys stay as they are, and the records are found by their offsets (compacted_positions.h).
+  // The key index rows are not updated for these records; the records are found by their offsets (compacted_positions.h).
   bool rows_stay = false;
-  // Of all runs together. Only with `rows_stay`.
+  // The codec that compresses all runs as one frame. Used only with `rows_stay`.
   Codec codec = Codec::kNone;
   bool operator==(const CompactedHeader&) const = default;
 };
 
-// Where a record was written first.
+// The leader epoch and the time of a record's original append.
 struct Origin {
   Term leader_epoch;
   TimestampType timestamp_type = TimestampType::kCreateTime;
@@ -74,7 +74,7 @@ inline constexpr size_t kCompactedRunBytes = 48 + kBatchHeaderBytes;
 // The largest batch that a compacted topic accepts: its records must fit into one compacted entry.
 inline constexpr size_t kCompactedRecordsBytesMax = limits::kEntryPayloadBytesMax - kCompactedHeaderBytes - kCompactedRunBytes;
 
-// CompactedRun::deleted_since_ms: since the end of the compaction that wrote this.
+// A value of CompactedRun::deleted_since_ms that stands for the end of the compaction that wrote the run.
 inline constexpr int64_t kDeletedNow = -1;
 
 // Whether the entry holds compacted records.
@@ -82,14 +82,14 @@ inline bool IsCompactedEntry(const storage::EntryHeader& header) {
   return header.kind == storage::EntryKind::kData && header.record_count == 0;
 }
 
-// CORRUPT_MESSAGE. Runs are plain, however they were stored.
+// CORRUPT_MESSAGE. The returned runs are always uncompressed.
 Result<CompactedHeader> DecodeCompactedHeader(std::string_view payload);
 Result<CompactedBatch> DecodeCompacted(const Bytes& payload);
 
 // The uncompressed records of a kData entry. New records are returned as one run. DATA_LOSS.
 Result<CompactedBatch> OpenEntry(const storage::Entry& entry);
 
-// Calls `visit(record, offset)` for each record that has a key to be found by.
+// Calls `visit(record, offset)` for each record that has an indexable key.
 template <typename Visit>
 void ForEachKeyOf(const CompactedBatch& batch, Visit visit) {
   for (const CompactedRun& run : batch.runs) {
@@ -104,9 +104,9 @@ class CompactedWriter {
  public:
   // `deleted_since_ms`: for a tombstone, as in CompactedRun.
   void Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms);
-  // Of the runs so far, plain.
+  // The uncompressed size of the runs so far.
   size_t bytes() const { return runs_.size() + (records_ == 0 ? 0 : kCompactedRunBytes + bytes_.size()); }
-  // The runs stay plain where the header's codec would not make them smaller.
+  // The runs stay uncompressed if the header's codec would not make them smaller.
   Bytes Finish(const CompactedHeader& header) &&;
 
  private:

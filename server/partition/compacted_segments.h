@@ -2,7 +2,7 @@
 //
 //   if (const Segment* segment = compacted.Find(offset)) ... read its entries, starting at compacted.PositionOf(offset) ...
 //
-// In the log, segments are in any order, and new records between their entries. A copy is cheap, and may go to another thread.
+// In the log, segments are in any order, interleaved with new records. A copy is cheap, and may be passed to another thread.
 #pragma once
 
 #include <cstdint>
@@ -53,7 +53,7 @@ struct Segment {
 class CompactedSegments {
  public:
   CompactedSegments() = default;
-  // No entry up to `plain_front` holds a record behind the last segment.
+  // No entry up to `plain_front` holds a record after the last segment.
   CompactedSegments(std::vector<Segment> segments, LogIndex plain_front);
 
   std::span<const Segment> all() const { return segments_ == nullptr ? std::span<const Segment>() : *segments_; }
@@ -71,13 +71,13 @@ class CompactedSegments {
   // The `begin` of the newest segment. Positions that were found under another revision are invalid.
   LogIndex revision() const { return revision_; }
   uint64_t bytes() const { return bytes_; }
-  // Whether all are of one compaction that has ended: then they hold each key once.
+  // Whether all segments belong to one finished compaction. Each key then occurs at most once.
   bool settled() const { return settled_; }
 
   // Returns a copy in which `fresh` replaces its range of offsets. `fresh` begins where a segment does, or at the compaction point. `rest`
   // is the first entry that may hold the records after it; 0: not known. Adds obsolete marks to `spent`.
   CompactedSegments With(Segment fresh, LogIndex rest, std::vector<LogIndex>* spent) const;
-  // After their compaction's end.
+  // Returns a copy in which the compaction of all segments has ended at `ended_ms`.
   CompactedSegments Ended(int64_t ended_ms) const;
 
   bool operator==(const CompactedSegments& other) const;

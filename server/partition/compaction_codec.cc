@@ -1,4 +1,4 @@
-// The bytes of what compaction_state.h declares. Grammar: KEYS.md.
+// Serialization of the types in compaction_state.h. Grammar: KEYS.md.
 #include <utility>
 
 #include "server/partition/compaction_state.h"
@@ -9,7 +9,8 @@ namespace {
 
 constexpr uint8_t kStepVersion = 1;
 
-// What follows the numbers of a CompactionState. Older versions know the first two, which say that each compaction is one segment.
+// Flags for the parts that follow the fixed fields of a CompactionState. Older versions know only the first two, with which each compaction
+// is a single segment.
 constexpr uint8_t kHasLast = 1;
 constexpr uint8_t kHasRunning = 2;
 constexpr uint8_t kHasList = 4;

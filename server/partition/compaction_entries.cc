@@ -10,7 +10,7 @@
 namespace flotilla::partition {
 namespace {
 
-// Fills one entry after the other.
+// Packs compacted records into entries of bounded size.
 class CompactedEntries {
  public:
   CompactedEntries(const CompactedHeader& first, size_t entry_bytes) : entry_bytes_(entry_bytes), header_(first) {}
@@ -39,7 +39,7 @@ class CompactedEntries {
   Status EndEntry(Offset to) {
     CompactedHeader header = header_;
     header.to = to;
-    // Such a record came compressed, before compaction was enabled.
+    // A record this large was produced in a compressed batch, before compaction was enabled.
     if (kCompactedHeaderBytes + writer_.bytes() > limits::kEntryPayloadBytesMax) header.codec = Codec::kZstd;
     payloads_.push_back(std::exchange(writer_, {}).Finish(header));
     header_.from = to;

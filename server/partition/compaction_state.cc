@@ -130,7 +130,8 @@ Status CompactionState::EndSegment(LogIndex rest, std::vector<LogIndex>* spent) 
 Status CompactionState::End(int64_t time_ms, std::vector<LogIndex>* spent) {
   if (!running_ || FirstUncompacted()) return Unexpected("the end");
   if (running_->open) FLOTILLA_RETURN_IF_ERROR(EndSegment({}, spent));
-  // Later than every time that a reader was given before. Only now does no segment hold an older record of a deleted key.
+  // The end time is later than every start time given to a reader. Tombstone retention starts here, because until now another segment could
+  // hold an older record of a deleted key.
   time_ms_ = std::max(time_ms, time_ms_ + 1);
   compacted_ = compacted_.Ended(time_ms_);
   running_.reset();

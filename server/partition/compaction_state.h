@@ -29,7 +29,7 @@ struct CompactionStep {
   enum class Kind : uint8_t { kBegin = 1, kEnd = 2, kEndSegment = 3, kBeginSegment = 4 };
   Kind kind = Kind::kBegin;
   int64_t time_ms = 0;  // by the leader's clock
-  LogIndex rest = {};   // kEndSegment: the first entry that may hold the records behind the segment; 0: not known
+  LogIndex rest = {};   // kEndSegment: the first entry that may hold the records after the segment; 0: not known
   Offset from = {};     // kBeginSegment
 };
 Bytes EncodeCompactionStep(const CompactionStep& step);
@@ -56,14 +56,14 @@ class CompactionState {
   Offset compaction_point() const { return compacted_.end(); }
   // When the last compaction began, by the clock of its leader; 0: never.
   int64_t begun_ms() const { return begun_ms_; }
-  // Of records that no compaction covers yet.
+  // The size and the tombstone count of the records that no compaction covers yet.
   uint64_t new_bytes() const { return new_bytes_; }
   uint64_t new_tombstones() const { return new_tombstones_; }
   // When the oldest remaining tombstone passed the compaction point; 0: there is none.
   int64_t oldest_tombstone_ms() const;
 
   // --- while a compaction runs
-  // The first offset that it has not processed. Nothing: it may end.
+  // The first offset that the compaction has not processed, or nullopt if the compaction may end.
   std::optional<Offset> FirstUncompacted() const;
   // Between segments: the first offset of those remaining records that are earliest in the log.
   Offset OldestUncompacted() const;
@@ -101,7 +101,7 @@ class CompactionState {
   uint64_t new_bytes_ = 0;
   uint64_t new_tombstones_ = 0;
   int64_t time_ms_ = 0;
-  // Of all tombstones that were ever removed.
+  // As in CompactedHeader, but over all tombstones that were ever removed.
   Offset forgotten_end_;
   int64_t forgotten_since_ms_ = 0;
 };

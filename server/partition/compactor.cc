@@ -23,7 +23,7 @@ constexpr uint64_t kUrgentPace = 16 * limits::kKiB;
 // Compaction is worth its cost at any partition size when this fraction of the log is garbage.
 constexpr uint64_t kWasteShare = 5;
 constexpr uint64_t kAnyPace = UINT64_MAX;
-// Rows of keys and the framing of entries add about this part to what a compaction writes.
+// Key index rows and entry framing add about a third to the bytes that a compaction writes.
 constexpr uint64_t kOverheadShare = 3;
 constexpr raft::Tick kHurryTicks = 60;  // 3 s
 // On a nearly full disk a segment takes this fraction of the spare space: it may take a few segments before the log can be trimmed.
@@ -37,7 +37,7 @@ constexpr raft::Tick kWorkTicks = 2;
 
 }  // namespace
 
-// --- When
+// --- Scheduling
 
 Compactor::~Compactor() {
   if (context_.around.compaction_slots != nullptr) context_.around.compaction_slots->Leave(this);
@@ -58,7 +58,7 @@ bool Compactor::Rested(int64_t pause_ms, uint64_t pace) const {
   const int64_t now_ms = context_.around.clock.WallMillis();
   const uint64_t all = compaction.compacted().bytes() + compaction.new_bytes();
   const int64_t pause = std::max(pause_ms, static_cast<int64_t>(all / pace));
-  return now_ms < compaction.begun_ms() || now_ms - compaction.begun_ms() >= pause;  // also after a clock that was ahead
+  return now_ms < compaction.begun_ms() || now_ms - compaction.begun_ms() >= pause;  // also if the clock has moved backwards
 }
 
 bool Compactor::Due() const {
@@ -116,8 +116,8 @@ void Compactor::Poll() {
     return;
   }
   if (!context_.machine.key_mode().indexing()) return Compact();
-  const Status room = context_.MayWrite(Need::kRecords);
-  return room.ok() ? Step() : Fail(room);
+  const Status writable = context_.MayWrite(Need::kRecords);
+  return writable.ok() ? Step() : Fail(writable);
 }
 
 void Compactor::Compact() {
@@ -129,14 +129,14 @@ void Compactor::Compact() {
   const Compaction& running = *compaction.running();
   if (!compaction.FirstUncompacted()) {
     if (Propose({.kind = CompactionStep::Kind::kEnd})) ++counters_.compactions;
-    return Leave();  // also when the next one is due already: others may wait
+    return Leave();  // release the slot even if the next compaction is due: other partitions may be waiting
   }
   if (!running.open) {
     if (next_segment_at_ <= context_.now) Propose({.kind = CompactionStep::Kind::kBeginSegment, .from = compaction.OldestUncompacted()});
     return;
   }
   if (SegmentIsDone(running)) return EndSegment(*running.open);
-  if (const Status room = context_.MayWrite(Need::kMaintenance); !room.ok()) return Fail(room);
+  if (const Status writable = context_.MayWrite(Need::kMaintenance); !writable.ok()) return Fail(writable);
   const std::optional<uint64_t> spare = SpareBytes();
   if (spare && !context_.config.compacts_in_segments && fits_ != running.begin) {
     survey_ = Survey{.next = running.open->end, .spare_bytes = *spare};
@@ -204,7 +204,7 @@ struct Compactor::Job {
   std::weak_ptr<bool> alive;
   Term term;
   GatherCall call;
-  std::shared_ptr<OffsetMap> offset_map;  // the reader's, until it is done
+  std::shared_ptr<OffsetMap> offset_map;  // used only by the reader thread until the job is done
   const storage::LogReader* log;
   raft::Executor* executor;
 
@@ -303,7 +303,7 @@ void Compactor::AddToSurvey(Offset to, size_t bytes) {
   survey_->next = to;
   survey_->bytes += bytes + bytes / kOverheadShare;
   if (survey_->bytes > survey_->spare_bytes) {
-    return Fail(Status(Reason::kDiskFull, "a copy of the records that stay takes more than the " +
+    return Fail(Status(Reason::kDiskFull, "a copy of the surviving records takes more than the " +
                                               std::to_string(survey_->spare_bytes >> 20) +
                                               " MiB that the disk can spare; delete keys, trim or delete topics, or enlarge the disk"));
   }

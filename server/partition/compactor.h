@@ -69,7 +69,7 @@ class Compactor final : private raft::ProposalSink {
       : context_(context), unapplied_(unapplied), retention_(retention), alive_(std::make_shared<bool>(true)) {}
   ~Compactor() override;
 
-  // Something was applied, or the leadership moved.
+  // Call after entries were applied or the leader changed.
   void Advance();
   void OnTick();
   // The disk is nearly full: for the next seconds, a compaction that may free space starts early.
@@ -91,7 +91,7 @@ class Compactor final : private raft::ProposalSink {
   // The compaction or indexing in progress.
   struct Task {
     LogIndex begin;
-    LogIndex segment;  // the entry before those that its steps write
+    LogIndex segment;  // the entry that precedes the entries written by the steps
     Offset next;       // where the next step begins
     Offset first;      // no later step reads records before this one
     Offset end;

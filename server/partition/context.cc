@@ -25,7 +25,8 @@ Status Context::MayServe() const {
   if (!leadership.leader.valid()) {
     return Status(Reason::kNoLeader, "the partition has no leader at the moment; try again shortly");
   }
-  return Status(Reason::kNotLeader, "node " + std::to_string(leadership.leader.node.value()) + " leads the partition; ask there")
+  return Status(Reason::kNotLeader,
+                "node " + std::to_string(leadership.leader.node.value()) + " leads the partition; send the request there")
       .With("leader_node_id", leadership.leader.node.value())
       .With("leader_epoch", leadership.term.value());
 }

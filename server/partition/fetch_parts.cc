@@ -60,10 +60,10 @@ Result<OpenBatch> OpenBatches::Open(const std::string& partition, const FetchedB
   FetchedBatch plain = batch;
   FLOTILLA_RETURN_IF_ERROR(DecompressBatch(&plain, decompressor));
   const OpenBatch opened(plain.records, compressed);
-  OpenBatch compacted = opened;
-  if (!compressed) compacted.records_ = {};
-  const size_t bytes = compacted.records_.size() + compacted.marks_->bytes();
-  Keep({.name = name, .batch = std::move(compacted), .bytes = bytes, .used = now});
+  OpenBatch cached = opened;
+  if (!compressed) cached.records_ = {};
+  const size_t bytes = cached.records_.size() + cached.marks_->bytes();
+  Keep({.name = name, .batch = std::move(cached), .bytes = bytes, .used = now});
   return opened;
 }
 
@@ -71,7 +71,7 @@ void OpenBatches::Keep(Row row) {
   std::list<Row> spent;  // freed outside of the lock
   const MutexLock lock(mutex_);
   const auto twin = std::find_if(rows_.begin(), rows_.end(), [&](const Row& other) { return other.name == row.name; });
-  if (twin != rows_.end()) {  // opened by two at a time
+  if (twin != rows_.end()) {  // two threads opened it concurrently
     bytes_ -= twin->bytes;
     spent.splice(spent.end(), rows_, twin);
   }

@@ -1,4 +1,4 @@
-// Batches in parts, for readers that cannot receive them whole: cut between records, and each part is a batch of its own.
+// Splits batches for consumers that cannot receive them whole. A batch is split at record boundaries, and each part is a valid batch.
 //
 //   OpenBatches open(64 * kMiB);                                                       // one per node
 //   Result<OpenBatch> opened = open.Open("orders/2", batch, decompressor, now);
@@ -22,10 +22,10 @@
 
 namespace flotilla::partition {
 
-// The records of a batch as they are without compression.
+// The uncompressed records of a batch.
 class OpenBatch {
  public:
-  // `compressed`: `records` is not the log's memory, but was made for this.
+  // `compressed`: `records` is a decompressed copy, not the log's memory.
   OpenBatch(Bytes records, bool compressed)
       : records_(std::move(records)), compressed_(compressed), marks_(std::make_shared<RecordMarks>(records_.view())) {}
 
@@ -51,12 +51,12 @@ class OpenBatches {
  public:
   explicit OpenBatches(size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  // `partition` tells partitions apart. DATA_LOSS, as DecompressBatch.
+  // `partition` is any string that identifies the partition. DATA_LOSS, as DecompressBatch.
   Result<OpenBatch> Open(const std::string& partition, const FetchedBatch& batch, Decompressor& decompressor, MonotonicTime now)
       FLOTILLA_EXCLUDES(mutex_);
   // Evicts the batches that were last used before `since`.
   void Expire(MonotonicTime since) FLOTILLA_EXCLUDES(mutex_);
-  // Of the memory that it holds.
+  // The memory that the cache holds.
   size_t bytes() const FLOTILLA_EXCLUDES(mutex_);
 
  private:
@@ -70,7 +70,7 @@ class OpenBatches {
   };
   struct Row {
     Name name;
-    OpenBatch batch;  // without the records when they are the log's
+    OpenBatch batch;  // without its records if the batch is stored uncompressed
     size_t bytes = 0;
     MonotonicTime used;
   };
@@ -78,7 +78,7 @@ class OpenBatches {
 
   const size_t bytes_max_;
   mutable Mutex mutex_;
-  std::list<Row> rows_ FLOTILLA_GUARDED_BY(mutex_);  // used last in front
+  std::list<Row> rows_ FLOTILLA_GUARDED_BY(mutex_);  // most recently used first
   size_t bytes_ FLOTILLA_GUARDED_BY(mutex_) = 0;
 };
 

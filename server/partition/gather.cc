@@ -26,10 +26,10 @@ class Gatherer {
         at() = {.next = std::min(call_.log_start, call_.end)};
         continue;
       }
-      FLOTILLA_RETURN_IF_ERROR(FindPlace());
+      FLOTILLA_RETURN_IF_ERROR(FindPosition());
       FLOTILLA_RETURN_IF_ERROR(ReadOn());
     }
-    if (at().next == call_.end) at() = {.next = call_.end};  // what follows may be anywhere
+    if (at().next == call_.end) at() = {.next = call_.end};  // the log position of the next record is unknown
     return std::move(out_);
   }
 
@@ -38,7 +38,7 @@ class Gatherer {
   bool Full() const { return taken_bytes_ >= limits::kCompactionStepBytes || out_.scanned >= call_.records_max; }
   bool Done() const { return Full() || read_bytes_ >= limits::kCompactionReadBytes || out_.to.next >= call_.end; }
 
-  Status FindPlace() {
+  Status FindPosition() {
     if (at().position == LogIndex{} && call_.source) at().position = call_.source->position;
     if (at().position == LogIndex{}) {
       const Result<storage::EntryHeader> header = log_.FindOffset(call_.group, at().next);

@@ -35,7 +35,7 @@ struct GatherCall {
   Offset log_start;
   size_t records_max = limits::kCompactionStepRecords;
   bool rows_void = false;
-  std::optional<Source> source = {};  // nothing: they are not compacted yet
+  std::optional<Source> source = {};  // nullopt if the records are not compacted yet
 };
 
 struct Gathered {
@@ -50,7 +50,7 @@ struct Gathered {
   GatherCursor to;
   std::vector<Record> records = {};                                // that may be the newest of their keys
   std::vector<std::shared_ptr<const CompactedBatch>> memory = {};  // owns their bytes
-  bool trimmed = false;                                            // some are before the log's start
+  bool trimmed = false;                                            // some scanned records are before the log start offset
   size_t scanned = 0;                                              // records
 };
 

@@ -1,6 +1,6 @@
 // A Bloom filter of keys, of fixed size, with three bits in one word.
 //
-// One thread adds at a time, and any other may ask meanwhile. It sees at least what was added before its work was posted.
+// One thread adds at a time, while other threads may query. A query sees at least the keys that were added before its task was posted.
 #pragma once
 
 #include <algorithm>

@@ -8,7 +8,7 @@
 namespace flotilla::partition {
 namespace {
 
-// What a row costs in memory beside its key, about.
+// The approximate memory overhead of a row, without its key.
 constexpr size_t kRowBytes = 64;
 
 std::string EncodeMark(uint64_t opening, LogIndex applied) {
@@ -96,7 +96,7 @@ bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* row
   // Deletes come before writes: a key may have been written again.
   for (std::string& key : std::exchange(dropped_, {})) rows->push_back({.kind = Kind::kDelete, .key = KeyRowName(key), .value = {}});
   size_t bytes = 0;
-  // A store takes rows faster in their order.
+  // The store writes rows faster in key order.
   std::sort(unwritten_.begin(), unwritten_.end(), [](const auto& a, const auto& b) { return a->first < b->first; });
   for (; !unwritten_.empty(); unwritten_.pop_front()) {
     auto& [key, recent] = *unwritten_.front();

@@ -9,7 +9,7 @@
 //
 // A row can point to a deleted record, so callers check it against KeyBounds. Such rows are deleted lazily (key_maintenance.h).
 //
-// The group's executor, except for the functions about rows.
+// Runs on the group's executor, except for the free functions that encode and decode rows.
 #pragma once
 
 #include <cstdint>
@@ -71,17 +71,17 @@ class KeyIndex {
   void NoteNew(std::string_view key, const KeyPosition& position);
   // Records the position of an old record, as given by the entry at `applied`.
   void Note(std::string_view key, const KeyPosition& position, LogIndex applied);
-  // Keys of new records are added to `filter` while it lives.
+  // Adds the keys of new records to `filter` until it is destroyed.
   void ReportChangesTo(const std::shared_ptr<KeyFilter>& filter) { changes_ = filter; }
-  // Rows should be written.
+  // Whether rows should be written now.
   bool due() const;
   // Appends unwritten rows to `rows`. False: there were too many for one write, and some remain.
   bool WriteRows(LogIndex applied, std::vector<storage::StateWrite>* rows);
 
   // --- reading
-  // Only in memory.
+  // Searches only the keys in memory.
   const KeyPosition* Find(std::string_view key) const;
-  // Keys of memory behind `after` that begin with `prefix`, at most `count` of them.
+  // Returns at most `count` in-memory keys after `after` that begin with `prefix`.
   std::vector<std::pair<std::string, KeyPosition>> From(std::string_view prefix, const std::optional<std::string>& after,
                                                         size_t count) const;
   template <typename Visit>
@@ -118,11 +118,11 @@ class KeyIndex {
   size_t unwritten_bytes_ = 0;
   std::vector<std::string> dropped_;
   bool void_ = false;
-  bool voided_ = false;  // the row that deletes the old ones was given out
-  LogIndex void_until_;  // confirmed up to here it has been written
+  bool voided_ = false;  // WriteRows has returned the write that deletes the invalid rows
+  LogIndex void_until_;  // that delete is stored once this index is confirmed
   uint64_t opening_ = 0;
-  LogIndex marked_;   // rows up to here were given out
-  LogIndex written_;  // and up to here they are in the store
+  LogIndex marked_;   // WriteRows has returned the rows up to this index
+  LogIndex written_;  // the rows up to this index are in the store
   std::multiset<LogIndex> pins_;
   std::weak_ptr<KeyFilter> changes_;
 };

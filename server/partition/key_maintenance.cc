@@ -93,7 +93,7 @@ void KeyMaintenance::OnFound(bool rows, const Found& found) {
   asking_ = false;
   KeyIndex& keys = context_.machine.keys();
   if (!rows) return keys.Confirm(found.mark);
-  // What was written meanwhile is in memory still.
+  // A key that was written during the scan is still in memory, and keeps its row.
   for (const std::string& key : found.dead) {
     if (keys.Find(key) == nullptr) keys.Drop(key);
   }

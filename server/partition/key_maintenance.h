@@ -23,7 +23,7 @@ class KeyMaintenance {
   struct Found {
     std::string mark;
     std::vector<std::string> dead;
-    std::optional<std::string> after;  // nothing: these were the last
+    std::optional<std::string> after;  // where the scan continues; nullopt at its end
   };
   struct Job;
   struct Done;

@@ -17,7 +17,7 @@ constexpr uint32_t kTimesMax = 10;
 // Rows that one scan reads, including those of deleted keys.
 constexpr size_t kRowsMax = size_t{16} * 1024;
 constexpr size_t kPageBytes = 64 * limits::kKiB;
-// A call waits so long for a partition that is being indexed: for a small one that is enough.
+// How long a call waits while the partition is being indexed. This is enough for a small partition.
 constexpr raft::Tick kIndexWaitTicks = 40;  // 2 s
 
 Bytes RecordIn(std::string_view set, uint64_t number) {
@@ -72,7 +72,7 @@ class RecordsByPosition {
   const storage::LogReader& log_;
   const GroupId group_;
   const CompactedSegments& compacted_;
-  std::vector<CompactedRun> runs_;  // of the entry that was read last: neighbours are often asked for one after the other
+  std::vector<CompactedRun> runs_;  // caches the last entry read, because adjacent records are often requested together
 };
 
 // The positions of a call's keys, according to the in-memory index.
@@ -82,7 +82,7 @@ struct Memory {
   bool rows_void = false;
   std::vector<std::optional<KeyPosition>> positions;        // of a lookup: one per key
   std::vector<std::pair<std::string, KeyPosition>> recent;  // of a scan
-  bool more_recent = false;                                 // than these
+  bool more_recent = false;                                 // memory has more keys than `recent`
 };
 
 class KeyResolver {

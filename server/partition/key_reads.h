@@ -35,12 +35,12 @@ struct KeyedRecord {
 // The record that a condition on a key was checked against.
 struct CheckedRecord {
   KeyPosition position;
-  LogIndex compaction_revision;  // while this holds, the log has the record
+  LogIndex compaction_revision;  // the record is in the log while the revision is unchanged
 };
 
 struct KeyLookup {
   std::vector<std::string> keys;
-  size_t bytes_max = limits::kKeyAnswerBytesMax;  // of records, about; the first one comes in any case
+  size_t bytes_max = limits::kKeyAnswerBytesMax;  // approximate; at least one record is returned
   LogIndex applied = {};                          // the read waits until this entry is applied
   // For a single key: the answer is this record although the key has a newer one, unless compaction may have removed it.
   std::optional<CheckedRecord> checked = {};
@@ -53,7 +53,7 @@ struct KeyScan {
 };
 
 struct KeyAnswer {
-  // NOT_LEADER, NO_LEADER, CANCELLED, OVERLOADED, UNSUPPORTED, NOT_CAUGHT_UP; of the only replica also DATA_LOSS, STORAGE_FAILED.
+  // NOT_LEADER, NO_LEADER, CANCELLED, OVERLOADED, UNSUPPORTED, NOT_CAUGHT_UP; with a single replica also DATA_LOSS, STORAGE_FAILED.
   Status status;
   // Lookup: one per key, in order; nothing for a missing or deleted key. The last ones are omitted when the response is full. Scan: only
   // keys that have a record.
@@ -78,7 +78,7 @@ class KeyReads final : private raft::ReadSink {
   // The sink is being destroyed.
   void Forget(KeySink& sink);
 
-  // The machine applied something, or leads no longer, or a tick has passed.
+  // Call after entries were applied, after losing leadership, and on each tick.
   void Advance();
   void Close(const Status& outcome);
   size_t waiting() const { return rows_.size(); }
@@ -91,8 +91,8 @@ class KeyReads final : private raft::ReadSink {
     uint64_t token;
     Call call;
     Stage stage = Stage::kConfirming;
-    Term term;           // in which it was taken
-    uint32_t times = 0;  // that compaction overtook the reader thread
+    Term term;           // in which the call was admitted
+    uint32_t times = 0;  // retries because compaction overtook the reader thread
     std::optional<KeyIndex::ReadPin> pin = {};
     LogIndex keys_since = {};  // KeyMode::since when the read began
     raft::Tick came_at = 0;
@@ -115,7 +115,7 @@ class KeyReads final : private raft::ReadSink {
 
 // --- What reader threads do
 
-// The row of a key. Nothing: there is none.
+// Returns the key's stored position, or nullopt if the key has no row.
 Result<std::optional<KeyPosition>> StoredPosition(const storage::LogReader& log, GroupId group, std::string_view key);
 
 }  // namespace flotilla::partition

@@ -6,7 +6,7 @@
 namespace flotilla::partition {
 namespace {
 
-// Little, because most walks stop at their first entry.
+// Small, because most scans stop at their first entry.
 constexpr size_t kReadBytes = 64 * limits::kKiB;
 
 struct MetBatch {
@@ -22,7 +22,7 @@ bool Expires(const MetBatch& batch, const LogFront& front, const FrontRule& rule
   return rule.retention_bytes >= 0 && front.expired_bytes + batch.bytes + static_cast<uint64_t>(rule.retention_bytes) <= all_bytes;
 }
 
-// False: the batch stays.
+// Advances `front` past an expired batch. Returns false if the batch is retained.
 bool Pass(const MetBatch& batch, const FrontRule& rule, LogFront* front) {
   if (batch.end <= front->next) return true;
   if (!Expires(batch, *front, rule)) {

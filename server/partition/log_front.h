@@ -23,7 +23,7 @@ struct LogFront {
   LogIndex position = {};      // the entry where the scan continues
   Offset expired_end = {};     // one past the last record that was passed
   uint64_t expired_bytes = 0;  // what the passed records take in the log
-  // The append time of the first batch that stays. Nothing: the walk has not met one.
+  // The append time of the first retained batch, or nullopt if the scan has not reached one.
   std::optional<int64_t> oldest_append_ms = {};
 };
 
@@ -40,7 +40,7 @@ struct FrontRule {
   std::optional<uint64_t> plain_bytes = {};
 };
 
-// Before the oldest record.
+// Returns a scan that is positioned before the oldest record.
 LogFront FrontOf(const CompactedSegments& compacted);
 // Reads about limits::kCompactionReadBytes at most. TRIMMED: another segment has ended meanwhile. DATA_LOSS.
 Result<LogFront> AdvanceFront(LogFront front, const FrontRule& rule, const storage::LogReader& log);

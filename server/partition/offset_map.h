@@ -24,7 +24,7 @@ class OffsetMap {
   struct Scope {
     Offset from;  // the records that will be asked about: [from, end)
     Offset end;
-    bool indexed = true;  // false: their keys have no rows yet, so only a record behind them replaces one
+    bool indexed = true;  // false: their keys have no rows yet, so only a record after `end` replaces one
     size_t offsets_max = limits::kOffsetMapOffsetsMax;
   };
   enum class Verdict : uint8_t { kStays, kReplaced, kUnknown };
@@ -36,7 +36,7 @@ class OffsetMap {
   Status ReadRows(const storage::LogReader& log, GroupId group);
   bool complete() const { return complete_; }
 
-  // Once it is complete.
+  // Requires complete().
   Verdict Judge(std::string_view key, Offset offset) const;
   // False: the key was not in the in-memory index when the map was created, and no record of it was applied since.
   bool MayHaveChanged(std::string_view key) const { return changed_->MayHave(key); }

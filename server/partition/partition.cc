@@ -91,8 +91,8 @@ Partition::Partition(const Surroundings& surroundings, const PartitionOptions& o
 Partition::~Partition() {
   alive_.reset();
   produce_.Close(Status(Reason::kOutcomeUnknown, "this node closed the partition; the batch may have been appended"));
-  fetch_.Close(Status(Reason::kCancelled, "this node closed the partition; ask another one"));
-  key_reads_.Close(Status(Reason::kCancelled, "this node closed the partition; ask another one"));
+  fetch_.Close(Status(Reason::kCancelled, "this node closed the partition; use another node"));
+  key_reads_.Close(Status(Reason::kCancelled, "this node closed the partition; use another node"));
   for (const auto& [number, waiting] : std::exchange(conditional_, {})) {
     waiting.sink->OnProduced(waiting.token, {.status = Status(Reason::kNoLeader, "this node closed the partition; nothing was appended")});
   }

@@ -140,7 +140,7 @@ Status ProducePath::CheckKey(const ProduceCall& call) const {
 
 SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_t now_ms) const {
   if (Status status = context_.MayServe(); !status.ok()) return Refused(status);
-  if (!linked) return Refused(Refuse(Refusal::kOutOfOrder, "the batch before it on the same stream is not here; it comes first"));
+  if (!linked) return Refused(Refuse(Refusal::kOutOfOrder, "the previous batch of the same stream has not arrived; send that one first"));
   SequenceVerdict verdict;
   if (call.producer.producer_id != 0) verdict = pending_.Judge(context_.machine.producers(), SequenceOf(call));
   if (verdict.kind != SequenceVerdict::Kind::kNew) return verdict;

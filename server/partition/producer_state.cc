@@ -58,7 +58,7 @@ SequenceVerdict JudgeOld(const ProducerHistory& last, const SequencedBatch& batc
     return {.kind = SequenceVerdict::Kind::kDuplicate, .offset = *offset};
   }
   if (last.Has(batch.producer.base_sequence)) return Refused(SequenceReused(batch.producer));
-  return OutOfOrder(batch, last.next_sequence(), "it is older than what is remembered");
+  return OutOfOrder(batch, last.next_sequence(), "it is older than the batches that are kept for deduplication");
 }
 
 bool IsGap(const ProducerHistory& last, const SequencedBatch& batch) {

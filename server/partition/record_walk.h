@@ -1,4 +1,4 @@
-// The records of a set that was checked (record_set.h), one by one.
+// Iterates over the records of a validated record set (record_set.h).
 //
 //   for (RecordWalk walk(set); walk.Next();) Use(walk.record().key, walk.record().framed);
 //
@@ -17,7 +17,7 @@ namespace flotilla::partition {
 struct RecordView {
   std::string_view framed;  // with tag and length: a set of one record
   std::string_view bytes;   // the record alone
-  // Of fields that come several times the last counts, as readers see it.
+  // If a field is repeated, the last occurrence wins, as in consumers' protobuf parsers.
   std::optional<std::string_view> key;
   bool has_value = false;  // without a value it is a tombstone
   int64_t timestamp_ms = kNoTimestamp;

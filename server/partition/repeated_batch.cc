@@ -13,7 +13,8 @@
 namespace flotilla::partition {
 namespace {
 
-// Nothing: the records are damaged, or larger than any batch that a broker compresses. The limit keeps the executor's pause short.
+// Returns nullopt if the records are corrupt, or larger than any batch that a broker compresses. The limit keeps the executor's pause
+// short.
 std::optional<Bytes> PlainRecords(const storage::Entry& entry, const BatchHeader& header) {
   if (header.codec == Codec::kNone) return RecordsOf(entry.payload);
   if (header.uncompressed_bytes > kBatchRecordsBytesMax) return std::nullopt;
@@ -22,12 +23,12 @@ std::optional<Bytes> PlainRecords(const storage::Entry& entry, const BatchHeader
   return Bytes(std::move(plain));
 }
 
-// Takes the log's entries one by one, from the one with the batch's first record on.
+// Compares the batch with consecutive log entries, starting at the entry that holds its first record.
 class Comparison {
  public:
   explicit Comparison(const RepeatedBatch& repeated) : repeated_(repeated), next_(repeated.base_offset) {}
 
-  // Nothing: the next entry is needed, too.
+  // Returns whether the records are equal, or nullopt if the next entry is needed to decide.
   std::optional<bool> Add(const storage::Entry& entry) {
     if (entry.header.record_count == 0) return std::nullopt;
     const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
@@ -63,7 +64,7 @@ std::optional<storage::Entry> InMemory(const Context& context, LogIndex index) {
   return std::move(entries->front());
 }
 
-// The entry that holds the record. Memory has the end of the log, so what is not there is older than what is.
+// The entry that holds the record. Memory holds the log's tail, so an entry that is missing is older than all entries in memory.
 std::optional<LogIndex> PositionInMemory(const Context& context, Offset offset) {
   LogIndex first = context.handle.start() + 1;
   LogIndex last = context.handle.end().last.index + 1;

@@ -1,11 +1,11 @@
 // Checks that a batch with a duplicate sequence number has the same records as the log. Two producers that share a producer id give the
 // same numbers to different records, and the second one must not get an acknowledgement.
 //
-//   Sameness sameness = CompareInMemory(repeated, context);       // nearly always knows
+//   Sameness sameness = CompareInMemory(repeated, context);       // nearly always decides
 //   if (sameness == Sameness::kNotInMemory) ... CompareInLog(repeated, log, group) ...      // on a reader
 //
-// Nothing is remembered for this: the log's entries have their checksums. A batch that was divided or compressed in another way
-// than the first time is compared by its plain records.
+// The check needs no extra state, because log entries have checksums. A batch that was split or compressed differently the first time is
+// compared by its uncompressed records.
 #pragma once
 
 #include <cstdint>
@@ -26,10 +26,10 @@ struct RepeatedBatch {
 
 enum class Sameness : uint8_t { kSame, kOther, kNotInMemory };
 
-// The group's executor.
+// Runs on the group's executor.
 Sameness CompareInMemory(const RepeatedBatch& repeated, const Context& context);
 
-// Whether it is the same. Waits for the disk. OFFSET_OUT_OF_RANGE, TRIMMED: the log does not have it any more.
+// Returns whether the records are equal. Blocks on disk reads. OFFSET_OUT_OF_RANGE, TRIMMED: the log does not have it any more.
 Result<bool> CompareInLog(const RepeatedBatch& repeated, const storage::LogReader& log, GroupId group);
 
 }  // namespace flotilla::partition

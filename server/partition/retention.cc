@@ -11,7 +11,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// Clocks that count as equal may differ by so much: a record is kept that much longer.
+// The tolerated clock skew. Records are retained this much longer.
 constexpr int64_t kClockToleranceMillis = 2000;
 // Neighbouring time index entries span this fraction of the retention. When a span starts to expire, sampling refines it down to this
 // spacing:
@@ -28,7 +28,7 @@ bool IsOldByAppendTime(int64_t appended_ms, int64_t retention_ms, const Retentio
   return appended_ms > now.doubtful_until_ms && now.wall_ms - appended_ms - kClockToleranceMillis >= retention_ms;
 }
 
-// Of everything before the time index entry.
+// Whether all records before the time index entry have expired.
 bool IsOld(const TimeIndexEntry& mark, int64_t retention_ms, const RetentionTime& now) {
   if (retention_ms < 0) return false;
   return (now.monotonic - mark.seen) / milliseconds(1) >= retention_ms || IsOldByAppendTime(mark.appended_ms, retention_ms, now);
@@ -64,7 +64,7 @@ RetentionVerdict JudgeRetention(const TimeIndex& marks, const PartitionConfig& c
   return {.log_start = before.end};
 }
 
-// --- The log as it is
+// --- Maintaining the time index
 
 void Retention::Begin() {
   begun_ = true;
@@ -231,7 +231,7 @@ Retention::EntrySamples Retention::Sample(const storage::LogReader& log, GroupId
     if (!header.ok()) continue;
     const double own = static_cast<double>(entry.payload.size() * sample_count) / static_cast<double>(entries);
     samples.entries.push_back({.end = entry.header.end_offset(), .appended_ms = header->append_timestamp_ms, .share = bytes + own});
-    bytes += static_cast<double>(entry.payload.size());  // stands for those up to the next one
+    bytes += static_cast<double>(entry.payload.size());  // represents the entries up to the next sample
   }
   for (EntrySample& sample : samples.entries) sample.share /= std::max(bytes, 1.0);
   return samples;
@@ -274,7 +274,7 @@ void Retention::OnSeen(const SampleRange& range, const EntrySamples& samples) {
 struct Retention::FrontSeen {
   Retention* retention;
   std::weak_ptr<bool> alive;
-  PartitionConfig config;  // by which it was judged
+  PartitionConfig config;  // the settings that the scan used
   LogIndex last;
   Result<LogFront> front;
 
@@ -351,7 +351,7 @@ uint64_t Retention::trimmed_bytes() const {
   return front_ && IsCurrent(*front_) && front_->expired_end <= machine.log_start() ? front_->expired_bytes : 0;
 }
 
-// --- What is to come
+// --- Forecasts
 
 Retention::Outlook Retention::outlook() const {
   Outlook outlook;

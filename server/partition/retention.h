@@ -25,7 +25,7 @@ struct RetentionTime {
   int64_t doubtful_until_ms = kNoTimestamp;  // ClockWitness
 };
 struct RetentionVerdict {
-  // The log may begin here.
+  // The log start offset may advance to this offset.
   Offset log_start;
   // More records may have expired between this time index entry and its predecessor: sample that range.
   std::optional<size_t> sample_at = {};
@@ -37,7 +37,7 @@ class Retention final : private raft::ProposalSink {
  public:
   explicit Retention(Context& context) : context_(context), marks_(TimeIndexEntry{}), alive_(std::make_shared<bool>(true)) {}
 
-  // The log may have grown, or begin elsewhere.
+  // Call when the high watermark or the log start offset may have moved.
   void Advance();
   void OnTick();
   // Checks at the next tick: the topic's settings changed, or the disk is nearly full.
@@ -48,7 +48,7 @@ class Retention final : private raft::ProposalSink {
     int64_t next_expiry_ms = 0;      // 0: nothing expires by age
     uint64_t next_expiry_bytes = 0;  // that expire then and within the next hour, approximately
   };
-  // As the replica that leads knows it.
+  // Valid only on the leader.
   Outlook outlook() const;
   // The approximate size of the current records that expire by age within this time.
   uint64_t BytesExpiringWithin(int64_t within_ms) const;
@@ -70,7 +70,7 @@ class Retention final : private raft::ProposalSink {
     Offset first;
     Offset end;
     uint64_t entries = 0;
-    bool measure = false;  // how large the log is, too
+    bool measure = false;  // also measure the size of the log
   };
   struct Job;
   struct Seen;
@@ -80,7 +80,7 @@ class Retention final : private raft::ProposalSink {
 
   void Begin();
   void FollowCompactionState();
-  // Whether it walks the segments as they are now.
+  // Whether `front` scans the current segments.
   bool IsCurrent(const LogFront& front) const;
   TimeIndex::Spacing spacing() const;
   Duration interval() const;
@@ -96,10 +96,10 @@ class Retention final : private raft::ProposalSink {
   TimeIndex marks_;
   std::shared_ptr<bool> alive_;
   bool begun_ = false;
-  uint64_t bytes_before_ = 0;             // of what was here when this object was made
-  bool measured_ = false;                 // ... that is known
+  uint64_t bytes_before_ = 0;             // the size of the records that existed when this object was created
+  bool measured_ = false;                 // whether `bytes_before_` is known
   std::optional<Offset> oldest_seen_of_;  // the log's start when its first record was scanned
-  Offset whole_;                          // the end of a stretch that is one batch: there is nothing to see inside
+  Offset whole_;                          // the end of a range that is a single batch, so sampling cannot refine it
   bool busy_ = false;                     // a sample or a trim is in flight
   MonotonicTime check_at_;
   std::optional<LogFront> front_;  // in a compacted partition

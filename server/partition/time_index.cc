@@ -5,7 +5,7 @@
 namespace flotilla::partition {
 namespace {
 
-// How much of [from, to] is done at `at`, of `whole`.
+// Linear interpolation: the fraction of `whole` that corresponds to `at` within [from, to].
 uint64_t Share(uint64_t whole, uint64_t from, uint64_t to, uint64_t at) {
   if (at <= from || to <= from) return 0;
   if (at >= to) return whole;
@@ -26,9 +26,9 @@ void TimeIndex::Reach(const TimeIndexEntry& reached, const Spacing& spacing) {
 }
 
 void TimeIndex::Thin() {
-  size_t compacted = 0;
-  for (size_t i = marks_.size() % 2 == 0 ? 1 : 0; i < marks_.size(); i += 2) marks_[compacted++] = marks_[i];
-  marks_.resize(compacted);
+  size_t kept = 0;
+  for (size_t i = marks_.size() % 2 == 0 ? 1 : 0; i < marks_.size(); i += 2) marks_[kept++] = marks_[i];
+  marks_.resize(kept);
 }
 
 void TimeIndex::Trim(Offset log_start) {

@@ -40,15 +40,15 @@ class TimeIndex {
   explicit TimeIndex(const TimeIndexEntry& start) : start_(start) {}
 
   const TimeIndexEntry& start() const { return start_; }
-  // Behind the start, in order; the last one is the end of the log.
+  // The entries after the start, in order; the last one is the end of the log.
   const std::vector<TimeIndexEntry>& marks() const { return marks_; }
   bool empty() const { return marks_.empty(); }
   const TimeIndexEntry& end() const { return marks_.empty() ? start_ : marks_.back(); }
   uint64_t bytes() const { return end().bytes - start_.bytes; }
 
-  // The log ends here now.
+  // Extends the index to the new end of the log.
   void Reach(const TimeIndexEntry& reached, const Spacing& spacing);
-  // The log begins here now. Between two time index entries the numbers are estimated.
+  // Advances the start to `log_start`. Between two time index entries the size is interpolated.
   void Trim(Offset log_start);
   // Adds `bytes` to the size of the records before the first entry.
   void AddBefore(uint64_t bytes);

@@ -12,7 +12,7 @@ bool UnappliedKeys::Read(const Context& context) {
     read_ = applied;
     keys_.clear();
   }
-  // Under a steady load the log's end is never all applied.
+  // Under steady load the log is never fully applied, so applied keys are pruned here.
   if (keys_.size() >= prune_at_) {
     std::erase_if(keys_, [applied](const auto& row) { return row.second.index <= applied; });
     prune_at_ = std::max(kPruneKeysMin, 2 * keys_.size());

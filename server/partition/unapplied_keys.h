@@ -23,7 +23,7 @@ class UnappliedKeys {
   static constexpr size_t kPruneKeysMin = 1024;
 
   Term term_;
-  LogIndex read_;  // up to here
+  LogIndex read_;  // the last entry that was read
   std::unordered_map<std::string, KeyPosition> keys_;
   size_t prune_at_ = kPruneKeysMin;
 };

@@ -2,8 +2,8 @@
 //
 //   default: RefuseUnknown(Unskippable::kCondition, in.field(), "ProduceItem", &item->refusal); in.Skip();
 //
-// Their numbers are kept in proto/flotilla/v1/produce.proto (conditions) and records.proto (what a batch is, such as a part of a
-// transaction). Forwarded appends keep the same ones. All other unknown fields are skipped, as generated code does.
+// Their field numbers are reserved in proto/flotilla/v1/produce.proto (conditions) and records.proto (what a batch is, such as a part of a
+// transaction). Forwarded appends use the same numbers. All other unknown fields are skipped, as generated code does.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +25,7 @@ inline void RefuseUnknown(Unskippable kind, uint32_t field, const char* message,
   if (!refusal->ok() || !MustBeKnown(kind, field)) return;
   *refusal = Refuse(Refusal::kUnsupported, "field " + std::to_string(field) + " of " + message + " is " +
                                                (kind == Unskippable::kCondition ? "a condition" : "an attribute") +
-                                               " that this broker does not know, and nothing is appended without regard to it; "
+                                               " that this broker does not know, so nothing was appended; "
                                                "upgrade the brokers, or leave it out")
                  .With("message", message)
                  .With("field", uint64_t{field});

@@ -30,7 +30,7 @@ v1::Error Bounded(v1::Error error) {
   size_t bytes = 0;
   for (const auto& [key, value] : error.metadata()) bytes += key.size() + value.size();
   if (bytes <= kDetailsBytesMax) return error;
-  // Long ones go first: ids and numbers, which programs look at, are short.
+  // Only long values are truncated. Ids and numbers, which programs parse, are short.
   const size_t share = kDetailsBytesMax / error.metadata().size();
   for (auto& [key, value] : *error.mutable_metadata()) {
     value = Shortened(value, share > key.size() ? share - key.size() : 0);

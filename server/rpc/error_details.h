@@ -1,4 +1,4 @@
-// An error as it stands in the headers of a call that failed (proto/flotilla/v1/errors.proto). No gRPC.
+// Encodes an error for the trailers of a failed call (proto/flotilla/v1/errors.proto). No gRPC.
 #pragma once
 
 #include <string>
@@ -10,7 +10,7 @@ namespace flotilla::rpc {
 
 // `status` is not OK. What is too long for HTTP/2 headers is cut: a text of more than 1 KiB, and details beyond 1 KiB together.
 v1::Error ErrorForHeaders(const Status& status);
-// grpc-status-details-bin: a serialized google.rpc.Status with ErrorInfo, and what else belongs to the reason.
+// grpc-status-details-bin: a serialized google.rpc.Status with ErrorInfo, plus the other detail messages that apply to the reason.
 std::string ErrorDetails(const v1::Error& error);
 
 }  // namespace flotilla::rpc

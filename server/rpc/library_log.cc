@@ -10,14 +10,14 @@ namespace {
 
 void Write(gpr_log_func_args* args) {
   const std::string_view file = args->file;
-  const std::string_view place = file.substr(file.rfind('/') + 1);
+  const std::string_view file_name = file.substr(file.rfind('/') + 1);
   const bool of_a_handshake = std::string_view(args->message).find("Handshake failed") != std::string_view::npos;
   if (args->severity != GPR_LOG_SEVERITY_ERROR) {
-    LOG(INFO) << "grpc " << place << ':' << args->line << ' ' << args->message;
+    LOG(INFO) << "grpc " << file_name << ':' << args->line << ' ' << args->message;
   } else if (of_a_handshake) {
     LOG_EVERY_T(WARNING, 10) << "tls_handshake_failed reason=\"" << args->message << "\"; other failures in the last 10 s are not logged";
   } else {
-    LOG(ERROR) << "grpc " << place << ':' << args->line << ' ' << args->message;
+    LOG(ERROR) << "grpc " << file_name << ':' << args->line << ' ' << args->message;
   }
 }
 

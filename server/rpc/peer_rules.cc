@@ -71,7 +71,7 @@ Status CheckChunk(const SnapshotChunk& chunk) {
   const uint32_t checksum = crc32c::Value(chunk.data.view());
   if (checksum != chunk.checksum) {
     return Corrupt(chunk.group, "chunk " + std::to_string(chunk.number) + " of snapshot " + std::to_string(meta.id) + " has the checksum " +
-                                    std::to_string(checksum) + ", not " + std::to_string(chunk.checksum) + "; it was damaged on its way");
+                                    std::to_string(checksum) + ", not " + std::to_string(chunk.checksum) + "; it was corrupted in transit");
   }
   return {};
 }

@@ -12,10 +12,9 @@ namespace {
 
 // What connections get that do not speak TLS where nothing else is spoken.
 std::string TlsRefusalTrailers() {
-  return RefusalTrailers(
-      Refuse(Refusal::kUnauthenticated,
-             "this port speaks TLS, and the connection is in plain text; give the client the certificate of the cluster's "
-             "authority (flotilla --ca FILE, or FLOTILLA_CA)"));
+  return RefusalTrailers(Refuse(Refusal::kUnauthenticated,
+                                "this port speaks TLS, and the connection is in plain text; give the client the cluster's CA certificate "
+                                "(flotilla --ca FILE, or FLOTILLA_CA)"));
 }
 
 std::function<void(int)> HandTo(grpc::experimental::ExternalConnectionAcceptor* acceptor) {

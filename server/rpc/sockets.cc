@@ -49,11 +49,11 @@ void SetPort(sockaddr* address, uint16_t port) {
 Result<Descriptor> ListenAt(const addrinfo& address, bool both_families) {
   Descriptor socket(::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!socket.valid()) return SystemError("socket");
-  // A port that was just left may be taken again; one that is in use may not.
+  // Allows binding a port that is in TIME_WAIT, but not one that is in use.
   SetOption(socket.get(), SOL_SOCKET, SO_REUSEADDR, 1);
   if (address.ai_family == AF_INET6) SetOption(socket.get(), IPPROTO_IPV6, IPV6_V6ONLY, both_families ? 0 : 1);
   if (::bind(socket.get(), address.ai_addr, address.ai_addrlen) != 0) return SystemError("bind");
-  // The kernel takes no more than it is set up for (net.core.somaxconn).
+  // The kernel caps the backlog at net.core.somaxconn.
   if (::listen(socket.get(), 65'535) != 0) return SystemError("listen");
   return socket;
 }

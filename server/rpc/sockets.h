@@ -1,4 +1,4 @@
-// Sockets that listen, and descriptors with an owner: what the listener needs of the system.
+// The listener's system calls: listening sockets and owned file descriptors.
 #pragma once
 
 #include <unistd.h>
@@ -43,7 +43,7 @@ class Descriptor {
 Result<std::vector<Descriptor>> ListenOn(const std::string& address);
 int PortOf(int fd);
 void SetOption(int fd, int level, int option, int value);
-// Of errno.
+// Builds a Status from errno.
 Status SystemError(const std::string& what);
 
 }  // namespace flotilla::rpc

@@ -158,7 +158,7 @@ ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std::string& c
     if (wanted.mode() == v1::AUTH_MODE_ON && !IsAdministrator(image, caller)) {
       return Refuse(Refusal::kNoAdministrator, "the caller, " + Quoted(caller) +
                                                    ", is no administrator and would be locked out; make one with `flotilla user create "
-                                                   "admin --admin --key`, and ask again with that key");
+                                                   "admin --admin --key`, and retry with that key");
     }
     metadata::record::AccessSettings settings = SettingsOf(image);
     if (wanted.mode() != v1::AUTH_MODE_UNSPECIFIED) settings.set_mode(static_cast<uint32_t>(wanted.mode()));
@@ -353,7 +353,7 @@ v1::Quota DescribeQuota(const Subject& subject) {
 }
 
 Status NoSuchUser(std::string_view name) {
-  return Refuse(Refusal::kUserNotFound, "there is no user " + Quoted(name) + "; `flotilla user list` shows who is there");
+  return Refuse(Refusal::kUserNotFound, "there is no user " + Quoted(name) + "; `flotilla user list` lists the users");
 }
 
 static_assert(static_cast<int>(Action::kAdmin) == v1::ACTION_ADMIN && static_cast<int>(Kind::kPath) == v1::RESOURCE_KIND_PATH &&

@@ -19,7 +19,7 @@ namespace {
 using metadata::Image;
 using metadata::Shared;
 
-// Needs that one ProduceStream remembers. Each of its requests is checked all the same.
+// The permissions that one ProduceStream remembers for Recheck. Every request is still authorized when it arrives.
 constexpr size_t kRememberedNeedsMax = 100;
 
 Status NotKnownYet() {
@@ -31,7 +31,7 @@ Status NoUsersYet(const CallInfo& call_info) {
   return Refuse(call_info.authorization.empty() ? Refusal::kUnauthenticated : Refusal::kNotInitialized,
                 "this node is in no cluster yet, and knows no users; call with a certificate (flotilla cert client)");
 }
-Status TokenEnded() { return Refuse(Refusal::kUnauthenticated, "the token has ended; log in again"); }
+Status TokenEnded() { return Refuse(Refusal::kUnauthenticated, "the token has expired; log in again"); }
 Status SecretInPlainText() {
   return Refuse(Refusal::kUnauthenticated, "passwords, keys and tokens travel over TLS only, and this connection is in plain text");
 }
@@ -51,7 +51,7 @@ class Gate::OpenCall final : public CallContext {
     Result<Identity> identity = image == nullptr ? Result<Identity>(NoUsersYet(call_info_)) : Identify(*image, call_info_);
     if (identity.ok() && identity->token && identity->token->until_ms <= gate_.clock_.WallMillis()) identity = TokenEnded();
     if (identity.ok() && identity->user == kNode && (rule_ == nullptr || !rule_->Has(kForNodes))) {
-      identity = Refuse(Refusal::kUnauthenticated, "a node's certificate serves to look at nodes and to drain them; call as a user");
+      identity = Refuse(Refusal::kUnauthenticated, "a node's certificate only allows describing and draining nodes; call as a user");
     }
     stranger_ = identity.status();
     if (identity.ok()) identity_ = *std::move(identity);
@@ -111,7 +111,7 @@ class Gate::OpenCall final : public CallContext {
     if (!InUse(*image)) return gate_.CheckKnown(*image);
     const std::vector<Need> needs = NeedsOf(*image, action, topic);
     FLOTILLA_RETURN_IF_ERROR(Check(*image, needs));
-    if (topic.name.size() + topic.id.size() > 2 * limits::kResourceBytesMax) return {};  // no topic is called so
+    if (topic.name.size() + topic.id.size() > 2 * limits::kResourceBytesMax) return {};  // too long to be a topic's name
     const MutexLock lock(mutex_);
     if (needs_.size() < kRememberedNeedsMax || !rule_->Has(kStream)) needs_.insert(needs.begin(), needs.end());
     return {};
@@ -230,7 +230,7 @@ class Gate::OpenCall final : public CallContext {
     if (identified_as_of_ == image.version) return {};
     const Result<Identity> again = Identify(image, call_info_);
     if (!again.ok()) return again.status();
-    if (again->user != identity_.user) return Refuse(Refusal::kUnauthenticated, "the certificate is another user's by now; call again");
+    if (again->user != identity_.user) return Refuse(Refusal::kUnauthenticated, "the certificate now maps to another user; call again");
     identified_as_of_ = image.version;
     return {};
   }
@@ -246,7 +246,7 @@ class Gate::OpenCall final : public CallContext {
     gate_.audit_.Add(std::move(event));
   }
 
-  // Nothing: the call is not counted.
+  // Returns nullopt if quotas do not apply to the call.
   std::optional<UserQuota> allowance() const {
     const Shared<Image> image = rule_->Has(kUnthrottled) ? nullptr : gate_.options_.image();
     if (image == nullptr || !InUse(*image)) return std::nullopt;
@@ -281,7 +281,7 @@ class Gate::OpenCall final : public CallContext {
   std::optional<MonotonicTime> held_since_;
 
   Mutex mutex_;
-  std::set<Need> needs_ FLOTILLA_GUARDED_BY(mutex_);  // that were met
+  std::set<Need> needs_ FLOTILLA_GUARDED_BY(mutex_);  // the permissions granted so far
   LogIndex identified_as_of_ FLOTILLA_GUARDED_BY(mutex_);
   LogIndex rechecked_as_of_ FLOTILLA_GUARDED_BY(mutex_);
 };

@@ -17,7 +17,7 @@ constexpr std::array<std::string_view, 5> kCertificateParts = {"cn:", "subject:"
 
 Status Stranger(std::string why) { return Refuse(Refusal::kUnauthenticated, std::move(why)); }
 
-// The scheme is read in any case, and may be left out.
+// The scheme is case-insensitive and optional.
 std::string_view BearerIn(std::string_view authorization) {
   constexpr std::string_view kScheme = "bearer ";
   const std::string_view head = authorization.substr(0, kScheme.size());
@@ -63,7 +63,7 @@ Result<Identity> ByCertificate(const metadata::Image& image, const std::vector<s
   if (std::count(names.begin(), names.end(), "dns:" + std::string(tls::kNodeName)) != 0) return Identity{.user = std::string(kNode)};
   if (const Subject* user = MappedUser(image, SettingsOf(image).certificate_rules(), names)) return Identity{.user = user->name()};
   return Stranger("the certificate " + Quoted(names.front()) +
-                  " is that of no user; an administrator makes one with `flotilla user create`");
+                  " maps to no user; an administrator can create one with `flotilla user create`");
 }
 
 }  // namespace
@@ -72,7 +72,7 @@ Result<Identity> Identify(const metadata::Image& image, const CallInfo& call_inf
   if (!call_info.encrypted) return Stranger("users are known over TLS only, and this connection is in plain text; connect with --ca");
   if (!call_info.authorization.empty()) return ByBearer(image, BearerIn(call_info.authorization));
   if (!call_info.certificate.empty()) return ByCertificate(image, call_info.certificate);
-  return Stranger("the call does not say who makes it; use an API key, a password or a certificate");
+  return Stranger("the call has no credentials; use an API key, a password or a certificate");
 }
 
 Status CheckCertificateRule(std::string_view rule) {

@@ -23,7 +23,7 @@ inline constexpr size_t kKeysMax = 16;
 inline constexpr size_t kCertificateRulesMax = 16;
 static_assert(kGrantsMax * (kResourceBytesMax + 32) + 32 * flotilla::limits::kKiB <= flotilla::limits::kSnapshotChunkBytes,
               "a subject is one record");
-// Different resources in one request. No call takes as many.
+// Distinct resources in one request. This is above the limit of every call.
 inline constexpr size_t kNeedsMax = 10'000;
 
 inline constexpr size_t kPasswordBytesMin = 8;

@@ -20,11 +20,11 @@ constexpr std::array<std::string_view, 6> kKindNames = {"", "topic", "group", "c
 std::string NameOf(Action action) { return std::string(kActionNames.at(static_cast<size_t>(action))); }
 std::string NameOf(Kind kind) { return std::string(kKindNames.at(static_cast<size_t>(kind))); }
 
-// Every resource of the need is one of the grant's.
+// Whether the grant covers every resource of the need.
 bool Includes(const SubjectGrant& grant, const Need& need) {
   return grant.prefix() ? need.name.starts_with(grant.name()) : need.extent == Extent::kOne && need.name == grant.name();
 }
-// Some resource is of both.
+// Whether the grant covers at least one resource of the need.
 bool Overlaps(const SubjectGrant& grant, const Need& need) {
   return Includes(grant, need) || (need.extent != Extent::kOne && grant.name().starts_with(need.name));
 }

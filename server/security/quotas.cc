@@ -22,7 +22,7 @@ Status Exceeded(const UserQuota& who, Limit limit, Duration retry_after) {
   const std::string name(kLimitNames.at(limit));
   return Refuse(Refusal::kQuotaExceeded, "user " + Quoted(who.user) + " is over its quota " + name + " of " +
                                              std::to_string(who.limits.at(limit)) +
-                                             "; nothing was done: ask again later, or have it raised with `flotilla quota set`")
+                                             "; nothing was done: retry later, or have it raised with `flotilla quota set`")
       .With("quota", name)
       .With("limit", static_cast<uint64_t>(who.limits.at(limit)))
       .With("retry_after_ms", static_cast<uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(retry_after).count()));

@@ -181,7 +181,7 @@ class TermReader {
   }
 
  private:
-  void Walk(const Message& message, std::string_view way) {  // NOLINT(misc-no-recursion): as deep as the way is long
+  void Walk(const Message& message, std::string_view way) {  // NOLINT(misc-no-recursion): bounded by the length of the field path
     if (way.empty()) return AddTopic(dynamic_cast<const v1::TopicRef&>(message));
     const std::string_view step = way.substr(0, way.find('.'));
     const std::string_view rest = way.substr(std::min(way.size(), step.size() + 1));

@@ -33,7 +33,7 @@ enum class Form : uint8_t {
   kPattern,  // a name, or a prefix and "*"
   kDeleted,  // a deleted topic, by name or by id
   kPrefix,   // all that begin with it
-  kRoot,     // any in the path's first part
+  kRoot,     // any key under the path's first component
 };
 
 // What is needed when the request leaves a field out.

@@ -38,7 +38,7 @@ std::vector<std::string> UsersUnder(const Image& image, std::string_view subject
   return users;
 }
 
-// Health and the calls about nodes may name any topic, so one hidden topic closes them all.
+// Health and the calls about nodes may name any topic, so one hidden topic denies all these calls.
 Warnings ClusterViewWarnings(const Image& image, std::string_view subject) {
   const std::vector<std::string> users = UsersUnder(image, subject, [&image](const std::string& user) {
     const Verdict topics = Judge(image, user, {.action = Action::kDescribe, .kind = Kind::kTopic, .extent = Extent::kAll});

@@ -1,4 +1,4 @@
-// What an administrator should know about a change of users or grants, by the image after the change. Pure.
+// Warnings about a change of users or grants, computed from the image after the change. Pure.
 #pragma once
 
 #include <string>
@@ -10,7 +10,7 @@
 
 namespace flotilla::security {
 
-// Sentences for people. Grants of others are spelled out only if `caller` may list them.
+// Other subjects' grants are listed only if `caller` may list them.
 std::vector<std::string> WarningsOf(const metadata::Image& image, const v1::CreateUserRequest& request, std::string_view caller);
 std::vector<std::string> WarningsOf(const metadata::Image& image, const v1::UpdateUserRequest& request, std::string_view caller);
 std::vector<std::string> WarningsOf(const metadata::Image& image, const v1::DeleteUserRequest& request, std::string_view caller);

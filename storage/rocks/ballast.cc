@@ -17,7 +17,7 @@ constexpr uint64_t kHeadroomShare = 4;
 constexpr uint64_t kHeadroomBytesMax = 8 * limits::kMiB;
 // Under load the need rises and falls with every flush. The ballast follows its peak over this time.
 constexpr std::chrono::seconds kShrinkEvery{10};
-// A start writes a new manifest, with less than a byte for so many bytes of tables.
+// A start writes a new manifest, which takes less than one byte per this many bytes of SST files.
 constexpr uint64_t kTableBytesPerManifestByte = 64 * limits::kKiB;
 // And for each column family, a section of the options file and a table.
 constexpr uint64_t kBytesPerFamily = 16 * limits::kKiB;
@@ -93,7 +93,7 @@ void Ballast::GrowFor(uint64_t needed) {
   peak_bytes_ = std::max(peak_bytes_, needed);
   const uint64_t headroom = WithHeadroom(needed) - needed;
   if (lent_bytes_ == 0 && bytes_ < needed + headroom / 2) Allocate(std::min(needed + headroom, engine_.FreeBytes() / 2 + bytes_ / 2));
-  // Where it cannot grow, it does not try for every batch.
+  // If the ballast cannot grow, do not retry on every batch.
   spare_bytes_ = static_cast<int64_t>(bytes_ > needed ? bytes_ - needed : headroom);
 }
 

@@ -28,7 +28,7 @@ class BatchPositions {
   // The next write to the WAL is this batch.
   void Announce(const Batch& batch) FLOTILLA_EXCLUDES(mutex_);
   std::optional<WalPosition> Find(const BatchMark& mark) const FLOTILLA_EXCLUDES(mutex_);
-  // How many tables and files of the WAL RocksDB has deleted. Kept bytes become free only when it moves.
+  // How many tables and files of the WAL RocksDB has deleted. Space in kept files can be freed only after this count changes.
   uint64_t deletions() const { return deletions_; }
 
   // --- Called by the file system

@@ -1,5 +1,5 @@
 // Disables RocksDB's own compactions of a family while the disk may have too little free space for them. They would be cancelled
-// again and again (compaction_guard.h). A family that is held stalls no writes; its reads look into more files.
+// again and again (compaction_guard.h). A family with compactions disabled does not stall writes, but its reads touch more files.
 #pragma once
 
 #include <set>
@@ -11,7 +11,7 @@ namespace flotilla::storage {
 // The janitor's thread only.
 class CompactionBrake {
  public:
-  // `engine` outlives this. It opens with all families held unless the disk has plenty of free space.
+  // `engine` outlives this. It opens with compactions disabled in all families unless the disk has plenty of free space.
   explicit CompactionBrake(Engine& engine);
 
   // Disables or enables each family's compactions according to the current free space.

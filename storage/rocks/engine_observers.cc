@@ -45,7 +45,7 @@ const char* NameOf(rocksdb::WriteStallCondition condition) {
 void FailureLatch::Set(Status failure) {
   MutexLock lock(mutex_);
   if (!failure_.ok()) return;
-  LOG(ERROR) << "storage failed for good: " << failure;
+  LOG(ERROR) << "storage failed permanently: " << failure;
   failure_ = std::move(failure);
   failed_.store(true, std::memory_order_release);
 }
@@ -75,7 +75,7 @@ void EngineListener::OnBackgroundError(rocksdb::BackgroundErrorReason reason, ro
   }
   background_errors_.fetch_add(1, std::memory_order_relaxed);
   latch_.Set(Status(Reason::kStorageFailed, "RocksDB failed in the background (reason " + std::to_string(static_cast<int>(reason)) +
-                                                "): " + status->ToString() + "; restart after looking at the disk"));
+                                                "): " + status->ToString() + "; check the disk, then restart"));
 }
 
 void EngineListener::OnStallConditionsChanged(const rocksdb::WriteStallInfo& info) {

@@ -158,7 +158,7 @@ void Janitor::Reclaim(const ReclaimJob& job) {
   const rocksdb::RangePtr range(&begin_slice, &end_slice);
   rocksdb::ColumnFamilyHandle* const log = engine_.log(job.family);
   const rocksdb::Status status = rocksdb::DeleteFilesInRanges(&engine_.db(), log, &range, 1, /*include_end=*/false);
-  LOG_IF(WARNING, !status.ok()) << "files of removed entries stay family=" << log->GetName() << " error=" << status.ToString();
+  LOG_IF(WARNING, !status.ok()) << "cannot delete the files of removed entries family=" << log->GetName() << " error=" << status.ToString();
   if (destroyed && status.ok()) done_(job);
   MutexLock lock(mutex_);
   running_.reset();

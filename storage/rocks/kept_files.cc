@@ -49,7 +49,7 @@ bool KeptFiles::Keep(uint64_t file) {
   }
   const std::string wal = NumberedPath(database_, file, kWalSuffix);
   rocksdb::Status status = env_.LinkFile(wal, PathOf(file));
-  bool same = false;  // another flush has just made the name
+  bool same = false;  // another flush has just created the link
   if (status.ok() || (env_.AreFilesSame(wal, PathOf(file), &same).ok() && same)) status = Sync(directory());
   if (!status.ok()) {
     LOG_FIRST_N(WARNING, 3) << "payloads are written twice file=" << wal << " error=" << status.ToString();
@@ -70,7 +70,7 @@ Result<std::vector<uint64_t>> KeptFiles::Retired() {
   if (!live.ok()) return live.status();
   std::set_difference(kept->begin(), kept->end(), live->begin(), live->end(), std::back_inserter(retired));
   if (retired.empty()) return retired;
-  // After a power cut RocksDB must not find its name again, for a file with holes.
+  // Make RocksDB's deletion durable first: after a power failure it must not replay a WAL file with punched holes.
   if (const rocksdb::Status synced = Sync(database_); !synced.ok()) return Status(Reason::kDirectoryUnusable, synced.ToString());
   const MutexLock lock(mutex_);
   linked_.erase(linked_.begin(), linked_.upper_bound(retired.back()));
@@ -92,7 +92,7 @@ Status KeptFiles::Thin(uint64_t file, std::vector<Extent> needed) const {
   const Result<FileHandle> opened = OpenFile(path, O_WRONLY);
   if (!opened.ok()) return opened.status();
   struct stat found{};
-  if (::fstat(opened->get(), &found) != 0) return FileError("look at", path, errno);
+  if (::fstat(opened->get(), &found) != 0) return FileError("stat", path, errno);
   if (found.st_nlink > 1) return Status(Reason::kDirectoryUnusable, path + " has a hard link elsewhere, which holes would damage");
   const auto page_down = [](uint64_t offset) { return static_cast<off_t>(offset / kPageBytes * kPageBytes); };
   std::sort(needed.begin(), needed.end());
@@ -101,7 +101,7 @@ Status KeptFiles::Thin(uint64_t file, std::vector<Extent> needed) const {
   for (const Extent& extent : needed) {
     const off_t to = page_down(extent.begin);
     if (from < to && ::fallocate(opened->get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, from, to - from) != 0) {
-      return FileError("give back a part of", path, errno);
+      return FileError("punch a hole in", path, errno);
     }
     from = std::max(from, page_down(extent.end + kPageBytes - 1));
   }

@@ -8,11 +8,11 @@
 namespace flotilla::storage {
 namespace {
 
-// A file is thinned when more than this part of what is needed of it can be freed.
+// Holes are punched when that frees more than a 16th of the file's live bytes.
 constexpr uint64_t kThinningShare = 16;
 // Files that one round changes. The janitor has other work, and a node that stops waits for the round.
 constexpr size_t kFilesPerRoundMax = 256;
-// A round walks over all pointers. The next one waits so many times as long as that took, within limits.
+// A round scans all pointers. The pause before the next round is this multiple of the scan time, within the bounds below.
 constexpr int kRestFactor = 50;
 constexpr std::chrono::milliseconds kRestMin{100};
 constexpr std::chrono::seconds kRestMax{10};
@@ -108,7 +108,7 @@ bool KeptSpace::HasSpaceToGive(uint64_t file, const Use& use) {
 
 void KeptSpace::PutOff(uint64_t file, const Status& why, uint64_t stuck_bytes) {
   if (put_off_.empty()) {
-    LOG(WARNING) << "space of removed entries stays error=" << why;
+    LOG(WARNING) << "cannot free the space of removed entries error=" << why;
     retry_at_ = Time::now() + kRetryAfter;
   }
   put_off_[file] = stuck_bytes;

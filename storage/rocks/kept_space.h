@@ -30,9 +30,9 @@ class KeptSpace {
   // Whether a round could free something, and the last one is long enough ago.
   bool Due() const;
   void Round();
-  // Rows were deleted: a round is due although no file was.
+  // Rows were deleted: a round is due even if RocksDB has deleted no file.
   void RowsDeleted() { rows_deleted_ = true; }
-  // Of all payloads that live rows point to, as of the last round.
+  // The size of all payloads that live rows point to, as of the last round.
   uint64_t pointed_bytes() const { return pointed_bytes_; }
   // What rounds could not free and will retry, and why. Empty: nothing.
   uint64_t stuck_bytes() const;
@@ -41,7 +41,7 @@ class KeptSpace {
  private:
   struct Use {
     uint64_t bytes = 0;
-    uint64_t stretches = 0;  // of payloads that are side by side
+    uint64_t stretches = 0;  // runs of adjacent payloads
     uint64_t end = 0;        // of the one that was counted last
     bool named = false;      // by any row, deleted or not
   };
@@ -53,7 +53,7 @@ class KeptSpace {
 
   Engine& engine_;
   const std::function<void()> amid_round_;
-  std::optional<uint64_t> deletions_;  // when the last round began; nothing: it left work
+  std::optional<uint64_t> deletions_;  // BatchPositions::deletions() at the start of the last round; nullopt if work remains
   bool rows_deleted_ = false;
   Time::time_point rest_until_;
   uint64_t pointed_bytes_ = 0;

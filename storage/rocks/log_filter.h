@@ -1,4 +1,4 @@
-// What happens to rows whenever RocksDB writes a table: deleted rows are left out, and a flush makes pointers of marked rows.
+// What happens to rows whenever RocksDB writes a table: deleted rows are left out, and a flush converts marked rows to pointers.
 //
 // A trim writes no range tombstone. That would share a table with the newest entries, and the table would then overlap every other table of
 // the log. Freeing the oldest entries would mean rewriting all live ones, and a full disk has no space for that.

@@ -19,7 +19,7 @@ Status FromOpen(const rocksdb::Status& status, const std::string& path) {
 
 Status FromWrite(const rocksdb::Status& status) {
   return Status(Reason::kStorageFailed,
-                "a write or sync failed: " + status.ToString() + "; nothing is acknowledged any more, restart after looking at the disk");
+                "a write or sync failed: " + status.ToString() + "; nothing is acknowledged any more, check the disk, then restart");
 }
 
 Status EntryLost(GroupId group, LogIndex index, const std::string& what) {

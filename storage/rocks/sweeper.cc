@@ -20,11 +20,11 @@ constexpr uint64_t kDeletedBytesMin = 256 * limits::kKiB;
 // A table is compacted when a 32nd of it is deleted, or a 256th of the free space. This bounds the write amplification.
 constexpr uint64_t kDeletedShareOfTable = 32;
 constexpr uint64_t kDeletedInTableShareOfFree = 256;
-// Tables that did not fit are read again only if more was deleted, and after so many times as long as reading them took.
+// Tables that did not fit are read again only if more was deleted, and only after this multiple of the time that reading them took.
 constexpr int kMeasureRestFactor = 100;
 constexpr std::chrono::seconds kMeasureRestMax{10};
 
-// With the payloads that its rows point to.
+// The approximate size of a key range, including the payloads that its rows point to.
 uint64_t StoredBytesIn(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end) {
   if (begin >= end) return 0;
   const rocksdb::Range range(ToSlice(begin), ToSlice(end));

@@ -15,7 +15,7 @@ constexpr const char* kPointersProperty = "flotilla.pointers";
 // An item of the list: the key, then these.
 constexpr size_t kItemFileAt = kLogKeyBytes;
 constexpr size_t kItemOffsetAt = kItemFileAt + 8;
-constexpr size_t kItemSumAt = kItemOffsetAt + 8;  // of the payloads up to and with this one
+constexpr size_t kItemSumAt = kItemOffsetAt + 8;  // the cumulative payload size, including this item
 constexpr size_t kItemBytes = kItemSumAt + 8;
 
 class PointerLister final : public rocksdb::TablePropertiesCollector {
@@ -34,7 +34,7 @@ class PointerLister final : public rocksdb::TablePropertiesCollector {
     for (const uint64_t number : {row.pointer->file, row.pointer->offset, sum_}) AppendLittle<uint64_t>(number, &items_);
     return {};
   }
-  // RocksDB may ask twice.
+  // RocksDB may call this twice.
   rocksdb::Status Finish(rocksdb::UserCollectedProperties* properties) override {
     if (whole_) (*properties)[kPointersProperty] = items_;
     return {};

@@ -38,7 +38,7 @@ class PointerList {
 
   size_t size() const;
   Item operator[](size_t at) const;
-  // Of the payloads whose keys are below `key`.
+  // The size of the payloads whose keys are below `key`.
   uint64_t BytesBelow(std::string_view key) const;
 
  private:
@@ -50,7 +50,8 @@ class PointerList {
 
 struct TablePointers {
   std::vector<std::vector<PointerList>> lists;  // by family, in the order in which they were asked for
-  // The number of the newest table without a list. Tables and WAL files are numbered in one row, so it can point only into files below.
+  // The number of the newest table without a list. Tables and WAL files share one number sequence, so that table can point only into files
+  // with lower numbers.
   uint64_t unknown_below = 0;
 
   template <typename Visit>
@@ -64,10 +65,10 @@ struct TablePointers {
     }
   }
 };
-// Of the tables that these families have now.
+// Returns the pointers of the families' current tables.
 Result<TablePointers> ReadPointers(rocksdb::DB& db, std::span<rocksdb::ColumnFamilyHandle* const> families);
 
-// Of the payloads that the keys in [begin, end) point to.
+// The size of the payloads that the keys in [begin, end) point to.
 uint64_t PointedBytes(rocksdb::DB& db, rocksdb::ColumnFamilyHandle* family, const std::string& begin, const std::string& end);
 
 }  // namespace flotilla::storage

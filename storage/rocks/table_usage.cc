@@ -68,7 +68,7 @@ Status AddUsage(Engine& engine, const rocksdb::SstFileMetaData& table, const Del
   return {};
 }
 
-// Of the tables of a level above 0 that overlap the keys [first, last].
+// The size of the tables of a level above 0 that overlap the keys [first, last].
 uint64_t OverlappingBytes(const rocksdb::LevelMetaData& level, const std::string& first, const std::string& last) {
   auto table = std::partition_point(level.files.begin(), level.files.end(), [&](const auto& file) { return file.largestkey < first; });
   uint64_t bytes = 0;

@@ -28,7 +28,7 @@ constexpr uint64_t WalAdvance(uint64_t offset, uint64_t bytes) {
   return offset + bytes + headers * kWalHeaderBytes;
 }
 
-// The offset behind `bytes` of a record, one or more, of which the first is at `offset`.
+// The offset just after `bytes` record bytes that start at `offset`. `bytes` is at least 1.
 constexpr uint64_t WalEnd(uint64_t offset, uint64_t bytes) { return WalAdvance(offset, bytes - 1) + 1; }
 
 // A byte of the WAL.

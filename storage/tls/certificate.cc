@@ -114,7 +114,7 @@ Result<std::vector<CertificatePtr>> ReadCertificates(const std::string& pem) {
   std::vector<CertificatePtr> all;
   ERR_clear_error();
   while (X509* one = PEM_read_bio_X509(bio.get(), nullptr, &NoPassword, nullptr)) all.emplace_back(one);
-  if (!PemHasEnded()) return Wrong("holds a certificate that cannot be read: is the file whole?");
+  if (!PemHasEnded()) return Wrong("holds a certificate that cannot be read: is the file truncated?");
   if (all.empty()) return Wrong("holds no certificate; it begins with -----BEGIN CERTIFICATE-----");
   return all;
 }
@@ -174,7 +174,7 @@ Result<std::vector<CertificatePtr>> PathToAuthority(const std::vector<Certificat
     while (X509* next = sk_X509_shift(found.get())) path.emplace_back(next);
     return path;
   }
-  return Wrong(std::string("was not issued by that authority (") + X509_verify_cert_error_string(why) + ")");
+  return Wrong(std::string("was not issued by that CA (") + X509_verify_cert_error_string(why) + ")");
 }
 
 std::string DateText(int64_t unix_s) {

@@ -53,7 +53,7 @@ class ChainCheck {
     const bool own = X509_cmp(certificate, file_.front().get()) == 0;
     checked_.problems.push_back({.file = IsInFile(certificate) ? KeyProblem::File::kCertificate : KeyProblem::File::kAuthorities,
                                  .kind = kind,
-                                 .text = own ? fault : "holds the authority '" + Describe(certificate).name + "', and that " + fault});
+                                 .text = own ? fault : "holds the CA certificate '" + Describe(certificate).name + "', and that " + fault});
   }
 
   void CheckStrength(X509* certificate) {
@@ -75,16 +75,16 @@ class ChainCheck {
   void CheckAuthority(X509* authority) {
     const Certificate described = Describe(authority);
     if (described.end_s <= now_s_) {
-      Add(authority, KeyProblem::Kind::kUntimely, "ended on " + DateText(described.end_s) + "; renew it, or use another authority");
+      Add(authority, KeyProblem::Kind::kUntimely, "expired on " + DateText(described.end_s) + "; renew it, or use another CA");
     }
     if (described.begin_s > now_s_) {
-      Add(authority, KeyProblem::Kind::kUntimely, "begins on " + DateText(described.begin_s) + "; is the clock right?");
+      Add(authority, KeyProblem::Kind::kUntimely, "is not valid before " + DateText(described.begin_s) + "; is the clock right?");
     }
     if (use_ != Use::kClient && X509_check_purpose(authority, X509_PURPOSE_SSL_SERVER, 1) == 0) {
-      Add(authority, KeyProblem::Kind::kWrong, "may not sign certificates of servers; use another authority");
+      Add(authority, KeyProblem::Kind::kWrong, "may not sign certificates of servers; use another CA");
     }
     if (use_ != Use::kServer && X509_check_purpose(authority, X509_PURPOSE_SSL_CLIENT, 1) == 0) {
-      Add(authority, KeyProblem::Kind::kWrong, "may not sign certificates of clients; use another authority");
+      Add(authority, KeyProblem::Kind::kWrong, "may not sign certificates of clients; use another CA");
     }
   }
 

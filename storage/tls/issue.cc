@@ -72,7 +72,7 @@ CertificatePtr Begin(const std::string& name, EVP_PKEY* key, int64_t begin_s, in
 
 KeyPtr MakeKey() {
   KeyPtr key(EVP_EC_gen("P-256"));
-  CHECK(key != nullptr) << "OpenSSL makes no key: " << ERR_error_string(ERR_get_error(), nullptr);
+  CHECK(key != nullptr) << "OpenSSL cannot generate a key: " << ERR_error_string(ERR_get_error(), nullptr);
   return key;
 }
 
@@ -150,7 +150,7 @@ Result<Issued> MakeCertificate(const Issued& authority, const Subject& subject, 
   const Certificate issuer = ParseCertificates(authority.certificate)->front();
   if (!issuer.is_authority) return Unusable("'" + issuer.name + "' is not a CA: it may not sign certificates");
   if (issuer.end_s <= validity.now_s)
-    return Unusable("the authority '" + issuer.name + "' ended on " + DateText(issuer.end_s) + "; make a new one");
+    return Unusable("the CA certificate '" + issuer.name + "' expired on " + DateText(issuer.end_s) + "; make a new one");
   const Result<std::vector<CertificatePtr>> issuers = ReadCertificates(authority.certificate);
   X509* const signer = issuers->front().get();
   const KeyPtr signing_key = ReadKey(authority.key);

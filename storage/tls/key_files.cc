@@ -57,7 +57,7 @@ class Reader {
     }
     ::close(fd);
     if (!is_file || text.size() > kFileBytesMax) {
-      return Add(file, Kind::kWrong, is_file ? "is longer than 1 MiB, which is no certificate" : "is no file"), std::nullopt;
+      return Add(file, Kind::kWrong, is_file ? "is longer than 1 MiB, too large for a certificate" : "is not a regular file"), std::nullopt;
     }
     if (file == File::kKey && (status.st_mode & S_IROTH) != 0) {
       std::array<char, 8> mode{};
@@ -83,7 +83,7 @@ class Reader {
                  "holds the certificate of '" + found->front().name + "', which is not a CA; the file is usually called ca.crt");
     }
     if (last->end_s <= now_s_)
-      Add(File::kAuthorities, Kind::kUntimely, "ended on " + DateText(last->end_s) + "; flotilla cert init makes a new one");
+      Add(File::kAuthorities, Kind::kUntimely, "expired on " + DateText(last->end_s) + "; flotilla cert init makes a new one");
     checked_.keys.authorities = *text;
     checked_.keys.end_s = last->end_s;
     checked_.keys.authorities_end_s = last->end_s;
@@ -141,8 +141,9 @@ class Reader {
 
   void CheckTime(const Certificate& own) {
     if (own.end_s <= now_s_)
-      Add(File::kCertificate, Kind::kUntimely, "ended on " + DateText(own.end_s) + "; flotilla cert makes a new one");
-    if (own.begin_s > now_s_) Add(File::kCertificate, Kind::kUntimely, "begins on " + DateText(own.begin_s) + "; is the clock right?");
+      Add(File::kCertificate, Kind::kUntimely, "expired on " + DateText(own.end_s) + "; flotilla cert makes a new one");
+    if (own.begin_s > now_s_)
+      Add(File::kCertificate, Kind::kUntimely, "is not valid before " + DateText(own.begin_s) + "; is the clock right?");
   }
 
   const KeyFiles& files_;

@@ -39,7 +39,7 @@ Result<RevocationListPtr> ListToExtend(X509* authority, const std::string& text)
   Result<std::vector<RevocationListPtr>> lists = ReadRevocationLists(text);
   if (!lists.ok()) return NoList("the file of revoked certificates " + std::string(lists.status().message()));
   if (lists->size() != 1 || !IsListOf(authority, lists->front().get())) {
-    return NoList("the file of revoked certificates holds a list of another authority; keep only this authority's in its folder");
+    return NoList("the file of revoked certificates holds a list of another CA; keep only this CA's list in its folder");
   }
   return std::move(lists->front());
 }
@@ -74,7 +74,7 @@ Result<std::vector<RevocationListPtr>> ReadRevocationLists(const std::string& te
   const BioPtr bio = ReadFrom(text);
   ERR_clear_error();
   while (X509_CRL* one = PEM_read_bio_X509_CRL(bio.get(), nullptr, &NoPassword, nullptr)) all.emplace_back(one);
-  if (!PemHasEnded()) return NoList("holds a list that cannot be read: is the file whole?");
+  if (!PemHasEnded()) return NoList("holds a list that cannot be read: is the file truncated?");
   if (!all.empty()) return all;
   all.emplace_back(d2i_X509_CRL_bio(ReadFrom(text).get(), nullptr));
   ERR_clear_error();
@@ -106,7 +106,7 @@ Result<std::vector<Revoked>> ParseRevocations(const std::string& lists) {
 
 Result<std::string> Revoke(const Issued& authority, const std::string& list, const std::vector<std::string>& serials, int64_t now_s) {
   if (const Status fits = CheckKey(authority.certificate, authority.key); !fits.ok()) {
-    return NoList("a file of the authority " + std::string(fits.message()));
+    return NoList("a file of the CA " + std::string(fits.message()));
   }
   const Result<std::vector<CertificatePtr>> signers = ReadCertificates(authority.certificate);
   X509* const signer = signers->front().get();
@@ -130,7 +130,7 @@ Result<std::string> Revoke(const Issued& authority, const std::string& list, con
   NameAuthorityKey(signer, fresh);
   if (X509_CRL_sign(fresh, ReadKey(authority.key).get(), EVP_sha256()) <= 0) {
     ERR_clear_error();
-    return NoList("the authority's key does not sign with SHA-256; revoke with the tool that made the authority");
+    return NoList("the CA's key cannot sign with SHA-256; revoke with the tool that created the CA");
   }
   const BioPtr out(BIO_new(BIO_s_mem()));
   CHECK_EQ(PEM_write_bio_X509_CRL(out.get(), fresh), 1);

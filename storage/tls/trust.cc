@@ -100,11 +100,11 @@ void Trust::UpdateRules() {
 Status Trust::Check(const Shown& shown) const {
   const std::shared_ptr<const Verdict> verdict = VerdictOn(shown);
   if (!verdict->issued) {
-    return Refused(verdict->whose + " is of an authority that is no longer trusted, or not for this use; connect again with another one");
+    return Refused(verdict->whose + " was issued by a CA that is no longer trusted, or not for this use; connect again with another one");
   }
   if (verdict->revoked) return Refused(verdict->whose + " was revoked; connect again with a new one");
   if (verdict->end_s <= clock_.WallMillis() / 1000) {
-    return Refused(verdict->whose + " ended on " + DateText(verdict->end_s) + "; connect again with a new one");
+    return Refused(verdict->whose + " expired on " + DateText(verdict->end_s) + "; connect again with a new one");
   }
   return {};
 }

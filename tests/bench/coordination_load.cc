@@ -27,7 +27,7 @@ constexpr size_t kKeys = 1'000;
 constexpr size_t kValueBytes = 256;
 constexpr size_t kWatchesPerConnection = 100;
 constexpr size_t kWatchedChanges = 5;
-constexpr Duration kPatience = std::chrono::seconds(30);
+constexpr Duration kCallTimeout = std::chrono::seconds(30);
 constexpr char kWatchedKey[] = "/bench/watched";
 
 // A message with the fields 1, 2, ...: no generated code of etcd's is needed for these few.
@@ -48,7 +48,7 @@ struct Call {
 };
 
 std::string Make(const Call& call, Connection& connection) {
-  client::Result<std::string> answer = connection.Call(call.method, call.request, kPatience);
+  client::Result<std::string> answer = connection.Call(call.method, call.request, kCallTimeout);
   CHECK(answer.ok()) << call.method << ": " << answer.error();
   return *answer;
 }
@@ -86,7 +86,8 @@ Dialect OfEtcd(Connection& connection) {
 Connections Connect(const std::vector<std::string>& addresses, size_t count) {
   Connections connections(count);
   for (size_t i = 0; i < count; ++i) {
-    connections[i] = std::make_unique<Connection>(addresses[i % addresses.size()], client::ConnectionOptions{.connect_timeout = kPatience});
+    connections[i] =
+        std::make_unique<Connection>(addresses[i % addresses.size()], client::ConnectionOptions{.connect_timeout = kCallTimeout});
   }
   return connections;
 }
@@ -149,7 +150,7 @@ struct Watcher final : client::StreamEvents {
 void MeasureWatches(const std::vector<std::string>& addresses, const Dialect& dialect, size_t watches) {
   std::atomic<size_t> heard = 0;
   const auto await = [&heard](size_t count) {
-    for (const MonotonicTime end = Now() + kPatience; heard < count; std::this_thread::sleep_for(std::chrono::milliseconds(1))) {
+    for (const MonotonicTime end = Now() + kCallTimeout; heard < count; std::this_thread::sleep_for(std::chrono::milliseconds(1))) {
       CHECK(Now() < end) << heard << " of " << count << " messages came";
     }
   };

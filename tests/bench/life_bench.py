@@ -1,9 +1,9 @@
-"""Measures cleaning, reading by key, and how fast trimmed records leave the disk, on one node.
+"""Measures compaction, reading by key, and how fast trimmed records leave the disk, on one node.
 
     /usr/bin/python3 tests/bench/life_bench.py BUILD_DIRECTORY [--keys 1000000] [--rounds 5] [--free-gb 10]
 
-The node's data is under TMPDIR, which needs room for --free-gb and 2 GB more. Produce is measured for two seconds beside a
-cleaning: use enough keys that one takes so long. 0 keys, or 0 GB, leaves that part out.
+The node's data is under TMPDIR, which needs free space for --free-gb and 2 GB more. Produce is measured for two seconds beside a
+compaction: use enough keys that one takes so long. 0 keys, or 0 GB, leaves that part out.
 """
 import argparse
 import json
@@ -59,8 +59,8 @@ def counter(cluster: Cluster, name: str) -> float:
     return float(metric(cluster, f"flotilla_{name}_total", "table"))
 
 
-class Cleaning:
-    """The next cleaning of the table, as the node counts it."""
+class Compaction:
+    """The next compaction of the table, as the node counts it."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -76,7 +76,7 @@ class Cleaning:
         return self.gained("cleanings") > 0
 
     def records_per_second(self) -> float:
-        wait_until("the cleaning ends", self.ended, timeout_s=600)
+        wait_until("the compaction ends", self.ended, timeout_s=600)
         return self.gained("cleaning_records") / self.gained("cleaning_seconds")
 
 
@@ -84,14 +84,14 @@ def put_keys(cluster: Cluster, numbers: Iterable[int]) -> None:
     put(cluster, "".join(f"{key_of(number)}={VALUE}\n" for number in numbers))
 
 
-def begin_cleaning(cluster: Cluster) -> Cleaning:
+def begin_compaction(cluster: Cluster) -> Compaction:
     """Overwrites one key until as much is new as was kept."""
     time.sleep(1.1)  # metrics are renewed once a second
-    cleaning = Cleaning(cluster)
+    compaction = Compaction(cluster)
     table_bytes = OPTIONS.keys * (len(VALUE) + 16) + FILLER_BYTES  # with key and framing
     missing = table_bytes - metric(cluster, "flotilla_partition_uncleaned_bytes", "table")
     put(cluster, f"filler={'x' * FILLER_BYTES}\n" * (int(missing / FILLER_BYTES) + 2))
-    return cleaning
+    return compaction
 
 
 def show_median(what: str, figures: Sequence[float], form: str) -> None:
@@ -100,28 +100,29 @@ def show_median(what: str, figures: Sequence[float], form: str) -> None:
 
 def measure_change(cluster: Cluster) -> None:
     put_keys(cluster, range(OPTIONS.keys))
-    cleaning = Cleaning(cluster)
+    compaction = Compaction(cluster)
     flotilla(cluster, "topic", "alter", "table", "--set", "cleanup=compact", "--yes")
-    show("a log becomes a table, records/s", f"{cleaning.records_per_second():,.0f}, with {cleaning.most_mb - cleaning.least_mb:.0f} MB")
+    rate = compaction.records_per_second()
+    show("enabling compaction, records/s", f"{rate:,.0f}, with {compaction.most_mb - compaction.least_mb:.0f} MB")
 
 
-def measure_cleaning(cluster: Cluster) -> None:
+def measure_compaction(cluster: Cluster) -> None:
     rates, memories, shares, busy_rates = [], [], [], []
     for _ in range(OPTIONS.rounds):
-        cleaning = begin_cleaning(cluster)
-        rates.append(cleaning.records_per_second())
-        memories.append(cleaning.most_mb - cleaning.least_mb)
+        compaction = begin_compaction(cluster)
+        rates.append(compaction.records_per_second())
+        memories.append(compaction.most_mb - compaction.least_mb)
         alone = perf(cluster, "other", "--seconds", "2")["records"]
-        cleaning = begin_cleaning(cluster)
+        compaction = begin_compaction(cluster)
         time.sleep(0.25)  # it begins within half a second
         shares.append(perf(cluster, "other", "--seconds", "2")["records"] / alone)
-        busy_rates.append(cleaning.records_per_second())
-    show_median("cleaning where all stay, records/s", rates, ",.0f")
+        busy_rates.append(compaction.records_per_second())
+    show_median("compaction where all stay, records/s", rates, ",.0f")
     show_median("memory above what the node had, MB", memories, ".0f")
-    show_median("produce while cleaning, of what it is alone", shares, ".2f")
-    show_median("cleaning meanwhile, records/s", busy_rates, ",.0f")
+    show_median("produce during compaction, of what it is alone", shares, ".2f")
+    show_median("compaction meanwhile, records/s", busy_rates, ",.0f")
     put_keys(cluster, random.choices(range(OPTIONS.keys), k=OPTIONS.keys * 9 // 10))
-    show("cleaning where half go, records/s", f"{begin_cleaning(cluster).records_per_second():,.0f}")
+    show("compaction where half go, records/s", f"{begin_compaction(cluster).records_per_second():,.0f}")
 
 
 def measure_lookups(cluster: Cluster, keys_per_call: int) -> None:
@@ -141,7 +142,7 @@ def measure_gaps(cluster: Cluster) -> None:
     flotilla(cluster, "topic", "create", "gaps", "-p", "1", "--set", "cleanup=compact")
     lines = "".join(f"{key_of(number)}={VALUE}\nsame=\n" for number in range(20_000))
     flotilla(cluster, "produce", "gaps", "--key-delimiter", "=", stdin=lines)
-    wait_until("it is cleaned", lambda: metric(cluster, "flotilla_cleanings_total", "gaps"))
+    wait_until("it is compacted", lambda: metric(cluster, "flotilla_cleanings_total", "gaps"))
     for topic, brief, what in (("table", False, "without gaps"), ("gaps", False, "a gap behind each"), ("gaps", True, "the same, brief")):
         request = consume_pb2.FetchRequest(partitions=[{"topic": {"name": topic}}], max_bytes=100_000, brief_batches=brief)
         fetched = cluster.nodes[0].client.consume.Fetch(request, timeout=30).partitions[0]
@@ -161,7 +162,7 @@ def free_once(cluster: Cluster) -> tuple[float, float, float]:
     began = time.monotonic()
     flotilla(cluster, "topic", "alter", "large", "--retention", "1s")
     during = perf(cluster, "other", *steady)
-    wait_until("the room is free", lambda: disk_bytes(node) < goal + during["bytes"], timeout_s=90)
+    wait_until("the space is reclaimed", lambda: disk_bytes(node) < goal + during["bytes"], timeout_s=90)
     seconds = time.monotonic() - began
     flotilla(cluster, "topic", "delete", "large", "--now", "--yes")
     return seconds, before["latency_ms"]["p99"], during["latency_ms"]["p99"]
@@ -178,7 +179,7 @@ def measure_keys(cluster: Cluster) -> None:
     flotilla(cluster, "topic", "create", "table", "-p", "1")
     measure_change(cluster)
     measure_gaps(cluster)
-    measure_cleaning(cluster)
+    measure_compaction(cluster)
     measure_lookups(cluster, 1)
     measure_lookups(cluster, 100)
 
@@ -191,7 +192,7 @@ def main() -> None:
             flotilla(cluster, "topic", "create", "other", "-p", "1")
             measure(cluster)
             flotilla(cluster, "topic", "delete", "other", "--now", "--yes")
-            wait_until("the room is free", lambda: disk_bytes(cluster.nodes[0]) < 1e9, timeout_s=90)
+            wait_until("the space is reclaimed", lambda: disk_bytes(cluster.nodes[0]) < 1e9, timeout_s=90)
 
 
 if __name__ == "__main__":

@@ -78,7 +78,7 @@ class WireTest(unittest.TestCase):
         self.assertEqual(broker.calls, [])
 
     @in_each_language(but=["cpp"])
-    def test_five_batches_are_on_their_way_and_after_a_quota_the_oldest_goes_again_unchanged(self):
+    def test_five_batches_are_in_flight_and_after_a_quota_the_oldest_goes_again_unchanged(self):
         quota = {"reason": 9999, "retry": "RETRY_SAFE", "retry_after_ms": 700}  # a package need not know the reason
         with MockBroker(refusals={4: quota}, delay_s=0.15) as broker:
             self.assertEqual(self.start(broker.address, "send", *[BATCH] * 10).finish(), ["written"] * 10)

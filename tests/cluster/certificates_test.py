@@ -98,7 +98,7 @@ class PortTest(CertificateScene):
         self.certificates.make("client", "brief", "--days", 1, **self.clock_ahead(5 - DAY_S))
         by = time.monotonic() + 5 + ENDS_WITHIN_S
         client = self.connect(self.certificates.environment("brief"))
-        self.assert_shut_out(client, self.subscribe(client), "ended on", by)
+        self.assert_shut_out(client, self.subscribe(client), "expired on", by)
 
     def test_every_kind_of_target_finds_the_shared_name(self):
         files = (self.certificates.path(file).read_bytes() for file in ("ca.crt", "app.key", "app.crt"))
@@ -202,7 +202,7 @@ class CertificateExpiryTest(CertificateScene):
         self.move_clocks(60)
         health_says("the certificate of its client port", client)
         self.move_clocks(81)
-        wait_until("the nodes refuse each other", lambda: any("ended on" in node.log() for node in self.nodes))
+        wait_until("the nodes refuse each other", lambda: any("expired on" in node.log() for node in self.nodes))
         self.assertLess(metric(self.nodes[0], "flotilla_certificate_end_timestamp_seconds", "peer"), time.time() + 81 * DAY_S)
         client = self.renew_all("next")
         wait_until("the cluster is healthy", lambda: self.run_cli("cluster", "health", **client)[0] == 0)

@@ -145,13 +145,13 @@ class CrowdTest(ClusterTest):
         self.assertEqual(self.acknowledged - written, set())
         self.assertEqual(set(times["handled"]), written)
         again = times["handled"].total() - len(written)
-        self.assertGreaterEqual(again, 2 * VICTIMS, "each victim had something in hand")
+        self.assertGreaterEqual(again, 2 * VICTIMS, "each victim had uncommitted records")
         print(f"{len(written)} records, {again} handled again", file=sys.stderr)
         return again, times["handled"].total() - times["committed"].total()
 
     def test_through_poll(self):
         again, _ = self.count(self.go_through_everything("poll"))
-        self.assertLessEqual(again, 2 * VICTIMS * crowd_worker.RECORDS_MAX, "more than the victims had in hand")
+        self.assertLessEqual(again, 2 * VICTIMS * crowd_worker.RECORDS_MAX, "more than the victims' uncommitted records")
 
     def test_through_the_stream(self):
         again, unconfirmed = self.count(self.go_through_everything("stream"))

@@ -32,7 +32,7 @@ class Worker:
         self.who = {"group": topic, "topics": [topic], "member": journal.name, "session_ms": SESSION_MS}
         self.journal = journal.open("a", buffering=1)
         self.fate = journal.with_suffix(".fate")
-        self.done, self.in_hand = b"", []
+        self.done, self.uncommitted = b"", []
 
     def note(self, what, spans, when):
         self.journal.write("".join(f"{what} {' '.join(map(str, span))} {when}\n" for span in spans))
@@ -48,9 +48,9 @@ class Worker:
         while True:
             asked = time.monotonic_ns()
             answer = stub.Poll(group_pb2.PollRequest(done=self.done, max_records=RECORDS_MAX, **self.who), timeout=15)
-            self.note("committed", self.in_hand, time.monotonic_ns())
-            self.in_hand = [(record.partition, record.offset, record.offset + 1, 0) for record in answer.records]
-            self.handle(self.in_hand, asked)
+            self.note("committed", self.uncommitted, time.monotonic_ns())
+            self.uncommitted = [(record.partition, record.offset, record.offset + 1, 0) for record in answer.records]
+            self.handle(self.uncommitted, asked)
             self.done = answer.token
 
     def stream(self, stub):

@@ -82,7 +82,7 @@ class FullDiskTest(ClusterTest):
         self.assert_error(result.error, "DISK_FULL")
         flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
         self.wait_until_it_takes_records()
-        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
+        wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
 
     def fill_partitions(self, topic, partitions):
         """Records of 17 kB, which stay in their tables, until the disk is full."""
@@ -137,7 +137,7 @@ class FullDiskTest(ClusterTest):
             self.assert_written(self.put(0, VALUE))
         flotilla(self.cluster, "topic", "trim", self.topic, "-p", "0", "--before", "60", "--yes")
         live = 60 * len(VALUE)
-        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 1.3 * live, timeout_s=60)
+        wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 1.3 * live, timeout_s=60)
         wait_until("metrics say it", lambda: 0.9 * live < metric(self.cluster, "flotilla_topic_bytes", self.topic) < 1.3 * live)
         self.assertEqual(len(self.client.values(self.topic)), 60)
         self.assertNotIn("DISK_NEARLY_FULL", problems(self.cluster))
@@ -149,7 +149,7 @@ class FullDiskTest(ClusterTest):
         self.create_topic(config={"cleanup": "compact"})
         for key in range(40):
             self.assert_written(self.put(key, VALUE))
-        wait_until("only what lives is left", lambda: max(map(disk_bytes, self.nodes)) < 26 * MIB, timeout_s=60)
+        wait_until("only live records remain", lambda: max(map(disk_bytes, self.nodes)) < 26 * MIB, timeout_s=60)
         self.fill()
         self.assert_error(self.put(0, VALUE).error, "DISK_FULL")
         for key in range(38):
@@ -157,7 +157,7 @@ class FullDiskTest(ClusterTest):
         self.wait_until_it_takes_records()
         self.assertEqual(flotilla(self.cluster, "scan", self.topic, "-f", "%k "), "0 38 39 ")
 
-    def clean_without_room_for_a_copy(self, keys, batch_records, **config):
+    def compact_without_space_for_a_copy(self, keys, batch_records, **config):
         """60 MB stay, and the disks can spare a fifth of that."""
         self.create_topic(config={"cleanup": "compact", **config})
         values = random.Random(1)
@@ -174,22 +174,22 @@ class FullDiskTest(ClusterTest):
 
         table = write(range(keys))
         self.fill()  # so that nothing is left to compact
-        wait_until("only what lives is left", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
+        wait_until("only live records remain", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
         for disk in self.disks:
             disk.empty()
         self.wait_until_it_takes_records()
         table.update(write(range(0, keys, 2)))
         self.assertGreater(min(map(disk_bytes, self.nodes)), 1.4 * 60e6)
         self.fill()
-        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
+        wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
         self.assertTrue(flotilla(self.cluster, "scan", self.topic) == "".join(sorted(f"{key}\t{value}\n" for key, value in table.items())))
         self.wait_until_it_takes_records()
 
     def test_a_topic_is_compacted_without_space_for_a_copy(self):
-        self.clean_without_room_for_a_copy(12_000, batch_records=100)
+        self.compact_without_space_for_a_copy(12_000, batch_records=100)
 
     def test_so_is_one_whose_batches_are_too_small_to_stay_in_the_wal(self):
-        self.clean_without_room_for_a_copy(21_000, batch_records=4, compression="zstd")
+        self.compact_without_space_for_a_copy(21_000, batch_records=4, compression="zstd")
 
     def test_a_conversion_without_space_for_the_key_index_is_reported_and_finishes_later(self):
         self.create_topic()
@@ -210,7 +210,7 @@ class FullDiskTest(ClusterTest):
         for _ in range(120):
             self.assert_written(self.cluster.others(away)[0].client.write(self.topic, VALUE))
         flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
-        wait_until("the room is back", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
+        wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
 
     def test_retention_frees_a_follower_that_has_no_space_for_the_trim(self):
         self.create_topic()
@@ -221,7 +221,7 @@ class FullDiskTest(ClusterTest):
             self.assert_written(self.put(0, VALUE))
         wait_until("it falls behind", lambda: "UNDER_REPLICATED" in problems(self.cluster))
         flotilla(self.cluster, "topic", "alter", self.topic, "--retention", "1s")
-        wait_until("its room is back", lambda: disk_bytes(small) < 10 * MIB, timeout_s=60)
+        wait_until("its space is reclaimed", lambda: disk_bytes(small) < 10 * MIB, timeout_s=60)
         self.cluster.wait_until_healthy()
 
     def test_a_leader_with_free_space_refuses_when_its_followers_have_none(self):

@@ -21,7 +21,7 @@ def held_of(row):
     return group_pb2.HeldPartition(topic=row.topic, partition=row.partition, epoch=row.epoch)
 
 
-def place_of(row, offset):
+def offset_of(row, offset):
     return group_pb2.GroupOffset(topic=row.topic, partition=row.partition, epoch=row.epoch, offset=offset)
 
 
@@ -113,7 +113,7 @@ class GroupsTest(ClusterTest):
         return list(stub.JoinGroup(request, timeout=TIMEOUT_S).partitions)
 
     def commit(self, member, *rows, offset=0):
-        offsets = [place_of(row, offset) for row in rows]
+        offsets = [offset_of(row, offset) for row in rows]
         request = group_pb2.CommitOffsetsRequest(group=self.group, member=member, offsets=offsets)
         return self.groups.CommitOffsets(request, timeout=TIMEOUT_S)
 
@@ -266,7 +266,7 @@ class GroupsTest(ClusterTest):
         for worker in workers[1:]:
             worker.stop()
         twice = [place for place, times in times_handled(workers).items() if times > 1]
-        self.assertLessEqual(len(twice), 10, "more than what the dead one had in hand")
+        self.assertLessEqual(len(twice), 10, "more than the dead member's uncommitted records")
         self.assertEqual(sum(p.lag_records for p in self.describe().partitions), 0)
 
     def test_the_coordinator_dies(self):
@@ -423,16 +423,16 @@ class GroupsTest(ClusterTest):
         one = self.open("one")
         rows = {row.partition: row for row in (one.next("assigned"), one.next("assigned"))}
         self.assertEqual({one.next("batches").partition, one.next("batches").partition}, {0, 1})
-        stale = place_of(rows[0], 10)
+        stale = offset_of(rows[0], 10)
         stale.epoch -= 1
-        one.say(commits=[stale, place_of(rows[1], 5)])
+        one.say(commits=[stale, offset_of(rows[1], 5)])
         committed = one.next("committed")
         self.assertEqual([place.partition for place in committed.offsets], [1])
         self.assertEqual(reason_name(committed.error), "FENCED")
         # A second member joins at another node, and gets a partition when the first releases it.
         two = self.open("two", self.nodes[1])
         revoked = one.next("revoked")
-        one.say(commits=[place_of(revoked, 7)], released=[held_of(revoked)])
+        one.say(commits=[offset_of(revoked, 7)], released=[held_of(revoked)])
         self.assertEqual(two.next("assigned").offset, 7)
         self.assertEqual(two.next("batches").start_offset, 7)
         two.say(leave=True)
@@ -449,9 +449,9 @@ class GroupsTest(ClusterTest):
         self.assertIsNone(stream.next("batches", within=1))
         stream.say(credit_bytes_total=1 << 20)
         self.assertEqual(stream.next("batches").start_offset, 10)
-        stream.say(seeks=[place_of(row, 3)])
+        stream.say(seeks=[offset_of(row, 3)])
         self.assertEqual(stream.next("batches").start_offset, 3)
-        stream.say(paused=[held_of(row)], commits=[place_of(row, 20)])
+        stream.say(paused=[held_of(row)], commits=[offset_of(row, 20)])
         stream.next("committed")
         self.write(10)
         self.assertIsNone(stream.next("batches", within=1))
@@ -475,7 +475,7 @@ class GroupsTest(ClusterTest):
         self.assert_written(self.client.write(self.topic, b"small"))
         told = stream.next("notice")
         self.assertEqual((told.kind, told.offset), (group_pb2.POLL_NOTICE_KIND_NOT_RECEIVABLE, 20))
-        stream.say(seeks=[place_of(row, 21)])
+        stream.say(seeks=[offset_of(row, 21)])
         self.assertEqual(stream.next("batches").start_offset, 21)
 
     def test_a_stream_follows_an_offset_reset(self):
@@ -483,7 +483,7 @@ class GroupsTest(ClusterTest):
         self.write(20)
         stream = self.open("one")
         row = stream.next("assigned")
-        stream.say(commits=[place_of(row, 20)])
+        stream.say(commits=[offset_of(row, 20)])
         stream.next("committed")
         start = common_pb2.StartPosition(last_records=3)
         reset = group_pb2.ResetOffsetsRequest(group=self.group, position=start, force=True)
@@ -492,7 +492,7 @@ class GroupsTest(ClusterTest):
         self.assertEqual(again.offset, 17)
         self.assertGreater(again.epoch, row.epoch)
         self.assertEqual(stream.next("batches").start_offset, 17)
-        stream.say(commits=[place_of(row, 20)])
+        stream.say(commits=[offset_of(row, 20)])
         self.assertEqual(reason_name(stream.next("committed").error), "FENCED")
 
     def test_a_stream_resumes_on_another_node_without_a_rebalance(self):
@@ -549,13 +549,13 @@ class GroupsTest(ClusterTest):
         wait_until("each leader has sent records", lambda: all(records_sent_by(n) > before[n] for n in leaders))
 
     def test_committed_offsets_are_listed_and_deleted(self):
-        def places():
+        def committed_offsets():
             request = group_pb2.GetOffsetsRequest(group=self.group, topic={"name": self.topic})
             return [(p.partition, p.offset) for p in self.groups.GetOffsets(request, timeout=TIMEOUT_S).offsets]
 
         self.create_topic(partitions=2)
         self.write(10, partitions=2)
-        self.assertEqual(places(), [])
+        self.assertEqual(committed_offsets(), [])
         self.commit("a", *self.join("a", max_wait_ms=5000, session_ms=60_000), offset=4)
         self.assertIn("total lag: 12 records, the oldest is ", self.flotilla("group", "lag", self.group).stderr)
         self.assertTrue(all(0 < p.standstill_ms <= p.lag_ms for p in self.describe().partitions))
@@ -564,13 +564,13 @@ class GroupsTest(ClusterTest):
         self.groups.LeaveGroup(group_pb2.LeaveGroupRequest(group=self.group, member="a"), timeout=TIMEOUT_S)
         self.flotilla(*forget, self.topic, "--dry-run")
         self.flotilla(*forget, f"{self.topic}/2", code=4)
-        self.assertEqual(places(), [(0, 4), (1, 4)])
+        self.assertEqual(committed_offsets(), [(0, 4), (1, 4)])
         self.flotilla(*forget, "--topic", f"{self.topic}/0")
         self.flotilla("group", "reset", self.group, "--to", "latest")
-        self.assertEqual(places(), [(1, 10)])
+        self.assertEqual(committed_offsets(), [(1, 10)])
         read = self.flotilla("-o", "json", "perf", "consume", self.topic, "--group", self.group)
         self.assertEqual(json.loads(read.stdout)["records"], 10)
-        self.assertEqual(places(), [(0, 10), (1, 10)])
+        self.assertEqual(committed_offsets(), [(0, 10), (1, 10)])
 
     def test_a_group_with_members_is_reset_only_by_force(self):
         self.create_topic()

@@ -134,14 +134,14 @@ class PartitionResetTest(GroupScene):
         op.wait_until_dead(lost_id)
 
         place = f"system/{COORDINATORS}/{partitions[0]}"
-        self.assertIn("it can begin anew, empty", self.flotilla("partition", "unsafe-recover", place, code=4).stderr)
+        self.assertIn("reset the partition to empty", self.flotilla("partition", "unsafe-recover", place, code=4).stderr)
         looked = self.flotilla("partition", "unsafe-recover", place, "--begin-anew", code=5).stderr
         self.assertIn("would be forgotten: everything in " + place, looked)
         self.assertIn("nothing was done", looked)
         sound = next(number for number in self.coordinators() if number not in partitions)
         anew = ("--begin-anew", "--i-accept-data-loss")
         refused = self.flotilla("partition", "unsafe-recover", f"system/{COORDINATORS}/{sound}", *anew, code=5)
-        self.assertIn("has a sound copy", refused.stderr)
+        self.assertIn("has a healthy replica", refused.stderr)
         for number in partitions:
             self.flotilla("partition", "unsafe-recover", f"system/{COORDINATORS}/{number}", *anew)
         self.check_forgotten(names, forgotten)

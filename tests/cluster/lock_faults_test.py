@@ -66,14 +66,14 @@ class HoldersTest(LockScene):
         self.acquire(holder)
 
         def give_up(number):
-            node, patience = random.choice(self.nodes), random.uniform(0, 0.1)
+            node, timeout_s = random.choice(self.nodes), random.uniform(0, 0.1)
             self.call("KeepAlive", path=self.root, session=(holder, impatient)[number % 2])
             if number % 2:
                 with failing():
-                    self.acquire(impatient, via=node, claim=str(number), timeout=patience)
+                    self.acquire(impatient, via=node, claim=str(number), timeout=timeout_s)
             else:
                 waiting = self.queue_up(impatient, node, claim=str(number))
-                time.sleep(patience)
+                time.sleep(timeout_s)
                 waiting.cancel()
 
         with concurrent.futures.ThreadPoolExecutor(20) as pool:

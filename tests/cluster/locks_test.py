@@ -41,7 +41,7 @@ class LocksTest(LockScene):
         waiting = self.queue_up(self.session())
         self.await_waiters(1)
         waiting.cancel()
-        wait_until("the place is given up", lambda: not self.described().waiters, 5)
+        wait_until("the waiter has left the queue", lambda: not self.described().waiters, 5)
 
     def test_observers_follow_an_election(self):
         observer = self.stream("ObserveLeader", name=self.lock)

@@ -63,7 +63,7 @@ class OneIsLeftTest(ClusterTest):
         self.assertEqual(recover(left).stdout, looked.stdout, "looking changes nothing")
         done = recover(left, "--i-accept-data-loss")
         self.assertEqual(done.returncode, 0, done)
-        self.assertIn("goes on as the metadata's only voter", done.stdout)
+        self.assertIn("is now the metadata's only voter", done.stdout)
         again = recover(left, "--i-accept-data-loss")
         self.assertEqual(again.returncode, NOTHING_DONE, again)
         self.assertIn("the only voter already", again.stderr)

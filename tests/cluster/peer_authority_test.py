@@ -43,7 +43,7 @@ class PeerAuthorityTest(ClusterTest):
 
     def test_only_the_nodes_authority_makes_a_node(self):
         self.clients.make("node", "impostor")
-        self.assert_refused(self.attempt("node list", self.clients, "impostor"), "is that of no user")
+        self.assert_refused(self.attempt("node list", self.clients, "impostor"), "maps to no user")
         said(self.attempt("node list", self.peers, "peer"))
         self.assert_refused(self.attempt("topic list", self.peers, "peer"), "call as a user")
 

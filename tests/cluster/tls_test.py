@@ -209,7 +209,7 @@ class TlsTest(TlsScene):
         self.addCleanup(intruder.close)
         with failing() as failure:
             intruder.channel.unary_unary("/flotilla.internal.v1.PeerService/Handshake")(b"", timeout=TIMEOUT_S)
-        self.assert_error(failure.error, "PERMISSION_DENIED", text=("app", "none of a node's"), principal="app")
+        self.assert_error(failure.error, "PERMISSION_DENIED", text=("app", "not a node certificate"), principal="app")
         # And a node that is given one says so, before it starts.
         config = self.folder / "intruder.yaml"
         ours = self.certificates.path

@@ -108,32 +108,32 @@ class Reader(Member):
         answer = groups.JoinGroup(group_pb2.JoinGroupRequest(member=self.member, held=rows, **request), timeout=15)
         self.notices += answer.notices
         mine = {(row.topic.topic_id, row.partition): row for row in answer.partitions if not row.revoked}
-        for place in set(held) - set(mine):
-            del held[place]
-        for place, row in mine.items():
-            if place not in held or held[place][0] != row.epoch:
-                held[place] = [row.epoch, row.offset]
+        for key in set(held) - set(mine):
+            del held[key]
+        for key, row in mine.items():
+            if key not in held or held[key][0] != row.epoch:
+                held[key] = [row.epoch, row.offset]
 
     def _read(self, client, held):
         if not held:
             return
-        places = [
+        positions = [
             consume_pb2.FetchPartition(topic={"topic_id": topic}, partition=partition, start={"offset": following})
             for (topic, partition), (_, following) in held.items()
         ]
-        answer = client.consume.Fetch(consume_pb2.FetchRequest(partitions=places, max_wait_ms=200), timeout=15)
+        answer = client.consume.Fetch(consume_pb2.FetchRequest(partitions=positions, max_wait_ms=200), timeout=15)
         if self._end.is_set() and not self._leaves:
             return  # it died before committing these records
         commits = []
         for fetched in answer.partitions:
-            place = (fetched.topic.topic_id, fetched.partition)
-            if fetched.HasField("error") or fetched.next_offset == held[place][1]:
+            key = (fetched.topic.topic_id, fetched.partition)
+            if fetched.HasField("error") or fetched.next_offset == held[key][1]:
                 continue
-            self.handled += [(fetched.partition, offset) for offset in range(held[place][1], fetched.next_offset)]
-            held[place][1] = fetched.next_offset
+            self.handled += [(fetched.partition, offset) for offset in range(held[key][1], fetched.next_offset)]
+            held[key][1] = fetched.next_offset
             commits.append(
                 group_pb2.GroupOffset(
-                    topic=fetched.topic, partition=fetched.partition, offset=fetched.next_offset, epoch=held[place][0]
+                    topic=fetched.topic, partition=fetched.partition, offset=fetched.next_offset, epoch=held[key][0]
                 )
             )
         if commits:
@@ -194,13 +194,13 @@ class Streamer(Member):
         elif kind == "batches":
             fetched = event.batches
             self.handled += [(fetched.partition, offset) for offset in range(fetched.start_offset, fetched.next_offset)]
-            place = group_pb2.GroupOffset(
+            commit = group_pb2.GroupOffset(
                 topic=fetched.topic,
                 partition=fetched.partition,
                 offset=fetched.next_offset,
                 epoch=epochs[fetched.partition],
             )
-            self._said.put(group_pb2.ConsumeRequest(commits=[place]))
+            self._said.put(group_pb2.ConsumeRequest(commits=[commit]))
         elif kind == "notice":
             self.notices.append(event.notice)
 
@@ -211,4 +211,4 @@ class Streamer(Member):
 
 
 def times_handled(workers):
-    return collections.Counter(place for worker in workers for place in list(worker.handled))
+    return collections.Counter(key for worker in workers for key in list(worker.handled))

@@ -68,7 +68,7 @@ class AuditCalls final : public CallService, private ReadSink {
     else AnswerPage(id, *records, answer.result);
   }
 
-  // From the read's start_offset on.
+  // Decodes the records at and after the read's start_offset.
   Result<Records> RecordsOf(partition::FetchResult* read) {
     Records records;
     for (partition::FetchedBatch& batch : read->batches) {
@@ -93,7 +93,8 @@ class AuditCalls final : public CallService, private ReadSink {
     if (!page->after.empty()) {
       uint64_t next = 0;
       if (std::from_chars(page->after.data(), page->after.data() + page->after.size(), next).ec != std::errc()) {
-        return member_.board.Fail(id, Status(Reason::kInvalidArgument, "the page_token is of another list").With("field", "page_token"));
+        return member_.board.Fail(id,
+                                  Status(Reason::kInvalidArgument, "the page_token belongs to another list").With("field", "page_token"));
       }
       start = Offset{next};
     }

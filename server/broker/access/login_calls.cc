@@ -19,7 +19,7 @@ namespace flotilla::broker {
 namespace {
 
 constexpr std::string_view kRenewSession = "/flotilla.internal.v1.AccessService/RenewSession";
-// Of a LoginRequest: a name, a password and a token.
+// The maximum size of a LoginRequest: a name, a password and a token.
 constexpr size_t kLoginBytesMax = 2 * security::limits::kPasswordBytesMax;
 
 Status TooManyLogins(const std::string& what, size_t limit) {
@@ -166,7 +166,7 @@ class LoginCalls final : public CallService {
   const MemberContext member_;
   std::deque<Waiting> waiting_;
   std::optional<Waiting> trying_;
-  std::deque<Failure> failures_;                                    // that are not answered yet
+  std::deque<Failure> failures_;                                    // failed logins whose response is still delayed
   std::map<std::string, std::multiset<std::string>> failed_users_;  // their user names, by host
 };
 

@@ -24,7 +24,7 @@ constexpr std::string_view kResetAdmin = "/flotilla.internal.v1.AccessService/Re
 // A page ends with the subject that exceeds this size. Any stub can receive this much plus one subject, whose dangling grants appear twice.
 constexpr size_t kPageBytes = flotilla::limits::kMiB;
 
-// The serialized response to a change, by the image that has the change.
+// Builds the serialized response to a change from the image that contains the change.
 using Respond = std::function<std::string(const metadata::Image& image)>;
 
 class SecurityCalls final : public CallService {
@@ -84,7 +84,7 @@ class SecurityCalls final : public CallService {
     };
   }
 
-  // After the response, the change is in effect on every node.
+  // Responds once the other nodes have applied the change. A node that does not confirm within a second is not waited for.
   void Spread(uint64_t id, const metadata::Answer& answer, const std::string& response) {
     v1::GetMetadataRequest has_it;
     has_it.set_nodes_only(true);
@@ -109,7 +109,7 @@ class SecurityCalls final : public CallService {
     if (request.password().empty()) return Submit(id, security::ChangeOf(request, std::nullopt), respond);
     if (Status status = security::CheckPassword(request.password()); !status.ok()) return member_.board.Fail(id, status);
     if (deriving_ >= security::limits::kLoginsWaitingMax) {
-      return member_.board.Fail(id, Status(Reason::kOverloaded, "too many new passwords wait for their turn; ask again shortly"));
+      return member_.board.Fail(id, Status(Reason::kOverloaded, "too many password changes are pending; retry shortly"));
     }
     ++deriving_;
     context_.passwords.Post([this, id, request, respond, keys = security::NewPasswordKeys(context_.options.secrets)] {
@@ -201,7 +201,7 @@ class SecurityCalls final : public CallService {
     member_.board.Answer(id, response);
   }
 
-  // False, here and below: the subject is not in this list.
+  // The AddRow overloads return false if the subject does not belong in the list.
   bool AddRow(uint64_t id, const v1::ListUsersRequest& /*request*/, const Subject& subject, v1::ListUsersResponse* response) const {
     if (!security::IsUser(subject.name())) return false;
     if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kUser, subject.name())) return false;
@@ -241,7 +241,7 @@ class SecurityCalls final : public CallService {
 
   const AccessContext context_;
   const MemberContext member_;
-  size_t deriving_ = 0;  // new passwords
+  size_t deriving_ = 0;  // new passwords whose keys are being derived
   raft::Tick reset_at_ = raft::kNever;
 };
 

@@ -24,7 +24,7 @@ struct AccessContext {
 
 // LoginService.
 std::unique_ptr<CallService> MakeLoginCalls(const AccessContext& context);
-// SecurityService, but for the audit log; and the key of `flotillad reset-admin`.
+// SecurityService, except its audit calls. Also submits the key of `flotillad reset-admin`.
 std::unique_ptr<CallService> MakeSecurityCalls(const AccessContext& context);
 // Exchanges the usage of users with quotas with the other nodes.
 std::unique_ptr<CallService> MakeQuotaReports(const AccessContext& context);
@@ -37,7 +37,7 @@ inline constexpr uint32_t kAuditUsage = 1;
 // Creates the audit topic, and appends this node's events and usage.
 class AuditWriter : public CallService {
  public:
-  // "AUDIT_UNWRITTEN: ...", while events have waited for long.
+  // "AUDIT_UNWRITTEN: ...", once writes have been failing for ten seconds.
   virtual std::optional<std::string> Warning() const = 0;
   // Flushes the aggregated events and usage, because the node is about to stop.
   virtual void Hurry() = 0;

@@ -168,8 +168,8 @@ void ClusterCalls::Tick() {
     }
     const uint64_t id = at->first;
     at = waiting_.erase(at);
-    member_.board.Fail(
-        id, Status(Reason::kNoLeader, "this node has not applied the metadata version that was asked for in time; ask again or elsewhere"));
+    member_.board.Fail(id, Status(Reason::kNoLeader,
+                                  "this node has not applied the metadata version that was asked for in time; retry, or use another node"));
   }
 }
 

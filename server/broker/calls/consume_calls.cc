@@ -116,7 +116,7 @@ void ConsumeCalls::GrantCredit(uint64_t id, const v1::GrantCreditRequest& reques
   if (request.total_bytes() < 1 || !node) {
     return member_.board.Fail(
         id, Status(Reason::kInvalidArgument,
-                   !node ? "subscription_id " + Quoted(request.subscription_id()) + " is none; use the one of SubscriptionStarted"
+                   !node ? "subscription_id " + Quoted(request.subscription_id()) + " is not valid; use the id from SubscriptionStarted"
                          : "total_bytes " + std::to_string(request.total_bytes()) + " grants nothing; give the total of all grants")
                 .With("field", node ? "total_bytes" : "subscription_id"));
   }

@@ -50,28 +50,28 @@ std::optional<std::string> FromHex(std::string_view text) {
   return bytes;
 }
 
-struct ScanPlace {
+struct ScanPosition {
   std::optional<uint32_t> partition = {};
   std::optional<std::string> after = {};
 };
 
 // Nothing: the token is malformed.
-std::optional<ScanPlace> PlaceOf(std::string_view token) {
-  ScanPlace place;
+std::optional<ScanPosition> ScanPositionOf(std::string_view token) {
+  ScanPosition position;
   if (token.starts_with(kOfPartition)) {
     token.remove_prefix(kOfPartition.size());
     uint32_t number = 0;
     const auto [end, error] = std::from_chars(token.data(), token.data() + token.size(), number);
     if (error != std::errc()) return std::nullopt;
-    place.partition = number;
+    position.partition = number;
     token.remove_prefix(static_cast<size_t>(end - token.data()));
-    if (token.empty()) return place;
+    if (token.empty()) return position;
     token.remove_prefix(1);
   }
-  if (token.empty()) return place;
+  if (token.empty()) return position;
   if (!token.starts_with(kAfterKey)) return std::nullopt;
-  place.after = FromHex(token.substr(kAfterKey.size()));
-  return place.after ? std::optional(place) : std::nullopt;
+  position.after = FromHex(token.substr(kAfterKey.size()));
+  return position.after ? std::optional(position) : std::nullopt;
 }
 
 std::string TokenAfterKey(std::string_view key) { return std::string(kAfterKey) + ToHex(key); }
@@ -175,20 +175,20 @@ void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
                                                  std::to_string(kScanPageMax) + ", or 0 for " + std::to_string(kScanPageDefault))
                 .With("field", "page_size"));
   }
-  const std::optional<ScanPlace> place = PlaceOf(request.page_token());
-  if (!place || place->partition.has_value() != call->one_partition) {
+  const std::optional<ScanPosition> position = ScanPositionOf(request.page_token());
+  if (!position || position->partition.has_value() != call->one_partition) {
     return member_.board.Fail(
         id, Status(Reason::kInvalidArgument, "page_token " + Quoted(request.page_token()) + " is not valid; pass next_page_token unchanged")
                 .With("field", "page_token"));
   }
   call->scan = request;
-  call->after = place->after;
+  call->after = position->after;
   if (!call->after && request.has_after_key()) call->after = request.after_key();
   call->count = request.page_size() == 0 ? kScanPageDefault : static_cast<size_t>(request.page_size());
   const bool one = call->one_partition;
   calls_.insert_or_assign(id, *std::move(call));
   if (!one) return BeginScan(id);
-  AddPart(id, *place->partition, {});
+  AddPart(id, *position->partition, {});
   Ask(next_token_ - 1);
 }
 
@@ -278,7 +278,7 @@ void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
       v1::ScanResponse found;
       found.ParseFromString(*response.bytes);
       for (v1::StoredRecord& record : *found.mutable_records()) answer.records.emplace_back(std::move(record));
-      if (const auto place = PlaceOf(found.next_page_token()); place) answer.upto = place->after;
+      if (const auto position = ScanPositionOf(found.next_page_token()); position) answer.upto = position->after;
     }
     OnAnswer(token, std::move(answer));
   });

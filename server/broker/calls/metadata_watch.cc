@@ -154,7 +154,7 @@ void MetadataWatch::Tick() {
   const raft::Tick quiet = around_.time.now() - handed_at_;
   if (busy_) {
     if (quiet < around_.time.Ticks(around_.options.stall)) return;
-    return End(Refuse(Refusal::kSlowConsumer, "nothing of this stream was read for " +
+    return End(Refuse(Refusal::kSlowConsumer, "the client has not read from this stream for " +
                                                   std::to_string(around_.options.stall / std::chrono::seconds(1)) +
                                                   " seconds; open it again with the version of the last message")
                    .With("limit_ms", std::to_string(around_.options.stall / std::chrono::milliseconds(1))));

@@ -28,7 +28,7 @@ Result<uint64_t> LastOf(const Page& page) {
   uint64_t last = 0;
   for (const char c : page.after) {
     if (c < '0' || c > '9' || page.after.size() > 9) {
-      return Status(Reason::kInvalidArgument, "page_token was in no answer; use next_page_token as it came").With("field", "page_token");
+      return Status(Reason::kInvalidArgument, "page_token is not valid; pass next_page_token unchanged").With("field", "page_token");
     }
     last = last * 10 + static_cast<uint64_t>(c - '0');
   }

@@ -125,8 +125,7 @@ class EvacuationReport {
     if (leads_metadata_) Obstacle("it still leads the metadata");
     if (decommissioning() && votes_on_metadata_ && out_.replicas_left() == 0) {
       Obstacle(
-          "it still votes on the metadata; a node that is alive and has caught up takes its seat, and one that is dead and will not return "
-          "has to be removed");
+          "it is still a metadata voter; a live, caught-up node will replace it, and a dead node that will not return must be removed");
     }
   }
 

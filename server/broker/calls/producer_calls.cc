@@ -31,11 +31,11 @@ Status CheckNumbers(const v1::InitProducerRequest& request) {
 Status WhyNone(const Result<std::string>& answer) {
   // Its client did nothing wrong, and is well served elsewhere.
   if (RefusalOf(answer.status()) == Refusal::kNodeNotFound) {
-    return Status(Reason::kShuttingDown, "this node was removed from the cluster and is about to stop; ask another one");
+    return Status(Reason::kShuttingDown, "this node was removed from the cluster and is about to stop; use another node");
   }
   // An id that was reserved and lost with its answer belongs to nobody: to ask again does no harm.
   if (answer.ok() || answer.status().reason() == Reason::kOutcomeUnknown) {
-    return Status(Reason::kNoLeader, "no producer ids could be had from the metadata; nothing was done, ask again");
+    return Status(Reason::kNoLeader, "no producer ids could be allocated by the metadata leader; nothing was done, retry");
   }
   return answer.status();
 }

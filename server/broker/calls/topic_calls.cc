@@ -241,7 +241,7 @@ void TopicCalls::Undelete(uint64_t id, const v1::UndeleteTopicRequest& request) 
   decisions_.Submit(undelete, [this, id](const metadata::Answer& answer) {
     if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
     const metadata::Topic* topic = member_.image().FindTopic(answer.outcome.topic);
-    if (topic == nullptr) return member_.board.Fail(id, Refuse(Refusal::kTopicNotFound, "the topic was deleted for good right after it"));
+    if (topic == nullptr) return member_.board.Fail(id, Refuse(Refusal::kTopicNotFound, "the topic was purged right afterwards"));
     v1::UndeleteTopicResponse response;
     *response.mutable_topic() = DescribeTopic(*topic, member_.leaders);
     response.set_metadata_version(static_cast<int64_t>(answer.version.value()));

@@ -34,7 +34,7 @@ std::string ClockWarning(int64_t theirs_ms, int64_t ours_ms) {
   const int64_t ahead = theirs_ms - ours_ms;
   if (theirs_ms == 0 || std::abs(ahead) <= kClockSkewMillisMax) return {};
   return "CLOCK_SKEW: its clock is " + std::to_string(std::abs(ahead) / 1000) + " s " + (ahead > 0 ? "ahead of" : "behind") +
-         " that of the metadata leader; set the clocks right (chrony, systemd-timesyncd), records get their times by them";
+         " that of the metadata leader; synchronize the clocks (chrony, systemd-timesyncd): they set the records' append times";
 }
 
 Uuid UuidOf(const std::string& bytes) { return Uuid::FromBytes(bytes).value_or(Uuid()); }

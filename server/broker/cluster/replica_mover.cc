@@ -41,7 +41,7 @@ std::string NoMajority(const GroupSight& group, const std::vector<ReplicaId>& vo
     if (!group.near.contains(id)) silent.push_back(id);
   }
   if (2 * silent.size() < voters.size()) return "";
-  return "the replicas on " + Nodes(silent) + " do not answer or are far behind: those that are to vote have no majority";
+  return "the replicas on " + Nodes(silent) + " do not answer or are far behind: the new voters would have no quorum";
 }
 
 // The change, if those that vote after it can agree to it.
@@ -209,7 +209,7 @@ GroupSight ReplicaMover::SightOf(const raft::CoreStatus& status, LogIndex end_be
 void ReplicaMover::Look(GroupId group, const metadata::Partition& partition, const raft::RaftCore& core) {
   Row& row = rows_.at(group);
   if (!row.synced) {
-    row.stalled = sync_failed_ ? "the metadata has no leader that could confirm what is wanted" : "";
+    row.stalled = sync_failed_ ? "the metadata has no leader that could confirm the target replicas" : "";
     return;
   }
   const raft::CoreStatus status = core.status();
@@ -247,7 +247,7 @@ void ReplicaMover::HandOver(GroupId group, Row* row, const MoveStep& step) {
   const Status begun = member_.host.TransferLeadership(group, heir);
   // It ends by itself, one way or the other; then another one is asked.
   row->again_at = member_.time.now() + member_.election_ticks;
-  row->stalled = row->handed_over > heirs.size() + 1 ? "no replica that is to stay takes the leadership" : "";
+  row->stalled = row->handed_over > heirs.size() + 1 ? "no remaining replica accepts the leadership" : "";
   LOG(INFO) << "leader_leaves group=" << group << " to=" << heir << " status=\"" << begun << '"';
 }
 
@@ -279,7 +279,7 @@ void ReplicaMover::Told(GroupId group, Term term, uint64_t epoch, const Status& 
   row->telling = false;
   // The image says so soon. If it does not: once more.
   row->again_at = member_.time.now() + kAgainTicks;
-  row->stalled = status.ok() ? "" : "the metadata does not take it down: " + std::string(status.message());
+  row->stalled = status.ok() ? "" : "the metadata leader did not record the change: " + std::string(status.message());
 }
 
 // What holds it up, if anything does.
@@ -311,9 +311,9 @@ void ReplicaMover::Watch(const raft::CoreStatus& status, const MoveStep& step, R
     }
   }
   if (!still.empty()) {
-    row->stalled = "the new replica on " + Nodes(still) + " gets nothing: its node may be down, cut off, out of space, or damaged";
+    row->stalled = "the new replica on " + Nodes(still) + " receives no data: its node may be down, cut off, out of space, or damaged";
   } else if (!behind.empty()) {
-    row->stalled = "more is written than is copied to " + Nodes(behind) + "; raise move_rate_bytes, or write less";
+    row->stalled = "the produce rate exceeds the copy rate to " + Nodes(behind) + "; raise move_rate_bytes, or write less";
   }
 }
 

@@ -53,7 +53,7 @@ void FenceGate::Learn(Gate& gate, const Fence& fence) {
   auto oldest = gate.highest.end();
   for (auto at = gate.highest.begin(); at != gate.highest.end(); ++at) {
     if (oldest != gate.highest.end() && oldest->second.used_at < at->second.used_at) continue;
-    // A late answer about a smaller token must still find the larger one.
+    // Do not evict a lock with a check in flight: a late response for a smaller token must still find the larger one.
     const auto asked = gate.asked.lower_bound({.name = at->first, .token = 0});
     if (asked == gate.asked.end() || asked->name != at->first) oldest = at;
   }
@@ -69,7 +69,7 @@ Status FenceGate::CheckToken(GroupId group, const Fence& fence) {
   Gate& gate = GateOf(group);
   const auto known = gate.highest.find(fence.name);
   if (known == gate.highest.end() || known->second.token < fence.token) {
-    return Status(Reason::kNoLeader, "the partition has to ask about the token once more; try again shortly");
+    return Status(Reason::kNoLeader, "the partition leader must verify the fencing token again; try again shortly");
   }
   known->second.used_at = ++uses_;
   if (known->second.token == fence.token) return {};

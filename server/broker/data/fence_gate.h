@@ -23,7 +23,7 @@ namespace flotilla::broker {
 
 class FenceGate {
  public:
-  // The term in which this node leads the partition; nothing: it does not.
+  // Returns the term in which this node leads the partition, or nullopt if it is not the leader.
   using TermOf = std::function<std::optional<Term>(GroupId)>;
   // Queries the coordinator and calls back once: OK, LOCK_FENCED, or the error that prevented the check.
   using Ask = std::function<void(const Fence&, std::function<void(const Status&)>)>;
@@ -38,14 +38,14 @@ class FenceGate {
   };
 
   explicit FenceGate(TermOf term_of) : term_of_(std::move(term_of)) {}
-  // Before the first Admit.
+  // Call before the first Admit.
   void AskWith(Ask ask) { ask_ = std::move(ask); }
 
-  // Nothing waits, so an append without a fence need not come here.
+  // True if no append is waiting. An append without a fence may then bypass the gate.
   bool idle() const { return waiting_ == 0; }
   // Calls `go` exactly once: immediately if the token is known and the sender has no waiting append.
   void Admit(GroupId group, const std::optional<Fence>& fence, const Sender& sender, std::function<void(Check)> go);
-  // The replica closes.
+  // Call when the replica closes.
   void Forget(GroupId group);
 
  private:
@@ -57,7 +57,7 @@ class FenceGate {
     std::optional<Fence> fence;
     Sender sender;
     std::function<void(Check)> go;
-    std::optional<Status> verdict;  // nothing: the coordinator has not answered
+    std::optional<Status> verdict;  // nullopt until the coordinator has responded
   };
   struct Gate {
     std::optional<Term> term;
@@ -66,7 +66,7 @@ class FenceGate {
     std::list<Waiting> waiting;
   };
 
-  // Without the tokens of earlier terms.
+  // Returns the group's gate, after dropping the tokens of earlier terms.
   Gate& GateOf(GroupId group);
   void OnResponse(GroupId group, std::optional<Term> term, const Fence& fence, const Status& verdict);
   void Learn(Gate& gate, const Fence& fence);

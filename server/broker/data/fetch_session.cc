@@ -273,8 +273,7 @@ void Fetches::Finish(uint64_t ticket) {
     if (leaderless && part.result.batches.empty()) part.result.status = LeaderIsElsewhere(image, part.key, {});
     // Nothing is known of it, not even where it begins: to say where to go on would be a guess.
     if (!part.reached && part.result.status.ok()) {
-      part.result.status =
-          Status(Reason::kNoLeader, "the partition's leader did not answer within the time that the others took; ask again");
+      part.result.status = Status(Reason::kNoLeader, "the partition's leader did not respond as fast as the other leaders; retry");
     }
     // What one partition has taken from the limit, the next ones lack; the first batch of the answer is always there.
     auto& batches = part.result.batches;

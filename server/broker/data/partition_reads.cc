@@ -35,7 +35,7 @@ Status LeaderIsElsewhere(const metadata::Image& image, const metadata::Partition
         .With("partition", key.partition);
   }
   return Status(Reason::kNotLeader, "node " + std::to_string(leader.node.value()) + " at " + node->description.client_address +
-                                        " leads partition " + name + "/" + std::to_string(key.partition) + "; ask there")
+                                        " leads partition " + name + "/" + std::to_string(key.partition) + "; send the request there")
       .With("topic", name)
       .With("partition", key.partition)
       .With("leader_node_id", leader.node.value())

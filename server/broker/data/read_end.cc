@@ -5,7 +5,7 @@
 namespace flotilla::broker {
 namespace {
 
-// The first offset from `from` on of which the answer has no record.
+// The first offset at or after `from` for which `batches` have no record.
 Offset FirstMissingOffset(Offset from, const std::vector<partition::FetchedBatch>& batches) {
   for (const partition::FetchedBatch& batch : batches) {
     if (batch.base_offset > from) break;
@@ -19,7 +19,7 @@ Offset FirstMissingOffset(Offset from, const std::vector<partition::FetchedBatch
 bool ReadEnd::IsOvertaken(Offset from, const partition::FetchResult& result) const {
   const Offset gap = FirstMissingOffset(from, result.batches);
   if (gap >= result.next_offset || gap >= offset_) return false;
-  // Retention removes replaced records as well, and counts no revision. That matters in a compacted topic only.
+  // Retention removes replaced records as well, without advancing the compaction revision. That matters in a compacted topic only.
   if (gap < result.log_start_offset) return result.read_since_ms != 0;
   return result.compaction_revision == LogIndex{} || result.compaction_revision != revision_;
 }

@@ -13,7 +13,7 @@ namespace flotilla::broker {
 class ReadEnd {
  public:
   ReadEnd() = default;
-  // At the high watermark of this answer.
+  // Sets the end to the high watermark of `result`.
   explicit ReadEnd(const partition::FetchResult& result) : offset_(result.high_watermark), revision_(result.compaction_revision) {}
 
   Offset offset() const { return offset_; }
@@ -24,7 +24,7 @@ class ReadEnd {
   bool IsOvertaken(Offset from, const partition::FetchResult& result) const;
 
   Offset offset_;
-  LogIndex revision_;  // what compaction had removed by then was replaced by records before `offset_`
+  LogIndex revision_;  // records compacted away up to this revision were replaced by records before `offset_`
 };
 
 }  // namespace flotilla::broker

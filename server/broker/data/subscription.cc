@@ -85,7 +85,7 @@ Status Subscription::Resolve(const v1::SubscribeRequest& request) {
   if (request.has_credit_bytes()) {
     if (request.credit_bytes() < 1) {
       return Status(Reason::kInvalidArgument,
-                    "credit_bytes " + std::to_string(request.credit_bytes()) + " lets nothing through; give at least 1, or leave it out")
+                    "credit_bytes " + std::to_string(request.credit_bytes()) + " allows no records; give at least 1, or leave it out")
           .With("field", "credit_bytes");
     }
     credit_ = request.credit_bytes();
@@ -480,7 +480,7 @@ void Subscription::Fail(size_t index, const Status& status) {
 }
 
 Status SlowConsumer(Duration stall) {
-  return Refuse(Refusal::kSlowConsumer, "nothing of this stream was read for " + std::to_string(stall / std::chrono::seconds(1)) +
+  return Refuse(Refusal::kSlowConsumer, "the client has not read from this stream for " + std::to_string(stall / std::chrono::seconds(1)) +
                                             " seconds; open it again where it stopped")
       .With("limit_ms", std::to_string(stall / std::chrono::milliseconds(1)));
 }

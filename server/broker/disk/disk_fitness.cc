@@ -73,15 +73,15 @@ void DiskFitness::JudgeSpace(const DiskSpace& space, Duration passed) {
 
 std::vector<std::string> DiskFitness::Warnings() const {
   std::vector<std::string> warnings;
-  const std::string meanwhile = "; it leads only what no other node can lead, until ";
+  const std::string meanwhile = "; it leads only partitions that no other node can lead, until ";
   if (slow_) {
     warnings.push_back("DISK_SICK: its disk syncs in " + Millis(sync_time_) + ", " + Millis(options_.slow_sync) +
-                       " is the limit (storage.slow_sync)" + meanwhile + Seconds(ProbationNow()) +
-                       " have been well; look at what else uses the disk, or replace it");
+                       " is the limit (storage.slow_sync)" + meanwhile + "syncs have been fast for " + Seconds(ProbationNow()) +
+                       "; check what else uses the disk, or replace it");
   }
   if (full_) {
     warnings.push_back("DISK_FULL: its disk has " + MiB(free_bytes_) + " free, the reserve is " + MiB(options_.reserve_bytes) +
-                       " (storage.disk_reserve), and data is refused" + meanwhile +
+                       " (storage.disk_reserve), and produce requests are rejected" + meanwhile +
                        MiB(options_.reserve_bytes + options_.reserve_bytes / 4) + " have been free for " + Seconds(options_.well_for) +
                        "; trim or delete topics, or enlarge the disk");
   }

@@ -64,7 +64,7 @@ Status DiskSpaceGate::CheckMajority(GroupId group, FreeSpace needed) const {
   for (const ReplicaId& voter : voters) {
     const auto heard = others_.find(voter.node);
     const metadata::Node* node = member_.image().FindNode(voter.node);
-    if (heard != others_.end() && heard->second.room < needed) {
+    if (heard != others_.end() && heard->second.free_space < needed) {
       one_full = voter.node;
       full += (full.empty() ? "node " : " and node ") + std::to_string(voter.node.value());
     } else if (voter.node == member_.self || (node != nullptr && node->alive)) {
@@ -87,10 +87,10 @@ void DiskSpaceGate::Measure() {
   const DiskSpace space = space_();
   if (space.total_bytes == 0) return;
   free_bytes_ = space.free_bytes;
-  FreeSpace room = FreeSpace::kForRecords;
-  if (space.free_bytes < reserve_bytes_) room = FreeSpace::kForUpkeep;
-  if (space.free_bytes < UpkeepFloorBytes()) room = FreeSpace::kNone;
-  if (std::exchange(free_space_, room) != room) report_at_ = member_.time.now();
+  FreeSpace free_space = FreeSpace::kForRecords;
+  if (space.free_bytes < reserve_bytes_) free_space = FreeSpace::kForUpkeep;
+  if (space.free_bytes < UpkeepFloorBytes()) free_space = FreeSpace::kNone;
+  if (std::exchange(free_space_, free_space) != free_space) report_at_ = member_.time.now();
 }
 
 void DiskSpaceGate::Report() {
@@ -111,7 +111,8 @@ void DiskSpaceGate::Report() {
 void DiskSpaceGate::OnReport(uint64_t id, const internal::v1::TellDiskRoomRequest& request) {
   const NodeId node{request.node_id()};
   if (request.refuses_records()) {
-    others_[node] = {.room = request.refuses_upkeep() ? FreeSpace::kNone : FreeSpace::kForUpkeep, .until = member_.time.In(kBelievedFor)};
+    others_[node] = {.free_space = request.refuses_upkeep() ? FreeSpace::kNone : FreeSpace::kForUpkeep,
+                     .until = member_.time.In(kBelievedFor)};
   } else {
     others_.erase(node);
   }

@@ -31,7 +31,7 @@ class DiskSpaceGate final : public CallService, public partition::DiskGate {
  private:
   enum class FreeSpace : uint8_t { kNone, kForUpkeep, kForRecords };
   struct PeerReport {
-    FreeSpace room = FreeSpace::kForRecords;
+    FreeSpace free_space = FreeSpace::kForRecords;
     raft::Tick until = 0;
   };
 

@@ -35,10 +35,10 @@ void LogWatch::Add(GroupId group, const partition::Partition& replica, LogStats*
   if (topic == nullptr || topic->shelved || topic->topic_namespace != metadata::kDefaultNamespace) return;
   LogStats::Partition row{
       .topic = topic->name, .number = key->partition, .bytes = member_.sizes.Of(group), .outlook = replica.retention().outlook()};
-  if (const partition::Compactor* cleaner = replica.compactor()) {
-    row.cleaning = cleaner->counters();
+  if (const partition::Compactor* compactor = replica.compactor()) {
+    row.cleaning = compactor->counters();
     row.uncompacted_bytes = replica.status().uncompacted_bytes;
-    if (!cleaner->obstacle().ok()) gathered->stalled[row.topic + "/" + std::to_string(row.number)] = cleaner->obstacle().ToString();
+    if (!compactor->obstacle().ok()) gathered->stalled[row.topic + "/" + std::to_string(row.number)] = compactor->obstacle().ToString();
   }
   gathered->topic_bytes[row.topic] += row.bytes;
   gathered->partitions.push_back(std::move(row));

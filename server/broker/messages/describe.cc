@@ -170,7 +170,7 @@ Result<metadata::TopicSelector> SelectorOf(const v1::TopicRef& ref) {
   if (ref.topic_id().empty()) return selector;
   const std::optional<Uuid> id = Uuid::FromText(ref.topic_id());
   if (!id) {
-    return Status(Reason::kInvalidArgument, "topic_id " + Quoted(ref.topic_id()) + " is no UUID; write 8-4-4-4-12 hexadecimal digits")
+    return Status(Reason::kInvalidArgument, "topic_id " + Quoted(ref.topic_id()) + " is not a UUID; write 8-4-4-4-12 hexadecimal digits")
         .With("field", "topic.topic_id");
   }
   selector.id = *id;

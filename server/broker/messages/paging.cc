@@ -20,7 +20,7 @@ Result<Page> PageOf(int32_t page_size, std::string_view token) {
   Page page{.after = {}, .size = static_cast<size_t>(page_size == 0 ? limits::kPageSizeDefault : page_size)};
   if (token.empty()) return page;
   if (token.size() <= kPrefix.size() || token.substr(0, kPrefix.size()) != kPrefix) {
-    return Status(Reason::kInvalidArgument, "page_token " + Quoted(token) + " was in no answer; use next_page_token as it came")
+    return Status(Reason::kInvalidArgument, "page_token " + Quoted(token) + " is not valid; pass next_page_token unchanged")
         .With("field", "page_token");
   }
   page.after = token.substr(kPrefix.size());

@@ -24,7 +24,7 @@ Status Authorizer::CheckTopic(std::string_view principal, security::Action actio
   const metadata::Image& image = *metadata_.image();
   if (!Enforces(principal)) return {};
   const metadata::Topic* found = image.FindTopic(topic);
-  // Clients can name no others; the node reads and writes its own topics for them.
+  // Clients can address only the default namespace. The node accesses system topics on their behalf.
   if (found == nullptr || found->topic_namespace != metadata::kDefaultNamespace) return {};
   return gate_.Final(security::Permit(image, principal, {.action = action, .kind = security::Kind::kTopic, .name = found->name}));
 }

@@ -38,10 +38,11 @@ Status NotInitialized() {
 }
 // It has moved, or is a copy, which it finds out.
 Status NotYetHere() {
-  return Status(Reason::kNoLeader,
-                "this node was started at another address than before, and asks whether it runs at the old one still; try again shortly");
+  return Status(
+      Reason::kNoLeader,
+      "this node was started at another address than before, and is checking that it no longer runs at the old one; try again shortly");
 }
-Status ShuttingDown() { return Status(Reason::kShuttingDown, "this node is about to stop; ask another one"); }
+Status ShuttingDown() { return Status(Reason::kShuttingDown, "this node is about to stop; use another node"); }
 
 std::string Range(uint32_t min, uint32_t max) { return std::to_string(min) + "-" + std::to_string(max); }
 

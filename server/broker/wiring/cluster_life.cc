@@ -156,7 +156,7 @@ Status ClusterLife::Remember(internal::v1::NodeState state) {
 std::string ClusterLife::Describe() const {
   if (asks_) return "at another address than before: asks whether this node runs at " + state_.peer_address() + " still";
   if (birth_) return "founding a cluster";
-  if (!last_problem_.empty()) return "not let into the cluster: " + last_problem_;
+  if (!last_problem_.empty()) return "the cluster rejected this node: " + last_problem_;
   const std::vector<std::string> seeds = OtherSeeds();
   const bool silent = std::all_of(seeds.begin(), seeds.end(), [this](const std::string& seed) { return silent_.contains(seed); });
   if (seeds.empty() || !silent) return "waiting for a cluster; if there is none yet, run `flotilla cluster init` once, on any node";
@@ -176,7 +176,7 @@ std::vector<std::string> ClusterLife::OtherSeeds() const {
 // --- A cluster is born
 
 void ClusterLife::InitCluster(const v1::InitClusterRequest& request, InitDone done) {
-  if (asks_) return done(Status(Reason::kNoLeader, Describe() + "; ask again in some seconds"));
+  if (asks_) return done(Status(Reason::kNoLeader, Describe() + "; retry in a few seconds"));
   if (member()) {
     const metadata::Shared<metadata::Image> image = callbacks_.image();
     // A birth that is not over: whoever asks again waits for it, too.
@@ -190,10 +190,10 @@ void ClusterLife::InitCluster(const v1::InitClusterRequest& request, InitDone do
     return done(std::move(response));
   }
   if (birth_) {
-    return done(Status(Reason::kNoLeader, "this node is founding a cluster at this moment; ask again in a second"));
+    return done(Status(Reason::kNoLeader, "this node is founding a cluster at this moment; retry in a second"));
   }
   if (const Duration left = promised_until_ - around_.clock.Now(); left > Duration::zero()) {
-    return done(Status(Reason::kNoLeader, "another node is founding a cluster with this one; ask again in " +
+    return done(Status(Reason::kNoLeader, "another node is founding a cluster with this one; retry in " +
                                               std::to_string(left / std::chrono::seconds(1) + 1) + " seconds"));
   }
   birth_ = Birth{};
@@ -342,7 +342,7 @@ Status ClusterLife::CheckPlan(const internal::v1::BootstrapRequest& plan) const 
   if (!founding.ok()) return founding.status();
   if (founding->IdOf(options_.description.uuid).value() == 0) {
     return Refuse(Refusal::kNodeMismatch, "the founding plan has another node at " + options_.description.peer_address +
-                                              "; was its disk wiped meanwhile? ask for the cluster again")
+                                              "; was its disk wiped meanwhile? run `flotilla cluster init` again")
         .With("ours", options_.description.uuid.ToString());
   }
   return {};
@@ -361,7 +361,7 @@ Result<internal::v1::BootstrapResponse> ClusterLife::Bootstrap(const internal::v
   const bool promised = promised_until_ > around_.clock.Now() && promised_to_ < request.cluster_id();
   if (promised || birth_) {
     return Status(Reason::kNoLeader,
-                  options_.description.peer_address + " is founding another cluster at this moment; ask again in some seconds");
+                  options_.description.peer_address + " is founding another cluster at this moment; retry in a few seconds");
   }
   if (request.validate_only()) {
     promised_to_ = request.cluster_id();

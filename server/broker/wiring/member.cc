@@ -279,7 +279,7 @@ std::unique_ptr<EventStream> Member::Subscribe(const v1::SubscribeRequest& reque
       AroundSubscriptions(), id, request, caller, sink, [this, id] { subscriptions_.erase(id); },
       [this](std::function<void(const Status&)> then) { board_.SyncMetadata(std::move(then)); });
   subscriptions_.emplace(id, subscription.get());
-  if (stopping_) subscription->End(Status(Reason::kShuttingDown, "this node is about to stop; ask another one"));
+  if (stopping_) subscription->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
   return subscription;
 }
 
@@ -292,7 +292,7 @@ std::unique_ptr<ConsumeStream> Member::Consume(const v1::ConsumeRequest& first, 
     auto reader =
         std::make_unique<Subscription>(AroundSubscriptions(), id, credit, in_group, records, [this, id] { subscriptions_.erase(id); });
     subscriptions_.emplace(id, reader.get());
-    if (stopping_) reader->End(Status(Reason::kShuttingDown, "this node is about to stop; ask another one"));
+    if (stopping_) reader->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
     return reader;
   };
   auto stream = std::make_unique<GroupStream>(
@@ -312,7 +312,7 @@ std::unique_ptr<EventStream> Member::Watch(const v1::WatchMetadataRequest& reque
                                                                            .options = options_.streams},
                                                request, caller.principal, sink, [this, number] { watches_.erase(number); });
   watches_.emplace(number, watch.get());
-  if (stopping_) watch->End(Status(Reason::kShuttingDown, "this node is about to stop; ask another one"));
+  if (stopping_) watch->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
   return watch;
 }
 
@@ -568,7 +568,7 @@ void Member::BeginShutdown() {
   if (std::exchange(stopping_, true)) return;
   membership_calls_.SetStopping();
   audit_writer_->Hurry();
-  const Status stopping(Reason::kShuttingDown, "this node is about to stop; ask another one");
+  const Status stopping(Reason::kShuttingDown, "this node is about to stop; use another node");
   for (const auto& [id, subscription] : subscriptions_) subscription->End(stopping);
   for (const auto& [number, watch] : watches_) watch->End(stopping);
   lock_calls_.EndAll(stopping);

@@ -104,7 +104,8 @@ Status Parse(Edge& edge, const grpc::ByteBuffer& received, google::protobuf::Mes
   grpc::ProtoBufferReader in = ReaderOf(received);
   if (in.status().ok() && request->ParseFromZeroCopyStream(&in)) return {};
   edge.Rejected(Rejection::kCorrupt);
-  return Status(Reason::kCorruptMessage, "the request does not decode as " + request->GetTypeName() + "; is the client's .proto ours?");
+  return Status(Reason::kCorruptMessage,
+                "the request does not decode as " + request->GetTypeName() + "; check that the client uses Flotilla's .proto files");
 }
 
 Result<RawProduce> ReadProduce(Edge& edge, const grpc::ByteBuffer& received) {

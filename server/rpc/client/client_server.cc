@@ -128,7 +128,7 @@ Status ClientServerImpl::Listen() {
   for (const auto& service : services_) builder.RegisterService(service.get());
   edge_.ready.Give();
   server_ = builder.BuildAndStart();
-  if (server_ == nullptr) return Refuse(Refusal::kInternal, "gRPC does not start a server; its own log says why");
+  if (server_ == nullptr) return Refuse(Refusal::kInternal, "the gRPC server failed to start; see gRPC's log messages");
   server_port_->Start();
   keeper_ = std::thread([this] { Run(); });
   return {};

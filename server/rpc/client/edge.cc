@@ -11,7 +11,7 @@ namespace flotilla::rpc::client {
 Status Edge::CheckOpen() {
   if (!shutting_down_) return {};
   Rejected(Rejection::kShuttingDown);
-  return Status(Reason::kShuttingDown, "this node is about to stop; ask another one");
+  return Status(Reason::kShuttingDown, "this node is about to stop; use another node");
 }
 
 Status Edge::CheckCall() {
@@ -56,9 +56,9 @@ Status Edge::TakeAnswerBytes(size_t bytes) {
   if (before == 0 || before + bytes <= options.answer_bytes_max) return {};
   ReturnAnswerBytes(bytes);
   Rejected(Rejection::kOverloaded);
-  return Status(Reason::kOverloaded, "clients have not taken " + std::to_string(before) +
-                                         " bytes of what they asked this node for; the limit is " +
-                                         std::to_string(options.answer_bytes_max) + ", ask again soon, or for less")
+  return Status(Reason::kOverloaded, "clients have not yet read " + std::to_string(before) +
+                                         " bytes of this node's fetch responses; the limit is " + std::to_string(options.answer_bytes_max) +
+                                         ", retry shortly, or fetch less")
       .With("limit", options.answer_bytes_max);
 }
 

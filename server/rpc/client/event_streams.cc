@@ -51,7 +51,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   }
   void EndForShutdown() final {
     stream_.reset();
-    End(Status(Reason::kShuttingDown, "this node is about to stop; ask another one"));
+    End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
   }
 
  protected:

@@ -10,9 +10,9 @@
 namespace flotilla::rpc::client {
 namespace {
 
-// What a RecordBatch takes beside its records, at most.
+// The maximum size of a RecordBatch without its records.
 constexpr size_t kBatchFrameBytes = 128;
-// And an Error that says that a record is not receivable.
+// The maximum size of a RECORD_NOT_RECEIVABLE error.
 constexpr size_t kErrorBytes = 512;
 
 size_t Without(size_t bytes, size_t taken) { return bytes - std::min(bytes, taken); }
@@ -21,7 +21,7 @@ size_t Without(size_t bytes, size_t taken) { return bytes - std::min(bytes, take
 
 Reader ReaderOf(const google::protobuf::RepeatedField<int>& accepted_codecs, int32_t receive_bytes_max) {
   Reader reader;
-  for (const int codec : accepted_codecs) {  // those that this broker does not know are none it would send
+  for (const int codec : accepted_codecs) {  // unknown codecs are ignored: this broker never sends them
     if (codec == v1::CODEC_LZ4) reader.codecs.Add(partition::Codec::kLz4);
     if (codec == v1::CODEC_ZSTD) reader.codecs.Add(partition::Codec::kZstd);
   }
@@ -59,7 +59,7 @@ Result<FetchBudget::Left> FetchBudget::Fill(size_t bytes_max, broker::FetchedPar
   return Left{.batches = std::move(batches), .refused = std::move(cursor.refused)};
 }
 
-// Of records, for the batch that comes next.
+// The budget for the records of the next batch.
 size_t FetchBudget::BytesFor(const Cursor& cursor) const {
   const size_t asked = begun_ ? std::min(bytes_left_, cursor.bytes) : cursor.alone;
   return std::min(asked, Without(receivable_left_, kBatchFrameBytes));
@@ -96,7 +96,7 @@ Result<bool> FetchBudget::TakePart(const partition::FetchedBatch& batch, Cursor*
     run = opened->Fit(first, ~size_t{0}, 1);
     const bool told = reader_.receive_bytes_max != 0;
     const auto receivable = [&](size_t bytes) { return !told || bytes + kBatchFrameBytes <= receivable_; };
-    // Compressed it may be received although the record is not.
+    // The compressed batch may fit although the uncompressed record does not.
     const bool as_stored = reader_.codecs.Has(batch.header.codec) && batch.records.size() <= run.bytes && receivable(batch.records.size());
     if (!as_stored && !receivable(run.bytes)) {
       if (begun_ && receivable_left_ < kErrorBytes) return false;

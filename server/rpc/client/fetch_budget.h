@@ -1,7 +1,7 @@
 // The size budget of one fetch response: no more than the consumer asked for, and nothing that it cannot receive.
 //
-//   FetchBudget room(reader, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(answer)}, tools);
-//   for (broker::FetchedPartition& fetched : answer.partitions) room.Fill(max_bytes, &fetched);
+//   FetchBudget budget(reader, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(answer)}, tools);
+//   for (broker::FetchedPartition& fetched : answer.partitions) budget.Fill(max_bytes, &fetched);
 //
 // Batches are added as stored while they fit. A batch in a codec that the consumer does not accept is decompressed. A batch too large for
 // any response is split (partition/fetch_parts.h); the first part in a response has at least one record.
@@ -46,12 +46,12 @@ class FetchBudget {
     partition::OpenBatches& open;
     partition::Decompressor& decompressor;
     const Clock& clock;
-    // Memory for what is decompressed, until the message was taken. OVERLOADED.
+    // Reserves memory for decompressed records until the client has read the response. OVERLOADED.
     std::function<Status(size_t)> take_memory;
   };
   // What did not fit.
   struct Left {
-    std::vector<partition::FetchedBatch> batches;  // of the first one, what is at or after next_offset
+    std::vector<partition::FetchedBatch> batches;  // in the first one, only the records from next_offset on remain to be sent
     // Why the record at next_offset goes into no message: RECORD_NOT_RECEIVABLE (offset, size_bytes, receive_bytes_max), DATA_LOSS.
     Status refused;
   };
@@ -71,7 +71,7 @@ class FetchBudget {
     size_t alone = 0;
     Status refused;
   };
-  // Each: whether all of the batch is in the message.
+  // These return whether the whole batch was added to the response.
   Result<bool> Take(const partition::FetchedBatch& batch, Cursor* cursor);
   Result<bool> TakeWhole(const partition::FetchedBatch& batch, Cursor* cursor);
   Result<bool> TakePart(const partition::FetchedBatch& batch, Cursor* cursor);

@@ -44,7 +44,7 @@ Result<const metadata::Topic*> FindTopic(const RawTopic& raw, const metadata::Im
   metadata::TopicSelector selector{.topic_namespace = raw.topic_namespace, .name = raw.name, .id = {}};
   if (!raw.topic_id.empty()) {
     const std::optional<Uuid> id = Uuid::FromText(raw.topic_id);
-    if (!id) return Invalid("topic.topic_id", "topic id " + Quoted(raw.topic_id) + " is no UUID; copy it from GetTopic");
+    if (!id) return Invalid("topic.topic_id", "topic id " + Quoted(raw.topic_id) + " is not a UUID; copy it from GetTopic");
     selector.id = *id;
   }
   return metadata::SelectTopic(selector, image);
@@ -67,12 +67,11 @@ Status CheckNumbers(const RawItem& item) {
   if (batch.base_sequence < 0) return Negative("batch.base_sequence", batch.base_sequence);
   if (item.expected_next_offset.value_or(0) < 0) return Negative("expected_next_offset", *item.expected_next_offset);
   if (item.expected_next_offset && !item.partition) {
-    return Invalid("expected_next_offset", "expected_next_offset without a partition; an offset is one of a partition, name it");
+    return Invalid("expected_next_offset", "expected_next_offset without a partition; offsets are per partition, so set the partition");
   }
   if (item.expected_key_offset.value_or(0) < 0) return Negative("expected_key_offset", *item.expected_key_offset);
   if (item.expected_key_offset && item.expected_key_absent) {
-    return Invalid("expected_key_absent",
-                   "expected_key_offset and expected_key_absent; a key has a newest record or it has none, say one of them");
+    return Invalid("expected_key_absent", "expected_key_offset and expected_key_absent; they exclude each other, set only one");
   }
   return {};
 }
@@ -80,7 +79,7 @@ Status CheckNumbers(const RawItem& item) {
 Result<partition::Codec> CodecOfContent(const RawBatch& batch) {
   if (batch.codec == v1::CODEC_UNSPECIFIED) {
     if (!batch.compressed) return partition::Codec::kNone;
-    return Refuse(Refusal::kCorruptRecords, "compressed_records without a codec; say which one it is");
+    return Refuse(Refusal::kCorruptRecords, "compressed_records without a codec; set the codec");
   }
   const Result<partition::Codec> codec = partition::CodecOf(static_cast<uint32_t>(batch.codec));
   if (!codec.ok()) return codec.status();
@@ -137,8 +136,7 @@ Status CheckKeys(const PreparedBatch& batch, int32_t partition, const metadata::
     const std::optional<std::string_view>& key = walk.record().key;
     const std::string which = "record " + std::to_string(number);
     if (!key) {
-      return Invalid("batch.records",
-                     which + " has no key; topic " + Quoted(topic.name) + " keeps the newest record of each key, give it one")
+      return Invalid("batch.records", which + " has no key; topic " + Quoted(topic.name) + " is compacted, so every record needs a key")
           .With("record", number);
     }
     if (key->size() > partition::limits::kKeyBytesMax) {
@@ -235,12 +233,13 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
   const Result<partition::Codec> codec = CodecOfContent(*item.batch);
   if (!codec.ok()) return codec.status();
   if (!item.partition && *codec != partition::Codec::kNone) {
-    return Invalid("partition", "a compressed batch without a partition; the broker does not look inside, name the partition");
+    return Invalid("partition",
+                   "a compressed batch without a partition; the broker does not split compressed batches by key, so set the partition");
   }
   if (!item.partition && item.batch->producer_id != 0 && !target.spread_was_said) {
     return Invalid("partition_count",
-                   "partition_count is missing; with a producer id and without a partition every attempt has to "
-                   "go the same way, send the number from InitProducer");
+                   "partition_count is missing; with a producer id and without a partition every retry must be partitioned the same way, "
+                   "so send the number from InitProducer");
   }
   const partition::BatchClaims claims{.codec = *codec,
                                       .crc32c = item.batch->crc32c,
@@ -253,12 +252,12 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
   if (item.expected_key_absent) condition.emplace();
   if (condition && batch->summary.records != 1) {
     return Invalid("batch.records", "a condition on a key with " + std::to_string(batch->summary.records) +
-                                        " records; it is for one, send the others as items of their own");
+                                        " records; it applies to a single record, so send the others as separate items");
   }
   const bool keyed = metadata::IsCompacted(target.topic);
   if (condition && !keyed) {
     return Refuse(Refusal::kUnsupported, "topic " + Quoted(target.topic.name) +
-                                             " does not keep the newest record of each key, and so knows no condition on a key; use "
+                                             " is not compacted, so it supports no condition on a key; use "
                                              "expected_next_offset, or a topic with cleanup compact")
         .With("topic", target.topic.name);
   }

@@ -60,7 +60,7 @@ class Describer {
     response->mutable_error_response()->set_error_message(text);
   }
 
-  // The file, and behind it all that it imports.
+  // Adds the file, followed by its transitive imports.
   static void PutFile(const FileDescriptor* file, const std::string& what, ServerReflectionResponse* response) {
     if (file == nullptr) return PutError(grpc::StatusCode::NOT_FOUND, "this node describes no " + what, response);
     std::vector<const FileDescriptor*> files = {file};

@@ -49,8 +49,8 @@ class SmallCall : public OrderedServerReactor, public LongCall {
 
   // --- LongCall
   void LookAfter(MonotonicTime now) final {
-    const Duration patience = end_ ? edge_.options.end_grace : edge_.options.answer_max;
-    if (writing_ && now - wrote_at_ >= patience) return context_->TryCancel();  // the client does not read the response
+    const Duration timeout = end_ ? edge_.options.end_grace : edge_.options.answer_max;
+    if (writing_ && now - wrote_at_ >= timeout) return context_->TryCancel();  // the client does not read the response
     if (!end_) {
       if (const Status still = call_context_->Recheck(); !still.ok()) return End(still);
     }
@@ -58,7 +58,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   }
   void EndForShutdown() final {
     Look();
-    End(Status(Reason::kShuttingDown, "this node is about to stop; ask another one"));
+    End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
   }
 
  protected:
@@ -80,9 +80,9 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     if (in_streams_) edge_.LeaveStream();
   }
 
-  // gRPC's thread: what is needed of the request.
+  // Parses the request. Runs on gRPC's thread.
   virtual Status Take(const grpc::ByteBuffer& request) = 0;
-  // The request was taken: to be answered with Write or End.
+  // Handles the parsed request. Must call Write or End.
   virtual void Answer() = 0;
   // The answer was written.
   virtual void Answered() = 0;
@@ -129,7 +129,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   Status TooLarge(size_t bytes) {
     edge_.Rejected(Rejection::kTooLarge);
     return Status(Reason::kLimitExceeded, "the request has " + std::to_string(bytes) + " bytes; the limit is " +
-                                              std::to_string(kRequestBytesMax) + ": it is a name, or two")
+                                              std::to_string(kRequestBytesMax) + ": the request should hold only a service or symbol name")
         .With("limit", kRequestBytesMax)
         .With("value", bytes);
   }

@@ -1,7 +1,7 @@
-// gRPC's own services on the clients' port: grpc.health.v1, and server reflection in both of its names. Included by files that know gRPC.
+// gRPC's own services on the clients' port: grpc.health.v1, and server reflection (v1 and v1alpha). Included by files that know gRPC.
 //
-// gRPC has both, too, but its reflection holds a thread for each stream that is open, and its health service counts nothing and keeps a
-// stopping server waiting for whoever watches.
+// gRPC has both, too, but its reflection holds a thread for each stream that is open, and its health service has no metrics and lets open
+// Watch calls block shutdown.
 //
 // As in reactors.h, each function makes a reactor that lives until its call is over.
 #pragma once

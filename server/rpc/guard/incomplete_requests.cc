@@ -104,7 +104,7 @@ void IncompleteRequests::BreakOffLargest(uint64_t total) {
             [](const Candidate& a, const Candidate& b) { return std::tie(a.read, a.bytes, *a.peer) > std::tie(b.read, b.bytes, *b.peer); });
   for (const Candidate& candidate : candidates) {
     if (total <= bytes_max_ - Room(bytes_max_)) return;
-    port_->BreakOff(*candidate.peer, "of all connections it has sent most of requests that do not come to their end");
+    port_->BreakOff(*candidate.peer, "it holds the most memory in incomplete requests of all connections");
     total -= candidate.bytes;
   }
 }

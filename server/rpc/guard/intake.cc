@@ -16,7 +16,7 @@ constexpr auto kCallsWaitingPause = std::chrono::milliseconds(1);
 // gRPC creates all calls of one read before it dispatches the first. A call is about 100 bytes, and gRPC would read up to 4 MiB at once.
 constexpr int kReadBytesMax = 64 * 1024;
 
-// The thread hands calls to us; gRPC never changes which ones do.
+// Whether this thread dispatches calls. gRPC never changes which threads do.
 thread_local bool hands_calls_over = false;
 
 void NoteHandOver() {
@@ -94,7 +94,7 @@ grpc::GenericCallbackServerContext* Intake::NewGenericCallbackServerContext() {
   return nullptr;  // gRPC makes its own
 }
 
-// gRPC's own come here all the same.
+// gRPC also passes the contexts that it allocated itself. The cast yields null for those.
 void Intake::Release(grpc::CallbackServerContext* context) { delete dynamic_cast<Context*>(context); }
 
 grpc::ServerGenericBidiReactor* Intake::CreateReactor(grpc::GenericCallbackServerContext* context) {

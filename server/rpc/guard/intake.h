@@ -5,8 +5,8 @@
 // nothing. gRPC allocates each call's context here, on the reading thread, which lets us count calls. While many wait, reads are deferred
 // (ReadListener::IsBehind). If that is not enough:
 //
-// - a thread that hands calls over, too, and has taken off more than a connection may have open without handing one over reads such a
-//   client: the connection is broken off;
+// - if a dispatching thread reads more than `burst_calls_max` calls without dispatching one, it is reading from such a client, and the
+// connection is closed;
 // - any other thread is slowed down.
 #pragma once
 
@@ -25,7 +25,7 @@ class Intake final : public grpc::ContextAllocator, private grpc::CallbackGeneri
   static void Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder,
                     grpc::CallbackGenericService* by_name = nullptr);
 
-  // For registered services: the call of this context has been handed to us, on this thread.
+  // For registered services: reports that this thread has dispatched the context's call.
   static void Took(grpc::CallbackServerContext* context);
 
  private:
@@ -34,7 +34,7 @@ class Intake final : public grpc::ContextAllocator, private grpc::CallbackGeneri
   Intake(Connections& connections, size_t burst_calls_max, grpc::CallbackGenericService* by_name)
       : connections_(connections), burst_calls_max_(burst_calls_max), by_name_(by_name) {}
 
-  // gRPC has taken a call off a connection, on this thread.
+  // gRPC has read a call from a connection, on this thread.
   void Arrive();
 
   grpc::CallbackServerContext* NewCallbackServerContext() override;

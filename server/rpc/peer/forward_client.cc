@@ -68,7 +68,7 @@ Status ForwardClient::Admit(ForwardRequest* request) {
     }
     if (state_ != State::kOpen) return {};  // what it cancels went with its stream
   } else if (state_ == State::kClosed) {
-    return NotReached(context_->peer, "it is no member any more");
+    return NotReached(context_->peer, "it is no longer a member");
   } else if (queued_bytes_ + bytes > context_->limits.forward_queue_bytes) {
     return NotReached(context_->peer, "overloaded, " + std::to_string(queued_bytes_) + " bytes wait to be sent; the limit is " +
                                           std::to_string(context_->limits.forward_queue_bytes))
@@ -261,7 +261,7 @@ void ForwardClient::OnDeadlines() {
   }
   for (const Queued& part : late) {
     if (std::holds_alternative<broker::ForwardCancel>(part.request.operation)) continue;
-    Refuse(part.request, NotReached(context_->peer, "its time ran out; last trouble: " + trouble));
+    Refuse(part.request, NotReached(context_->peer, "timed out; last error: " + trouble));
   }
   Pump();  // a stream that retires has nobody else to look at it
   WatchDeadlines();
@@ -273,7 +273,7 @@ void ForwardClient::Close() {
   {
     MutexLock lock(mutex_);
     state_ = State::kClosed;
-    last_trouble_ = "it is no member any more";
+    last_trouble_ = "it is no longer a member";
     stream = stream_;
     std::swap(retry_timer, retry_timer_);
     std::swap(deadline_timer, deadline_timer_);

@@ -32,10 +32,10 @@ PeerGuard::CallContext::CallContext(PeerGuard& guard, const grpc::CallbackServer
       connection_(guard.connections_.Enter(context.peer())),
       caller_(context.auth_context()),
       began_(guard.clock_.Now()),
-      has_room_(guard.calls_.fetch_add(1, std::memory_order_relaxed) < guard.limits_.calls_max) {}
+      below_limit_(guard.calls_.fetch_add(1, std::memory_order_relaxed) < guard.limits_.calls_max) {}
 
 Status PeerGuard::CallContext::Admit() const {
-  if (has_room_) return Check();
+  if (below_limit_) return Check();
   const size_t limit = guard_.limits_.calls_max;
   return Status(Reason::kOverloaded,
                 "this node has " + std::to_string(limit) + " calls of other nodes to answer, its limit; try again shortly")

@@ -21,7 +21,7 @@ class PeerGuard {
    public:
     CallContext(PeerGuard& guard, const grpc::CallbackServerContext& context);
 
-    // Whether the call is taken: OVERLOADED, and what Check says.
+    // Admits the call. OVERLOADED, or the errors of Check.
     Status Admit() const;
     // Whether the call may continue. UNAUTHENTICATED: its certificate is no longer valid. DEADLINE_EXCEEDED: its first message timed out.
     Status Check() const;
@@ -35,7 +35,7 @@ class PeerGuard {
     Connections::Row& connection_;
     const std::shared_ptr<const grpc::AuthContext> caller_;
     const MonotonicTime began_;
-    const bool has_room_;
+    const bool below_limit_;
     std::atomic<bool> heard_{false};
     std::atomic<bool> closed_{false};
   };
@@ -45,7 +45,7 @@ class PeerGuard {
 
   Connections& connections() { return connections_; }
   std::shared_ptr<ReadListener> reads() const { return incomplete_; }
-  // Before the first connection is handed on; `port` is not touched after End.
+  // Call before the first connection is passed to gRPC. `port` is not used after End.
   void Begin(ConnectionPort& port);
   void End() { incomplete_->End(); }
   // Once a second, on one thread.

@@ -84,7 +84,7 @@ Status CheckCertificate(const grpc::CallbackServerContext& context) {
   const std::vector<grpc::string_ref> names = caller->FindPropertyValues(GRPC_X509_CN_PROPERTY_NAME);
   const std::string name = names.empty() ? "" : std::string(names.front().data(), names.front().size());
   return Refuse(Refusal::kPermissionDenied, "the certificate of " + Quoted(name) +
-                                                " is none of a node's, and this port is for nodes only; " +
+                                                " is not a node certificate, and this port is for nodes only; " +
                                                 "flotilla cert node makes one that carries the name " + std::string(tls::kNodeName))
       .With("principal", name);
 }
@@ -148,7 +148,7 @@ class PeerServer::Running {
     if (!port.ok()) {
       return Status(Reason::kInvalidArgument, "cannot listen for peers on " + options.address + ": " +
                                                   std::string(port.status().message()) +
-                                                  "; the port is taken, or the address is none of this machine: stop what "
+                                                  "; the port is taken, or the address is not one of this machine: stop what "
                                                   "listens there or choose another one")
           .With("field", options.address);
     }
@@ -164,7 +164,7 @@ class PeerServer::Running {
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 5000);
     service_.BeforeStart();
     server_ = builder.BuildAndStart();
-    if (server_ == nullptr) return Refuse(Refusal::kInternal, "gRPC does not start a server; its own log says why");
+    if (server_ == nullptr) return Refuse(Refusal::kInternal, "the gRPC server failed to start; see gRPC's log messages");
     port_->Start();
     keeper_ = std::thread([this] { Keep(); });
     return {};
@@ -182,7 +182,7 @@ class PeerServer::Running {
     }
     keeper_.join();
     port_->Stop();
-    service_.live().Abort(Status(Reason::kShuttingDown, "this node stops; ask another one"));
+    service_.live().Abort(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
     // Calls that do not end, because their caller does not read, are cut off.
     server_->Shutdown(std::chrono::system_clock::now() + std::chrono::milliseconds(200));
     service_.live().WaitUntilEmpty();

@@ -17,7 +17,7 @@ grpc::ServerGenericBidiReactor* ServerStream::Begin(const std::shared_ptr<Server
   stream->ticket_ = live.Enter(stream);
   if (!stream->ticket_.valid()) {
     stream->ticket_ = live.EnterRefused();  // it uses the guard until it is done
-    stream->End(Status(Reason::kShuttingDown, "this node stops; ask another one"));
+    stream->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
   } else if (!admitted.ok() || !why.ok()) {
     stream->End(admitted.ok() ? why : admitted);
   } else {

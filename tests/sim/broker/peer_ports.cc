@@ -85,7 +85,7 @@ void SimPeerNetwork::SetPeers(const std::vector<Peer>& peers) {
     machine_.Post([this, to, open, unsent = std::move(unsent)] {
       for (const Queued& part : unsent) {
         if (!std::holds_alternative<ForwardCancel>(part.request.operation)) {
-          sink_.OnForwardAnswer(to, {.id = part.request.id, .status = Status(Reason::kNoLeader, "it is no member any more")});
+          sink_.OnForwardAnswer(to, {.id = part.request.id, .status = Status(Reason::kNoLeader, "it is no longer a member")});
         }
       }
       if (open) sink_.OnForwardBroken(to);

@@ -122,7 +122,7 @@ TEST_F(MoveViewTest, ARebuildComesAndGoesOnTheSameNode) {
   EXPECT_THAT(move.to_node_ids(), ElementsAre(nodes[2].value()));
   EXPECT_THAT(move.from_node_ids(), ElementsAre(nodes[2].value()));
   EXPECT_EQ(move.reason(), v1::MOVE_REASON_REBUILD);
-  EXPECT_EQ(move.stage(), v1::MOVE_STAGE_DECIDED) << "its former life is no member that is wanted";
+  EXPECT_EQ(move.stage(), v1::MOVE_STAGE_DECIDED) << "its former incarnation is not a target member";
   EXPECT_EQ(move.bytes_left(), 1000);
 }
 

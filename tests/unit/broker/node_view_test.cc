@@ -217,7 +217,7 @@ TEST_F(DecommissionViewTest, TheObstaclesOfOthersAreNotItsOwn) {
 TEST_F(DecommissionViewTest, WithoutReplicasItStillVotes) {
   scene.Delete("a");
   EXPECT_FALSE(Evacuate().complete());
-  EXPECT_THAT(Evacuate().obstacles(), ElementsAre(HasSubstr("votes on the metadata")));
+  EXPECT_THAT(Evacuate().obstacles(), ElementsAre(HasSubstr("still a metadata voter")));
   metadata_group->mutable_replicas(1)->set_voter(false);
   EXPECT_TRUE(Evacuate().complete());
 }

@@ -116,7 +116,7 @@ TEST_F(GroupConsumerTest, ProcessedRecordsAreAutoCommitted) {
   Write(0, {"a", "b"});
   const auto consumer = Open({.commit_every = std::chrono::milliseconds(10)});
   Read(*consumer, 2);
-  EXPECT_LE(Committed(0), 0) << "it is in hand";
+  EXPECT_LE(Committed(0), 0) << "it is delivered and not yet processed";
   EXPECT_THAT(Read(*consumer, 1, kMoment), IsEmpty());
   EXPECT_TRUE(WaitUntil([&] { return Committed(0) == 2; }));
 }

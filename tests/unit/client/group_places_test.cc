@@ -54,7 +54,7 @@ class GroupPlacesTest : public ::testing::Test {
 TEST_F(GroupPlacesTest, OnlyProcessedRecordsAreCommitted) {
   EXPECT_EQ(Join({{.partition = 0, .offset = 5}, {.partition = 1}}), "+0+1");
   places.OnReturned(kFirst, 8);
-  EXPECT_THAT(ToCommit(), IsEmpty()) << "it is in hand";
+  EXPECT_THAT(ToCommit(), IsEmpty()) << "it is delivered and not yet processed";
   places.Settle();
   places.OnReturned(kFirst, 9);
   EXPECT_THAT(ToCommit(), ElementsAre(8));

@@ -64,8 +64,8 @@ class FetchBudgetTest : public testing::Test {
   }
   // An answer to Fetch(max_bytes) about one partition.
   Answer Fetch(broker::FetchedPartition fetched, size_t max_bytes = 32 * kMiB) {
-    FetchBudget room(reader_, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(fetched)}, Tools());
-    Result<FetchBudget::Left> left = room.Fill(max_bytes, &fetched);
+    FetchBudget budget(reader_, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(fetched)}, Tools());
+    Result<FetchBudget::Left> left = budget.Fill(max_bytes, &fetched);
     EXPECT_TRUE(left.ok()) << left.status();
     if (!left.ok()) return {};
     const size_t bytes = EncodeFetchResponse({.partitions = {fetched}, .leaders = {}}).bytes;
@@ -241,10 +241,10 @@ TEST_F(FetchBudgetTest, EachPartitionHasItsShareAndItsOwnError) {
   reader_ = ReaderOf({}, 1 << 20);
   std::vector<broker::FetchedPartition> partitions{Fetched({Batch(0, 1, 2 * kMiB)}), Fetched({Batch(0, 100, 10'000)}),
                                                    Fetched({Batch(0, 1, 10)})};
-  FetchBudget room(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 1000}, Tools());
-  EXPECT_EQ(RefusalOf(room.Fill(kMiB, &partitions[0])->refused), Refusal::kRecordNotReceivable);
-  EXPECT_TRUE(room.Fill(50'000, &partitions[1]).ok());
-  EXPECT_TRUE(room.Fill(kMiB, &partitions[2]).ok());
+  FetchBudget budget(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 1000}, Tools());
+  EXPECT_EQ(RefusalOf(budget.Fill(kMiB, &partitions[0])->refused), Refusal::kRecordNotReceivable);
+  EXPECT_TRUE(budget.Fill(50'000, &partitions[1]).ok());
+  EXPECT_TRUE(budget.Fill(kMiB, &partitions[2]).ok());
   EXPECT_EQ(partitions[1].next_offset, Offset{4});
   EXPECT_EQ(partitions[2].next_offset, Offset{1});
   EXPECT_TRUE(partitions[2].caught_up);
@@ -278,8 +278,8 @@ TEST_F(FetchBudgetTest, ADamagedBatchEndsTheAnswerBeforeIt) {
 TEST_F(FetchBudgetTest, WithoutMemoryNothingIsDecompressed) {
   memory_max_ = 1000;
   broker::FetchedPartition fetched = Fetched({Batch(0, 1, 5000, Codec::kLz4)});
-  FetchBudget room(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 100}, Tools());
-  EXPECT_EQ(room.Fill(kMiB, &fetched).status().reason(), Reason::kOverloaded);
+  FetchBudget budget(reader_, {.bytes = kMiB, .alone = kMiB, .frame = 100}, Tools());
+  EXPECT_EQ(budget.Fill(kMiB, &fetched).status().reason(), Reason::kOverloaded);
 }
 
 TEST_F(FetchBudgetTest, UnusedOpenBatchesAreReleased) {

@@ -22,13 +22,13 @@ TEST(AddressTest, NamesIpv4AndBracketedIpv6AreRead) {
 TEST(AddressTest, WhatIsNoAddressIsRefusedWithAdvice) {
   for (const auto& [text, advice] :
        {std::pair("", "the port is missing"), std::pair("host", "the port is missing"), std::pair("[::1]", "the port is missing"),
-        std::pair(":9650", "the host is missing"), std::pair("::1:9650", "an IPv6 address stands in brackets"),
-        std::pair("[::g]:9650", "between the brackets stands an IPv6 address"),
-        std::pair("[]:9650", "between the brackets stands an IPv6 address"),
-        std::pair("[:9650", "between the brackets stands an IPv6 address"), std::pair("a b:9650", "only letters, digits"),
-        std::pair("http://a:9650", "leave out http://"), std::pair("256.0.0.1:9650", "no IPv4 address"),
-        std::pair("10.1:9650", "no IPv4 address"), std::pair("a:", "a number up to 65535"), std::pair("a:65536", "a number up to 65535"),
-        std::pair("a:-1", "a number up to 65535"), std::pair("a:+1", "a number up to 65535"), std::pair("a:1x", "a number up to 65535"),
+        std::pair(":9650", "the host is missing"), std::pair("::1:9650", "an IPv6 address must be in brackets"),
+        std::pair("[::g]:9650", "the brackets must contain an IPv6 address"),
+        std::pair("[]:9650", "the brackets must contain an IPv6 address"), std::pair("[:9650", "the brackets must contain an IPv6 address"),
+        std::pair("a b:9650", "only letters, digits"), std::pair("http://a:9650", "leave out http://"),
+        std::pair("256.0.0.1:9650", "not an IPv4 address"), std::pair("10.1:9650", "not an IPv4 address"),
+        std::pair("a:", "a number up to 65535"), std::pair("a:65536", "a number up to 65535"), std::pair("a:-1", "a number up to 65535"),
+        std::pair("a:+1", "a number up to 65535"), std::pair("a:1x", "a number up to 65535"),
         std::pair("a:0650", "without leading zeros")}) {
     const Result<Address> address = ParseAddress(text);
     ASSERT_FALSE(address.ok()) << text;

@@ -110,9 +110,10 @@ TEST(LoadTest, TheDefaultsAreThoseOfTheManual) {
 TEST(LoadTest, ANodeWithoutANameTakesThatOfTheHost) {
   EXPECT_EQ(ParseConfig("f.yaml", "cluster: {name: a}\n", kHost).config.node.name, "host1");
   EXPECT_EQ(ParseConfig("f.yaml", "cluster: {name: a}\nnode: {name: n}\n", kHost).config.node.name, "n");
-  EXPECT_THAT(Messages(ParseConfig("f.yaml", "cluster: {name: a}\n", {.hostname = "(none)"})),
-              ElementsAre("f.yaml: node.name is empty and the name of this host is \"(none)\", which is no name; write node.name: "
-                          "letters, digits, '.', '_' and '-', at most 249, or \"\""));
+  EXPECT_THAT(
+      Messages(ParseConfig("f.yaml", "cluster: {name: a}\n", {.hostname = "(none)"})),
+      ElementsAre("f.yaml: node.name is empty and the name of this host is \"(none)\", which is not a valid node name; write node.name: "
+                  "letters, digits, '.', '_' and '-', at most 249, or \"\""));
 }
 
 TEST(LoadTest, TheEnvironmentComesBeforeTheFile) {
@@ -185,7 +186,7 @@ TEST(DevConfigTest, HearsTheEnvironmentButStaysOnLoopback) {
   EXPECT_THAT(Messages(LoadDevConfig("/d", With({{"FLOTILLA_LISTEN__CLIENT", "0.0.0.0:9650"}}))),
               ElementsAre(testing::HasSubstr("is open to other machines without TLS"),
                           "environment: FLOTILLA_LISTEN__CLIENT: listen.client 0.0.0.0:9650 is open to other machines, and --dev serves "
-                          "this one only; use 127.0.0.1, or let whoever reaches it read and change everything with "
+                          "this one only; use 127.0.0.1, or allow anyone who reaches it to read and change everything with "
                           "FLOTILLA_TLS__INSECURE=true"));
   EXPECT_THAT(Messages(LoadDevConfig("d", kHost)), ElementsAre("node.data_dir is \"d\"; use an absolute path, such as /var/lib/flotilla"));
 }

@@ -46,10 +46,10 @@ const Case kFileCases[] = {
     {"KeyLikeNothing", "grpc:\n  xyzzyxyzzy: 1\n", {"f.yaml:2:3: unknown key grpc.xyzzyxyzzy; the keys of grpc are stream_heartbeat"}},
     {"DuplicateKey",
      "raft:\n  tick: 50ms\n  tick: 10ms\n",
-     {"f.yaml:3:3: duplicate key raft.tick; it stands in line 2 already: keep one of them"}},
+     {"f.yaml:3:3: duplicate key raft.tick; it is in line 2 already: keep one of them"}},
     {"DuplicateSection",
      "raft:\n  tick: 50ms\nlog: {}\nraft:\n  tick: 10ms\n",
-     {"f.yaml:4:1: duplicate key raft; it stands in line 1 already: keep one of them"}},
+     {"f.yaml:4:1: duplicate key raft; it is in line 1 already: keep one of them"}},
     {"CountOutOfRange", "limits: {max_streams: 0}\n", {"f.yaml:1:23: limits.max_streams is \"0\"; use 1 to 1000000, such as 10000"}},
     {"CountOctal", "limits: {max_streams: 010}\n", {"f.yaml:1:23: limits.max_streams is \"010\"; write it without leading zeros: 10"}},
     {"CountNotANumber",
@@ -103,7 +103,7 @@ const Case kFileCases[] = {
     {"AllKeysOfASectionCommentedOut", "limits:\n  # max_streams: 1\n", {}},
     {"NoSections",
      "!- a\n",
-     {"f.yaml:1:1: the file is no list of sections; begin with the name of one, such as \"listen:\"",
+     {"f.yaml:1:1: the file is not a mapping of sections; begin with the name of one, such as \"listen:\"",
       "f.yaml: cluster.name is required; write it under cluster:"}},
     {"RequiredIsMissing", "!{}\n", {"f.yaml: cluster.name is required; write it under cluster:"}},
     {"RequiredIsEmpty", "cluster: {name: \"\"}\n", {"f.yaml:1:17: cluster.name is required; write it under cluster:"}},
@@ -118,7 +118,7 @@ INSTANTIATE_TEST_SUITE_P(OfAFile, MessagesTest, testing::ValuesIn(kFileCases),
 const Case kRelationCases[] = {
     {"PlainTextBeyondLoopback",
      "listen:\n  client: 0.0.0.0:9650\n",
-     {"f.yaml:2:11: listen.client 0.0.0.0:9650 is open to other machines without TLS: whoever reaches it can read and change "
+     {"f.yaml:2:11: listen.client 0.0.0.0:9650 is open to other machines without TLS: anyone who reaches it can read and change "
       "everything; use tls.mode: required with the files of flotilla cert, listen on 127.0.0.1, or accept that by writing insecure: true "
       "under tls:"}},
     {"PlainTextAccepted", "listen: {client: 0.0.0.0:9650}\ntls: {insecure: true}\n", {}},
@@ -129,21 +129,21 @@ const Case kRelationCases[] = {
      "tls: {mode: required, ca: /ca.crt, peer_key: /p.key}\n",
      {"f.yaml: tls.cert is empty, and tls.mode needs it; write the path of the file: flotilla cert makes it",
       "f.yaml: tls.key is empty, and tls.mode needs it; write the path of the file: flotilla cert makes it",
-      "f.yaml: tls.peer_cert and tls.peer_key belong together; write both or none"}},
+      "f.yaml: tls.peer_cert and tls.peer_key belong together; set both or neither"}},
     {"FilesThatNobodyUses",
      "tls: {ca: /ca.crt, cert: /n.crt, key: /n.key}\n",
      {"f.yaml:1:26: warning: tls.cert is /n.crt, and nothing is encrypted: tls.mode is off; write required"}},
     {"PlainTextBesideTls",
      "listen: {client: 0.0.0.0:9650}\ntls: {mode: optional, ca: /ca.crt, cert: /n.crt, key: /n.key}\n",
-     {"f.yaml:1:18: listen.client 0.0.0.0:9650 is open to other machines without TLS: whoever reaches it can read and change "
+     {"f.yaml:1:18: listen.client 0.0.0.0:9650 is open to other machines without TLS: anyone who reaches it can read and change "
       "everything; use tls.mode: required with the files of flotilla cert, listen on 127.0.0.1, or accept that by writing insecure: true "
       "under tls:"}},
     {"PortsCollide",
      "listen: {peer: 127.0.0.1:9650}\n",
-     {"f.yaml:1:16: listen.peer 127.0.0.1:9650 takes the port of listen.client 127.0.0.1:9650; use another port"}},
+     {"f.yaml:1:16: listen.peer 127.0.0.1:9650 uses the same port as listen.client 127.0.0.1:9650; use another port"}},
     {"PortsCollideWithAWildcard",
      "listen: {http: \"0.0.0.0:9651\"}\ntls: {insecure: true}\n",
-     {"f.yaml:1:16: listen.http 0.0.0.0:9651 takes the port of listen.peer 127.0.0.1:9651; use another port"}},
+     {"f.yaml:1:16: listen.http 0.0.0.0:9651 uses the same port as listen.peer 127.0.0.1:9651; use another port"}},
     {"PortsThatNobodyCanBeTold",
      "listen: {client: \"127.0.0.1:0\", peer: \"127.0.0.1:0\", http: \"127.0.0.1:0\"}\n",
      {"f.yaml:1:18: listen.client 127.0.0.1:0 has no port to advertise; write one, such as 9650",
@@ -151,21 +151,24 @@ const Case kRelationCases[] = {
     {"OnePortOfTwoAddresses", "listen: {client: 10.0.0.1:9650, peer: 10.0.0.2:9650}\ntls: {insecure: true}\n", {}},
     {"LoopbackWithRemoteSeeds",
      "cluster:\n  name: a\n  seeds: [127.0.0.1:9651, 10.0.0.2:9651]\n",
-     {"f.yaml: listen.client is 127.0.0.1:9650, so the advertised address is 127.0.0.1:9650, where others find only themselves, and "
+     {"f.yaml: listen.client is 127.0.0.1:9650, so the advertised address is 127.0.0.1:9650, a loopback address that other machines cannot "
+      "reach, and "
       "cluster.seeds has 10.0.0.2:9651 on another machine; listen on 0.0.0.0:9650 or on an address of this machine, or set "
       "listen.advertise_client",
-      "f.yaml: listen.peer is 127.0.0.1:9651, so the advertised address is 127.0.0.1:9651, where others find only themselves, and "
+      "f.yaml: listen.peer is 127.0.0.1:9651, so the advertised address is 127.0.0.1:9651, a loopback address that other machines cannot "
+      "reach, and "
       "cluster.seeds has 10.0.0.2:9651 on another machine; listen on 0.0.0.0:9651 or on an address of this machine, or set "
       "listen.advertise_peer"}},
     {"AdvertisedLoopbackWithRemoteSeeds",
      "cluster: {name: a, seeds: [10.0.0.1:9651, 10.0.0.2:9651]}\ntls: {insecure: true}\n"
      "listen: {client: 10.0.0.1:9650, peer: 10.0.0.1:9651, advertise_client: localhost:9650}\n",
-     {"f.yaml:3:72: listen.advertise_client is localhost:9650, where others find only themselves, and cluster.seeds has 10.0.0.1:9651 "
+     {"f.yaml:3:72: listen.advertise_client is localhost:9650, a loopback address that other machines cannot reach, and cluster.seeds has "
+      "10.0.0.1:9651 "
       "on another machine; use a name or an address of this machine that others reach"}},
     {"NotAmongTheSeeds",
      "cluster: {name: a, seeds: [n1:9651, n2:9651]}\nlisten: {client: 0.0.0.0:9650, peer: 0.0.0.0:9651}\ntls: {insecure: true}\n",
      {"f.yaml:1:27: warning: cluster.seeds does not have this node, whose advertised address is host1:9651; write the same list "
-      "on every node that founds the cluster, so that any of them can; one that joins later need not be in it"}},
+      "on every node that founds the cluster, so that cluster init works on any of them; a node that joins later need not be in the list"}},
     {"SingleWithSeeds",
      "cluster:\n  name: a\n  bootstrap: single\n  seeds: [127.0.0.1:1]\n",
      {"f.yaml:3:14: cluster.bootstrap is single, which makes a cluster of this node alone, but cluster.seeds names others; use manual, "
@@ -173,8 +176,8 @@ const Case kRelationCases[] = {
     {"SingleWithItself", "cluster: {name: a, bootstrap: single, seeds: [localhost:9651]}\n", {}},
     {"HeartbeatTooSlow",
      "raft: {heartbeat: 350ms}\n",
-     {"f.yaml:1:19: raft.heartbeat is 350ms; use less than a third of raft.election_timeout, 1s, so that one lost heartbeat does not "
-      "cost a leader"}},
+     {"f.yaml:1:19: raft.heartbeat is 350ms; use less than a third of raft.election_timeout, 1s, so that one lost heartbeat does not start "
+      "an election"}},
     {"HeartbeatBetweenTicks", "raft:\n  heartbeat: 160ms\n", {"f.yaml:2:14: raft.heartbeat is 160ms; use a multiple of raft.tick, 50ms"}},
     {"ElectionBetweenTicks",
      "raft:\n  election_timeout: 1010ms\n",

@@ -64,8 +64,8 @@ const Form kForms[] = {
     {"LittleUtf16", "\xff\xfe" + Utf16(kClean, true), "UTF-16"},
     {"BigUtf16", "\xfe\xff" + Utf16(kClean, false), "UTF-16"},
     {"Utf16WithoutAMark", Utf16(kClean, true), "UTF-16"},
-    {"WindowsLineEnds", Replaced(kClean, "\n", "\r\n"), "line ends of another system"},
-    {"OldLineEnds", Replaced(kClean, "\n", "\r"), "line ends of another system"},
+    {"WindowsLineEnds", Replaced(kClean, "\n", "\r\n"), "CR line endings"},
+    {"OldLineEnds", Replaced(kClean, "\n", "\r"), "CR line endings"},
     {"Tabs", Replaced(kClean, "\n  ", "\n\t"), "tabs"},
     {"ATabAmongSpaces", Replaced(kClean, "\n  seeds", "\n\tseeds"), "tabs"},
     {"NoBreakSpaces", Replaced(kClean, "  ", "\xc2\xa0 "), "no-break spaces"},
@@ -74,14 +74,13 @@ const Form kForms[] = {
      Replaced(kClean, "cluster:",
               "\xe2\x80\x8b"
               "cluster:"),
-     "invisible letters"},
+     "invisible characters"},
     {"TypographicQuotes", Replaced(kClean, "\"orders\"", "“orders”"), "typographic quotes"},
     {"GermanQuotes", Replaced(kClean, "\"orders\"", "„orders“"), "typographic quotes"},
     {"SingleQuotes", Replaced(kClean, "\"orders\"", "‘orders’"), "typographic quotes"},
-    {"Latin1InAComment", Replaced(kClean, "für", "f\xfcr"), "letters that are not UTF-8 in comments"},
+    {"Latin1InAComment", Replaced(kClean, "für", "f\xfcr"), "invalid UTF-8 in comments"},
     {"CodeBlock", "```yaml\n" + kClean + "```\n", "the fences of a code block"},
-    {"AllAtOnce", "\xff\xfe" + Utf16(Replaced(Replaced(kClean, "\n  ", "\n\t"), "\n", "\r\n"), true),
-     "UTF-16, line ends of another system and tabs"},
+    {"AllAtOnce", "\xff\xfe" + Utf16(Replaced(Replaced(kClean, "\n  ", "\n\t"), "\n", "\r\n"), true), "UTF-16, CR line endings and tabs"},
 };
 INSTANTIATE_TEST_SUITE_P(All, FormTest, testing::ValuesIn(kForms), [](const auto& param_info) { return param_info.param.name; });
 
@@ -103,8 +102,8 @@ TEST(TextFormTest, AnAmbiguousCharacterIsTheOnlyErrorAndHasItsPosition) {
   std::vector<std::string> messages;
   messages.reserve(loaded.problems.size());
   for (const ConfigError& problem : loaded.problems) messages.push_back(problem.ToString());
-  EXPECT_THAT(messages, ElementsAre("f.yaml:2:16: byte 0xf6 is no UTF-8; save the file as UTF-8",
-                                    "f.yaml:2:17: byte 0xdf is no UTF-8; save the file as UTF-8"));
+  EXPECT_THAT(messages, ElementsAre("f.yaml:2:16: byte 0xf6 is not valid UTF-8; save the file as UTF-8",
+                                    "f.yaml:2:17: byte 0xdf is not valid UTF-8; save the file as UTF-8"));
 }
 
 TEST(TextFormTest, InvalidYamlReportsNoMissingKeys) {

@@ -54,9 +54,9 @@ TEST(YamlDocumentTest, WhatHidesValuesIsRefused) {
 
 TEST(YamlDocumentTest, TabsAndControlCharactersAreRefusedWhereTheyStand) {
   EXPECT_THAT(ErrorsOf("a:\n\tb: 1\n"), ElementsAre("2:1: a tab at the beginning of a line; indent with spaces"));
-  EXPECT_THAT(ErrorsOf(std::string_view("a: \0", 4)), ElementsAre("1:4: byte 0x00 is no text; write the file in UTF-8"));
+  EXPECT_THAT(ErrorsOf(std::string_view("a: \0", 4)), ElementsAre("1:4: byte 0x00 is not text; write the file in UTF-8"));
   EXPECT_THAT(ErrorsOf("\xff\xfe"),
-              ElementsAre("1:1: byte 0xff is no text; write the file in UTF-8", "1:2: byte 0xfe is no text; write the file in UTF-8"));
+              ElementsAre("1:1: byte 0xff is not text; write the file in UTF-8", "1:2: byte 0xfe is not text; write the file in UTF-8"));
 }
 
 TEST(YamlDocumentTest, BadSyntaxIsOneErrorWithItsPlace) {

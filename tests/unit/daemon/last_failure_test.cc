@@ -18,7 +18,7 @@ TEST(FailureNoteTest, LaterRunsReportTheFailure) {
     EXPECT_EQ(first.last(), std::nullopt);
     const auto size = std::filesystem::file_size(scratch / "FAILURE");
     first.Write(Status(Reason::kStorageFailed, "a sync\nfailed"), 1'234'567'890'123);
-    EXPECT_EQ(std::filesystem::file_size(scratch / "FAILURE"), size) << "it needs no room on a full disk";
+    EXPECT_EQ(std::filesystem::file_size(scratch / "FAILURE"), size) << "it needs no free space on a full disk";
   }
   for (int run = 0; run < 2; ++run) {
     const FailureNote next(scratch.path());

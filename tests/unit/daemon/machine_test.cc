@@ -36,19 +36,20 @@ TEST_F(MachineTest, DirectoriesThatCannotBeUsedAreNamed) {
   std::ofstream(scratch_ / "file") << "x";
   config_.log = {.to = config::LogTarget::kFile, .dir = scratch_ / "logs"};
   config_.node.data_dir = scratch_ / "none/data/";
-  EXPECT_THAT(Problems(), ElementsAre("log.dir is " + scratch_ / "logs" + ", which is missing; make it, for the user that runs flotillad",
-                                      "node.data_dir is " + scratch_ / "none/data/" +
-                                          ", which is in a directory that is missing; correct the path, or mount its disk"));
+  EXPECT_THAT(Problems(),
+              ElementsAre("log.dir is " + scratch_ / "logs" + ", which is missing; create it, owned by the user that runs flotillad",
+                          "node.data_dir is " + scratch_ / "none/data/" +
+                              ", which is in a directory that is missing; correct the path, or mount its disk"));
   EXPECT_EQ(CheckLogDirectory(config_.log).reason(), Reason::kDirectoryUnusable);
   config_.log.dir = scratch_.path();
   config_.node.data_dir = scratch_ / "file";
-  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("which is no directory")));
+  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("which is not a directory")));
   EXPECT_TRUE(CheckLogDirectory(config_.log).ok());
 }
 
 TEST_F(MachineTest, AnAddressOfAnotherMachineIsAWarning) {
   config_.listen.client.host = "192.0.2.1";
-  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("warning: listen.client 192.0.2.1:9650 is no address of this machine")));
+  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("warning: listen.client 192.0.2.1:9650 is not an address of this machine")));
 }
 
 TEST_F(MachineTest, KeysThatDoNotFitAreNamedOnce) {

@@ -173,7 +173,7 @@ TEST_F(HttpServerTest, ATakenPortIsAnErrorThatSaysSo) {
   const auto second = HttpServer::Start({.port = server_->port()}, {}, {});
   ASSERT_FALSE(second.ok());
   EXPECT_EQ(second.status().message(), "cannot listen for HTTP on 127.0.0.1 port " + std::to_string(server_->port()) +
-                                           ": Address already in use; change listen.http, or write \"\" there to go without");
+                                           ": Address already in use; change listen.http, or write \"\" there to disable HTTP");
   EXPECT_THAT(Get("/healthz"), StartsWith("HTTP/1.1 200"));
 }
 

@@ -270,7 +270,7 @@ TEST_F(MovementTest, MovementsComeInSnapshotsOnlyAndFirstMembersInTheirFirstLife
   const auto replayed = [&] { return ReplayBatch(scene_.shared(), batch, scene_.image().version + 1); };
   EXPECT_TRUE(replayed().ok());
   partition.mutable_replicas(0)->set_incarnation(3);
-  EXPECT_THAT(TextOf(replayed()), HasSubstr("first life"));
+  EXPECT_THAT(TextOf(replayed()), HasSubstr("first incarnation"));
   partition.mutable_replicas(0)->set_incarnation(0);
   partition.mutable_movement()->set_placement_epoch(1);
   EXPECT_THAT(TextOf(replayed()), HasSubstr("in snapshots only"));

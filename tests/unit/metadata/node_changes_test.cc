@@ -163,7 +163,7 @@ TEST_F(NodeChangesTest, WhatWaitsForALostNodeInItsMoveCanBeCalledOff) {
   scene_.SetAlive(4, false);
   const Result<Decision> refused = Decommission(1);
   EXPECT_EQ(ReasonOf(refused), "QUORUM_AT_RISK");
-  EXPECT_THAT(TextOf(refused), HasSubstr("call off moves"));
+  EXPECT_THAT(TextOf(refused), HasSubstr("cancel moves"));
 }
 
 TEST_F(NodeChangesTest, TenNamesAreEnough) {

@@ -63,7 +63,7 @@ TEST_F(PartitionResetTest, AHealthyReplicaPreventsTheReset) {
   scene_.Create("orders");
   const Result<Decision> refused = DecidePartitionReset({.topic = {.name = "orders"}, .partition = 0}, scene_.image(), scene_.Draw());
   EXPECT_EQ(ReasonOf(refused), "INVALID_ARGUMENT");
-  EXPECT_THAT(TextOf(refused), HasSubstr("delete it, and make it again"));
+  EXPECT_THAT(TextOf(refused), HasSubstr("then delete and recreate it"));
   Image older = scene_.image();
   older.cluster->feature_level = 2;
   const ResetPartition request{.topic = {.topic_namespace = "system", .name = "coordinators", .id = {}}, .partition = 3};

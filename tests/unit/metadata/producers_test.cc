@@ -159,7 +159,7 @@ TEST_F(ProducersTest, AnIdThatWasNeverGivenIsNobodys) {
   EXPECT_TRUE(Raise(10, 0).ok());
   const Result<Decision> refused = Raise(11, 0);
   EXPECT_EQ(ReasonOf(refused), "INVALID_ARGUMENT");
-  EXPECT_EQ(TextOf(refused), "producer 11 was never given to anybody; leave producer_id at 0 to get a new one");
+  EXPECT_EQ(TextOf(refused), "producer 11 was never assigned; leave producer_id at 0 to get a new one");
   EXPECT_EQ(ReasonOf(Raise(0, 0)), "INVALID_ARGUMENT");
 }
 

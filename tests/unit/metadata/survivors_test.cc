@@ -67,7 +67,7 @@ TEST_F(SurvivorsTest, NothingIsGivenUpThatAMajorityHas) {
 // An earlier life, or one on a node that has none, does not count.
 TEST_F(SurvivorsTest, OnlyASoundReplicaIsKept) {
   EXPECT_EQ(ReasonOf(Choose(3, {})), "REPLICA_NOT_FOUND");
-  EXPECT_THAT(TextOf(Choose(3, {})), HasSubstr("no node that answers has"));
+  EXPECT_THAT(TextOf(Choose(3, {})), HasSubstr("no reachable node has one"));
   EXPECT_EQ(ReasonOf(Choose(3, {On(2)})), "REPLICA_NOT_FOUND");
   EXPECT_THAT(TextOf(Choose(3, {On(2)})), HasSubstr("these nodes have: 2"));
   EXPECT_EQ(ReasonOf(Choose(3, {On(3, 5)})), "REPLICA_NOT_FOUND");

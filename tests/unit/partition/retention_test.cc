@@ -152,11 +152,11 @@ TEST(RetentionTest, TheLeaderReportsTheNextExpiry) {
   cluster.Ticks(10 * kSecond);
   cluster.Append(1, SetOf(2));
   cluster.Ticks(1);
-  for (int life = 0; life < 2; ++life) {
+  for (int opening = 0; opening < 2; ++opening) {
     const Retention::Outlook outlook = cluster.partition(1).retention().outlook();
-    EXPECT_EQ(outlook.oldest_append_ms, first_ms) << "life " << life;
-    EXPECT_EQ(outlook.next_expiry_ms, first_ms + 100'000) << "life " << life;
-    EXPECT_GT(outlook.next_expiry_bytes, 0u) << "life " << life;
+    EXPECT_EQ(outlook.oldest_append_ms, first_ms) << "opening " << opening;
+    EXPECT_EQ(outlook.next_expiry_ms, first_ms + 100'000) << "opening " << opening;
+    EXPECT_GT(outlook.next_expiry_bytes, 0u) << "opening " << opening;
     cluster.Restart(1);
     cluster.WaitForLeader();
     cluster.Ticks(16 * kSecond);

@@ -71,7 +71,7 @@ TEST(SegmentsTest, ATombstoneStaysWhileAnySegmentHasAValueOfItsKey) {
   CompactUntil(scene, Offset{4});
   int64_t since_ms = 0;
   const FetchResult first = scene.Fetch(2, since_ms, 1);
-  ASSERT_EQ(first.next_offset, Offset{3}) << "the deletion was cleaned before the value";
+  ASSERT_EQ(first.next_offset, Offset{3}) << "the tombstone was compacted before the value";
   since_ms = first.read_since_ms;
   EXPECT_EQ(scene.Lookup("c"), "none");
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:a=1", "1:b=1", "2:c=1", "3:c"));

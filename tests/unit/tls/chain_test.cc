@@ -108,21 +108,21 @@ TEST_F(ChainTest, TheEarliestExpiryInTheChainCounts) {
 
 TEST_F(ChainTest, AnExpiredIntermediateIsNamed) {
   Install({.name = "team", .authority = true, .days = -1});
-  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.cert holds the authority 'team', and that ended on 2027-01-14")));
+  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.cert holds the CA certificate 'team', and that expired on 2027-01-14")));
 }
 
 TEST_F(ChainTest, TheChainOfAPublicCertificateIsCheckedWithoutItsRoot) {
   Install({.name = "team", .authority = true, .days = -1});
   Save("ca.crt", Sign({.name = "clients", .authority = true}, nullptr).Pem());
-  EXPECT_THAT(Problems(Use::kServer), ElementsAre(HasSubstr("'team', and that ended on")));
+  EXPECT_THAT(Problems(Use::kServer), ElementsAre(HasSubstr("'team', and that expired on")));
 }
 
 TEST_F(ChainTest, AnExpiredRootIsNotHiddenByAnotherInItsFile) {
   root_ = Sign({.name = "root", .authority = true, .days = -1}, nullptr);
   Install(team_);
-  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.ca ended on")));
+  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.ca expired on")));
   Save("ca.crt", root_.Pem() + Sign({.name = "next", .authority = true}, nullptr).Pem());
-  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.ca holds the authority 'root', and that ended on")));
+  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.ca holds the CA certificate 'root', and that expired on")));
 }
 
 TEST_F(ChainTest, ShortKeysAreRefusedAnywhereInTheChain) {
@@ -132,7 +132,7 @@ TEST_F(ChainTest, ShortKeysAreRefusedAnywhereInTheChain) {
   EXPECT_THAT(Problems(), ElementsAre(HasSubstr("'team', and that has a key of 1024 bits")));
   root_ = Sign({.name = "root", .authority = true, .rsa_bits = 1024}, nullptr);
   Install(team_);
-  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.ca holds the authority 'root', and that has a key of 1024 bits")));
+  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("tls.ca holds the CA certificate 'root', and that has a key of 1024 bits")));
 }
 
 TEST_F(ChainTest, Sha1IsRefusedExceptInTheRootsOwnSignature) {

@@ -46,7 +46,7 @@ TEST_F(IssueTest, NothingOutlivesItsAuthority) {
   EXPECT_TRUE(Only(authority_).is_authority);
   EXPECT_EQ(Only(*MakeCertificate(authority_, {.name = "app"}, {kNow, 3650})).end_s, kNow + 100 * kDay);
   const Result<Issued> late = MakeCertificate(authority_, {.name = "app"}, {kNow + 100 * kDay, 1});
-  EXPECT_THAT(std::string(late.status().message()), HasSubstr("the authority 'orders' ended on 2027-04-25; make a new one"));
+  EXPECT_THAT(std::string(late.status().message()), HasSubstr("the CA certificate 'orders' expired on 2027-04-25; make a new one"));
 }
 
 TEST_F(IssueTest, KeysAndAuthoritiesOfOthersDoNotFit) {
@@ -54,7 +54,7 @@ TEST_F(IssueTest, KeysAndAuthoritiesOfOthersDoNotFit) {
   const Issued app = *MakeCertificate(authority_, {.name = "app"}, {kNow, 50});
   EXPECT_THAT(std::string(CheckKey(app.certificate, stranger.key).message()), HasSubstr("is the key of another certificate"));
   EXPECT_THAT(std::string(CheckKey(app.certificate, app.certificate).message()), HasSubstr("holds no private key"));
-  EXPECT_THAT(std::string(CheckIssuer(app.certificate, stranger.certificate).message()), HasSubstr("was not issued by that authority"));
+  EXPECT_THAT(std::string(CheckIssuer(app.certificate, stranger.certificate).message()), HasSubstr("was not issued by that CA"));
   // During a CA rotation the file has both.
   EXPECT_TRUE(CheckIssuer(app.certificate, stranger.certificate + authority_.certificate).ok());
   EXPECT_FALSE(MakeCertificate(app, {.name = "x"}, {kNow, 1}).ok());
@@ -71,7 +71,7 @@ TEST_F(IssueTest, NamesAndAddressesAreChecked) {
 TEST(ParseCertificatesTest, TextWithoutACertificateIsAnError) {
   EXPECT_THAT(std::string(ParseCertificates("").status().message()), HasSubstr("holds no certificate"));
   const std::string whole = MakeAuthority("a", {kNow, 1}).certificate;
-  EXPECT_THAT(std::string(ParseCertificates(whole + whole.substr(0, 200)).status().message()), HasSubstr("is the file whole?"));
+  EXPECT_THAT(std::string(ParseCertificates(whole + whole.substr(0, 200)).status().message()), HasSubstr("is the file truncated?"));
 }
 
 }  // namespace

@@ -93,7 +93,7 @@ TEST_F(KeyFilesTest, AClientCertificateIsRejectedForANode) {
 }
 
 TEST_F(KeyFilesTest, ExpiryIsReported) {
-  EXPECT_THAT(Problems(Use::kPeers, kNow + 60 * kDay), ElementsAre(HasSubstr("tls.cert ended on 2027-03-06")));
+  EXPECT_THAT(Problems(Use::kPeers, kNow + 60 * kDay), ElementsAre(HasSubstr("tls.cert expired on 2027-03-06")));
   EXPECT_THAT(Problems(Use::kPeers, kNow - kDay), ElementsAre(HasSubstr("is the clock right?")));
   EXPECT_TRUE(ReadKeyFiles(files_, Use::kPeers, kNow + 60 * kDay).usable());
 }

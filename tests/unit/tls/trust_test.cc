@@ -61,7 +61,7 @@ TEST_F(TrustTest, ACertificateInUseStillExpires) {
   now_s_ += 10 * kOneDay - 1;
   EXPECT_EQ(Objection(app_), "");
   ++now_s_;
-  EXPECT_THAT(Objection(app_), HasSubstr("ended on 2027-01-25"));
+  EXPECT_THAT(Objection(app_), HasSubstr("expired on 2027-01-25"));
 }
 
 TEST_F(TrustTest, ACertificateIsRejectedOnceItsAuthorityIsRemoved) {
@@ -102,7 +102,7 @@ TEST_F(TrustTest, AListGrowsAndNamesEachCertificateOnce) {
   EXPECT_THAT(Objection(app_), HasSubstr("was revoked"));
   EXPECT_THAT(Objection(job_), HasSubstr("was revoked"));
   EXPECT_THAT(std::string(Revoke(ours_, list, {"-1"}, now_s_).status().message()), HasSubstr("is not a serial number"));
-  EXPECT_THAT(std::string(Revoke(namesake_, list, {"01"}, now_s_).status().message()), HasSubstr("another authority"));
+  EXPECT_THAT(std::string(Revoke(namesake_, list, {"01"}, now_s_).status().message()), HasSubstr("another CA"));
 }
 
 }  // namespace
