@@ -10,31 +10,31 @@ import sys
 
 FILES = """
 /etc/flotilla/flotilla.yaml|the configuration, see flotilla.yaml(5)
-/etc/default/flotilla|variables of the environment for the unit
-/var/lib/flotilla|the node's data, unless node.data_dir says otherwise
+/etc/default/flotilla|environment variables for the systemd unit
+/var/lib/flotilla|the node's data, unless node.data_dir is set
 """
 SIGNALS = """
-SIGTERM, SIGINT|hand leaderships to other nodes, end calls, close; a second one: at once
-SIGHUP|read the configuration again: keys marked [reload] change, a wrong file changes nothing
+SIGTERM, SIGINT|shut down gracefully, after transferring leaderships; a second signal stops at once
+SIGHUP|reload the keys marked [reload]; an invalid file changes nothing
 """
 EXIT_DAEMON = """
-0|stopped as asked; verify: all is well
-1|did not start, or its storage failed; verify, dump-log, recover-metadata, reset-admin: the directory cannot be read, or a node runs in it
-5|recover-metadata: nothing was done
-64|wrong arguments
-65|verify, dump-log, recover-metadata: something is damaged
-78|wrong configuration
+0|clean shutdown; verify: no damage found
+1|startup or storage failure; verify, dump-log, recover-metadata, reset-admin: the directory is unreadable or in use
+5|recover-metadata: nothing was changed
+64|usage error
+65|verify, dump-log, recover-metadata: the data is damaged
+78|invalid configuration
 """
 EXIT_CLI = """
-0|all is well
-1|failed
-2|wrong usage
-3|no broker was reached
+0|success
+1|failure
+2|usage error
+3|no broker is reachable
 4|not found
-5|cannot be done as things are; node safe-to-stop: it is not safe
-6|not allowed
-7|took too long; --watch: nothing changed for --timeout
-8|some of many failed
+5|failed precondition; node safe-to-stop: not safe to stop
+6|authentication failed or permission denied
+7|timeout; --watch: no progress within --timeout
+8|partial failure
 9|cluster health: unhealthy
 130|interrupted
 """
