@@ -1,11 +1,11 @@
-# The configuration of flotillad. Every key is here with its default: only cluster.name has to be
-# written.
+# The configuration of flotillad. Every key is listed with its default. Only cluster.name is
+# required.
 #
-# The file is read strictly: unknown and duplicate keys are errors, numbers are decimal, durations
-# need a unit (us, ms, s, m, h, d), and so do sizes (B, KiB, MiB, GiB, TiB). Check it with:
-# flotillad --check-config FILE. A variable of the environment overrides a key:
-# FLOTILLA_LISTEN__CLIENT is listen.client; lists have commas. SIGHUP applies keys marked [reload],
-# a restart all of them. Settings of topics are not here: they live in the cluster.
+# Unknown and duplicate keys are errors. Numbers are decimal. Durations need a unit (us, ms, s, m,
+# h, d), and so do sizes (B, KiB, MiB, GiB, TiB). Validate the file with flotillad --check-config
+# FILE. Environment variables override keys: FLOTILLA_LISTEN__CLIENT sets listen.client, and lists
+# are comma-separated. SIGHUP reloads the keys marked [reload]; the others need a restart. Topic
+# settings are stored in the cluster, not in this file.
 
 # The identity and the data directory of this node.
 node:

@@ -47,13 +47,12 @@ std::string SourceOf(const LoadedConfig& loaded, const Setting& setting) {
 
 std::string PrintDefaultConfig() {
   std::string out =
-      Comment("", "The configuration of flotillad. Every key is here with its default: only cluster.name has to be written.") + "#\n" +
+      Comment("", "The configuration of flotillad. Every key is listed with its default. Only cluster.name is required.") + "#\n" +
       Comment("",
-              "The file is read strictly: unknown and duplicate keys are errors, numbers are decimal, durations need a unit "
-              "(us, ms, s, m, h, d), and so do sizes (B, KiB, MiB, GiB, TiB). Check it with: flotillad --check-config FILE. "
-              "A variable of the environment overrides a key: FLOTILLA_LISTEN__CLIENT is listen.client; lists have commas. "
-              "SIGHUP applies keys marked [reload], a restart all of them. Settings of topics are not here: they live in "
-              "the cluster.");
+              "Unknown and duplicate keys are errors. Numbers are decimal. Durations need a unit (us, ms, s, m, h, d), and so "
+              "do sizes (B, KiB, MiB, GiB, TiB). Validate the file with flotillad --check-config FILE. Environment variables "
+              "override keys: FLOTILLA_LISTEN__CLIENT sets listen.client, and lists are comma-separated. SIGHUP reloads the "
+              "keys marked [reload]; the others need a restart. Topic settings are stored in the cluster, not in this file.");
   for (const Section& section : Sections()) {
     out += "\n" + Comment("", section.help) + std::string(section.name) + ":\n";
     for (const Key& key : Keys()) {

@@ -281,35 +281,35 @@ int Main(int argc, char** argv) {
   Arguments arguments;
   CLI::App app{"flotillad: one node of a Flotilla cluster"};
   app.set_version_flag("--version", std::string("flotillad ") + kVersion);
-  auto* what = app.add_option_group("what");
-  what->add_option("--config", arguments.config, "Run with this file");
+  auto* what = app.add_option_group("Mode");
+  what->add_option("--config", arguments.config, "Run a node with this configuration file");
   what->add_option("--check-config", arguments.check_config,
                    "Check this configuration file and report all errors; exit code 78 if there are any");
-  what->add_flag("--print-default-config", arguments.print_default_config, "Print every setting with its default and what it means");
+  what->add_flag("--print-default-config", arguments.print_default_config, "Print every setting with its default and description");
   what->add_option("--print-config", arguments.print_config, "Print the effective value and the source of every setting for this file");
   what->add_flag("--dev", arguments.dev, "Run a single-node cluster on loopback with a temporary data directory, for development");
   what->require_option(0, 1);
   app.add_option("--dev-directory", arguments.dev_directory, "With --dev: keep the data here instead of in a temporary directory");
   CLI::App& verify =
-      *app.add_subcommand("verify", "Check everything in the data directory of a stopped node; exit code 65 if anything is damaged");
-  verify.add_option("DIRECTORY", arguments.verify, "Its node.data_dir")->required();
-  CLI::App& dump = *app.add_subcommand("dump-log", "Print a log of a stopped node, or the list of all of them");
-  dump.add_option("DIRECTORY", arguments.dump.directory, "Its node.data_dir")->required();
+      *app.add_subcommand("verify", "Verify the data directory of a stopped node; exit code 65 if any of its data is damaged");
+  verify.add_option("DIRECTORY", arguments.verify, "The node's data directory")->required();
+  CLI::App& dump = *app.add_subcommand("dump-log", "Print a Raft log of a stopped node, or list its logs");
+  dump.add_option("DIRECTORY", arguments.dump.directory, "The node's data directory")->required();
   dump.add_option("--group", arguments.dump.group, "The Raft group whose log is printed; default: list all logs");
-  dump.add_option("--from", arguments.dump.from, "The first index; default: where the log begins");
-  dump.add_option("--count", arguments.dump.count, "How many entries; default: to its end");
+  dump.add_option("--from", arguments.dump.from, "The first index; default: the start of the log");
+  dump.add_option("--count", arguments.dump.count, "The number of entries; default: all");
   dump.add_flag("--payloads", arguments.dump.payloads,
                 "Also print the entries' contents: records with keys and sizes, members, metadata changes");
   CLI::App& recover = *app.add_subcommand("recover-metadata",
                                           "Recover from the permanent loss of the metadata quorum: show this stopped node's metadata, and "
                                           "optionally make it the only voter; exit code 5 when nothing was done");
-  recover.add_option("DIRECTORY", arguments.recovery.directory, "Its node.data_dir")->required();
+  recover.add_option("DIRECTORY", arguments.recovery.directory, "The node's data directory")->required();
   recover.add_flag("--i-accept-data-loss", arguments.recovery.accept_data_loss,
                    "Make this node the only voter; metadata changes that it does not have are lost");
   CLI::App& reset = *app.add_subcommand(
       "reset-admin",
       "Recover administrator access: print a new API key for the user admin, which takes effect when this stopped node is restarted");
-  reset.add_option("DIRECTORY", arguments.reset_admin, "Its node.data_dir")->required();
+  reset.add_option("DIRECTORY", arguments.reset_admin, "The node's data directory")->required();
   app.require_subcommand(0, 1);
   try {
     app.parse(argc, argv);

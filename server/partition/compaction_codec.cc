@@ -1,4 +1,4 @@
-// Serialization of the types in compaction_state.h. Grammar: KEYS.md.
+// Serialization of the types in compaction_state.h. Grammar: COMPACTION.md.
 #include <utility>
 
 #include "server/partition/compaction_state.h"

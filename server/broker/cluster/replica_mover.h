@@ -14,7 +14,7 @@
 // Two rules keep an old leader, or one with an old image, from undoing what is settled:
 //   - in a new term nothing is changed before the metadata was brought up to date once (CallBoard::SyncMetadata) since the term began
 //   - what is told as settled was confirmed by a read that began after this node's image had the placement epoch
-// Why that is enough: README.md, "Replicas that come and go". Executor only.
+// Why that is enough: README.md, "Replica moves". Executor only.
 #pragma once
 
 #include <cstdint>
