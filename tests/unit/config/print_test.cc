@@ -33,7 +33,7 @@ TEST(PrintTest, TheFileThatIsShippedIsTheDefaultFile) {
 TEST(PrintTest, TheDefaultFileExplainsEachKey) {
   const std::string text = PrintDefaultConfig();
   for (const Key& key : Keys()) EXPECT_THAT(text, HasSubstr("  " + std::string(key.name) + ": ")) << key.path();
-  EXPECT_THAT(text, HasSubstr("  # Lines below this level are left out. (info, warning or error) [reload]\n  level: info\n"));
+  EXPECT_THAT(text, HasSubstr("  # The lowest severity that is logged. (info, warning or error) [reload]\n  level: info\n"));
   for (size_t begin = 0; begin < text.size();) {
     const size_t end = text.find('\n', begin);
     EXPECT_LE(end - begin, 100u) << text.substr(begin, end - begin);

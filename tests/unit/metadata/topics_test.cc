@@ -316,7 +316,7 @@ TEST_F(TopicsTest, PeopleHearBeforeThatTheClustersRetentionWillReachTheirKeys) {
   ASSERT_TRUE(Change({.set = {{"topic.retention_ms", "60000"}}}).ok());
   scene_.Create("prices", {.partitions = 1, .configs = {{"cleanup", "compact"}}});
   const Topic& topic = scene_.topic("prices");
-  EXPECT_THAT(CleanupConsequences({}, {"cleanup"}, topic, scene_.image()), testing::Contains(HasSubstr("go by retention_ms=60000")));
+  EXPECT_THAT(CleanupConsequences({}, {"cleanup"}, topic, scene_.image()), testing::Contains(HasSubstr("expire by retention_ms=60000")));
   EXPECT_TRUE(CleanupConsequences({{"cleanup", "compact"}}, {}, topic, scene_.image()).empty());
 }
 
