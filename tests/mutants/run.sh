@@ -65,7 +65,10 @@ probe() {
     brokersim)
       timeout "$limit_seconds" "$work/tree/tests/sim/broker/flotilla-broker-sim" --seeds "$broker_seeds" --jobs "$jobs" --failures 1 --shrink 0
       ;;
-    *:*) run_test_program "${1%:*}" "--gtest_filter=*${1#*:}.*" ;;
+    *:*)
+      local suites=${1#*:}
+      run_test_program "${1%:*}" "--gtest_filter=*${suites//,/.*:*}.*"
+      ;;
     *) run_test_program "$1" ;;
   esac > "$2" 2>&1
 }
