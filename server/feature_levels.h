@@ -38,6 +38,11 @@ inline constexpr Feature kWriteOnce{4, "Data directory format 2, in which large 
 
 inline constexpr Feature kSegmentedCompaction{5, "Compaction in segments, turning compaction on and off, compression in compacted topics."};
 
+inline constexpr Feature kKafkaGroups{6, "Classic groups, ConsumerHeartbeat, offset metadata, and wider group names and instance ids."};
+inline constexpr Feature kKafkaTopics{6, "The settings key_placement, node_replicas_max and kafka.*, and reading keys by partition."};
+inline constexpr Feature kWrappingSequences{6, "Producer sequences that wrap at 2^31."};
+inline constexpr Feature kImpersonation{6, "Gateways authenticate their clients and call on their behalf."};
+
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
                                     kProduceConditions,
@@ -54,7 +59,11 @@ inline constexpr std::array kAll = {kBase,
                                     kStorageSettings,
                                     kResetKeepsIncarnations,
                                     kWriteOnce,
-                                    kSegmentedCompaction};
+                                    kSegmentedCompaction,
+                                    kKafkaGroups,
+                                    kKafkaTopics,
+                                    kWrappingSequences,
+                                    kImpersonation};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -57,7 +57,7 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     for (std::string word; words >> word;) {
       grant.set_action(static_cast<v1::Action>(AclNumber(*v1::Action_descriptor(), word)));
       if (grant.action() == v1::ACTION_UNSPECIFIED) {
-        return "'" + Excerpt(word) + "' is not an action; use read, write, describe, create, delete, alter or admin";
+        return "'" + Excerpt(word) + "' is not an action; use read, write, describe, create, delete, alter, admin or impersonate";
       }
       *grants->Add() = grant;
     }

@@ -89,6 +89,12 @@ constexpr std::array kRefusals = {
     RefusalRow{Refusal::kRevisionMismatch, "REVISION_MISMATCH", kAborted},
     RefusalRow{Refusal::kKeyChanged, "KEY_CHANGED", kAborted},
     RefusalRow{Refusal::kReadTooLong, "READ_TOO_LONG", kOutOfRange},
+    RefusalRow{Refusal::kUnknownMember, "UNKNOWN_MEMBER", kNotFound},
+    RefusalRow{Refusal::kIllegalGeneration, "ILLEGAL_GENERATION", kFailedPrecondition},
+    RefusalRow{Refusal::kRebalanceInProgress, "REBALANCE_IN_PROGRESS", kFailedPrecondition},
+    RefusalRow{Refusal::kInconsistentGroupProtocol, "INCONSISTENT_GROUP_PROTOCOL", kFailedPrecondition},
+    RefusalRow{Refusal::kStaleMemberEpoch, "STALE_MEMBER_EPOCH", kFailedPrecondition},
+    RefusalRow{Refusal::kUnreleasedInstance, "UNRELEASED_INSTANCE", kFailedPrecondition},
 };
 
 constexpr bool RowsStandAtTheirRefusal() {

@@ -88,8 +88,15 @@ enum class Refusal : uint8_t {
   // Topics that keep the newest record of each key.
   kKeyChanged,   // expected, actual
   kReadTooLong,  // read_since_ms, tombstone_retention_ms
+  // Kafka's group protocols.
+  kUnknownMember,              // consumer_group, member
+  kIllegalGeneration,          // consumer_group, expected, actual
+  kRebalanceInProgress,        // consumer_group
+  kInconsistentGroupProtocol,  // consumer_group
+  kStaleMemberEpoch,           // consumer_group, expected, actual
+  kUnreleasedInstance,         // consumer_group, instance
 };
-inline constexpr Refusal kLastRefusal = Refusal::kReadTooLong;
+inline constexpr Refusal kLastRefusal = Refusal::kUnreleasedInstance;
 
 std::string_view RefusalName(Refusal refusal);
 // The number of google.rpc.Code, some of which flotilla::Code does not have. `refusal` is not kNone.

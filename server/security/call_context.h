@@ -22,7 +22,7 @@
 namespace flotilla::security {
 
 // With the numbers of flotilla.v1.Action.
-enum class Action : uint8_t { kNone, kRead, kWrite, kDescribe, kCreate, kDelete, kAlter, kAdmin };
+enum class Action : uint8_t { kNone, kRead, kWrite, kDescribe, kCreate, kDelete, kAlter, kAdmin, kImpersonate };
 
 // What is known about a call before its request arrives.
 struct CallInfo {

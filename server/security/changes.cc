@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/errors/refusal.h"
+#include "server/feature_levels.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/request_memory.h"
 #include "server/metadata/topic_rules.h"
@@ -40,6 +41,15 @@ Status CheckName(std::string_view name, const std::string& field) {
   if (!name.empty() && name.size() <= limits::kNameBytesMax && name.find_first_not_of(kAllowed) == std::string_view::npos) return {};
   return Invalid(field, Quoted(name) + " cannot be the name of a user or role; use 1 to " + std::to_string(limits::kNameBytesMax) +
                             " letters, digits, '.', '_', '-' and '@'");
+}
+
+// Nodes that do not support the action must never find it in the metadata log.
+Status CheckImpersonationGrant(const v1::Grant& grant, const Image& image) {
+  if (grant.action() != v1::ACTION_IMPERSONATE) return {};
+  if (grant.kind() != v1::RESOURCE_KIND_USER) return Invalid("kind", "only a user can be impersonated; grant it on user:NAME");
+  if (image.feature_level() >= feature::kImpersonation.level) return {};
+  return Refuse(Refusal::kUnsupported, "the action impersonate needs feature level " + std::to_string(feature::kImpersonation.level) +
+                                           "; when all nodes run the new version, raise it with: flotilla cluster upgrade");
 }
 
 template <typename Request>
@@ -236,11 +246,12 @@ ChangeAccess ChangeOf(const v1::DeleteApiKeyRequest& request) {
 }
 
 ChangeAccess ChangeOf(const v1::AddGrantsRequest& request) {
-  const Edit edit = [request](const Image&, const Context&, Subject* subject) {
+  const Edit edit = [request](const Image& image, const Context&, Subject* subject) {
     FLOTILLA_RETURN_IF_ERROR(CheckGrantCount(request.grants_size()));
     for (const v1::Grant& wanted : request.grants()) {
       const Result<SubjectGrant> grant = GrantOf(wanted);
       if (!grant.ok()) return grant.status();
+      FLOTILLA_RETURN_IF_ERROR(CheckImpersonationGrant(wanted, image));
       if (FindGrant(*subject, *grant) == subject->grants().end()) *subject->add_grants() = *grant;
     }
     return CheckGrantCount(subject->grants_size());
@@ -356,7 +367,7 @@ Status NoSuchUser(std::string_view name) {
   return Refuse(Refusal::kUserNotFound, "there is no user " + Quoted(name) + "; `flotilla user list` lists the users");
 }
 
-static_assert(static_cast<int>(Action::kAdmin) == v1::ACTION_ADMIN && static_cast<int>(Kind::kPath) == v1::RESOURCE_KIND_PATH &&
+static_assert(static_cast<int>(Action::kImpersonate) == v1::ACTION_IMPERSONATE && static_cast<int>(Kind::kPath) == v1::RESOURCE_KIND_PATH &&
               static_cast<int>(Mode::kOn) == v1::AUTH_MODE_ON);
 
 }  // namespace flotilla::security

@@ -14,7 +14,8 @@ namespace {
 
 using metadata::Image;
 
-constexpr std::array<std::string_view, 8> kActionNames = {"", "read", "write", "describe", "create", "delete", "alter", "admin"};
+constexpr std::array<std::string_view, 9> kActionNames = {"",       "read",  "write", "describe",   "create",
+                                                          "delete", "alter", "admin", "impersonate"};
 constexpr std::array<std::string_view, 6> kKindNames = {"", "topic", "group", "cluster", "user", "path"};
 
 std::string NameOf(Action action) { return std::string(kActionNames.at(static_cast<size_t>(action))); }

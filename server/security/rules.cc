@@ -41,6 +41,7 @@ constexpr Term AdminIfAny(std::string_view field) { return {kAdmin, Kind::kClust
 // For calls whose answers or errors may name any topic.
 constexpr Term kAllTopics = Topic(kDescribe, "");
 constexpr Term kSession = Path(kWrite, "path", Absent::kAll, Form::kRoot);
+constexpr Term kGateway = {Action::kImpersonate, Kind::kUser, "", Absent::kSome};
 
 constexpr Rule kRules[] = {
     {"Health/Check", kOpen | kUnthrottled},
@@ -48,6 +49,8 @@ constexpr Rule kRules[] = {
     {"ServerReflection/ServerReflectionInfo", kUnthrottled | kStream},
 
     {"LoginService/Login", kOpen | kSecret | kUnthrottled},
+    {"LoginService/Authenticate", kSecret | kUnthrottled, {kGateway}},
+    {"LoginService/LoginScram", kSecret | kUnthrottled, {kGateway}},
     {"LoginService/GetIdentity", kIdentity | kUnthrottled},
 
     {"ProduceService/InitProducer", 0, {Topic(kWrite, "topic", Absent::kSome)}},
@@ -64,6 +67,9 @@ constexpr Rule kRules[] = {
     {"GroupService/Poll", kOut, {Group(kRead), TopicsOfMember("topics"), Topic(kRead, "skip.topic", kIfAny)}},
     {"GroupService/Consume", kOut | kStream, {Group(kRead, "start.group"), TopicsOfMember("start.topics")}},
     {"GroupService/JoinGroup", kUnthrottled, {Group(kRead), TopicsOfMember("topics")}},
+    {"GroupService/ConsumerHeartbeat", kUnthrottled, {Group(kRead), Topic(kRead, "topics.names", kIfAny)}},
+    {"GroupService/JoinClassic", kUnthrottled, {Group(kRead)}},
+    {"GroupService/SyncClassic", kUnthrottled, {Group(kRead)}},
     {"GroupService/Heartbeat", kUnthrottled, {Group(kRead)}},
     {"GroupService/LeaveGroup", kUnthrottled, {Group(kRead)}},
     {"GroupService/CommitOffsets", kUnthrottled, {Group(kRead), Topic(kRead, "offsets.topic", kIfAny)}},

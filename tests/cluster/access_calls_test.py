@@ -36,7 +36,8 @@ CALLS = {
     "Lookup Scan": ("read topic:t", TOPIC),
     "Poll JoinGroup": ("read group:g, read topic:t", MEMBER),
     "Consume": ("read group:g, read topic:t", {"start": MEMBER}),
-    "Heartbeat LeaveGroup": ("read group:g", GROUP),
+    "ConsumerHeartbeat": ("read group:g, read topic:t", {**GROUP, "topics": {"names": ["t"]}}),
+    "Heartbeat LeaveGroup JoinClassic SyncClassic": ("read group:g", GROUP),
     "CommitOffsets": ("read group:g, read topic:t", {**GROUP, "offsets": [TOPIC]}),
     "GetGroup": ("describe group:g", GROUP),
     "GetOffsets": ("describe group:g, describe topic:t", {**GROUP, **TOPIC}),
@@ -64,6 +65,7 @@ CALLS = {
     "UpdateUser CreateApiKey DeleteApiKey": ("alter user:u", USER),
     "DeleteUser": ("delete user:u", USER),
     "CheckAccess": ("describe user:u", USER),
+    "Authenticate LoginScram": ("impersonate user:u", {}),
     "OpenSession KeepAlive KeepAliveStream CloseSession": ("write path:/p/l", {"path": "/p"}),
     "Lock Unlock Campaign Resign": ("write path:/p/l", {"name": "/p/l"}),
     "ForceUnlock": ("admin path:/p/l", {"name": "/p/l"}),
@@ -73,6 +75,14 @@ CALLS = {
     "Get": ("read path:/p/k", {"key": "/p/k"}),
     "Watch": ("read path:/p/*", {"prefix": "/p/", "with_state": True}),
     "Transact": ("read path:/p/a, write path:/p/b", {"conditions": [{"key": "/p/a"}], "writes": [{"key": "/p/b"}]}),
+}
+# Calls that have an access rule and no handler. They must fail with UNSUPPORTED once they are allowed.
+WITHOUT_HANDLER = {
+    "Authenticate",
+    "LoginScram",
+    "ConsumerHeartbeat",
+    "JoinClassic",
+    "SyncClassic",
 }
 
 
@@ -145,6 +155,9 @@ class AccessCallsTest(AccessScene):
                         if not missing.startswith("describe"):
                             too_few.append("describe " + missing.split()[1])
                         self.assertEqual(self.call(name, fields, self.key_with(too_few)), "PERMISSION_DENIED", missing)
+                    if name in WITHOUT_HANDLER:
+                        self.assertEqual(self.call(name, fields, self.key_with(grants)), "UNSUPPORTED")
+                        continue
                     not_served = ("UNAUTHENTICATED", "PERMISSION_DENIED", "UNSUPPORTED", "UNSPECIFIED")
                     self.assertNotIn(self.call(name, fields, self.key_with(grants)), not_served)
 

@@ -325,7 +325,8 @@ type CreateTopicRequest struct {
 	// Its name, and namespace. `topic_id` must be empty: the cluster gives it.
 	Topic *TopicRef `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Partitions: 1 to 10,000. Absent: the cluster's default, 3 unless changed. Errors: INVALID_ARGUMENT for 0
-	// and below, LIMIT_EXCEEDED also when nodes would get more than 1,000 replicas each.
+	// and below, LIMIT_EXCEEDED also when nodes would exceed their replica limit: the cluster setting
+	// `node_replicas_max`, or 1,000 below feature level 6.
 	PartitionCount *int32 `protobuf:"varint,2,opt,name=partition_count,json=partitionCount,proto3,oneof" json:"partition_count,omitempty"`
 	// Replicas of each partition: 1, 3 or 5. Absent: the cluster's default, 3 unless changed, or 1 in a cluster
 	// of fewer than 3 nodes. Errors: INVALID_ARGUMENT for other numbers, NOT_ENOUGH_NODES above the number of
@@ -2684,7 +2685,11 @@ type ConfigEntry struct {
 	// What it does, in a sentence or two.
 	Documentation string `protobuf:"bytes,7,opt,name=documentation,proto3" json:"documentation,omitempty"`
 	// A change needs a restart of the nodes.
-	NeedsRestart  bool `protobuf:"varint,8,opt,name=needs_restart,json=needsRestart,proto3" json:"needs_restart,omitempty"`
+	NeedsRestart bool `protobuf:"varint,8,opt,name=needs_restart,json=needsRestart,proto3" json:"needs_restart,omitempty"`
+	// The entry is only stored and returned. That holds for a topic's entries whose names begin with "kafka.": Kafka's topic
+	// configs that have no equivalent here. A topic has at most 64, with names of at most 128 characters out of a-z 0-9 . _ -
+	// and values of at most 1,024 bytes. They are listed only while they are set, and need feature level 6.
+	WithoutEffect bool `protobuf:"varint,9,opt,name=without_effect,json=withoutEffect,proto3" json:"without_effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2771,6 +2776,13 @@ func (x *ConfigEntry) GetDocumentation() string {
 func (x *ConfigEntry) GetNeedsRestart() bool {
 	if x != nil {
 		return x.NeedsRestart
+	}
+	return false
+}
+
+func (x *ConfigEntry) GetWithoutEffect() bool {
+	if x != nil {
+		return x.WithoutEffect
 	}
 	return false
 }
@@ -3234,7 +3246,7 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefH\x00R\x05topic\x12\x1a\n" +
 	"\acluster\x18\x02 \x01(\bH\x00R\aclusterB\n" +
 	"\n" +
-	"\bresource\"\x9d\x02\n" +
+	"\bresource\"\xc4\x02\n" +
 	"\vConfigEntry\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x121\n" +
@@ -3243,7 +3255,8 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x04type\x18\x05 \x01(\x0e2\x17.flotilla.v1.ConfigTypeR\x04type\x12\x14\n" +
 	"\x05range\x18\x06 \x01(\tR\x05range\x12$\n" +
 	"\rdocumentation\x18\a \x01(\tR\rdocumentation\x12#\n" +
-	"\rneeds_restart\x18\b \x01(\bR\fneedsRestart\"K\n" +
+	"\rneeds_restart\x18\b \x01(\bR\fneedsRestart\x12%\n" +
+	"\x0ewithout_effect\x18\t \x01(\bR\rwithoutEffect\"K\n" +
 	"\x10GetConfigRequest\x127\n" +
 	"\bresource\x18\x01 \x01(\v2\x1b.flotilla.v1.ConfigResourceR\bresource\"a\n" +
 	"\x11GetConfigResponse\x122\n" +

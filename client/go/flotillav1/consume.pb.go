@@ -1328,7 +1328,10 @@ type ListOffsetsResult struct {
 	// Where it is, and both ends. With OFFSET_OUT_OF_RANGE the ends alone.
 	Offsets *PartitionOffsets `protobuf:"bytes,2,opt,name=offsets,proto3" json:"offsets,omitempty"`
 	// The term of the leader that answered.
-	LeaderEpoch   int64 `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	LeaderEpoch int64 `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// For a position by time: the timestamp of the record at the offset, milliseconds since 1970-01-01 UTC. Absent: all
+	// records are older, the position is not a time, or the broker is older than feature level 6.
+	TimestampMs   *int64 `protobuf:"varint,4,opt,name=timestamp_ms,json=timestampMs,proto3,oneof" json:"timestamp_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1384,13 +1387,24 @@ func (x *ListOffsetsResult) GetLeaderEpoch() int64 {
 	return 0
 }
 
+func (x *ListOffsetsResult) GetTimestampMs() int64 {
+	if x != nil && x.TimestampMs != nil {
+		return *x.TimestampMs
+	}
+	return 0
+}
+
 // Which keys to look up.
 type LookupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic. Required.
 	Topic *TopicRef `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// 1 to 1,000 keys, with 1 MiB in all.
-	Keys          [][]byte `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	Keys [][]byte `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Looks only in this partition, from 0. Required if the topic has `key_placement` free and several partitions. Needs
+	// feature level 6. Absent: each key's partition by the partitioner. Errors: INVALID_ARGUMENT, PARTITION_NOT_FOUND,
+	// UNSUPPORTED.
+	Partition     *int32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1437,6 +1451,13 @@ func (x *LookupRequest) GetKeys() [][]byte {
 		return x.Keys
 	}
 	return nil
+}
+
+func (x *LookupRequest) GetPartition() int32 {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return 0
 }
 
 // The results of a lookup.
@@ -1552,7 +1573,9 @@ type ScanRequest struct {
 	// `next_page_token` of the page before. Default: the first page. Errors: INVALID_ARGUMENT for one that no answer contained.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only keys after this one, in byte order. Default (absent): from the first key.
-	AfterKey      []byte `protobuf:"bytes,5,opt,name=after_key,json=afterKey,proto3,oneof" json:"after_key,omitempty"`
+	AfterKey []byte `protobuf:"bytes,5,opt,name=after_key,json=afterKey,proto3,oneof" json:"after_key,omitempty"`
+	// Lists only this partition. Otherwise as LookupRequest.partition. Absent: all partitions.
+	Partition     *int32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1620,6 +1643,13 @@ func (x *ScanRequest) GetAfterKey() []byte {
 		return x.AfterKey
 	}
 	return nil
+}
+
+func (x *ScanRequest) GetPartition() int32 {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return 0
 }
 
 // A page of records.
@@ -1781,19 +1811,24 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\bposition\x18\x03 \x01(\v2\x1a.flotilla.v1.StartPositionR\bposition\"\x82\x01\n" +
 	"\x13ListOffsetsResponse\x128\n" +
 	"\aresults\x18\x01 \x03(\v2\x1e.flotilla.v1.ListOffsetsResultR\aresults\x121\n" +
-	"\aleaders\x18\x02 \x03(\v2\x17.flotilla.v1.LeaderHintR\aleaders\"\x99\x01\n" +
+	"\aleaders\x18\x02 \x03(\v2\x17.flotilla.v1.LeaderHintR\aleaders\"\xd2\x01\n" +
 	"\x11ListOffsetsResult\x12(\n" +
 	"\x05error\x18\x01 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\x127\n" +
 	"\aoffsets\x18\x02 \x01(\v2\x1d.flotilla.v1.PartitionOffsetsR\aoffsets\x12!\n" +
-	"\fleader_epoch\x18\x03 \x01(\x03R\vleaderEpoch\"P\n" +
+	"\fleader_epoch\x18\x03 \x01(\x03R\vleaderEpoch\x12&\n" +
+	"\ftimestamp_ms\x18\x04 \x01(\x03H\x00R\vtimestampMs\x88\x01\x01B\x0f\n" +
+	"\r_timestamp_ms\"\x81\x01\n" +
 	"\rLookupRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x12\n" +
-	"\x04keys\x18\x02 \x03(\fR\x04keys\"E\n" +
+	"\x04keys\x18\x02 \x03(\fR\x04keys\x12!\n" +
+	"\tpartition\x18\x03 \x01(\x05H\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\n" +
+	"_partition\"E\n" +
 	"\x0eLookupResponse\x123\n" +
 	"\aresults\x18\x01 \x03(\v2\x19.flotilla.v1.LookupResultR\aresults\"k\n" +
 	"\fLookupResult\x12(\n" +
 	"\x05error\x18\x01 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\x121\n" +
-	"\x06record\x18\x02 \x01(\v2\x19.flotilla.v1.StoredRecordR\x06record\"\xc5\x01\n" +
+	"\x06record\x18\x02 \x01(\v2\x19.flotilla.v1.StoredRecordR\x06record\"\xf6\x01\n" +
 	"\vScanRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1d\n" +
 	"\n" +
@@ -1801,9 +1836,12 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12 \n" +
-	"\tafter_key\x18\x05 \x01(\fH\x00R\bafterKey\x88\x01\x01B\f\n" +
+	"\tafter_key\x18\x05 \x01(\fH\x00R\bafterKey\x88\x01\x01\x12!\n" +
+	"\tpartition\x18\x06 \x01(\x05H\x01R\tpartition\x88\x01\x01B\f\n" +
 	"\n" +
-	"_after_key\"k\n" +
+	"_after_keyB\f\n" +
+	"\n" +
+	"_partition\"k\n" +
 	"\fScanResponse\x123\n" +
 	"\arecords\x18\x01 \x03(\v2\x19.flotilla.v1.StoredRecordR\arecords\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xc2\x03\n" +
@@ -1938,6 +1976,8 @@ func file_flotilla_v1_consume_proto_init() {
 		(*SubscribeResponse_Leader)(nil),
 		(*SubscribeResponse_Heartbeat)(nil),
 	}
+	file_flotilla_v1_consume_proto_msgTypes[16].OneofWrappers = []any{}
+	file_flotilla_v1_consume_proto_msgTypes[17].OneofWrappers = []any{}
 	file_flotilla_v1_consume_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -207,6 +207,22 @@ const (
 	// FAILED_PRECONDITION. This member was fenced: another process uses its instance or member id. Stop this process, or
 	// rejoin with a new member id. Metadata: consumer_group, member, address (of the other process).
 	ErrorReason_ERROR_REASON_MEMBER_REPLACED ErrorReason = 87
+	// NOT_FOUND. The group has no such member: it left, or its session expired. Rejoin as a new member. Metadata:
+	// consumer_group, member.
+	ErrorReason_ERROR_REASON_UNKNOWN_MEMBER ErrorReason = 88
+	// FAILED_PRECONDITION. The classic group has another generation. Rejoin. Metadata: consumer_group, expected, actual.
+	ErrorReason_ERROR_REASON_ILLEGAL_GENERATION ErrorReason = 89
+	// FAILED_PRECONDITION. The classic group is rebalancing. Rejoin. Metadata: consumer_group.
+	ErrorReason_ERROR_REASON_REBALANCE_IN_PROGRESS ErrorReason = 90
+	// FAILED_PRECONDITION. The group's members have another group type or protocol type, or no protocol in common with
+	// this member. Metadata: consumer_group.
+	ErrorReason_ERROR_REASON_INCONSISTENT_GROUP_PROTOCOL ErrorReason = 91
+	// FAILED_PRECONDITION. The member epoch is outdated, or another member owns a partition of the commit. Metadata:
+	// consumer_group, expected, actual.
+	ErrorReason_ERROR_REASON_STALE_MEMBER_EPOCH ErrorReason = 92
+	// FAILED_PRECONDITION. Another member still uses the instance id. Stop it, or wait for its session timeout. Metadata:
+	// consumer_group, instance.
+	ErrorReason_ERROR_REASON_UNRELEASED_INSTANCE ErrorReason = 93
 	// RESOURCE_EXHAUSTED. Too much is in flight at this node or in this partition. Wait. Metadata: limit.
 	ErrorReason_ERROR_REASON_OVERLOADED ErrorReason = 100
 	// RESOURCE_EXHAUSTED. Too many streams or connections. Metadata: limit.
@@ -279,7 +295,8 @@ const (
 	ErrorReason_ERROR_REASON_PROTOCOL_MISMATCH ErrorReason = 142
 	// UNAUTHENTICATED. No credentials, or none that this broker accepts.
 	ErrorReason_ERROR_REASON_UNAUTHENTICATED ErrorReason = 143
-	// PERMISSION_DENIED. This principal may not do that. Metadata: principal, action, resource.
+	// PERMISSION_DENIED. This principal may not do that. Metadata: principal, action, resource, and from feature
+	// level 6 on resource_kind ("topic", "group", "cluster", "user" or "path").
 	ErrorReason_ERROR_REASON_PERMISSION_DENIED ErrorReason = 144
 	// ALREADY_EXISTS. There is a user of that name. Metadata: user.
 	ErrorReason_ERROR_REASON_USER_EXISTS ErrorReason = 150
@@ -351,6 +368,12 @@ var (
 		85:  "ERROR_REASON_CONSUMER_GROUP_NOT_FOUND",
 		86:  "ERROR_REASON_CONSUMER_GROUP_ACTIVE",
 		87:  "ERROR_REASON_MEMBER_REPLACED",
+		88:  "ERROR_REASON_UNKNOWN_MEMBER",
+		89:  "ERROR_REASON_ILLEGAL_GENERATION",
+		90:  "ERROR_REASON_REBALANCE_IN_PROGRESS",
+		91:  "ERROR_REASON_INCONSISTENT_GROUP_PROTOCOL",
+		92:  "ERROR_REASON_STALE_MEMBER_EPOCH",
+		93:  "ERROR_REASON_UNRELEASED_INSTANCE",
 		100: "ERROR_REASON_OVERLOADED",
 		101: "ERROR_REASON_TOO_MANY_STREAMS",
 		102: "ERROR_REASON_DISK_FULL",
@@ -395,90 +418,96 @@ var (
 		163: "ERROR_REASON_REVISION_MISMATCH",
 	}
 	ErrorReason_value = map[string]int32{
-		"ERROR_REASON_UNSPECIFIED":              0,
-		"ERROR_REASON_INVALID_ARGUMENT":         1,
-		"ERROR_REASON_LIMIT_EXCEEDED":           2,
-		"ERROR_REASON_RECORD_TOO_LARGE":         3,
-		"ERROR_REASON_CORRUPT_RECORDS":          4,
-		"ERROR_REASON_CRC_MISMATCH":             5,
-		"ERROR_REASON_UNKNOWN_CODEC":            6,
-		"ERROR_REASON_TIMESTAMP_OUT_OF_RANGE":   7,
-		"ERROR_REASON_CORRUPT_MESSAGE":          8,
-		"ERROR_REASON_REQUEST_ID_REUSED":        9,
-		"ERROR_REASON_UNKNOWN_CONFIG":           10,
-		"ERROR_REASON_UNSUPPORTED":              11,
-		"ERROR_REASON_SEQUENCE_REUSED":          12,
-		"ERROR_REASON_NOT_LEADER":               20,
-		"ERROR_REASON_NO_LEADER":                21,
-		"ERROR_REASON_TRANSFERRING":             22,
-		"ERROR_REASON_SHUTTING_DOWN":            23,
-		"ERROR_REASON_DRAINING":                 24,
-		"ERROR_REASON_NOT_INITIALIZED":          25,
-		"ERROR_REASON_TOPIC_NOT_FOUND":          26,
-		"ERROR_REASON_PARTITION_NOT_FOUND":      27,
-		"ERROR_REASON_NODE_NOT_FOUND":           28,
-		"ERROR_REASON_GROUP_NOT_FOUND":          29,
-		"ERROR_REASON_SUBSCRIPTION_NOT_FOUND":   30,
-		"ERROR_REASON_OUTCOME_UNKNOWN":          40,
-		"ERROR_REASON_CANCELLED":                41,
-		"ERROR_REASON_DEADLINE_EXCEEDED":        42,
-		"ERROR_REASON_INTERNAL":                 43,
-		"ERROR_REASON_OUT_OF_ORDER":             60,
-		"ERROR_REASON_FENCED":                   61,
-		"ERROR_REASON_UNKNOWN_PRODUCER":         62,
-		"ERROR_REASON_OFFSET_MISMATCH":          63,
-		"ERROR_REASON_KEY_CHANGED":              64,
-		"ERROR_REASON_OFFSET_OUT_OF_RANGE":      80,
-		"ERROR_REASON_TRIMMED":                  81,
-		"ERROR_REASON_SLOW_CONSUMER":            82,
-		"ERROR_REASON_RECORD_NOT_RECEIVABLE":    83,
-		"ERROR_REASON_READ_TOO_LONG":            99,
-		"ERROR_REASON_COORDINATORS_MISSING":     84,
-		"ERROR_REASON_CONSUMER_GROUP_NOT_FOUND": 85,
-		"ERROR_REASON_CONSUMER_GROUP_ACTIVE":    86,
-		"ERROR_REASON_MEMBER_REPLACED":          87,
-		"ERROR_REASON_OVERLOADED":               100,
-		"ERROR_REASON_TOO_MANY_STREAMS":         101,
-		"ERROR_REASON_DISK_FULL":                102,
-		"ERROR_REASON_STORAGE_FAILED":           103,
-		"ERROR_REASON_DATA_LOSS":                104,
-		"ERROR_REASON_REPLICA_FAULTED":          105,
-		"ERROR_REASON_DIRECTORY_LOCKED":         106,
-		"ERROR_REASON_DIRECTORY_MISMATCH":       107,
-		"ERROR_REASON_DIRECTORY_UNUSABLE":       108,
-		"ERROR_REASON_TOPIC_EXISTS":             120,
-		"ERROR_REASON_GROUP_EXISTS":             121,
-		"ERROR_REASON_ALREADY_INITIALIZED":      122,
-		"ERROR_REASON_VERSION_MISMATCH":         123,
-		"ERROR_REASON_NOT_ENOUGH_NODES":         124,
-		"ERROR_REASON_CONFIGURATION_PENDING":    125,
-		"ERROR_REASON_NOT_CAUGHT_UP":            126,
-		"ERROR_REASON_ILLEGAL_CONFIGURATION":    127,
-		"ERROR_REASON_QUORUM_AT_RISK":           128,
-		"ERROR_REASON_NODE_ALIVE":               129,
-		"ERROR_REASON_NODE_DECOMMISSIONING":     130,
-		"ERROR_REASON_MOVE_UNDER_WAY":           131,
-		"ERROR_REASON_MOVE_NOT_FOUND":           132,
-		"ERROR_REASON_REPLICA_EXISTS":           133,
-		"ERROR_REASON_REPLICA_NOT_FOUND":        134,
-		"ERROR_REASON_BALANCE_UNDER_WAY":        135,
-		"ERROR_REASON_NODE_REMOVED":             136,
-		"ERROR_REASON_QUORUM_ALIVE":             137,
-		"ERROR_REASON_CLUSTER_MISMATCH":         140,
-		"ERROR_REASON_NODE_MISMATCH":            141,
-		"ERROR_REASON_PROTOCOL_MISMATCH":        142,
-		"ERROR_REASON_UNAUTHENTICATED":          143,
-		"ERROR_REASON_PERMISSION_DENIED":        144,
-		"ERROR_REASON_USER_EXISTS":              150,
-		"ERROR_REASON_USER_NOT_FOUND":           151,
-		"ERROR_REASON_GRANT_NOT_FOUND":          152,
-		"ERROR_REASON_API_KEY_NOT_FOUND":        153,
-		"ERROR_REASON_NO_ADMINISTRATOR":         154,
-		"ERROR_REASON_QUOTA_EXCEEDED":           155,
-		"ERROR_REASON_SESSION_NOT_FOUND":        160,
-		"ERROR_REASON_LOCK_HELD":                161,
-		"ERROR_REASON_LOCK_FENCED":              162,
-		"ERROR_REASON_REVISION_MISMATCH":        163,
+		"ERROR_REASON_UNSPECIFIED":                 0,
+		"ERROR_REASON_INVALID_ARGUMENT":            1,
+		"ERROR_REASON_LIMIT_EXCEEDED":              2,
+		"ERROR_REASON_RECORD_TOO_LARGE":            3,
+		"ERROR_REASON_CORRUPT_RECORDS":             4,
+		"ERROR_REASON_CRC_MISMATCH":                5,
+		"ERROR_REASON_UNKNOWN_CODEC":               6,
+		"ERROR_REASON_TIMESTAMP_OUT_OF_RANGE":      7,
+		"ERROR_REASON_CORRUPT_MESSAGE":             8,
+		"ERROR_REASON_REQUEST_ID_REUSED":           9,
+		"ERROR_REASON_UNKNOWN_CONFIG":              10,
+		"ERROR_REASON_UNSUPPORTED":                 11,
+		"ERROR_REASON_SEQUENCE_REUSED":             12,
+		"ERROR_REASON_NOT_LEADER":                  20,
+		"ERROR_REASON_NO_LEADER":                   21,
+		"ERROR_REASON_TRANSFERRING":                22,
+		"ERROR_REASON_SHUTTING_DOWN":               23,
+		"ERROR_REASON_DRAINING":                    24,
+		"ERROR_REASON_NOT_INITIALIZED":             25,
+		"ERROR_REASON_TOPIC_NOT_FOUND":             26,
+		"ERROR_REASON_PARTITION_NOT_FOUND":         27,
+		"ERROR_REASON_NODE_NOT_FOUND":              28,
+		"ERROR_REASON_GROUP_NOT_FOUND":             29,
+		"ERROR_REASON_SUBSCRIPTION_NOT_FOUND":      30,
+		"ERROR_REASON_OUTCOME_UNKNOWN":             40,
+		"ERROR_REASON_CANCELLED":                   41,
+		"ERROR_REASON_DEADLINE_EXCEEDED":           42,
+		"ERROR_REASON_INTERNAL":                    43,
+		"ERROR_REASON_OUT_OF_ORDER":                60,
+		"ERROR_REASON_FENCED":                      61,
+		"ERROR_REASON_UNKNOWN_PRODUCER":            62,
+		"ERROR_REASON_OFFSET_MISMATCH":             63,
+		"ERROR_REASON_KEY_CHANGED":                 64,
+		"ERROR_REASON_OFFSET_OUT_OF_RANGE":         80,
+		"ERROR_REASON_TRIMMED":                     81,
+		"ERROR_REASON_SLOW_CONSUMER":               82,
+		"ERROR_REASON_RECORD_NOT_RECEIVABLE":       83,
+		"ERROR_REASON_READ_TOO_LONG":               99,
+		"ERROR_REASON_COORDINATORS_MISSING":        84,
+		"ERROR_REASON_CONSUMER_GROUP_NOT_FOUND":    85,
+		"ERROR_REASON_CONSUMER_GROUP_ACTIVE":       86,
+		"ERROR_REASON_MEMBER_REPLACED":             87,
+		"ERROR_REASON_UNKNOWN_MEMBER":              88,
+		"ERROR_REASON_ILLEGAL_GENERATION":          89,
+		"ERROR_REASON_REBALANCE_IN_PROGRESS":       90,
+		"ERROR_REASON_INCONSISTENT_GROUP_PROTOCOL": 91,
+		"ERROR_REASON_STALE_MEMBER_EPOCH":          92,
+		"ERROR_REASON_UNRELEASED_INSTANCE":         93,
+		"ERROR_REASON_OVERLOADED":                  100,
+		"ERROR_REASON_TOO_MANY_STREAMS":            101,
+		"ERROR_REASON_DISK_FULL":                   102,
+		"ERROR_REASON_STORAGE_FAILED":              103,
+		"ERROR_REASON_DATA_LOSS":                   104,
+		"ERROR_REASON_REPLICA_FAULTED":             105,
+		"ERROR_REASON_DIRECTORY_LOCKED":            106,
+		"ERROR_REASON_DIRECTORY_MISMATCH":          107,
+		"ERROR_REASON_DIRECTORY_UNUSABLE":          108,
+		"ERROR_REASON_TOPIC_EXISTS":                120,
+		"ERROR_REASON_GROUP_EXISTS":                121,
+		"ERROR_REASON_ALREADY_INITIALIZED":         122,
+		"ERROR_REASON_VERSION_MISMATCH":            123,
+		"ERROR_REASON_NOT_ENOUGH_NODES":            124,
+		"ERROR_REASON_CONFIGURATION_PENDING":       125,
+		"ERROR_REASON_NOT_CAUGHT_UP":               126,
+		"ERROR_REASON_ILLEGAL_CONFIGURATION":       127,
+		"ERROR_REASON_QUORUM_AT_RISK":              128,
+		"ERROR_REASON_NODE_ALIVE":                  129,
+		"ERROR_REASON_NODE_DECOMMISSIONING":        130,
+		"ERROR_REASON_MOVE_UNDER_WAY":              131,
+		"ERROR_REASON_MOVE_NOT_FOUND":              132,
+		"ERROR_REASON_REPLICA_EXISTS":              133,
+		"ERROR_REASON_REPLICA_NOT_FOUND":           134,
+		"ERROR_REASON_BALANCE_UNDER_WAY":           135,
+		"ERROR_REASON_NODE_REMOVED":                136,
+		"ERROR_REASON_QUORUM_ALIVE":                137,
+		"ERROR_REASON_CLUSTER_MISMATCH":            140,
+		"ERROR_REASON_NODE_MISMATCH":               141,
+		"ERROR_REASON_PROTOCOL_MISMATCH":           142,
+		"ERROR_REASON_UNAUTHENTICATED":             143,
+		"ERROR_REASON_PERMISSION_DENIED":           144,
+		"ERROR_REASON_USER_EXISTS":                 150,
+		"ERROR_REASON_USER_NOT_FOUND":              151,
+		"ERROR_REASON_GRANT_NOT_FOUND":             152,
+		"ERROR_REASON_API_KEY_NOT_FOUND":           153,
+		"ERROR_REASON_NO_ADMINISTRATOR":            154,
+		"ERROR_REASON_QUOTA_EXCEEDED":              155,
+		"ERROR_REASON_SESSION_NOT_FOUND":           160,
+		"ERROR_REASON_LOCK_HELD":                   161,
+		"ERROR_REASON_LOCK_FENCED":                 162,
+		"ERROR_REASON_REVISION_MISMATCH":           163,
 	}
 )
 
@@ -697,7 +726,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\n" +
 	"RETRY_SAFE\x10\x01\x12\x17\n" +
 	"\x13RETRY_IF_IDEMPOTENT\x10\x02\x12\x0f\n" +
-	"\vRETRY_NEVER\x10\x03*\x8b\x1d\n" +
+	"\vRETRY_NEVER\x10\x03*\xae\x1f\n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -743,7 +772,13 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"!ERROR_REASON_COORDINATORS_MISSING\x10T\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x123\n" +
 	"%ERROR_REASON_CONSUMER_GROUP_NOT_FOUND\x10U\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x120\n" +
 	"\"ERROR_REASON_CONSUMER_GROUP_ACTIVE\x10V\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12*\n" +
-	"\x1cERROR_REASON_MEMBER_REPLACED\x10W\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12%\n" +
+	"\x1cERROR_REASON_MEMBER_REPLACED\x10W\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12)\n" +
+	"\x1bERROR_REASON_UNKNOWN_MEMBER\x10X\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12-\n" +
+	"\x1fERROR_REASON_ILLEGAL_GENERATION\x10Y\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x120\n" +
+	"\"ERROR_REASON_REBALANCE_IN_PROGRESS\x10Z\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x126\n" +
+	"(ERROR_REASON_INCONSISTENT_GROUP_PROTOCOL\x10[\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
+	"\x1fERROR_REASON_STALE_MEMBER_EPOCH\x10\\\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12.\n" +
+	" ERROR_REASON_UNRELEASED_INSTANCE\x10]\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12%\n" +
 	"\x17ERROR_REASON_OVERLOADED\x10d\x1a\b\x8a\xb5\x18\x04\b\b\x10\x01\x12+\n" +
 	"\x1dERROR_REASON_TOO_MANY_STREAMS\x10e\x1a\b\x8a\xb5\x18\x04\b\b\x10\x01\x12$\n" +
 	"\x16ERROR_REASON_DISK_FULL\x10f\x1a\b\x8a\xb5\x18\x04\b\b\x10\x01\x12)\n" +
@@ -788,7 +823,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x10\x03\x12'\n" +
 	"\x18ERROR_REASON_LOCK_FENCED\x10\xa2\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
 	"\x1eERROR_REASON_REVISION_MISMATCH\x10\xa3\x01\x1a\b\x8a\xb5\x18\x04\b\n" +
-	"\x10\x03\"\x04\bA\x10O\"\x04\bX\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
+	"\x10\x03\"\x04\bA\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
 	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraitsB4\n" +
 	"\vflotilla.v1B\vErrorsProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 

@@ -95,11 +95,129 @@ func (PollNoticeKind) EnumDescriptor() ([]byte, []int) {
 	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{0}
 }
 
+// Who assigns the partitions of a group. An empty group has the type of its last members.
+type GroupType int32
+
+const (
+	// The group has only committed offsets and no known type, or the broker is older.
+	GroupType_GROUP_TYPE_UNSPECIFIED GroupType = 0
+	// The coordinator assigns: Poll, Consume, JoinGroup and ConsumerHeartbeat.
+	GroupType_GROUP_TYPE_CONSUMER GroupType = 1
+	// The group's leader assigns: JoinClassic and SyncClassic.
+	GroupType_GROUP_TYPE_CLASSIC GroupType = 2
+)
+
+// Enum value maps for GroupType.
+var (
+	GroupType_name = map[int32]string{
+		0: "GROUP_TYPE_UNSPECIFIED",
+		1: "GROUP_TYPE_CONSUMER",
+		2: "GROUP_TYPE_CLASSIC",
+	}
+	GroupType_value = map[string]int32{
+		"GROUP_TYPE_UNSPECIFIED": 0,
+		"GROUP_TYPE_CONSUMER":    1,
+		"GROUP_TYPE_CLASSIC":     2,
+	}
+)
+
+func (x GroupType) Enum() *GroupType {
+	p := new(GroupType)
+	*p = x
+	return p
+}
+
+func (x GroupType) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (GroupType) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_group_proto_enumTypes[1].Descriptor()
+}
+
+func (GroupType) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_group_proto_enumTypes[1]
+}
+
+func (x GroupType) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use GroupType.Descriptor instead.
+func (GroupType) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{1}
+}
+
+// The state of a group's rebalance.
+type GroupState int32
+
+const (
+	// Not known: the broker is older.
+	GroupState_GROUP_STATE_UNSPECIFIED GroupState = 0
+	// The group has no members.
+	GroupState_GROUP_STATE_EMPTY GroupState = 1
+	// No rebalance is in progress.
+	GroupState_GROUP_STATE_STABLE GroupState = 2
+	// A classic group waits for its members to join.
+	GroupState_GROUP_STATE_PREPARING_REBALANCE GroupState = 3
+	// A classic group waits for its leader's assignments.
+	GroupState_GROUP_STATE_COMPLETING_REBALANCE GroupState = 4
+	// Some partitions of a consumer group have not reached their target member.
+	GroupState_GROUP_STATE_RECONCILING GroupState = 5
+)
+
+// Enum value maps for GroupState.
+var (
+	GroupState_name = map[int32]string{
+		0: "GROUP_STATE_UNSPECIFIED",
+		1: "GROUP_STATE_EMPTY",
+		2: "GROUP_STATE_STABLE",
+		3: "GROUP_STATE_PREPARING_REBALANCE",
+		4: "GROUP_STATE_COMPLETING_REBALANCE",
+		5: "GROUP_STATE_RECONCILING",
+	}
+	GroupState_value = map[string]int32{
+		"GROUP_STATE_UNSPECIFIED":          0,
+		"GROUP_STATE_EMPTY":                1,
+		"GROUP_STATE_STABLE":               2,
+		"GROUP_STATE_PREPARING_REBALANCE":  3,
+		"GROUP_STATE_COMPLETING_REBALANCE": 4,
+		"GROUP_STATE_RECONCILING":          5,
+	}
+)
+
+func (x GroupState) Enum() *GroupState {
+	p := new(GroupState)
+	*p = x
+	return p
+}
+
+func (x GroupState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (GroupState) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_group_proto_enumTypes[2].Descriptor()
+}
+
+func (GroupState) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_group_proto_enumTypes[2]
+}
+
+func (x GroupState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use GroupState.Descriptor instead.
+func (GroupState) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{2}
+}
+
 // A member's commit and its request for more records.
 type PollRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The group: 1 to 249 characters out of A-Z a-z 0-9 . _ -. It exists from its first call on, and is forgotten 30 days after its last
-	// member or commit. Required.
+	// The group: 1 to 255 bytes of UTF-8; below feature level 6, 1 to 249 characters out of A-Z a-z 0-9 . _ -. It exists
+	// from its first call on, and is deleted 30 days after its last member or commit. Required.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// The subscription: 1 to 100 topic names, or prefixes followed by "*". Topics that match later are added within
 	// seconds. Members of a group may subscribe to different topics.
@@ -108,7 +226,8 @@ type PollRequest struct {
 	// Required.
 	Member string `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
 	// The instance id for static membership: a process that starts with the same id within the session timeout gets the
-	// same partitions at once. Same format as `member`. Default: none.
+	// same partitions at once. 1 to 249 printable ASCII characters without space; at most 64 below feature level 6.
+	// Default: none.
 	Instance string `protobuf:"bytes,4,opt,name=instance,proto3" json:"instance,omitempty"`
 	// The token of the last fully processed response. Empty in the first call.
 	Done []byte `protobuf:"bytes,5,opt,name=done,proto3" json:"done,omitempty"`
@@ -617,7 +736,11 @@ type HeartbeatRequest struct {
 	// The group. Required.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// The member. Required.
-	Member        string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	Member string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	// The generation of a classic member, from 0. Required for classic members, absent for others. Level 6.
+	Generation *int32 `protobuf:"varint,3,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
+	// The instance id of a static classic member. Default: none. Level 6. Errors: MEMBER_REPLACED if another member has it.
+	Instance      string `protobuf:"bytes,4,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -666,6 +789,20 @@ func (x *HeartbeatRequest) GetMember() string {
 	return ""
 }
 
+func (x *HeartbeatRequest) GetGeneration() int32 {
+	if x != nil && x.Generation != nil {
+		return *x.Generation
+	}
+	return 0
+}
+
+func (x *HeartbeatRequest) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
 // The session was renewed.
 type HeartbeatResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -708,10 +845,13 @@ type LeaveGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group. Required.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// The member. Required.
+	// The member. Required, unless `members` is set.
 	Member string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
 	// The token of the last fully processed response, as in PollRequest. Default: nothing is committed.
-	Done          []byte `protobuf:"bytes,3,opt,name=done,proto3" json:"done,omitempty"`
+	Done []byte `protobuf:"bytes,3,opt,name=done,proto3" json:"done,omitempty"`
+	// Removes up to 1,000 members of Kafka's protocols in one rebalance, instead of `member`. Each has its own result, and
+	// a repeated call reports UNKNOWN_MEMBER for it. Level 6.
+	Members       []*LeavingMember `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -767,16 +907,126 @@ func (x *LeaveGroupRequest) GetDone() []byte {
 	return nil
 }
 
+func (x *LeaveGroupRequest) GetMembers() []*LeavingMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+// A member to remove. At least one of the fields is set.
+type LeavingMember struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member id. Empty: the member that has `instance`.
+	Member string `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// The instance id of a static member. Default: none.
+	Instance      string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeavingMember) Reset() {
+	*x = LeavingMember{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeavingMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeavingMember) ProtoMessage() {}
+
+func (x *LeavingMember) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeavingMember.ProtoReflect.Descriptor instead.
+func (*LeavingMember) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *LeavingMember) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *LeavingMember) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+// The result for one LeavingMember.
+type LeaveResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absent: the member was removed. UNKNOWN_MEMBER, or MEMBER_REPLACED if another member has the instance id.
+	Error         *Error `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaveResult) Reset() {
+	*x = LeaveResult{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaveResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaveResult) ProtoMessage() {}
+
+func (x *LeaveResult) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaveResult.ProtoReflect.Descriptor instead.
+func (*LeaveResult) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *LeaveResult) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
 // The member has left.
 type LeaveGroupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One per entry of `members`, in the order of the request.
+	Results       []*LeaveResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaveGroupResponse) Reset() {
 	*x = LeaveGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[8]
+	mi := &file_flotilla_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +1038,7 @@ func (x *LeaveGroupResponse) String() string {
 func (*LeaveGroupResponse) ProtoMessage() {}
 
 func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[8]
+	mi := &file_flotilla_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +1051,14 @@ func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupResponse.ProtoReflect.Descriptor instead.
 func (*LeaveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *LeaveGroupResponse) GetResults() []*LeaveResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
 }
 
 // Offsets to commit.
@@ -811,16 +1068,23 @@ type CommitOffsetsRequest struct {
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// 1 to 1,000 partitions, each with the next offset to read: one past the last processed record.
 	Offsets []*GroupOffset `protobuf:"bytes,2,rep,name=offsets,proto3" json:"offsets,omitempty"`
-	// The self-fetching member that owns the partitions. Each offset then needs its partition's `epoch`. Default: the
-	// caller is not a member.
-	Member        string `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
+	// The self-fetching member that owns the partitions. Each offset then needs its partition's `epoch`, unless
+	// `generation` is set. Default: the caller is not a member.
+	Member string `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
+	// Fences a member of Kafka's protocols, from 0. Such a commit may move offsets back, and renews the session. A classic
+	// member sends the group's generation, and may commit any partition. A member of ConsumerHeartbeat sends its current or
+	// previous member epoch, and may commit any partition that no other member owns. Required for these members, absent
+	// for others. Level 6.
+	Generation *int32 `protobuf:"varint,4,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
+	// As HeartbeatRequest.instance. Level 6.
+	Instance      string `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CommitOffsetsRequest) Reset() {
 	*x = CommitOffsetsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[9]
+	mi := &file_flotilla_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +1096,7 @@ func (x *CommitOffsetsRequest) String() string {
 func (*CommitOffsetsRequest) ProtoMessage() {}
 
 func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[9]
+	mi := &file_flotilla_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +1109,7 @@ func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CommitOffsetsRequest) GetGroup() string {
@@ -869,6 +1133,20 @@ func (x *CommitOffsetsRequest) GetMember() string {
 	return ""
 }
 
+func (x *CommitOffsetsRequest) GetGeneration() int32 {
+	if x != nil && x.Generation != nil {
+		return *x.Generation
+	}
+	return 0
+}
+
+func (x *CommitOffsetsRequest) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
 // A group's offset in a partition.
 type GroupOffset struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -879,14 +1157,17 @@ type GroupOffset struct {
 	// The next offset to read, from 0.
 	Offset int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	// AssignedPartition.epoch; only of a member.
-	Epoch         int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The client's data, stored with the committed offset by CommitOffsets and returned by GetOffsets. Any commit or reset
+	// replaces it. At most 4,096 bytes, and 512 KiB in a group. Default: empty. Level 6. Errors: LIMIT_EXCEEDED.
+	Metadata      []byte `protobuf:"bytes,5,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupOffset) Reset() {
 	*x = GroupOffset{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[10]
+	mi := &file_flotilla_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +1179,7 @@ func (x *GroupOffset) String() string {
 func (*GroupOffset) ProtoMessage() {}
 
 func (x *GroupOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[10]
+	mi := &file_flotilla_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +1192,7 @@ func (x *GroupOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffset.ProtoReflect.Descriptor instead.
 func (*GroupOffset) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupOffset) GetTopic() *TopicRef {
@@ -942,6 +1223,13 @@ func (x *GroupOffset) GetEpoch() int64 {
 	return 0
 }
 
+func (x *GroupOffset) GetMetadata() []byte {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
 // The offsets are committed.
 type CommitOffsetsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -951,7 +1239,7 @@ type CommitOffsetsResponse struct {
 
 func (x *CommitOffsetsResponse) Reset() {
 	*x = CommitOffsetsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[11]
+	mi := &file_flotilla_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1251,7 @@ func (x *CommitOffsetsResponse) String() string {
 func (*CommitOffsetsResponse) ProtoMessage() {}
 
 func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[11]
+	mi := &file_flotilla_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1264,7 @@ func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 // The group whose committed offsets to return.
@@ -992,7 +1280,7 @@ type GetOffsetsRequest struct {
 
 func (x *GetOffsetsRequest) Reset() {
 	*x = GetOffsetsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[12]
+	mi := &file_flotilla_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1292,7 @@ func (x *GetOffsetsRequest) String() string {
 func (*GetOffsetsRequest) ProtoMessage() {}
 
 func (x *GetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[12]
+	mi := &file_flotilla_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1305,7 @@ func (x *GetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*GetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetOffsetsRequest) GetGroup() string {
@@ -1045,7 +1333,7 @@ type GetOffsetsResponse struct {
 
 func (x *GetOffsetsResponse) Reset() {
 	*x = GetOffsetsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[13]
+	mi := &file_flotilla_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1345,7 @@ func (x *GetOffsetsResponse) String() string {
 func (*GetOffsetsResponse) ProtoMessage() {}
 
 func (x *GetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[13]
+	mi := &file_flotilla_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1358,7 @@ func (x *GetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*GetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetOffsetsResponse) GetOffsets() []*GroupOffset {
@@ -1097,7 +1385,7 @@ type DeleteOffsetsRequest struct {
 
 func (x *DeleteOffsetsRequest) Reset() {
 	*x = DeleteOffsetsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[14]
+	mi := &file_flotilla_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1397,7 @@ func (x *DeleteOffsetsRequest) String() string {
 func (*DeleteOffsetsRequest) ProtoMessage() {}
 
 func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[14]
+	mi := &file_flotilla_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1410,7 @@ func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteOffsetsRequest) GetGroup() string {
@@ -1164,7 +1452,7 @@ type DeleteOffsetsResponse struct {
 
 func (x *DeleteOffsetsResponse) Reset() {
 	*x = DeleteOffsetsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[15]
+	mi := &file_flotilla_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1464,7 @@ func (x *DeleteOffsetsResponse) String() string {
 func (*DeleteOffsetsResponse) ProtoMessage() {}
 
 func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[15]
+	mi := &file_flotilla_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1477,7 @@ func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteOffsetsResponse) GetOffsets() []*GroupOffset {
@@ -1206,14 +1494,16 @@ type GetGroupRequest struct {
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Also returns each partition's lag, which takes a request to its leader. Default: only committed offsets and
 	// members.
-	WithLag       bool `protobuf:"varint,2,opt,name=with_lag,json=withLag,proto3" json:"with_lag,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WithLag bool `protobuf:"varint,2,opt,name=with_lag,json=withLag,proto3" json:"with_lag,omitempty"`
+	// Also returns `protocol_metadata` and `assignment` of classic members. Default: both are empty.
+	WithMemberData bool `protobuf:"varint,3,opt,name=with_member_data,json=withMemberData,proto3" json:"with_member_data,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[16]
+	mi := &file_flotilla_v1_group_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1515,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[16]
+	mi := &file_flotilla_v1_group_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1528,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetGroupRequest) GetGroup() string {
@@ -1251,6 +1541,13 @@ func (x *GetGroupRequest) GetGroup() string {
 func (x *GetGroupRequest) GetWithLag() bool {
 	if x != nil {
 		return x.WithLag
+	}
+	return false
+}
+
+func (x *GetGroupRequest) GetWithMemberData() bool {
+	if x != nil {
+		return x.WithMemberData
 	}
 	return false
 }
@@ -1274,13 +1571,25 @@ type GetGroupResponse struct {
 	LastChangeTookMs *int64 `protobuf:"varint,7,opt,name=last_change_took_ms,json=lastChangeTookMs,proto3,oneof" json:"last_change_took_ms,omitempty"`
 	// How many partitions a rebalance is currently moving.
 	PartitionsChangingHands int32 `protobuf:"varint,8,opt,name=partitions_changing_hands,json=partitionsChangingHands,proto3" json:"partitions_changing_hands,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// Who assigns the partitions.
+	Type GroupType `protobuf:"varint,9,opt,name=type,proto3,enum=flotilla.v1.GroupType" json:"type,omitempty"`
+	// The state of its rebalance.
+	State GroupState `protobuf:"varint,10,opt,name=state,proto3,enum=flotilla.v1.GroupState" json:"state,omitempty"`
+	// The generation of a classic group; otherwise the group epoch, which is the largest member epoch so far. 0: none.
+	Generation int32 `protobuf:"varint,11,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The protocol type of a classic group, such as "consumer" or "connect". It stays when the group becomes empty.
+	ProtocolType string `protobuf:"bytes,12,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	// The protocol of a classic group's generation, such as "range". Empty: none.
+	Protocol string `protobuf:"bytes,13,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	// The member id of a classic group's leader. Empty: none.
+	Leader        string `protobuf:"bytes,14,opt,name=leader,proto3" json:"leader,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[17]
+	mi := &file_flotilla_v1_group_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1601,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[17]
+	mi := &file_flotilla_v1_group_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1614,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetGroupResponse) GetGroup() string {
@@ -1364,6 +1673,48 @@ func (x *GetGroupResponse) GetPartitionsChangingHands() int32 {
 	return 0
 }
 
+func (x *GetGroupResponse) GetType() GroupType {
+	if x != nil {
+		return x.Type
+	}
+	return GroupType_GROUP_TYPE_UNSPECIFIED
+}
+
+func (x *GetGroupResponse) GetState() GroupState {
+	if x != nil {
+		return x.State
+	}
+	return GroupState_GROUP_STATE_UNSPECIFIED
+}
+
+func (x *GetGroupResponse) GetGeneration() int32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *GetGroupResponse) GetProtocolType() string {
+	if x != nil {
+		return x.ProtocolType
+	}
+	return ""
+}
+
+func (x *GetGroupResponse) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *GetGroupResponse) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
 // A member of a group.
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1383,14 +1734,24 @@ type GroupMember struct {
 	// How long until its session ends, milliseconds, unless it calls.
 	SessionLeftMs int64 `protobuf:"varint,7,opt,name=session_left_ms,json=sessionLeftMs,proto3" json:"session_left_ms,omitempty"`
 	// Its rack. Empty: none.
-	Rack          string `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
+	Rack string `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
+	// The client id of a member of Kafka's protocols. Empty: none.
+	ClientId string `protobuf:"bytes,9,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// The member epoch of a member of ConsumerHeartbeat. Otherwise 0.
+	MemberEpoch int32 `protobuf:"varint,10,opt,name=member_epoch,json=memberEpoch,proto3" json:"member_epoch,omitempty"`
+	// As ConsumerHeartbeatRequest.topic_regex. `topics` does not include its matches. Empty: none.
+	TopicRegex string `protobuf:"bytes,11,opt,name=topic_regex,json=topicRegex,proto3" json:"topic_regex,omitempty"`
+	// A classic member's metadata for the group's protocol. Only with `with_member_data`.
+	ProtocolMetadata []byte `protobuf:"bytes,12,opt,name=protocol_metadata,json=protocolMetadata,proto3" json:"protocol_metadata,omitempty"`
+	// A classic member's assignment. Only with `with_member_data`.
+	Assignment    []byte `protobuf:"bytes,13,opt,name=assignment,proto3" json:"assignment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[18]
+	mi := &file_flotilla_v1_group_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1763,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[18]
+	mi := &file_flotilla_v1_group_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1776,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GroupMember) GetMember() string {
@@ -1474,6 +1835,41 @@ func (x *GroupMember) GetRack() string {
 	return ""
 }
 
+func (x *GroupMember) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *GroupMember) GetMemberEpoch() int32 {
+	if x != nil {
+		return x.MemberEpoch
+	}
+	return 0
+}
+
+func (x *GroupMember) GetTopicRegex() string {
+	if x != nil {
+		return x.TopicRegex
+	}
+	return ""
+}
+
+func (x *GroupMember) GetProtocolMetadata() []byte {
+	if x != nil {
+		return x.ProtocolMetadata
+	}
+	return nil
+}
+
+func (x *GroupMember) GetAssignment() []byte {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
 // A partition as a group sees it.
 type GroupPartition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1499,14 +1895,16 @@ type GroupPartition struct {
 	// The size of the record at `offset`, bytes, if it was too large for a member that polls. Else 0.
 	NotReceivableBytes int64 `protobuf:"varint,10,opt,name=not_receivable_bytes,json=notReceivableBytes,proto3" json:"not_receivable_bytes,omitempty"`
 	// Why `lag_records` is absent although it was asked for, such as NO_LEADER. Absent: the lag is known, or was not asked for.
-	LagError      *Error `protobuf:"bytes,11,opt,name=lag_error,json=lagError,proto3" json:"lag_error,omitempty"`
+	LagError *Error `protobuf:"bytes,11,opt,name=lag_error,json=lagError,proto3" json:"lag_error,omitempty"`
+	// The member that owns the partition once the rebalance is done. Empty: none, or the group is classic.
+	TargetMember  string `protobuf:"bytes,12,opt,name=target_member,json=targetMember,proto3" json:"target_member,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[19]
+	mi := &file_flotilla_v1_group_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1916,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[19]
+	mi := &file_flotilla_v1_group_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1929,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GroupPartition) GetTopic() *TopicRef {
@@ -1611,6 +2009,13 @@ func (x *GroupPartition) GetLagError() *Error {
 	return nil
 }
 
+func (x *GroupPartition) GetTargetMember() string {
+	if x != nil {
+		return x.TargetMember
+	}
+	return ""
+}
+
 // Which groups to list.
 type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1626,7 +2031,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[20]
+	mi := &file_flotilla_v1_group_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +2043,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[20]
+	mi := &file_flotilla_v1_group_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +2056,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListGroupsRequest) GetNamePrefix() string {
@@ -1688,7 +2093,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[21]
+	mi := &file_flotilla_v1_group_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +2105,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[21]
+	mi := &file_flotilla_v1_group_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +2118,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*GroupSummary {
@@ -1738,14 +2143,20 @@ type GroupSummary struct {
 	// How many members it has. 0: the group is empty.
 	Members int32 `protobuf:"varint,2,opt,name=members,proto3" json:"members,omitempty"`
 	// How many partitions have a committed offset.
-	Partitions    int32 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Partitions int32 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	// As GetGroupResponse.type.
+	Type GroupType `protobuf:"varint,4,opt,name=type,proto3,enum=flotilla.v1.GroupType" json:"type,omitempty"`
+	// As GetGroupResponse.state.
+	State GroupState `protobuf:"varint,5,opt,name=state,proto3,enum=flotilla.v1.GroupState" json:"state,omitempty"`
+	// As GetGroupResponse.protocol_type.
+	ProtocolType  string `protobuf:"bytes,6,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupSummary) Reset() {
 	*x = GroupSummary{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[22]
+	mi := &file_flotilla_v1_group_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +2168,7 @@ func (x *GroupSummary) String() string {
 func (*GroupSummary) ProtoMessage() {}
 
 func (x *GroupSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[22]
+	mi := &file_flotilla_v1_group_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +2181,7 @@ func (x *GroupSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSummary.ProtoReflect.Descriptor instead.
 func (*GroupSummary) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GroupSummary) GetGroup() string {
@@ -1794,6 +2205,27 @@ func (x *GroupSummary) GetPartitions() int32 {
 	return 0
 }
 
+func (x *GroupSummary) GetType() GroupType {
+	if x != nil {
+		return x.Type
+	}
+	return GroupType_GROUP_TYPE_UNSPECIFIED
+}
+
+func (x *GroupSummary) GetState() GroupState {
+	if x != nil {
+		return x.State
+	}
+	return GroupState_GROUP_STATE_UNSPECIFIED
+}
+
+func (x *GroupSummary) GetProtocolType() string {
+	if x != nil {
+		return x.ProtocolType
+	}
+	return ""
+}
+
 // The offsets to reset.
 type ResetOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1805,7 +2237,8 @@ type ResetOffsetsRequest struct {
 	Partitions []int32 `protobuf:"varint,3,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
 	// The new position. Required. An explicit offset needs `partitions`.
 	Position *StartPosition `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
-	// Resets even while the group has members. They continue from the new offsets with their next calls.
+	// Resets even while the group has members. They continue from the new offsets with their next calls. Members of
+	// Kafka's protocols are removed, so that they rejoin and read the new offsets.
 	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
 	// Dry run: returns the result and changes nothing.
 	ValidateOnly  bool `protobuf:"varint,6,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -1815,7 +2248,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[23]
+	mi := &file_flotilla_v1_group_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +2260,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[23]
+	mi := &file_flotilla_v1_group_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +2273,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -1896,7 +2329,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[24]
+	mi := &file_flotilla_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +2341,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[24]
+	mi := &file_flotilla_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +2354,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -1948,7 +2381,7 @@ type OffsetChange struct {
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	mi := &file_flotilla_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2393,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	mi := &file_flotilla_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2406,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *OffsetChange) GetTopic() *TopicRef {
@@ -2017,7 +2450,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[26]
+	mi := &file_flotilla_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2462,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[26]
+	mi := &file_flotilla_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2475,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -2068,7 +2501,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[27]
+	mi := &file_flotilla_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2513,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[27]
+	mi := &file_flotilla_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2526,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 // A self-fetching member and the partitions it holds.
@@ -2124,7 +2557,7 @@ type JoinGroupRequest struct {
 
 func (x *JoinGroupRequest) Reset() {
 	*x = JoinGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[28]
+	mi := &file_flotilla_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2136,7 +2569,7 @@ func (x *JoinGroupRequest) String() string {
 func (*JoinGroupRequest) ProtoMessage() {}
 
 func (x *JoinGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[28]
+	mi := &file_flotilla_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2149,7 +2582,7 @@ func (x *JoinGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinGroupRequest.ProtoReflect.Descriptor instead.
 func (*JoinGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JoinGroupRequest) GetGroup() string {
@@ -2230,7 +2663,7 @@ type HeldPartition struct {
 
 func (x *HeldPartition) Reset() {
 	*x = HeldPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[29]
+	mi := &file_flotilla_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2242,7 +2675,7 @@ func (x *HeldPartition) String() string {
 func (*HeldPartition) ProtoMessage() {}
 
 func (x *HeldPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[29]
+	mi := &file_flotilla_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2255,7 +2688,7 @@ func (x *HeldPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldPartition.ProtoReflect.Descriptor instead.
 func (*HeldPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HeldPartition) GetTopic() *TopicRef {
@@ -2292,7 +2725,7 @@ type JoinGroupResponse struct {
 
 func (x *JoinGroupResponse) Reset() {
 	*x = JoinGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[30]
+	mi := &file_flotilla_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2737,7 @@ func (x *JoinGroupResponse) String() string {
 func (*JoinGroupResponse) ProtoMessage() {}
 
 func (x *JoinGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[30]
+	mi := &file_flotilla_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2750,7 @@ func (x *JoinGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinGroupResponse.ProtoReflect.Descriptor instead.
 func (*JoinGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JoinGroupResponse) GetPartitions() []*AssignedPartition {
@@ -2356,7 +2789,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[31]
+	mi := &file_flotilla_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2801,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[31]
+	mi := &file_flotilla_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2814,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AssignedPartition) GetTopic() *TopicRef {
@@ -2452,7 +2885,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[32]
+	mi := &file_flotilla_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2897,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[32]
+	mi := &file_flotilla_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2910,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConsumeRequest) GetStart() *ConsumeStart {
@@ -2568,7 +3001,7 @@ type ConsumeStart struct {
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[33]
+	mi := &file_flotilla_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +3013,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[33]
+	mi := &file_flotilla_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +3026,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConsumeStart) GetGroup() string {
@@ -2695,7 +3128,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[34]
+	mi := &file_flotilla_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +3140,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[34]
+	mi := &file_flotilla_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +3153,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConsumeResponse) GetEvent() isConsumeResponse_Event {
@@ -2875,7 +3308,7 @@ type ConsumeCommitted struct {
 
 func (x *ConsumeCommitted) Reset() {
 	*x = ConsumeCommitted{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[35]
+	mi := &file_flotilla_v1_group_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2887,7 +3320,7 @@ func (x *ConsumeCommitted) String() string {
 func (*ConsumeCommitted) ProtoMessage() {}
 
 func (x *ConsumeCommitted) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[35]
+	mi := &file_flotilla_v1_group_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2900,7 +3333,7 @@ func (x *ConsumeCommitted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeCommitted.ProtoReflect.Descriptor instead.
 func (*ConsumeCommitted) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConsumeCommitted) GetOffsets() []*GroupOffset {
@@ -2915,6 +3348,1005 @@ func (x *ConsumeCommitted) GetError() *Error {
 		return x.Error
 	}
 	return nil
+}
+
+// Partitions of one topic.
+type TopicPartitions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic. Responses have its name and id.
+	Topic *TopicRef `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The partitions, from 0.
+	Partitions    []int32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TopicPartitions) Reset() {
+	*x = TopicPartitions{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TopicPartitions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TopicPartitions) ProtoMessage() {}
+
+func (x *TopicPartitions) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TopicPartitions.ProtoReflect.Descriptor instead.
+func (*TopicPartitions) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *TopicPartitions) GetTopic() *TopicRef {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *TopicPartitions) GetPartitions() []int32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// A set of partitions. It is a message so that an empty set differs from an absent one.
+type PartitionSet struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 10,000 partitions in all.
+	Topics        []*TopicPartitions `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionSet) Reset() {
+	*x = PartitionSet{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionSet) ProtoMessage() {}
+
+func (x *PartitionSet) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionSet.ProtoReflect.Descriptor instead.
+func (*PartitionSet) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *PartitionSet) GetTopics() []*TopicPartitions {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+// A set of topic names. It is a message so that an empty set differs from an absent one.
+type TopicNames struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 10,000 names, without prefixes. A topic that does not exist is added to the assignment once it is created.
+	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TopicNames) Reset() {
+	*x = TopicNames{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TopicNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TopicNames) ProtoMessage() {}
+
+func (x *TopicNames) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TopicNames.ProtoReflect.Descriptor instead.
+func (*TopicNames) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *TopicNames) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// A heartbeat of Kafka's consumer protocol. An absent field means "unchanged"; with member epoch 0 it has its default.
+type ConsumerHeartbeatRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As PollRequest.group. Required.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// As PollRequest.member, but the id may join again after it left or was removed. Required.
+	Member string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	// The member epoch of the last response, from 1; the one before is accepted too, because a response can be lost. 0:
+	// joins the group, or rejoins it without any partition in use.
+	MemberEpoch int32 `protobuf:"varint,3,opt,name=member_epoch,json=memberEpoch,proto3" json:"member_epoch,omitempty"`
+	// As PollRequest.instance. It is read only when joining and leaving. A new member gets the partitions of the one that
+	// left with `leave_temporarily`. Errors: UNRELEASED_INSTANCE while another member uses the id.
+	Instance string `protobuf:"bytes,4,opt,name=instance,proto3" json:"instance,omitempty"`
+	// As PollRequest.rack.
+	Rack *string `protobuf:"bytes,5,opt,name=rack,proto3,oneof" json:"rack,omitempty"`
+	// The subscribed topics. Default: none.
+	Topics *TopicNames `protobuf:"bytes,6,opt,name=topics,proto3" json:"topics,omitempty"`
+	// Also subscribes to every topic whose whole name matches this RE2 expression and that the caller may read. Each
+	// heartbeat adds new matches. At most 4,096 bytes. Default (empty): none. Errors: INVALID_ARGUMENT.
+	TopicRegex *string `protobuf:"bytes,7,opt,name=topic_regex,json=topicRegex,proto3,oneof" json:"topic_regex,omitempty"`
+	// The partitions that the client owns now, by topic id. Unknown topics are ignored. Absent: nothing is released.
+	Owned *PartitionSet `protobuf:"bytes,8,opt,name=owned,proto3" json:"owned,omitempty"`
+	// As PollRequest.session_ms. Send it with every call.
+	SessionMs int32 `protobuf:"varint,9,opt,name=session_ms,json=sessionMs,proto3" json:"session_ms,omitempty"`
+	// How long the member may take to release a revoked partition, milliseconds, from 0. Default: 300,000.
+	RebalanceTimeoutMs *int32 `protobuf:"varint,10,opt,name=rebalance_timeout_ms,json=rebalanceTimeoutMs,proto3,oneof" json:"rebalance_timeout_ms,omitempty"`
+	// The client's name, for GetGroup: at most 255 bytes. It is read only when joining. Default: none.
+	ClientId string `protobuf:"bytes,11,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Leaves the group, whatever `member_epoch` is. It also succeeds for an unknown member.
+	Leave bool `protobuf:"varint,12,opt,name=leave,proto3" json:"leave,omitempty"`
+	// As `leave`, but a static member's partitions stay reserved for its instance id until the session timeout.
+	LeaveTemporarily bool `protobuf:"varint,13,opt,name=leave_temporarily,json=leaveTemporarily,proto3" json:"leave_temporarily,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ConsumerHeartbeatRequest) Reset() {
+	*x = ConsumerHeartbeatRequest{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsumerHeartbeatRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsumerHeartbeatRequest) ProtoMessage() {}
+
+func (x *ConsumerHeartbeatRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsumerHeartbeatRequest.ProtoReflect.Descriptor instead.
+func (*ConsumerHeartbeatRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *ConsumerHeartbeatRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *ConsumerHeartbeatRequest) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *ConsumerHeartbeatRequest) GetMemberEpoch() int32 {
+	if x != nil {
+		return x.MemberEpoch
+	}
+	return 0
+}
+
+func (x *ConsumerHeartbeatRequest) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *ConsumerHeartbeatRequest) GetRack() string {
+	if x != nil && x.Rack != nil {
+		return *x.Rack
+	}
+	return ""
+}
+
+func (x *ConsumerHeartbeatRequest) GetTopics() *TopicNames {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+func (x *ConsumerHeartbeatRequest) GetTopicRegex() string {
+	if x != nil && x.TopicRegex != nil {
+		return *x.TopicRegex
+	}
+	return ""
+}
+
+func (x *ConsumerHeartbeatRequest) GetOwned() *PartitionSet {
+	if x != nil {
+		return x.Owned
+	}
+	return nil
+}
+
+func (x *ConsumerHeartbeatRequest) GetSessionMs() int32 {
+	if x != nil {
+		return x.SessionMs
+	}
+	return 0
+}
+
+func (x *ConsumerHeartbeatRequest) GetRebalanceTimeoutMs() int32 {
+	if x != nil && x.RebalanceTimeoutMs != nil {
+		return *x.RebalanceTimeoutMs
+	}
+	return 0
+}
+
+func (x *ConsumerHeartbeatRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *ConsumerHeartbeatRequest) GetLeave() bool {
+	if x != nil {
+		return x.Leave
+	}
+	return false
+}
+
+func (x *ConsumerHeartbeatRequest) GetLeaveTemporarily() bool {
+	if x != nil {
+		return x.LeaveTemporarily
+	}
+	return false
+}
+
+// The member's epoch and assignment.
+type ConsumerHeartbeatResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For the next heartbeat and for commits, from 1. It increases when the member joins, gets partitions or has released
+	// some. It stays while the member has revoked partitions to release. 0 after leaving.
+	MemberEpoch int32 `protobuf:"varint,1,opt,name=member_epoch,json=memberEpoch,proto3" json:"member_epoch,omitempty"`
+	// All partitions that the member may use. Present if the epoch differs from the request's, if the request has `owned`,
+	// or if the member has partitions to release. Absent: unchanged.
+	Assignment *PartitionSet `protobuf:"bytes,2,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// Whether the group is reconciling. Shorter heartbeat intervals then finish the rebalance sooner.
+	Rebalancing   bool `protobuf:"varint,3,opt,name=rebalancing,proto3" json:"rebalancing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConsumerHeartbeatResponse) Reset() {
+	*x = ConsumerHeartbeatResponse{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsumerHeartbeatResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsumerHeartbeatResponse) ProtoMessage() {}
+
+func (x *ConsumerHeartbeatResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsumerHeartbeatResponse.ProtoReflect.Descriptor instead.
+func (*ConsumerHeartbeatResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ConsumerHeartbeatResponse) GetMemberEpoch() int32 {
+	if x != nil {
+		return x.MemberEpoch
+	}
+	return 0
+}
+
+func (x *ConsumerHeartbeatResponse) GetAssignment() *PartitionSet {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+func (x *ConsumerHeartbeatResponse) GetRebalancing() bool {
+	if x != nil {
+		return x.Rebalancing
+	}
+	return false
+}
+
+// A member that joins a classic group.
+type JoinClassicRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As PollRequest.group. Required.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// As PollRequest.member. The caller chooses the id of a new member, so that its first call can be repeated. Required.
+	Member string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	// The id was just chosen. Default: the id is that of a member or is reserved. Errors: UNKNOWN_MEMBER otherwise.
+	NewMember bool `protobuf:"varint,3,opt,name=new_member,json=newMember,proto3" json:"new_member,omitempty"`
+	// With `new_member`: only reserves the id for the session timeout and returns at once, with generation 0. This is
+	// Kafka's MEMBER_ID_REQUIRED: a client that gives up its first join leaves no member behind. A rebalance waits for
+	// reserved ids. They do not survive a change of the coordinator.
+	ReserveOnly bool `protobuf:"varint,4,opt,name=reserve_only,json=reserveOnly,proto3" json:"reserve_only,omitempty"`
+	// As PollRequest.instance. A new member replaces the one with this instance id at once. In a stable group it inherits
+	// the assignment without a rebalance, unless the group's protocol would change. Errors: MEMBER_REPLACED for the older
+	// member.
+	Instance string `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
+	// The kind of client, the same for all members, such as "consumer" or "connect": 1 to 255 bytes. Required.
+	ProtocolType string `protobuf:"bytes,6,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	// The 1 to 32 protocols that the member supports, the preferred one first. All members must have one in common.
+	Protocols []*ClassicProtocol `protobuf:"bytes,7,rep,name=protocols,proto3" json:"protocols,omitempty"`
+	// As PollRequest.session_ms.
+	SessionMs int32 `protobuf:"varint,8,opt,name=session_ms,json=sessionMs,proto3" json:"session_ms,omitempty"`
+	// How long a rebalance waits for members to join, milliseconds, from 1. The largest value in the group applies.
+	// Default (0): the session timeout.
+	RebalanceTimeoutMs int32 `protobuf:"varint,9,opt,name=rebalance_timeout_ms,json=rebalanceTimeoutMs,proto3" json:"rebalance_timeout_ms,omitempty"`
+	// How long the first rebalance of an empty group waits for more members, milliseconds, 0 to 60,000. Each new member
+	// restarts the delay, up to the rebalance timeout. Default (0): no delay.
+	InitialDelayMs int32 `protobuf:"varint,10,opt,name=initial_delay_ms,json=initialDelayMs,proto3" json:"initial_delay_ms,omitempty"`
+	// The client's name, for GetGroup: at most 255 bytes. Default: none.
+	ClientId string `protobuf:"bytes,11,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// How long this call waits, milliseconds. Default (absent): 5,000. 0: no wait. Capped at 60,000. The response comes at
+	// the latest half a second before the call's deadline.
+	MaxWaitMs *int32 `protobuf:"varint,12,opt,name=max_wait_ms,json=maxWaitMs,proto3,oneof" json:"max_wait_ms,omitempty"`
+	// The subscribed topics, decoded from the metadata by the caller, for GetGroup and DeleteOffsets. Absent: not known,
+	// and the member counts as a subscriber of every topic in DeleteOffsets.
+	Topics        *TopicNames `protobuf:"bytes,13,opt,name=topics,proto3" json:"topics,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinClassicRequest) Reset() {
+	*x = JoinClassicRequest{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinClassicRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinClassicRequest) ProtoMessage() {}
+
+func (x *JoinClassicRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinClassicRequest.ProtoReflect.Descriptor instead.
+func (*JoinClassicRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *JoinClassicRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *JoinClassicRequest) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *JoinClassicRequest) GetNewMember() bool {
+	if x != nil {
+		return x.NewMember
+	}
+	return false
+}
+
+func (x *JoinClassicRequest) GetReserveOnly() bool {
+	if x != nil {
+		return x.ReserveOnly
+	}
+	return false
+}
+
+func (x *JoinClassicRequest) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *JoinClassicRequest) GetProtocolType() string {
+	if x != nil {
+		return x.ProtocolType
+	}
+	return ""
+}
+
+func (x *JoinClassicRequest) GetProtocols() []*ClassicProtocol {
+	if x != nil {
+		return x.Protocols
+	}
+	return nil
+}
+
+func (x *JoinClassicRequest) GetSessionMs() int32 {
+	if x != nil {
+		return x.SessionMs
+	}
+	return 0
+}
+
+func (x *JoinClassicRequest) GetRebalanceTimeoutMs() int32 {
+	if x != nil {
+		return x.RebalanceTimeoutMs
+	}
+	return 0
+}
+
+func (x *JoinClassicRequest) GetInitialDelayMs() int32 {
+	if x != nil {
+		return x.InitialDelayMs
+	}
+	return 0
+}
+
+func (x *JoinClassicRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *JoinClassicRequest) GetMaxWaitMs() int32 {
+	if x != nil && x.MaxWaitMs != nil {
+		return *x.MaxWaitMs
+	}
+	return 0
+}
+
+func (x *JoinClassicRequest) GetTopics() *TopicNames {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+// A protocol of a classic member. For consumers it is an assignor.
+type ClassicProtocol struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name: at most 255 bytes.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The member's metadata for the leader. Opaque.
+	Metadata      []byte `protobuf:"bytes,2,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClassicProtocol) Reset() {
+	*x = ClassicProtocol{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClassicProtocol) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClassicProtocol) ProtoMessage() {}
+
+func (x *ClassicProtocol) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClassicProtocol.ProtoReflect.Descriptor instead.
+func (*ClassicProtocol) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *ClassicProtocol) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ClassicProtocol) GetMetadata() []byte {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
+// The generation that a member has joined.
+type JoinClassicResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The wait timed out, and the other fields are empty. Repeat the call within the session timeout.
+	Pending bool `protobuf:"varint,1,opt,name=pending,proto3" json:"pending,omitempty"`
+	// The generation, from 1.
+	Generation int32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The group's protocol type.
+	ProtocolType string `protobuf:"bytes,3,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	// The protocol of this generation.
+	Protocol string `protobuf:"bytes,4,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	// The member id of the leader.
+	Leader string `protobuf:"bytes,5,opt,name=leader,proto3" json:"leader,omitempty"`
+	// All members, by id. Only the leader gets them.
+	Members []*ClassicMember `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
+	// The caller has replaced the static leader of a stable group. The assignments stay, so it computes none.
+	SkipAssignment bool `protobuf:"varint,7,opt,name=skip_assignment,json=skipAssignment,proto3" json:"skip_assignment,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *JoinClassicResponse) Reset() {
+	*x = JoinClassicResponse{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinClassicResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinClassicResponse) ProtoMessage() {}
+
+func (x *JoinClassicResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinClassicResponse.ProtoReflect.Descriptor instead.
+func (*JoinClassicResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *JoinClassicResponse) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
+}
+
+func (x *JoinClassicResponse) GetGeneration() int32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *JoinClassicResponse) GetProtocolType() string {
+	if x != nil {
+		return x.ProtocolType
+	}
+	return ""
+}
+
+func (x *JoinClassicResponse) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *JoinClassicResponse) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
+func (x *JoinClassicResponse) GetMembers() []*ClassicMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *JoinClassicResponse) GetSkipAssignment() bool {
+	if x != nil {
+		return x.SkipAssignment
+	}
+	return false
+}
+
+// A member as the leader of a classic group sees it.
+type ClassicMember struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member id.
+	Member string `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// The instance id of a static member. Empty: none.
+	Instance string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	// Its metadata for the protocol of this generation.
+	Metadata      []byte `protobuf:"bytes,3,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClassicMember) Reset() {
+	*x = ClassicMember{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClassicMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClassicMember) ProtoMessage() {}
+
+func (x *ClassicMember) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClassicMember.ProtoReflect.Descriptor instead.
+func (*ClassicMember) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *ClassicMember) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *ClassicMember) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *ClassicMember) GetMetadata() []byte {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
+// A classic member that asks for its assignment.
+type SyncClassicRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group. Required.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The member. Required.
+	Member string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	// As HeartbeatRequest.instance.
+	Instance string `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
+	// The generation that the member has joined, from 0.
+	Generation int32 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	// Must be the group's protocol type. Absent: not checked. Errors: INCONSISTENT_GROUP_PROTOCOL.
+	ProtocolType *string `protobuf:"bytes,5,opt,name=protocol_type,json=protocolType,proto3,oneof" json:"protocol_type,omitempty"`
+	// Must be the generation's protocol. Absent: not checked. Errors: INCONSISTENT_GROUP_PROTOCOL.
+	Protocol *string `protobuf:"bytes,6,opt,name=protocol,proto3,oneof" json:"protocol,omitempty"`
+	// At most 1,000 assignments; only the leader's are read. A member without one gets empty bytes. Unknown members are
+	// ignored.
+	Assignments []*ClassicAssignment `protobuf:"bytes,7,rep,name=assignments,proto3" json:"assignments,omitempty"`
+	// As JoinClassicRequest.max_wait_ms.
+	MaxWaitMs     *int32 `protobuf:"varint,8,opt,name=max_wait_ms,json=maxWaitMs,proto3,oneof" json:"max_wait_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncClassicRequest) Reset() {
+	*x = SyncClassicRequest{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncClassicRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncClassicRequest) ProtoMessage() {}
+
+func (x *SyncClassicRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncClassicRequest.ProtoReflect.Descriptor instead.
+func (*SyncClassicRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *SyncClassicRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *SyncClassicRequest) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *SyncClassicRequest) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *SyncClassicRequest) GetGeneration() int32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *SyncClassicRequest) GetProtocolType() string {
+	if x != nil && x.ProtocolType != nil {
+		return *x.ProtocolType
+	}
+	return ""
+}
+
+func (x *SyncClassicRequest) GetProtocol() string {
+	if x != nil && x.Protocol != nil {
+		return *x.Protocol
+	}
+	return ""
+}
+
+func (x *SyncClassicRequest) GetAssignments() []*ClassicAssignment {
+	if x != nil {
+		return x.Assignments
+	}
+	return nil
+}
+
+func (x *SyncClassicRequest) GetMaxWaitMs() int32 {
+	if x != nil && x.MaxWaitMs != nil {
+		return *x.MaxWaitMs
+	}
+	return 0
+}
+
+// What the leader assigns to one member.
+type ClassicAssignment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member id.
+	Member string `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// The assignment. Opaque.
+	Assignment []byte `protobuf:"bytes,2,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// Its partitions by topic name, decoded by the caller. GetGroup reports their owner and lag. They fence no commit, and
+	// unknown ones are ignored. Default: none.
+	Partitions    *PartitionSet `protobuf:"bytes,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClassicAssignment) Reset() {
+	*x = ClassicAssignment{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClassicAssignment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClassicAssignment) ProtoMessage() {}
+
+func (x *ClassicAssignment) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClassicAssignment.ProtoReflect.Descriptor instead.
+func (*ClassicAssignment) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *ClassicAssignment) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *ClassicAssignment) GetAssignment() []byte {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+func (x *ClassicAssignment) GetPartitions() *PartitionSet {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// A classic member's assignment.
+type SyncClassicResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The wait timed out, and the other fields are empty. Repeat the call within the session timeout.
+	Pending bool `protobuf:"varint,1,opt,name=pending,proto3" json:"pending,omitempty"`
+	// The bytes that the leader assigned to this member.
+	Assignment []byte `protobuf:"bytes,2,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// The group's protocol type.
+	ProtocolType string `protobuf:"bytes,3,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	// The protocol of this generation.
+	Protocol      string `protobuf:"bytes,4,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncClassicResponse) Reset() {
+	*x = SyncClassicResponse{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncClassicResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncClassicResponse) ProtoMessage() {}
+
+func (x *SyncClassicResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncClassicResponse.ProtoReflect.Descriptor instead.
+func (*SyncClassicResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *SyncClassicResponse) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
+}
+
+func (x *SyncClassicResponse) GetAssignment() []byte {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+func (x *SyncClassicResponse) GetProtocolType() string {
+	if x != nil {
+		return x.ProtocolType
+	}
+	return ""
+}
+
+func (x *SyncClassicResponse) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
 }
 
 var File_flotilla_v1_group_proto protoreflect.FileDescriptor
@@ -2970,25 +4402,43 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\vnext_offset\x18\x05 \x01(\x03R\n" +
 	"nextOffset\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\"\n" +
-	"\rheld_until_ms\x18\a \x01(\x03R\vheldUntilMs\"@\n" +
+	"\rheld_until_ms\x18\a \x01(\x03R\vheldUntilMs\"\x90\x01\n" +
 	"\x10HeartbeatRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
-	"\x06member\x18\x02 \x01(\tR\x06member\"\x13\n" +
-	"\x11HeartbeatResponse\"U\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\x12#\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x05H\x00R\n" +
+	"generation\x88\x01\x01\x12\x1a\n" +
+	"\binstance\x18\x04 \x01(\tR\binstanceB\r\n" +
+	"\v_generation\"\x13\n" +
+	"\x11HeartbeatResponse\"\x8b\x01\n" +
 	"\x11LeaveGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\fR\x04done\"\x14\n" +
-	"\x12LeaveGroupResponse\"x\n" +
+	"\x04done\x18\x03 \x01(\fR\x04done\x124\n" +
+	"\amembers\x18\x04 \x03(\v2\x1a.flotilla.v1.LeavingMemberR\amembers\"C\n" +
+	"\rLeavingMember\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1a\n" +
+	"\binstance\x18\x02 \x01(\tR\binstance\"7\n" +
+	"\vLeaveResult\x12(\n" +
+	"\x05error\x18\x01 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\"H\n" +
+	"\x12LeaveGroupResponse\x122\n" +
+	"\aresults\x18\x01 \x03(\v2\x18.flotilla.v1.LeaveResultR\aresults\"\xc8\x01\n" +
 	"\x14CommitOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\aoffsets\x18\x02 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\x12\x16\n" +
-	"\x06member\x18\x03 \x01(\tR\x06member\"\x86\x01\n" +
+	"\x06member\x18\x03 \x01(\tR\x06member\x12#\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x05H\x00R\n" +
+	"generation\x88\x01\x01\x12\x1a\n" +
+	"\binstance\x18\x05 \x01(\tR\binstanceB\r\n" +
+	"\v_generation\"\xa2\x01\n" +
 	"\vGroupOffset\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\"\x17\n" +
+	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x1a\n" +
+	"\bmetadata\x18\x05 \x01(\fR\bmetadata\"\x17\n" +
 	"\x15CommitOffsetsResponse\"V\n" +
 	"\x11GetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
@@ -3003,10 +4453,11 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"partitions\x12#\n" +
 	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\"K\n" +
 	"\x15DeleteOffsetsResponse\x122\n" +
-	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\"B\n" +
+	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\"l\n" +
 	"\x0fGetGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x19\n" +
-	"\bwith_lag\x18\x02 \x01(\bR\awithLag\"\xa1\x03\n" +
+	"\bwith_lag\x18\x02 \x01(\bR\awithLag\x12(\n" +
+	"\x10with_member_data\x18\x03 \x01(\bR\x0ewithMemberData\"\xf5\x04\n" +
 	"\x10GetGroupResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\amembers\x18\x02 \x03(\v2\x18.flotilla.v1.GroupMemberR\amembers\x12;\n" +
@@ -3018,8 +4469,17 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x13last_change_time_ms\x18\x05 \x01(\x03R\x10lastChangeTimeMs\x12.\n" +
 	"\x13coordinator_node_id\x18\x06 \x01(\x05R\x11coordinatorNodeId\x122\n" +
 	"\x13last_change_took_ms\x18\a \x01(\x03H\x00R\x10lastChangeTookMs\x88\x01\x01\x12:\n" +
-	"\x19partitions_changing_hands\x18\b \x01(\x05R\x17partitionsChangingHandsB\x16\n" +
-	"\x14_last_change_took_ms\"\xf3\x01\n" +
+	"\x19partitions_changing_hands\x18\b \x01(\x05R\x17partitionsChangingHands\x12*\n" +
+	"\x04type\x18\t \x01(\x0e2\x16.flotilla.v1.GroupTypeR\x04type\x12-\n" +
+	"\x05state\x18\n" +
+	" \x01(\x0e2\x17.flotilla.v1.GroupStateR\x05state\x12\x1e\n" +
+	"\n" +
+	"generation\x18\v \x01(\x05R\n" +
+	"generation\x12#\n" +
+	"\rprotocol_type\x18\f \x01(\tR\fprotocolType\x12\x1a\n" +
+	"\bprotocol\x18\r \x01(\tR\bprotocol\x12\x16\n" +
+	"\x06leader\x18\x0e \x01(\tR\x06leaderB\x16\n" +
+	"\x14_last_change_took_ms\"\xa1\x03\n" +
 	"\vGroupMember\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x18\n" +
@@ -3030,7 +4490,16 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"partitions\x12\"\n" +
 	"\rbusy_since_ms\x18\x06 \x01(\x03R\vbusySinceMs\x12&\n" +
 	"\x0fsession_left_ms\x18\a \x01(\x03R\rsessionLeftMs\x12\x12\n" +
-	"\x04rack\x18\b \x01(\tR\x04rack\"\xe6\x03\n" +
+	"\x04rack\x18\b \x01(\tR\x04rack\x12\x1b\n" +
+	"\tclient_id\x18\t \x01(\tR\bclientId\x12!\n" +
+	"\fmember_epoch\x18\n" +
+	" \x01(\x05R\vmemberEpoch\x12\x1f\n" +
+	"\vtopic_regex\x18\v \x01(\tR\n" +
+	"topicRegex\x12+\n" +
+	"\x11protocol_metadata\x18\f \x01(\fR\x10protocolMetadata\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\r \x01(\fR\n" +
+	"assignment\"\x8b\x04\n" +
 	"\x0eGroupPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1b\n" +
@@ -3044,7 +4513,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x0flost_deliveries\x18\t \x01(\x05R\x0elostDeliveries\x120\n" +
 	"\x14not_receivable_bytes\x18\n" +
 	" \x01(\x03R\x12notReceivableBytes\x12/\n" +
-	"\tlag_error\x18\v \x01(\v2\x12.flotilla.v1.ErrorR\blagErrorB\t\n" +
+	"\tlag_error\x18\v \x01(\v2\x12.flotilla.v1.ErrorR\blagError\x12#\n" +
+	"\rtarget_member\x18\f \x01(\tR\ftargetMemberB\t\n" +
 	"\a_offsetB\x0e\n" +
 	"\f_lag_recordsB\t\n" +
 	"\a_lag_msB\x10\n" +
@@ -3057,13 +4527,16 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\"o\n" +
 	"\x12ListGroupsResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.flotilla.v1.GroupSummaryR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"^\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xde\x01\n" +
 	"\fGroupSummary\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x18\n" +
 	"\amembers\x18\x02 \x01(\x05R\amembers\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x03 \x01(\x05R\n" +
-	"partitions\"\xeb\x01\n" +
+	"partitions\x12*\n" +
+	"\x04type\x18\x04 \x01(\x0e2\x16.flotilla.v1.GroupTypeR\x04type\x12-\n" +
+	"\x05state\x18\x05 \x01(\x0e2\x17.flotilla.v1.GroupStateR\x05state\x12#\n" +
+	"\rprotocol_type\x18\x06 \x01(\tR\fprotocolType\"\xeb\x01\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
 	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +
@@ -3151,7 +4624,107 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x05event\"p\n" +
 	"\x10ConsumeCommitted\x122\n" +
 	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\x12(\n" +
-	"\x05error\x18\x02 \x01(\v2\x12.flotilla.v1.ErrorR\x05error*\x82\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\"^\n" +
+	"\x0fTopicPartitions\x12+\n" +
+	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\x05R\n" +
+	"partitions\"D\n" +
+	"\fPartitionSet\x124\n" +
+	"\x06topics\x18\x01 \x03(\v2\x1c.flotilla.v1.TopicPartitionsR\x06topics\"\"\n" +
+	"\n" +
+	"TopicNames\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\x90\x04\n" +
+	"\x18ConsumerHeartbeatRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\x12!\n" +
+	"\fmember_epoch\x18\x03 \x01(\x05R\vmemberEpoch\x12\x1a\n" +
+	"\binstance\x18\x04 \x01(\tR\binstance\x12\x17\n" +
+	"\x04rack\x18\x05 \x01(\tH\x00R\x04rack\x88\x01\x01\x12/\n" +
+	"\x06topics\x18\x06 \x01(\v2\x17.flotilla.v1.TopicNamesR\x06topics\x12$\n" +
+	"\vtopic_regex\x18\a \x01(\tH\x01R\n" +
+	"topicRegex\x88\x01\x01\x12/\n" +
+	"\x05owned\x18\b \x01(\v2\x19.flotilla.v1.PartitionSetR\x05owned\x12\x1d\n" +
+	"\n" +
+	"session_ms\x18\t \x01(\x05R\tsessionMs\x125\n" +
+	"\x14rebalance_timeout_ms\x18\n" +
+	" \x01(\x05H\x02R\x12rebalanceTimeoutMs\x88\x01\x01\x12\x1b\n" +
+	"\tclient_id\x18\v \x01(\tR\bclientId\x12\x14\n" +
+	"\x05leave\x18\f \x01(\bR\x05leave\x12+\n" +
+	"\x11leave_temporarily\x18\r \x01(\bR\x10leaveTemporarilyB\a\n" +
+	"\x05_rackB\x0e\n" +
+	"\f_topic_regexB\x17\n" +
+	"\x15_rebalance_timeout_ms\"\x9b\x01\n" +
+	"\x19ConsumerHeartbeatResponse\x12!\n" +
+	"\fmember_epoch\x18\x01 \x01(\x05R\vmemberEpoch\x129\n" +
+	"\n" +
+	"assignment\x18\x02 \x01(\v2\x19.flotilla.v1.PartitionSetR\n" +
+	"assignment\x12 \n" +
+	"\vrebalancing\x18\x03 \x01(\bR\vrebalancing\"\xff\x03\n" +
+	"\x12JoinClassicRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\x12\x1d\n" +
+	"\n" +
+	"new_member\x18\x03 \x01(\bR\tnewMember\x12!\n" +
+	"\freserve_only\x18\x04 \x01(\bR\vreserveOnly\x12\x1a\n" +
+	"\binstance\x18\x05 \x01(\tR\binstance\x12#\n" +
+	"\rprotocol_type\x18\x06 \x01(\tR\fprotocolType\x12:\n" +
+	"\tprotocols\x18\a \x03(\v2\x1c.flotilla.v1.ClassicProtocolR\tprotocols\x12\x1d\n" +
+	"\n" +
+	"session_ms\x18\b \x01(\x05R\tsessionMs\x120\n" +
+	"\x14rebalance_timeout_ms\x18\t \x01(\x05R\x12rebalanceTimeoutMs\x12(\n" +
+	"\x10initial_delay_ms\x18\n" +
+	" \x01(\x05R\x0einitialDelayMs\x12\x1b\n" +
+	"\tclient_id\x18\v \x01(\tR\bclientId\x12#\n" +
+	"\vmax_wait_ms\x18\f \x01(\x05H\x00R\tmaxWaitMs\x88\x01\x01\x12/\n" +
+	"\x06topics\x18\r \x01(\v2\x17.flotilla.v1.TopicNamesR\x06topicsB\x0e\n" +
+	"\f_max_wait_ms\"A\n" +
+	"\x0fClassicProtocol\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bmetadata\x18\x02 \x01(\fR\bmetadata\"\x87\x02\n" +
+	"\x13JoinClassicResponse\x12\x18\n" +
+	"\apending\x18\x01 \x01(\bR\apending\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x05R\n" +
+	"generation\x12#\n" +
+	"\rprotocol_type\x18\x03 \x01(\tR\fprotocolType\x12\x1a\n" +
+	"\bprotocol\x18\x04 \x01(\tR\bprotocol\x12\x16\n" +
+	"\x06leader\x18\x05 \x01(\tR\x06leader\x124\n" +
+	"\amembers\x18\x06 \x03(\v2\x1a.flotilla.v1.ClassicMemberR\amembers\x12'\n" +
+	"\x0fskip_assignment\x18\a \x01(\bR\x0eskipAssignment\"_\n" +
+	"\rClassicMember\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1a\n" +
+	"\binstance\x18\x02 \x01(\tR\binstance\x12\x1a\n" +
+	"\bmetadata\x18\x03 \x01(\fR\bmetadata\"\xdf\x02\n" +
+	"\x12SyncClassicRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\x12\x1a\n" +
+	"\binstance\x18\x03 \x01(\tR\binstance\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x05R\n" +
+	"generation\x12(\n" +
+	"\rprotocol_type\x18\x05 \x01(\tH\x00R\fprotocolType\x88\x01\x01\x12\x1f\n" +
+	"\bprotocol\x18\x06 \x01(\tH\x01R\bprotocol\x88\x01\x01\x12@\n" +
+	"\vassignments\x18\a \x03(\v2\x1e.flotilla.v1.ClassicAssignmentR\vassignments\x12#\n" +
+	"\vmax_wait_ms\x18\b \x01(\x05H\x02R\tmaxWaitMs\x88\x01\x01B\x10\n" +
+	"\x0e_protocol_typeB\v\n" +
+	"\t_protocolB\x0e\n" +
+	"\f_max_wait_ms\"\x86\x01\n" +
+	"\x11ClassicAssignment\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x02 \x01(\fR\n" +
+	"assignment\x129\n" +
+	"\n" +
+	"partitions\x18\x03 \x01(\v2\x19.flotilla.v1.PartitionSetR\n" +
+	"partitions\"\x90\x01\n" +
+	"\x13SyncClassicResponse\x12\x18\n" +
+	"\apending\x18\x01 \x01(\bR\apending\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x02 \x01(\fR\n" +
+	"assignment\x12#\n" +
+	"\rprotocol_type\x18\x03 \x01(\tR\fprotocolType\x12\x1a\n" +
+	"\bprotocol\x18\x04 \x01(\tR\bprotocol*\x82\x02\n" +
 	"\x0ePollNoticeKind\x12 \n" +
 	"\x1cPOLL_NOTICE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18POLL_NOTICE_KIND_TRIMMED\x10\x01\x12#\n" +
@@ -3159,11 +4732,26 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x18POLL_NOTICE_KIND_LOG_CUT\x10\x03\x12%\n" +
 	"!POLL_NOTICE_KIND_NOTHING_ASSIGNED\x10\x04\x12\"\n" +
 	"\x1ePOLL_NOTICE_KIND_TOPIC_MISSING\x10\x05\x12\"\n" +
-	"\x1ePOLL_NOTICE_KIND_READ_TOO_LONG\x10\x062\xba\a\n" +
+	"\x1ePOLL_NOTICE_KIND_READ_TOO_LONG\x10\x06*X\n" +
+	"\tGroupType\x12\x1a\n" +
+	"\x16GROUP_TYPE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13GROUP_TYPE_CONSUMER\x10\x01\x12\x16\n" +
+	"\x12GROUP_TYPE_CLASSIC\x10\x02*\xc0\x01\n" +
+	"\n" +
+	"GroupState\x12\x1b\n" +
+	"\x17GROUP_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11GROUP_STATE_EMPTY\x10\x01\x12\x16\n" +
+	"\x12GROUP_STATE_STABLE\x10\x02\x12#\n" +
+	"\x1fGROUP_STATE_PREPARING_REBALANCE\x10\x03\x12$\n" +
+	" GROUP_STATE_COMPLETING_REBALANCE\x10\x04\x12\x1b\n" +
+	"\x17GROUP_STATE_RECONCILING\x10\x052\xc2\t\n" +
 	"\fGroupService\x12;\n" +
 	"\x04Poll\x12\x18.flotilla.v1.PollRequest\x1a\x19.flotilla.v1.PollResponse\x12H\n" +
 	"\aConsume\x12\x1b.flotilla.v1.ConsumeRequest\x1a\x1c.flotilla.v1.ConsumeResponse(\x010\x01\x12J\n" +
-	"\tJoinGroup\x12\x1d.flotilla.v1.JoinGroupRequest\x1a\x1e.flotilla.v1.JoinGroupResponse\x12J\n" +
+	"\tJoinGroup\x12\x1d.flotilla.v1.JoinGroupRequest\x1a\x1e.flotilla.v1.JoinGroupResponse\x12b\n" +
+	"\x11ConsumerHeartbeat\x12%.flotilla.v1.ConsumerHeartbeatRequest\x1a&.flotilla.v1.ConsumerHeartbeatResponse\x12P\n" +
+	"\vJoinClassic\x12\x1f.flotilla.v1.JoinClassicRequest\x1a .flotilla.v1.JoinClassicResponse\x12P\n" +
+	"\vSyncClassic\x12\x1f.flotilla.v1.SyncClassicRequest\x1a .flotilla.v1.SyncClassicResponse\x12J\n" +
 	"\tHeartbeat\x12\x1d.flotilla.v1.HeartbeatRequest\x1a\x1e.flotilla.v1.HeartbeatResponse\x12M\n" +
 	"\n" +
 	"LeaveGroup\x12\x1e.flotilla.v1.LeaveGroupRequest\x1a\x1f.flotilla.v1.LeaveGroupResponse\x12V\n" +
@@ -3191,130 +4779,169 @@ func file_flotilla_v1_group_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_group_proto_rawDescData
 }
 
-var file_flotilla_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_flotilla_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_flotilla_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_flotilla_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_flotilla_v1_group_proto_goTypes = []any{
-	(PollNoticeKind)(0),           // 0: flotilla.v1.PollNoticeKind
-	(*PollRequest)(nil),           // 1: flotilla.v1.PollRequest
-	(*RecordPlace)(nil),           // 2: flotilla.v1.RecordPlace
-	(*PollResponse)(nil),          // 3: flotilla.v1.PollResponse
-	(*PolledRecord)(nil),          // 4: flotilla.v1.PolledRecord
-	(*PollNotice)(nil),            // 5: flotilla.v1.PollNotice
-	(*HeartbeatRequest)(nil),      // 6: flotilla.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),     // 7: flotilla.v1.HeartbeatResponse
-	(*LeaveGroupRequest)(nil),     // 8: flotilla.v1.LeaveGroupRequest
-	(*LeaveGroupResponse)(nil),    // 9: flotilla.v1.LeaveGroupResponse
-	(*CommitOffsetsRequest)(nil),  // 10: flotilla.v1.CommitOffsetsRequest
-	(*GroupOffset)(nil),           // 11: flotilla.v1.GroupOffset
-	(*CommitOffsetsResponse)(nil), // 12: flotilla.v1.CommitOffsetsResponse
-	(*GetOffsetsRequest)(nil),     // 13: flotilla.v1.GetOffsetsRequest
-	(*GetOffsetsResponse)(nil),    // 14: flotilla.v1.GetOffsetsResponse
-	(*DeleteOffsetsRequest)(nil),  // 15: flotilla.v1.DeleteOffsetsRequest
-	(*DeleteOffsetsResponse)(nil), // 16: flotilla.v1.DeleteOffsetsResponse
-	(*GetGroupRequest)(nil),       // 17: flotilla.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),      // 18: flotilla.v1.GetGroupResponse
-	(*GroupMember)(nil),           // 19: flotilla.v1.GroupMember
-	(*GroupPartition)(nil),        // 20: flotilla.v1.GroupPartition
-	(*ListGroupsRequest)(nil),     // 21: flotilla.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),    // 22: flotilla.v1.ListGroupsResponse
-	(*GroupSummary)(nil),          // 23: flotilla.v1.GroupSummary
-	(*ResetOffsetsRequest)(nil),   // 24: flotilla.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),  // 25: flotilla.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),          // 26: flotilla.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),    // 27: flotilla.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),   // 28: flotilla.v1.DeleteGroupResponse
-	(*JoinGroupRequest)(nil),      // 29: flotilla.v1.JoinGroupRequest
-	(*HeldPartition)(nil),         // 30: flotilla.v1.HeldPartition
-	(*JoinGroupResponse)(nil),     // 31: flotilla.v1.JoinGroupResponse
-	(*AssignedPartition)(nil),     // 32: flotilla.v1.AssignedPartition
-	(*ConsumeRequest)(nil),        // 33: flotilla.v1.ConsumeRequest
-	(*ConsumeStart)(nil),          // 34: flotilla.v1.ConsumeStart
-	(*ConsumeResponse)(nil),       // 35: flotilla.v1.ConsumeResponse
-	(*ConsumeCommitted)(nil),      // 36: flotilla.v1.ConsumeCommitted
-	(*StartPosition)(nil),         // 37: flotilla.v1.StartPosition
-	(*Header)(nil),                // 38: flotilla.v1.Header
-	(*TopicRef)(nil),              // 39: flotilla.v1.TopicRef
-	(*Error)(nil),                 // 40: flotilla.v1.Error
-	(Codec)(0),                    // 41: flotilla.v1.Codec
-	(*FetchedPartition)(nil),      // 42: flotilla.v1.FetchedPartition
-	(*CaughtUp)(nil),              // 43: flotilla.v1.CaughtUp
-	(*Heartbeat)(nil),             // 44: flotilla.v1.Heartbeat
+	(PollNoticeKind)(0),               // 0: flotilla.v1.PollNoticeKind
+	(GroupType)(0),                    // 1: flotilla.v1.GroupType
+	(GroupState)(0),                   // 2: flotilla.v1.GroupState
+	(*PollRequest)(nil),               // 3: flotilla.v1.PollRequest
+	(*RecordPlace)(nil),               // 4: flotilla.v1.RecordPlace
+	(*PollResponse)(nil),              // 5: flotilla.v1.PollResponse
+	(*PolledRecord)(nil),              // 6: flotilla.v1.PolledRecord
+	(*PollNotice)(nil),                // 7: flotilla.v1.PollNotice
+	(*HeartbeatRequest)(nil),          // 8: flotilla.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),         // 9: flotilla.v1.HeartbeatResponse
+	(*LeaveGroupRequest)(nil),         // 10: flotilla.v1.LeaveGroupRequest
+	(*LeavingMember)(nil),             // 11: flotilla.v1.LeavingMember
+	(*LeaveResult)(nil),               // 12: flotilla.v1.LeaveResult
+	(*LeaveGroupResponse)(nil),        // 13: flotilla.v1.LeaveGroupResponse
+	(*CommitOffsetsRequest)(nil),      // 14: flotilla.v1.CommitOffsetsRequest
+	(*GroupOffset)(nil),               // 15: flotilla.v1.GroupOffset
+	(*CommitOffsetsResponse)(nil),     // 16: flotilla.v1.CommitOffsetsResponse
+	(*GetOffsetsRequest)(nil),         // 17: flotilla.v1.GetOffsetsRequest
+	(*GetOffsetsResponse)(nil),        // 18: flotilla.v1.GetOffsetsResponse
+	(*DeleteOffsetsRequest)(nil),      // 19: flotilla.v1.DeleteOffsetsRequest
+	(*DeleteOffsetsResponse)(nil),     // 20: flotilla.v1.DeleteOffsetsResponse
+	(*GetGroupRequest)(nil),           // 21: flotilla.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),          // 22: flotilla.v1.GetGroupResponse
+	(*GroupMember)(nil),               // 23: flotilla.v1.GroupMember
+	(*GroupPartition)(nil),            // 24: flotilla.v1.GroupPartition
+	(*ListGroupsRequest)(nil),         // 25: flotilla.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),        // 26: flotilla.v1.ListGroupsResponse
+	(*GroupSummary)(nil),              // 27: flotilla.v1.GroupSummary
+	(*ResetOffsetsRequest)(nil),       // 28: flotilla.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),      // 29: flotilla.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),              // 30: flotilla.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),        // 31: flotilla.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),       // 32: flotilla.v1.DeleteGroupResponse
+	(*JoinGroupRequest)(nil),          // 33: flotilla.v1.JoinGroupRequest
+	(*HeldPartition)(nil),             // 34: flotilla.v1.HeldPartition
+	(*JoinGroupResponse)(nil),         // 35: flotilla.v1.JoinGroupResponse
+	(*AssignedPartition)(nil),         // 36: flotilla.v1.AssignedPartition
+	(*ConsumeRequest)(nil),            // 37: flotilla.v1.ConsumeRequest
+	(*ConsumeStart)(nil),              // 38: flotilla.v1.ConsumeStart
+	(*ConsumeResponse)(nil),           // 39: flotilla.v1.ConsumeResponse
+	(*ConsumeCommitted)(nil),          // 40: flotilla.v1.ConsumeCommitted
+	(*TopicPartitions)(nil),           // 41: flotilla.v1.TopicPartitions
+	(*PartitionSet)(nil),              // 42: flotilla.v1.PartitionSet
+	(*TopicNames)(nil),                // 43: flotilla.v1.TopicNames
+	(*ConsumerHeartbeatRequest)(nil),  // 44: flotilla.v1.ConsumerHeartbeatRequest
+	(*ConsumerHeartbeatResponse)(nil), // 45: flotilla.v1.ConsumerHeartbeatResponse
+	(*JoinClassicRequest)(nil),        // 46: flotilla.v1.JoinClassicRequest
+	(*ClassicProtocol)(nil),           // 47: flotilla.v1.ClassicProtocol
+	(*JoinClassicResponse)(nil),       // 48: flotilla.v1.JoinClassicResponse
+	(*ClassicMember)(nil),             // 49: flotilla.v1.ClassicMember
+	(*SyncClassicRequest)(nil),        // 50: flotilla.v1.SyncClassicRequest
+	(*ClassicAssignment)(nil),         // 51: flotilla.v1.ClassicAssignment
+	(*SyncClassicResponse)(nil),       // 52: flotilla.v1.SyncClassicResponse
+	(*StartPosition)(nil),             // 53: flotilla.v1.StartPosition
+	(*Header)(nil),                    // 54: flotilla.v1.Header
+	(*Error)(nil),                     // 55: flotilla.v1.Error
+	(*TopicRef)(nil),                  // 56: flotilla.v1.TopicRef
+	(Codec)(0),                        // 57: flotilla.v1.Codec
+	(*FetchedPartition)(nil),          // 58: flotilla.v1.FetchedPartition
+	(*CaughtUp)(nil),                  // 59: flotilla.v1.CaughtUp
+	(*Heartbeat)(nil),                 // 60: flotilla.v1.Heartbeat
 }
 var file_flotilla_v1_group_proto_depIdxs = []int32{
-	37, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
-	2,  // 1: flotilla.v1.PollRequest.skip:type_name -> flotilla.v1.RecordPlace
-	4,  // 2: flotilla.v1.PollResponse.records:type_name -> flotilla.v1.PolledRecord
-	5,  // 3: flotilla.v1.PollResponse.notices:type_name -> flotilla.v1.PollNotice
-	38, // 4: flotilla.v1.PolledRecord.headers:type_name -> flotilla.v1.Header
+	53, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
+	4,  // 1: flotilla.v1.PollRequest.skip:type_name -> flotilla.v1.RecordPlace
+	6,  // 2: flotilla.v1.PollResponse.records:type_name -> flotilla.v1.PolledRecord
+	7,  // 3: flotilla.v1.PollResponse.notices:type_name -> flotilla.v1.PollNotice
+	54, // 4: flotilla.v1.PolledRecord.headers:type_name -> flotilla.v1.Header
 	0,  // 5: flotilla.v1.PollNotice.kind:type_name -> flotilla.v1.PollNoticeKind
-	11, // 6: flotilla.v1.CommitOffsetsRequest.offsets:type_name -> flotilla.v1.GroupOffset
-	39, // 7: flotilla.v1.GroupOffset.topic:type_name -> flotilla.v1.TopicRef
-	39, // 8: flotilla.v1.GetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	11, // 9: flotilla.v1.GetOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
-	39, // 10: flotilla.v1.DeleteOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	11, // 11: flotilla.v1.DeleteOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
-	19, // 12: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
-	20, // 13: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
-	39, // 14: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
-	40, // 15: flotilla.v1.GroupPartition.lag_error:type_name -> flotilla.v1.Error
-	23, // 16: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
-	39, // 17: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	37, // 18: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
-	26, // 19: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
-	39, // 20: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
-	37, // 21: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
-	30, // 22: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
-	39, // 23: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
-	32, // 24: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
-	5,  // 25: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
-	39, // 26: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
-	34, // 27: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
-	11, // 28: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
-	30, // 29: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
-	30, // 30: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
-	30, // 31: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
-	11, // 32: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
-	37, // 33: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
-	41, // 34: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
-	32, // 35: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
-	32, // 36: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
-	32, // 37: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
-	42, // 38: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
-	36, // 39: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
-	5,  // 40: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
-	43, // 41: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
-	44, // 42: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	11, // 43: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
-	40, // 44: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
-	1,  // 45: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
-	33, // 46: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
-	29, // 47: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
-	6,  // 48: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
-	8,  // 49: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
-	10, // 50: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
-	13, // 51: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
-	15, // 52: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
-	17, // 53: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
-	21, // 54: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
-	24, // 55: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
-	27, // 56: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
-	3,  // 57: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
-	35, // 58: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
-	31, // 59: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
-	7,  // 60: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
-	9,  // 61: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
-	12, // 62: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
-	14, // 63: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
-	16, // 64: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
-	18, // 65: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
-	22, // 66: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
-	25, // 67: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
-	28, // 68: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
-	57, // [57:69] is the sub-list for method output_type
-	45, // [45:57] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	11, // 6: flotilla.v1.LeaveGroupRequest.members:type_name -> flotilla.v1.LeavingMember
+	55, // 7: flotilla.v1.LeaveResult.error:type_name -> flotilla.v1.Error
+	12, // 8: flotilla.v1.LeaveGroupResponse.results:type_name -> flotilla.v1.LeaveResult
+	15, // 9: flotilla.v1.CommitOffsetsRequest.offsets:type_name -> flotilla.v1.GroupOffset
+	56, // 10: flotilla.v1.GroupOffset.topic:type_name -> flotilla.v1.TopicRef
+	56, // 11: flotilla.v1.GetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	15, // 12: flotilla.v1.GetOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
+	56, // 13: flotilla.v1.DeleteOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	15, // 14: flotilla.v1.DeleteOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
+	23, // 15: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
+	24, // 16: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
+	1,  // 17: flotilla.v1.GetGroupResponse.type:type_name -> flotilla.v1.GroupType
+	2,  // 18: flotilla.v1.GetGroupResponse.state:type_name -> flotilla.v1.GroupState
+	56, // 19: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
+	55, // 20: flotilla.v1.GroupPartition.lag_error:type_name -> flotilla.v1.Error
+	27, // 21: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
+	1,  // 22: flotilla.v1.GroupSummary.type:type_name -> flotilla.v1.GroupType
+	2,  // 23: flotilla.v1.GroupSummary.state:type_name -> flotilla.v1.GroupState
+	56, // 24: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	53, // 25: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
+	30, // 26: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
+	56, // 27: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
+	53, // 28: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
+	34, // 29: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
+	56, // 30: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
+	36, // 31: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
+	7,  // 32: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
+	56, // 33: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
+	38, // 34: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
+	15, // 35: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
+	34, // 36: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
+	34, // 37: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
+	34, // 38: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
+	15, // 39: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
+	53, // 40: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
+	57, // 41: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
+	36, // 42: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
+	36, // 43: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
+	36, // 44: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
+	58, // 45: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
+	40, // 46: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
+	7,  // 47: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
+	59, // 48: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
+	60, // 49: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	15, // 50: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
+	55, // 51: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
+	56, // 52: flotilla.v1.TopicPartitions.topic:type_name -> flotilla.v1.TopicRef
+	41, // 53: flotilla.v1.PartitionSet.topics:type_name -> flotilla.v1.TopicPartitions
+	43, // 54: flotilla.v1.ConsumerHeartbeatRequest.topics:type_name -> flotilla.v1.TopicNames
+	42, // 55: flotilla.v1.ConsumerHeartbeatRequest.owned:type_name -> flotilla.v1.PartitionSet
+	42, // 56: flotilla.v1.ConsumerHeartbeatResponse.assignment:type_name -> flotilla.v1.PartitionSet
+	47, // 57: flotilla.v1.JoinClassicRequest.protocols:type_name -> flotilla.v1.ClassicProtocol
+	43, // 58: flotilla.v1.JoinClassicRequest.topics:type_name -> flotilla.v1.TopicNames
+	49, // 59: flotilla.v1.JoinClassicResponse.members:type_name -> flotilla.v1.ClassicMember
+	51, // 60: flotilla.v1.SyncClassicRequest.assignments:type_name -> flotilla.v1.ClassicAssignment
+	42, // 61: flotilla.v1.ClassicAssignment.partitions:type_name -> flotilla.v1.PartitionSet
+	3,  // 62: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
+	37, // 63: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
+	33, // 64: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
+	44, // 65: flotilla.v1.GroupService.ConsumerHeartbeat:input_type -> flotilla.v1.ConsumerHeartbeatRequest
+	46, // 66: flotilla.v1.GroupService.JoinClassic:input_type -> flotilla.v1.JoinClassicRequest
+	50, // 67: flotilla.v1.GroupService.SyncClassic:input_type -> flotilla.v1.SyncClassicRequest
+	8,  // 68: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
+	10, // 69: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
+	14, // 70: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
+	17, // 71: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
+	19, // 72: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
+	21, // 73: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
+	25, // 74: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
+	28, // 75: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
+	31, // 76: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
+	5,  // 77: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
+	39, // 78: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
+	35, // 79: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
+	45, // 80: flotilla.v1.GroupService.ConsumerHeartbeat:output_type -> flotilla.v1.ConsumerHeartbeatResponse
+	48, // 81: flotilla.v1.GroupService.JoinClassic:output_type -> flotilla.v1.JoinClassicResponse
+	52, // 82: flotilla.v1.GroupService.SyncClassic:output_type -> flotilla.v1.SyncClassicResponse
+	9,  // 83: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
+	13, // 84: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
+	16, // 85: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
+	18, // 86: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
+	20, // 87: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
+	22, // 88: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
+	26, // 89: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
+	29, // 90: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
+	32, // 91: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
+	77, // [77:92] is the sub-list for method output_type
+	62, // [62:77] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_group_proto_init() }
@@ -3328,12 +4955,14 @@ func file_flotilla_v1_group_proto_init() {
 	file_flotilla_v1_records_proto_init()
 	file_flotilla_v1_group_proto_msgTypes[0].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[3].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[17].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[5].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[11].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[19].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[25].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[28].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[33].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[34].OneofWrappers = []any{
+	file_flotilla_v1_group_proto_msgTypes[21].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[27].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[30].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[35].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[36].OneofWrappers = []any{
 		(*ConsumeResponse_Assigned)(nil),
 		(*ConsumeResponse_Revoked)(nil),
 		(*ConsumeResponse_Lost)(nil),
@@ -3343,13 +4972,16 @@ func file_flotilla_v1_group_proto_init() {
 		(*ConsumeResponse_CaughtUp)(nil),
 		(*ConsumeResponse_Heartbeat)(nil),
 	}
+	file_flotilla_v1_group_proto_msgTypes[41].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[43].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_group_proto_rawDesc), len(file_flotilla_v1_group_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   36,
+			NumEnums:      3,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,18 +20,21 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	GroupService_Poll_FullMethodName          = "/flotilla.v1.GroupService/Poll"
-	GroupService_Consume_FullMethodName       = "/flotilla.v1.GroupService/Consume"
-	GroupService_JoinGroup_FullMethodName     = "/flotilla.v1.GroupService/JoinGroup"
-	GroupService_Heartbeat_FullMethodName     = "/flotilla.v1.GroupService/Heartbeat"
-	GroupService_LeaveGroup_FullMethodName    = "/flotilla.v1.GroupService/LeaveGroup"
-	GroupService_CommitOffsets_FullMethodName = "/flotilla.v1.GroupService/CommitOffsets"
-	GroupService_GetOffsets_FullMethodName    = "/flotilla.v1.GroupService/GetOffsets"
-	GroupService_DeleteOffsets_FullMethodName = "/flotilla.v1.GroupService/DeleteOffsets"
-	GroupService_GetGroup_FullMethodName      = "/flotilla.v1.GroupService/GetGroup"
-	GroupService_ListGroups_FullMethodName    = "/flotilla.v1.GroupService/ListGroups"
-	GroupService_ResetOffsets_FullMethodName  = "/flotilla.v1.GroupService/ResetOffsets"
-	GroupService_DeleteGroup_FullMethodName   = "/flotilla.v1.GroupService/DeleteGroup"
+	GroupService_Poll_FullMethodName              = "/flotilla.v1.GroupService/Poll"
+	GroupService_Consume_FullMethodName           = "/flotilla.v1.GroupService/Consume"
+	GroupService_JoinGroup_FullMethodName         = "/flotilla.v1.GroupService/JoinGroup"
+	GroupService_ConsumerHeartbeat_FullMethodName = "/flotilla.v1.GroupService/ConsumerHeartbeat"
+	GroupService_JoinClassic_FullMethodName       = "/flotilla.v1.GroupService/JoinClassic"
+	GroupService_SyncClassic_FullMethodName       = "/flotilla.v1.GroupService/SyncClassic"
+	GroupService_Heartbeat_FullMethodName         = "/flotilla.v1.GroupService/Heartbeat"
+	GroupService_LeaveGroup_FullMethodName        = "/flotilla.v1.GroupService/LeaveGroup"
+	GroupService_CommitOffsets_FullMethodName     = "/flotilla.v1.GroupService/CommitOffsets"
+	GroupService_GetOffsets_FullMethodName        = "/flotilla.v1.GroupService/GetOffsets"
+	GroupService_DeleteOffsets_FullMethodName     = "/flotilla.v1.GroupService/DeleteOffsets"
+	GroupService_GetGroup_FullMethodName          = "/flotilla.v1.GroupService/GetGroup"
+	GroupService_ListGroups_FullMethodName        = "/flotilla.v1.GroupService/ListGroups"
+	GroupService_ResetOffsets_FullMethodName      = "/flotilla.v1.GroupService/ResetOffsets"
+	GroupService_DeleteGroup_FullMethodName       = "/flotilla.v1.GroupService/DeleteGroup"
 )
 
 // GroupServiceClient is the client API for GroupService service.
@@ -58,6 +61,20 @@ const (
 // There are two more ways to join, and all three can be mixed in one group. Consume is a stream for high throughput,
 // without a request per response. JoinGroup is for self-fetching members: it returns the assignment, and the client
 // reads with Fetch or Subscribe.
+//
+// Kafka's group protocols
+//
+//	ConsumerHeartbeat is Kafka's consumer protocol (KIP-848). Its members are self-fetching members, and can share a
+//	group with all of the above. JoinClassic and SyncClassic are Kafka's classic protocol, in which one member computes
+//	the assignment. A classic group has only classic members. An empty group takes the type of its next member and
+//	keeps its committed offsets. The coordinator holds all state of both protocols, so a member may send each call
+//	through another gateway.
+//
+//	These calls, and the fields marked "level 6", need feature level 6. Below it they fail with UNSUPPORTED. Older
+//	brokers ignore the fields, so check GetServerInfo first.
+//
+//	The members of a group have 2 MiB together for their subscriptions, protocol metadata, assignments, client ids and
+//	instance ids. A call that would exceed that fails with LIMIT_EXCEEDED.
 type GroupServiceClient interface {
 	// Commits the records that `done` stands for and returns the next ones. It also joins the group and renews the
 	// session. A polling member has no records in progress, so a rebalance moves its partitions during this call.
@@ -67,8 +84,8 @@ type GroupServiceClient interface {
 	//
 	// Errors: MEMBER_REPLACED (another process has this member id or this instance, or the member left: stop, or start again with a
 	// new member id), COORDINATORS_MISSING, TOPIC_NOT_FOUND (a first call, and none of `topics` exists), INVALID_ARGUMENT,
-	// LIMIT_EXCEEDED; in all calls NO_LEADER, OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED,
-	// PERMISSION_DENIED. Retry: safe, unchanged.
+	// LIMIT_EXCEEDED, INCONSISTENT_GROUP_PROTOCOL (the group has classic members); in all calls NO_LEADER, OVERLOADED,
+	// DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
 	Poll(ctx context.Context, in *PollRequest, opts ...grpc.CallOption) (*PollResponse, error)
 	// Consumes in a group on one stream. The first request joins the group; after that both sides send in any order. The
 	// broker prefetches up to `credit_bytes`; the client commits what it has processed. In a rebalance the broker revokes
@@ -87,10 +104,41 @@ type GroupServiceClient interface {
 	//
 	// Errors: as Poll, UNSUPPORTED (the cluster's feature level is below 3). Retry: safe, unchanged.
 	JoinGroup(ctx context.Context, in *JoinGroupRequest, opts ...grpc.CallOption) (*JoinGroupResponse, error)
+	// Joins, renews or leaves a group by Kafka's consumer protocol, and returns the member's assignment without waiting.
+	// It never sets a committed offset: the client chooses where to start in a partition that has none.
+	//
+	// A rebalance revokes a partition by leaving it out of a response. The partition is reassigned when the `owned` of a
+	// later call lacks it. A member that does not release it within its rebalance timeout is removed.
+	//
+	// Errors: UNKNOWN_MEMBER, STALE_MEMBER_EPOCH (after both, drop all partitions and join with epoch 0), MEMBER_REPLACED,
+	// UNRELEASED_INSTANCE, INCONSISTENT_GROUP_PROTOCOL (the group has classic members), INVALID_ARGUMENT, LIMIT_EXCEEDED,
+	// UNSUPPORTED. Retry: safe, unchanged.
+	ConsumerHeartbeat(ctx context.Context, in *ConsumerHeartbeatRequest, opts ...grpc.CallOption) (*ConsumerHeartbeatResponse, error)
+	// Joins a classic group, and waits until all members have joined or the rebalance timeout has passed. Members that
+	// have not joined by then are removed, unless they are static. The coordinator then raises the generation, and
+	// chooses a leader and a protocol that all members support.
+	//
+	// A new member, changed protocols, and a call of the leader of a stable group start a rebalance. Any other call
+	// outside a rebalance returns the current generation. A member's session does not expire while its call waits.
+	//
+	// Errors: UNKNOWN_MEMBER (join with a new id), MEMBER_REPLACED, INCONSISTENT_GROUP_PROTOCOL, INVALID_ARGUMENT,
+	// LIMIT_EXCEEDED, UNSUPPORTED. Retry: safe, unchanged, at any node. A member's newer call ends its older one with
+	// REBALANCE_IN_PROGRESS.
+	JoinClassic(ctx context.Context, in *JoinClassicRequest, opts ...grpc.CallOption) (*JoinClassicResponse, error)
+	// Returns a classic member's assignment, and waits until the leader has sent the assignments of this generation. They
+	// are durable before any member gets one. A member's session does not expire while its call waits. If the leader sends
+	// none within the rebalance timeout, it is removed.
+	//
+	// Errors: REBALANCE_IN_PROGRESS, ILLEGAL_GENERATION, UNKNOWN_MEMBER, MEMBER_REPLACED, INCONSISTENT_GROUP_PROTOCOL,
+	// INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED. Retry: safe, unchanged, at any node; the first assignments of a
+	// generation count. A member's newer call ends its older one with REBALANCE_IN_PROGRESS.
+	SyncClassic(ctx context.Context, in *SyncClassicRequest, opts ...grpc.CallOption) (*SyncClassicResponse, error)
 	// Renews a member's session, for processing that takes longer than `session_ms`.
 	//
 	// Errors: MEMBER_REPLACED, CONSUMER_GROUP_NOT_FOUND (the session has ended; the next Poll begins a new one),
 	// PERMISSION_DENIED (the caller may not read one of the member's topics), COORDINATORS_MISSING, INVALID_ARGUMENT.
+	// With `generation`: UNKNOWN_MEMBER, MEMBER_REPLACED, ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS (the session is
+	// renewed; call JoinClassic). A classic member needs no permission on topics here.
 	// Retry: safe.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
 	// Removes a member from its group, and commits the records that `done` stands for. Its uncommitted records are
@@ -104,7 +152,9 @@ type GroupServiceClient interface {
 	//
 	// Errors: CONSUMER_GROUP_ACTIVE (without `member`, while the group has members), FENCED (with `member`: a partition
 	// was reassigned or reset; metadata: topic, partition), MEMBER_REPLACED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
-	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe.
+	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. With `generation`: UNKNOWN_MEMBER, ILLEGAL_GENERATION,
+	// REBALANCE_IN_PROGRESS (the group waits for its leader's assignments), STALE_MEMBER_EPOCH. Retry: safe. A commit with
+	// `generation` or without `member` can move an offset back, so repeat it only until the next commit is sent.
 	CommitOffsets(ctx context.Context, in *CommitOffsetsRequest, opts ...grpc.CallOption) (*CommitOffsetsResponse, error)
 	// Returns a group's committed offsets. A group that does not exist has none.
 	//
@@ -174,6 +224,36 @@ func (c *groupServiceClient) JoinGroup(ctx context.Context, in *JoinGroupRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JoinGroupResponse)
 	err := c.cc.Invoke(ctx, GroupService_JoinGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) ConsumerHeartbeat(ctx context.Context, in *ConsumerHeartbeatRequest, opts ...grpc.CallOption) (*ConsumerHeartbeatResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConsumerHeartbeatResponse)
+	err := c.cc.Invoke(ctx, GroupService_ConsumerHeartbeat_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) JoinClassic(ctx context.Context, in *JoinClassicRequest, opts ...grpc.CallOption) (*JoinClassicResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JoinClassicResponse)
+	err := c.cc.Invoke(ctx, GroupService_JoinClassic_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) SyncClassic(ctx context.Context, in *SyncClassicRequest, opts ...grpc.CallOption) (*SyncClassicResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SyncClassicResponse)
+	err := c.cc.Invoke(ctx, GroupService_SyncClassic_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -294,6 +374,20 @@ func (c *groupServiceClient) DeleteGroup(ctx context.Context, in *DeleteGroupReq
 // There are two more ways to join, and all three can be mixed in one group. Consume is a stream for high throughput,
 // without a request per response. JoinGroup is for self-fetching members: it returns the assignment, and the client
 // reads with Fetch or Subscribe.
+//
+// Kafka's group protocols
+//
+//	ConsumerHeartbeat is Kafka's consumer protocol (KIP-848). Its members are self-fetching members, and can share a
+//	group with all of the above. JoinClassic and SyncClassic are Kafka's classic protocol, in which one member computes
+//	the assignment. A classic group has only classic members. An empty group takes the type of its next member and
+//	keeps its committed offsets. The coordinator holds all state of both protocols, so a member may send each call
+//	through another gateway.
+//
+//	These calls, and the fields marked "level 6", need feature level 6. Below it they fail with UNSUPPORTED. Older
+//	brokers ignore the fields, so check GetServerInfo first.
+//
+//	The members of a group have 2 MiB together for their subscriptions, protocol metadata, assignments, client ids and
+//	instance ids. A call that would exceed that fails with LIMIT_EXCEEDED.
 type GroupServiceServer interface {
 	// Commits the records that `done` stands for and returns the next ones. It also joins the group and renews the
 	// session. A polling member has no records in progress, so a rebalance moves its partitions during this call.
@@ -303,8 +397,8 @@ type GroupServiceServer interface {
 	//
 	// Errors: MEMBER_REPLACED (another process has this member id or this instance, or the member left: stop, or start again with a
 	// new member id), COORDINATORS_MISSING, TOPIC_NOT_FOUND (a first call, and none of `topics` exists), INVALID_ARGUMENT,
-	// LIMIT_EXCEEDED; in all calls NO_LEADER, OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED,
-	// PERMISSION_DENIED. Retry: safe, unchanged.
+	// LIMIT_EXCEEDED, INCONSISTENT_GROUP_PROTOCOL (the group has classic members); in all calls NO_LEADER, OVERLOADED,
+	// DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
 	Poll(context.Context, *PollRequest) (*PollResponse, error)
 	// Consumes in a group on one stream. The first request joins the group; after that both sides send in any order. The
 	// broker prefetches up to `credit_bytes`; the client commits what it has processed. In a rebalance the broker revokes
@@ -323,10 +417,41 @@ type GroupServiceServer interface {
 	//
 	// Errors: as Poll, UNSUPPORTED (the cluster's feature level is below 3). Retry: safe, unchanged.
 	JoinGroup(context.Context, *JoinGroupRequest) (*JoinGroupResponse, error)
+	// Joins, renews or leaves a group by Kafka's consumer protocol, and returns the member's assignment without waiting.
+	// It never sets a committed offset: the client chooses where to start in a partition that has none.
+	//
+	// A rebalance revokes a partition by leaving it out of a response. The partition is reassigned when the `owned` of a
+	// later call lacks it. A member that does not release it within its rebalance timeout is removed.
+	//
+	// Errors: UNKNOWN_MEMBER, STALE_MEMBER_EPOCH (after both, drop all partitions and join with epoch 0), MEMBER_REPLACED,
+	// UNRELEASED_INSTANCE, INCONSISTENT_GROUP_PROTOCOL (the group has classic members), INVALID_ARGUMENT, LIMIT_EXCEEDED,
+	// UNSUPPORTED. Retry: safe, unchanged.
+	ConsumerHeartbeat(context.Context, *ConsumerHeartbeatRequest) (*ConsumerHeartbeatResponse, error)
+	// Joins a classic group, and waits until all members have joined or the rebalance timeout has passed. Members that
+	// have not joined by then are removed, unless they are static. The coordinator then raises the generation, and
+	// chooses a leader and a protocol that all members support.
+	//
+	// A new member, changed protocols, and a call of the leader of a stable group start a rebalance. Any other call
+	// outside a rebalance returns the current generation. A member's session does not expire while its call waits.
+	//
+	// Errors: UNKNOWN_MEMBER (join with a new id), MEMBER_REPLACED, INCONSISTENT_GROUP_PROTOCOL, INVALID_ARGUMENT,
+	// LIMIT_EXCEEDED, UNSUPPORTED. Retry: safe, unchanged, at any node. A member's newer call ends its older one with
+	// REBALANCE_IN_PROGRESS.
+	JoinClassic(context.Context, *JoinClassicRequest) (*JoinClassicResponse, error)
+	// Returns a classic member's assignment, and waits until the leader has sent the assignments of this generation. They
+	// are durable before any member gets one. A member's session does not expire while its call waits. If the leader sends
+	// none within the rebalance timeout, it is removed.
+	//
+	// Errors: REBALANCE_IN_PROGRESS, ILLEGAL_GENERATION, UNKNOWN_MEMBER, MEMBER_REPLACED, INCONSISTENT_GROUP_PROTOCOL,
+	// INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED. Retry: safe, unchanged, at any node; the first assignments of a
+	// generation count. A member's newer call ends its older one with REBALANCE_IN_PROGRESS.
+	SyncClassic(context.Context, *SyncClassicRequest) (*SyncClassicResponse, error)
 	// Renews a member's session, for processing that takes longer than `session_ms`.
 	//
 	// Errors: MEMBER_REPLACED, CONSUMER_GROUP_NOT_FOUND (the session has ended; the next Poll begins a new one),
 	// PERMISSION_DENIED (the caller may not read one of the member's topics), COORDINATORS_MISSING, INVALID_ARGUMENT.
+	// With `generation`: UNKNOWN_MEMBER, MEMBER_REPLACED, ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS (the session is
+	// renewed; call JoinClassic). A classic member needs no permission on topics here.
 	// Retry: safe.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
 	// Removes a member from its group, and commits the records that `done` stands for. Its uncommitted records are
@@ -340,7 +465,9 @@ type GroupServiceServer interface {
 	//
 	// Errors: CONSUMER_GROUP_ACTIVE (without `member`, while the group has members), FENCED (with `member`: a partition
 	// was reassigned or reset; metadata: topic, partition), MEMBER_REPLACED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
-	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe.
+	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. With `generation`: UNKNOWN_MEMBER, ILLEGAL_GENERATION,
+	// REBALANCE_IN_PROGRESS (the group waits for its leader's assignments), STALE_MEMBER_EPOCH. Retry: safe. A commit with
+	// `generation` or without `member` can move an offset back, so repeat it only until the next commit is sent.
 	CommitOffsets(context.Context, *CommitOffsetsRequest) (*CommitOffsetsResponse, error)
 	// Returns a group's committed offsets. A group that does not exist has none.
 	//
@@ -391,6 +518,15 @@ func (UnimplementedGroupServiceServer) Consume(grpc.BidiStreamingServer[ConsumeR
 }
 func (UnimplementedGroupServiceServer) JoinGroup(context.Context, *JoinGroupRequest) (*JoinGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method JoinGroup not implemented")
+}
+func (UnimplementedGroupServiceServer) ConsumerHeartbeat(context.Context, *ConsumerHeartbeatRequest) (*ConsumerHeartbeatResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConsumerHeartbeat not implemented")
+}
+func (UnimplementedGroupServiceServer) JoinClassic(context.Context, *JoinClassicRequest) (*JoinClassicResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method JoinClassic not implemented")
+}
+func (UnimplementedGroupServiceServer) SyncClassic(context.Context, *SyncClassicRequest) (*SyncClassicResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SyncClassic not implemented")
 }
 func (UnimplementedGroupServiceServer) Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Heartbeat not implemented")
@@ -479,6 +615,60 @@ func _GroupService_JoinGroup_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(GroupServiceServer).JoinGroup(ctx, req.(*JoinGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _GroupService_ConsumerHeartbeat_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConsumerHeartbeatRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).ConsumerHeartbeat(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_ConsumerHeartbeat_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).ConsumerHeartbeat(ctx, req.(*ConsumerHeartbeatRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _GroupService_JoinClassic_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JoinClassicRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).JoinClassic(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_JoinClassic_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).JoinClassic(ctx, req.(*JoinClassicRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _GroupService_SyncClassic_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SyncClassicRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).SyncClassic(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_SyncClassic_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).SyncClassic(ctx, req.(*SyncClassicRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -659,6 +849,18 @@ var GroupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "JoinGroup",
 			Handler:    _GroupService_JoinGroup_Handler,
+		},
+		{
+			MethodName: "ConsumerHeartbeat",
+			Handler:    _GroupService_ConsumerHeartbeat_Handler,
+		},
+		{
+			MethodName: "JoinClassic",
+			Handler:    _GroupService_JoinClassic_Handler,
+		},
+		{
+			MethodName: "SyncClassic",
+			Handler:    _GroupService_SyncClassic_Handler,
 		},
 		{
 			MethodName: "Heartbeat",

@@ -388,7 +388,8 @@ type ProduceItem struct {
 	ExpectedNextOffset *int64 `protobuf:"varint,3,opt,name=expected_next_offset,json=expectedNextOffset,proto3,oneof" json:"expected_next_offset,omitempty"`
 	// Compare-and-set: appends only if the key's latest record still has this offset, from 0. For an item of one keyed
 	// record in a compacted topic. Needs feature level 3. Errors: KEY_CHANGED, with the latest record in
-	// Placement.current; UNSUPPORTED.
+	// Placement.current; UNSUPPORTED. In a topic with `key_placement` free and several partitions it needs `partition`,
+	// and checks only that partition (INVALID_ARGUMENT without).
 	ExpectedKeyOffset *int64 `protobuf:"varint,32,opt,name=expected_key_offset,json=expectedKeyOffset,proto3,oneof" json:"expected_key_offset,omitempty"`
 	// Appends only if the key has no record, or was deleted. As `expected_key_offset`.
 	ExpectedKeyAbsent bool `protobuf:"varint,33,opt,name=expected_key_absent,json=expectedKeyAbsent,proto3" json:"expected_key_absent,omitempty"`

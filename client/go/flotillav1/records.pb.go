@@ -16,7 +16,7 @@
 //       would be merged by some readers, a bytes field given twice is overwritten. The broker refuses it with
 //       CORRUPT_RECORDS;
 //     - fields unknown to the broker are kept inside of records and headers, refused beside the records of a
-//       RecordSet (CORRUPT_RECORDS) and where they would change what a write means (RecordBatch 17 to 24:
+//       RecordSet (CORRUPT_RECORDS) and where they would change what a write means (RecordBatch 18 to 24:
 //       UNSUPPORTED), and dropped everywhere else.
 //
 // The partitioner
@@ -316,7 +316,9 @@ type Header struct {
 	// The name. UTF-8. May be empty.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// The value. Any bytes.
-	Value         []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	Value []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// The value is null, which Kafka's clients tell from empty. `value` is empty then. Brokers of every version store it.
+	ValueIsNull   bool `protobuf:"varint,3,opt,name=value_is_null,json=valueIsNull,proto3" json:"value_is_null,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +365,13 @@ func (x *Header) GetValue() []byte {
 		return x.Value
 	}
 	return nil
+}
+
+func (x *Header) GetValueIsNull() bool {
+	if x != nil {
+		return x.ValueIsNull
+	}
+	return false
 }
 
 // A record with its position.
@@ -536,7 +545,12 @@ type RecordBatch struct {
 	//
 	//	*RecordBatch_Records
 	//	*RecordBatch_CompressedRecords
-	Content       isRecordBatch_Content `protobuf_oneof:"content"`
+	Content isRecordBatch_Content `protobuf_oneof:"content"`
+	// `base_sequence` is 0 to 2^31 - 1 and wraps to 0, as in Kafka. The leader widens it to the non-negative number with
+	// the same low 31 bits that is nearest to the sequence it expects; for a new producer or epoch it expects 0. Readers
+	// get the widened number, and never this field. Needs `producer_id`, ProduceItem.partition and feature level 6.
+	// Default: sequences have 63 bits and never wrap. Errors: INVALID_ARGUMENT, UNSUPPORTED.
+	SequenceWraps bool `protobuf:"varint,17,opt,name=sequence_wraps,json=sequenceWraps,proto3" json:"sequence_wraps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -694,6 +708,13 @@ func (x *RecordBatch) GetCompressedRecords() []byte {
 	return nil
 }
 
+func (x *RecordBatch) GetSequenceWraps() bool {
+	if x != nil {
+		return x.SequenceWraps
+	}
+	return false
+}
+
 type isRecordBatch_Content interface {
 	isRecordBatch_Content()
 }
@@ -725,17 +746,18 @@ const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\ftimestamp_ms\x18\x04 \x01(\x03H\x02R\vtimestampMs\x88\x01\x01B\x06\n" +
 	"\x04_keyB\b\n" +
 	"\x06_valueB\x0f\n" +
-	"\r_timestamp_ms\"0\n" +
+	"\r_timestamp_ms\"T\n" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xa1\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\"\n" +
+	"\rvalue_is_null\x18\x03 \x01(\bR\vvalueIsNull\"\xa1\x01\n" +
 	"\fStoredRecord\x12+\n" +
 	"\x06record\x18\x01 \x01(\v2\x13.flotilla.v1.RecordR\x06record\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12.\n" +
 	"\x13append_timestamp_ms\x18\x04 \x01(\x03R\x11appendTimestampMs\":\n" +
 	"\tRecordSet\x12-\n" +
-	"\arecords\x18\x01 \x03(\v2\x13.flotilla.v1.RecordR\arecords\"\x96\x06\n" +
+	"\arecords\x18\x01 \x03(\v2\x13.flotilla.v1.RecordR\arecords\"\xbd\x06\n" +
 	"\vRecordBatch\x12\x1f\n" +
 	"\vbase_offset\x18\x01 \x01(\x03R\n" +
 	"baseOffset\x12!\n" +
@@ -755,11 +777,12 @@ const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\rbase_sequence\x18\r \x01(\x03R\fbaseSequence\x12A\n" +
 	"\x0esequence_scope\x18\x0e \x01(\x0e2\x1a.flotilla.v1.SequenceScopeR\rsequenceScope\x122\n" +
 	"\arecords\x18\x0f \x01(\v2\x16.flotilla.v1.RecordSetH\x00R\arecords\x12/\n" +
-	"\x12compressed_records\x18\x10 \x01(\fH\x00R\x11compressedRecordsB\t\n" +
+	"\x12compressed_records\x18\x10 \x01(\fH\x00R\x11compressedRecords\x12%\n" +
+	"\x0esequence_wraps\x18\x11 \x01(\bR\rsequenceWrapsB\t\n" +
 	"\acontentB\x13\n" +
 	"\x11_min_timestamp_msB\x13\n" +
 	"\x11_max_timestamp_msB\t\n" +
-	"\a_crc32cJ\x04\b\x11\x10\x19*S\n" +
+	"\a_crc32cJ\x04\b\x12\x10\x19*S\n" +
 	"\x05Codec\x12\x15\n" +
 	"\x11CODEC_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

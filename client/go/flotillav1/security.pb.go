@@ -100,6 +100,8 @@ const (
 	Action_ACTION_ALTER Action = 6
 	// Every action on the resource. On the cluster: every action on every resource.
 	Action_ACTION_ADMIN Action = 7
+	// Call on behalf of a user, as a gateway does; see LoginService. Only on users, and from feature level 6 on.
+	Action_ACTION_IMPERSONATE Action = 8
 )
 
 // Enum value maps for Action.
@@ -113,6 +115,7 @@ var (
 		5: "ACTION_DELETE",
 		6: "ACTION_ALTER",
 		7: "ACTION_ADMIN",
+		8: "ACTION_IMPERSONATE",
 	}
 	Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED": 0,
@@ -123,6 +126,7 @@ var (
 		"ACTION_DELETE":      5,
 		"ACTION_ALTER":       6,
 		"ACTION_ADMIN":       7,
+		"ACTION_IMPERSONATE": 8,
 	}
 )
 
@@ -399,6 +403,256 @@ func (x *LoginResponse) GetLifetimeMs() int64 {
 	return 0
 }
 
+// The credentials of a gateway's client: `user` with `secret`, or `certificate_names`. At most 16 KiB in all.
+type AuthenticateRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The user's name.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// Its password, or one of its API keys.
+	Secret []byte `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// The names in a client certificate that the caller has verified, as "PART:NAME" with the parts of
+	// AuthSettings.certificate_rules: "cn:app", "dns:app.example.org". The rules map them to a user, never to a node.
+	CertificateNames []string `protobuf:"bytes,3,rep,name=certificate_names,json=certificateNames,proto3" json:"certificate_names,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *AuthenticateRequest) Reset() {
+	*x = AuthenticateRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuthenticateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuthenticateRequest) ProtoMessage() {}
+
+func (x *AuthenticateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuthenticateRequest.ProtoReflect.Descriptor instead.
+func (*AuthenticateRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *AuthenticateRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AuthenticateRequest) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *AuthenticateRequest) GetCertificateNames() []string {
+	if x != nil {
+		return x.CertificateNames
+	}
+	return nil
+}
+
+// The authenticated client.
+type AuthenticateResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For the metadata flotilla-for-user.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// For the metadata flotilla-for-credential: at most 64 printable ASCII characters, opaque and no secret. It does not
+	// expire. It becomes invalid when the password is changed, the API key is revoked, or the user is deleted.
+	CredentialId  string `protobuf:"bytes,2,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuthenticateResponse) Reset() {
+	*x = AuthenticateResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuthenticateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuthenticateResponse) ProtoMessage() {}
+
+func (x *AuthenticateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuthenticateResponse.ProtoReflect.Descriptor instead.
+func (*AuthenticateResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AuthenticateResponse) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AuthenticateResponse) GetCredentialId() string {
+	if x != nil {
+		return x.CredentialId
+	}
+	return ""
+}
+
+// One round of SCRAM. Each message has at most 2,048 bytes.
+type LoginScramRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The client-first-message, with its GS2 header. An authorization identity must be the user's name. Required in both
+	// rounds.
+	ClientFirst []byte `protobuf:"bytes,1,opt,name=client_first,json=clientFirst,proto3" json:"client_first,omitempty"`
+	// The response of the first round. Empty in the first round.
+	ServerFirst []byte `protobuf:"bytes,2,opt,name=server_first,json=serverFirst,proto3" json:"server_first,omitempty"`
+	// The client-final-message. Empty in the first round.
+	ClientFinal   []byte `protobuf:"bytes,3,opt,name=client_final,json=clientFinal,proto3" json:"client_final,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoginScramRequest) Reset() {
+	*x = LoginScramRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoginScramRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoginScramRequest) ProtoMessage() {}
+
+func (x *LoginScramRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoginScramRequest.ProtoReflect.Descriptor instead.
+func (*LoginScramRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LoginScramRequest) GetClientFirst() []byte {
+	if x != nil {
+		return x.ClientFirst
+	}
+	return nil
+}
+
+func (x *LoginScramRequest) GetServerFirst() []byte {
+	if x != nil {
+		return x.ServerFirst
+	}
+	return nil
+}
+
+func (x *LoginScramRequest) GetClientFinal() []byte {
+	if x != nil {
+		return x.ClientFinal
+	}
+	return nil
+}
+
+// The server's part of a round of SCRAM.
+type LoginScramResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server-first-message in the first round, the server-final-message in the second.
+	ServerMessage []byte `protobuf:"bytes,1,opt,name=server_message,json=serverMessage,proto3" json:"server_message,omitempty"`
+	// As AuthenticateResponse.user. Empty in the first round.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// As AuthenticateResponse.credential_id. Empty in the first round.
+	CredentialId  string `protobuf:"bytes,3,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoginScramResponse) Reset() {
+	*x = LoginScramResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoginScramResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoginScramResponse) ProtoMessage() {}
+
+func (x *LoginScramResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoginScramResponse.ProtoReflect.Descriptor instead.
+func (*LoginScramResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LoginScramResponse) GetServerMessage() []byte {
+	if x != nil {
+		return x.ServerMessage
+	}
+	return nil
+}
+
+func (x *LoginScramResponse) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *LoginScramResponse) GetCredentialId() string {
+	if x != nil {
+		return x.CredentialId
+	}
+	return ""
+}
+
 // Asks who the caller is.
 type GetIdentityRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -408,7 +662,7 @@ type GetIdentityRequest struct {
 
 func (x *GetIdentityRequest) Reset() {
 	*x = GetIdentityRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[2]
+	mi := &file_flotilla_v1_security_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -420,7 +674,7 @@ func (x *GetIdentityRequest) String() string {
 func (*GetIdentityRequest) ProtoMessage() {}
 
 func (x *GetIdentityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[2]
+	mi := &file_flotilla_v1_security_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -433,7 +687,7 @@ func (x *GetIdentityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIdentityRequest.ProtoReflect.Descriptor instead.
 func (*GetIdentityRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{6}
 }
 
 // Who the caller is.
@@ -449,7 +703,7 @@ type GetIdentityResponse struct {
 
 func (x *GetIdentityResponse) Reset() {
 	*x = GetIdentityResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	mi := &file_flotilla_v1_security_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +715,7 @@ func (x *GetIdentityResponse) String() string {
 func (*GetIdentityResponse) ProtoMessage() {}
 
 func (x *GetIdentityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	mi := &file_flotilla_v1_security_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +728,7 @@ func (x *GetIdentityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIdentityResponse.ProtoReflect.Descriptor instead.
 func (*GetIdentityResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetIdentityResponse) GetUser() string {
@@ -509,7 +763,7 @@ type AuthSettings struct {
 
 func (x *AuthSettings) Reset() {
 	*x = AuthSettings{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	mi := &file_flotilla_v1_security_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +775,7 @@ func (x *AuthSettings) String() string {
 func (*AuthSettings) ProtoMessage() {}
 
 func (x *AuthSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	mi := &file_flotilla_v1_security_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +788,7 @@ func (x *AuthSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthSettings.ProtoReflect.Descriptor instead.
 func (*AuthSettings) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AuthSettings) GetMode() AuthMode {
@@ -574,7 +828,7 @@ type GetAuthRequest struct {
 
 func (x *GetAuthRequest) Reset() {
 	*x = GetAuthRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	mi := &file_flotilla_v1_security_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -586,7 +840,7 @@ func (x *GetAuthRequest) String() string {
 func (*GetAuthRequest) ProtoMessage() {}
 
 func (x *GetAuthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	mi := &file_flotilla_v1_security_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -599,7 +853,7 @@ func (x *GetAuthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{9}
 }
 
 // The settings.
@@ -615,7 +869,7 @@ type GetAuthResponse struct {
 
 func (x *GetAuthResponse) Reset() {
 	*x = GetAuthResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	mi := &file_flotilla_v1_security_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -627,7 +881,7 @@ func (x *GetAuthResponse) String() string {
 func (*GetAuthResponse) ProtoMessage() {}
 
 func (x *GetAuthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	mi := &file_flotilla_v1_security_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -640,7 +894,7 @@ func (x *GetAuthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthResponse.ProtoReflect.Descriptor instead.
 func (*GetAuthResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{6}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetAuthResponse) GetSettings() *AuthSettings {
@@ -672,7 +926,7 @@ type UpdateAuthRequest struct {
 
 func (x *UpdateAuthRequest) Reset() {
 	*x = UpdateAuthRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	mi := &file_flotilla_v1_security_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +938,7 @@ func (x *UpdateAuthRequest) String() string {
 func (*UpdateAuthRequest) ProtoMessage() {}
 
 func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	mi := &file_flotilla_v1_security_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +951,7 @@ func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAuthRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{7}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateAuthRequest) GetSettings() *AuthSettings {
@@ -730,7 +984,7 @@ type UpdateAuthResponse struct {
 
 func (x *UpdateAuthResponse) Reset() {
 	*x = UpdateAuthResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	mi := &file_flotilla_v1_security_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +996,7 @@ func (x *UpdateAuthResponse) String() string {
 func (*UpdateAuthResponse) ProtoMessage() {}
 
 func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	mi := &file_flotilla_v1_security_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +1009,7 @@ func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAuthResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{8}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{12}
 }
 
 // A user, without its secrets.
@@ -777,7 +1031,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[9]
+	mi := &file_flotilla_v1_security_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +1043,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[9]
+	mi := &file_flotilla_v1_security_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +1056,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{9}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *User) GetName() string {
@@ -853,7 +1107,7 @@ type ApiKey struct {
 
 func (x *ApiKey) Reset() {
 	*x = ApiKey{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[10]
+	mi := &file_flotilla_v1_security_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +1119,7 @@ func (x *ApiKey) String() string {
 func (*ApiKey) ProtoMessage() {}
 
 func (x *ApiKey) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[10]
+	mi := &file_flotilla_v1_security_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +1132,7 @@ func (x *ApiKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApiKey.ProtoReflect.Descriptor instead.
 func (*ApiKey) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{10}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ApiKey) GetKeyId() string {
@@ -912,7 +1166,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[11]
+	mi := &file_flotilla_v1_security_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -924,7 +1178,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[11]
+	mi := &file_flotilla_v1_security_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -937,7 +1191,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{11}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CreateUserRequest) GetUser() string {
@@ -979,7 +1233,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[12]
+	mi := &file_flotilla_v1_security_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1245,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[12]
+	mi := &file_flotilla_v1_security_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1258,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{12}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CreateUserResponse) GetWarnings() []string {
@@ -1033,7 +1287,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[13]
+	mi := &file_flotilla_v1_security_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1299,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[13]
+	mi := &file_flotilla_v1_security_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1312,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{13}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UpdateUserRequest) GetUser() string {
@@ -1107,7 +1361,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[14]
+	mi := &file_flotilla_v1_security_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1373,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[14]
+	mi := &file_flotilla_v1_security_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1386,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{14}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateUserResponse) GetWarnings() []string {
@@ -1155,7 +1409,7 @@ type DeleteUserRequest struct {
 
 func (x *DeleteUserRequest) Reset() {
 	*x = DeleteUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[15]
+	mi := &file_flotilla_v1_security_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1421,7 @@ func (x *DeleteUserRequest) String() string {
 func (*DeleteUserRequest) ProtoMessage() {}
 
 func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[15]
+	mi := &file_flotilla_v1_security_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1434,7 @@ func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserRequest.ProtoReflect.Descriptor instead.
 func (*DeleteUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteUserRequest) GetUser() string {
@@ -1208,7 +1462,7 @@ type DeleteUserResponse struct {
 
 func (x *DeleteUserResponse) Reset() {
 	*x = DeleteUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[16]
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1474,7 @@ func (x *DeleteUserResponse) String() string {
 func (*DeleteUserResponse) ProtoMessage() {}
 
 func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[16]
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1487,7 @@ func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserResponse.ProtoReflect.Descriptor instead.
 func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteUserResponse) GetWarnings() []string {
@@ -1256,7 +1510,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[17]
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1522,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[17]
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1535,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListUsersRequest) GetPageSize() int32 {
@@ -1311,7 +1565,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[18]
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1577,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[18]
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1590,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -1364,7 +1618,7 @@ type CreateApiKeyRequest struct {
 
 func (x *CreateApiKeyRequest) Reset() {
 	*x = CreateApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1630,7 @@ func (x *CreateApiKeyRequest) String() string {
 func (*CreateApiKeyRequest) ProtoMessage() {}
 
 func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1643,7 @@ func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateApiKeyRequest) GetUser() string {
@@ -1412,7 +1666,7 @@ type CreateApiKeyResponse struct {
 
 func (x *CreateApiKeyResponse) Reset() {
 	*x = CreateApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1678,7 @@ func (x *CreateApiKeyResponse) String() string {
 func (*CreateApiKeyResponse) ProtoMessage() {}
 
 func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1691,7 @@ func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateApiKeyResponse) GetKeyId() string {
@@ -1469,7 +1723,7 @@ type DeleteApiKeyRequest struct {
 
 func (x *DeleteApiKeyRequest) Reset() {
 	*x = DeleteApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1735,7 @@ func (x *DeleteApiKeyRequest) String() string {
 func (*DeleteApiKeyRequest) ProtoMessage() {}
 
 func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1748,7 @@ func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteApiKeyRequest) GetUser() string {
@@ -1527,7 +1781,7 @@ type DeleteApiKeyResponse struct {
 
 func (x *DeleteApiKeyResponse) Reset() {
 	*x = DeleteApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1793,7 @@ func (x *DeleteApiKeyResponse) String() string {
 func (*DeleteApiKeyResponse) ProtoMessage() {}
 
 func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1806,7 @@ func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
 }
 
 // Allows or denies one action on resources, whether they exist or not.
@@ -1574,7 +1828,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1840,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1853,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Grant) GetAction() Action {
@@ -1654,7 +1908,7 @@ type AddGrantsRequest struct {
 
 func (x *AddGrantsRequest) Reset() {
 	*x = AddGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1920,7 @@ func (x *AddGrantsRequest) String() string {
 func (*AddGrantsRequest) ProtoMessage() {}
 
 func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1933,7 @@ func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsRequest.ProtoReflect.Descriptor instead.
 func (*AddGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AddGrantsRequest) GetSubject() string {
@@ -1721,7 +1975,7 @@ type AddGrantsResponse struct {
 
 func (x *AddGrantsResponse) Reset() {
 	*x = AddGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1987,7 @@ func (x *AddGrantsResponse) String() string {
 func (*AddGrantsResponse) ProtoMessage() {}
 
 func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +2000,7 @@ func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsResponse.ProtoReflect.Descriptor instead.
 func (*AddGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AddGrantsResponse) GetWarnings() []string {
@@ -1771,7 +2025,7 @@ type RemoveGrantsRequest struct {
 
 func (x *RemoveGrantsRequest) Reset() {
 	*x = RemoveGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +2037,7 @@ func (x *RemoveGrantsRequest) String() string {
 func (*RemoveGrantsRequest) ProtoMessage() {}
 
 func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +2050,7 @@ func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RemoveGrantsRequest) GetSubject() string {
@@ -1829,7 +2083,7 @@ type RemoveGrantsResponse struct {
 
 func (x *RemoveGrantsResponse) Reset() {
 	*x = RemoveGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +2095,7 @@ func (x *RemoveGrantsResponse) String() string {
 func (*RemoveGrantsResponse) ProtoMessage() {}
 
 func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +2108,7 @@ func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
 }
 
 // Asks for a page of subjects with their grants.
@@ -1872,7 +2126,7 @@ type ListGrantsRequest struct {
 
 func (x *ListGrantsRequest) Reset() {
 	*x = ListGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +2138,7 @@ func (x *ListGrantsRequest) String() string {
 func (*ListGrantsRequest) ProtoMessage() {}
 
 func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +2151,7 @@ func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListGrantsRequest) GetSubject() string {
@@ -1936,7 +2190,7 @@ type SubjectGrants struct {
 
 func (x *SubjectGrants) Reset() {
 	*x = SubjectGrants{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2202,7 @@ func (x *SubjectGrants) String() string {
 func (*SubjectGrants) ProtoMessage() {}
 
 func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2215,7 @@ func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubjectGrants.ProtoReflect.Descriptor instead.
 func (*SubjectGrants) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SubjectGrants) GetSubject() string {
@@ -1998,7 +2252,7 @@ type ListGrantsResponse struct {
 
 func (x *ListGrantsResponse) Reset() {
 	*x = ListGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2264,7 @@ func (x *ListGrantsResponse) String() string {
 func (*ListGrantsResponse) ProtoMessage() {}
 
 func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2277,7 @@ func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListGrantsResponse) GetSubjects() []*SubjectGrants {
@@ -2053,7 +2307,7 @@ type CheckAccessRequest struct {
 
 func (x *CheckAccessRequest) Reset() {
 	*x = CheckAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2319,7 @@ func (x *CheckAccessRequest) String() string {
 func (*CheckAccessRequest) ProtoMessage() {}
 
 func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2332,7 @@ func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessRequest.ProtoReflect.Descriptor instead.
 func (*CheckAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CheckAccessRequest) GetUser() string {
@@ -2108,7 +2362,7 @@ type CheckAccessResponse struct {
 
 func (x *CheckAccessResponse) Reset() {
 	*x = CheckAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2374,7 @@ func (x *CheckAccessResponse) String() string {
 func (*CheckAccessResponse) ProtoMessage() {}
 
 func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2387,7 @@ func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessResponse.ProtoReflect.Descriptor instead.
 func (*CheckAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CheckAccessResponse) GetAllowed() bool {
@@ -2173,7 +2427,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2439,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2452,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Quota) GetInBytesPerSecond() int64 {
@@ -2244,7 +2498,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2510,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2523,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetQuotaRequest) GetUser() string {
@@ -2302,7 +2556,7 @@ type SetQuotaResponse struct {
 
 func (x *SetQuotaResponse) Reset() {
 	*x = SetQuotaResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2568,7 @@ func (x *SetQuotaResponse) String() string {
 func (*SetQuotaResponse) ProtoMessage() {}
 
 func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2581,7 @@ func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
 }
 
 // Asks for a page of quotas.
@@ -2343,7 +2597,7 @@ type ListQuotasRequest struct {
 
 func (x *ListQuotasRequest) Reset() {
 	*x = ListQuotasRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2609,7 @@ func (x *ListQuotasRequest) String() string {
 func (*ListQuotasRequest) ProtoMessage() {}
 
 func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2622,7 @@ func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ListQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListQuotasRequest) GetPageSize() int32 {
@@ -2398,7 +2652,7 @@ type UserQuota struct {
 
 func (x *UserQuota) Reset() {
 	*x = UserQuota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2664,7 @@ func (x *UserQuota) String() string {
 func (*UserQuota) ProtoMessage() {}
 
 func (x *UserQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2677,7 @@ func (x *UserQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserQuota.ProtoReflect.Descriptor instead.
 func (*UserQuota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UserQuota) GetUser() string {
@@ -2453,7 +2707,7 @@ type ListQuotasResponse struct {
 
 func (x *ListQuotasResponse) Reset() {
 	*x = ListQuotasResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2719,7 @@ func (x *ListQuotasResponse) String() string {
 func (*ListQuotasResponse) ProtoMessage() {}
 
 func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2732,7 @@ func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ListQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListQuotasResponse) GetQuotas() []*UserQuota {
@@ -2522,7 +2776,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2788,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2547,7 +2801,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AuditEvent) GetTimeMs() int64 {
@@ -2628,7 +2882,7 @@ type ListAuditEventsRequest struct {
 
 func (x *ListAuditEventsRequest) Reset() {
 	*x = ListAuditEventsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2894,7 @@ func (x *ListAuditEventsRequest) String() string {
 func (*ListAuditEventsRequest) ProtoMessage() {}
 
 func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2907,7 @@ func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListAuditEventsRequest) GetSinceMs() int64 {
@@ -2690,7 +2944,7 @@ type ListAuditEventsResponse struct {
 
 func (x *ListAuditEventsResponse) Reset() {
 	*x = ListAuditEventsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2956,7 @@ func (x *ListAuditEventsResponse) String() string {
 func (*ListAuditEventsResponse) ProtoMessage() {}
 
 func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2969,7 @@ func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListAuditEventsResponse) GetEvents() []*AuditEvent {
@@ -2743,7 +2997,7 @@ type GetTopicUsageRequest struct {
 
 func (x *GetTopicUsageRequest) Reset() {
 	*x = GetTopicUsageRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +3009,7 @@ func (x *GetTopicUsageRequest) String() string {
 func (*GetTopicUsageRequest) ProtoMessage() {}
 
 func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +3022,7 @@ func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetTopicUsageRequest) GetTopic() *TopicRef {
@@ -2799,7 +3053,7 @@ type TopicUsage struct {
 
 func (x *TopicUsage) Reset() {
 	*x = TopicUsage{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +3065,7 @@ func (x *TopicUsage) String() string {
 func (*TopicUsage) ProtoMessage() {}
 
 func (x *TopicUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +3078,7 @@ func (x *TopicUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicUsage.ProtoReflect.Descriptor instead.
 func (*TopicUsage) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TopicUsage) GetUser() string {
@@ -2882,7 +3136,7 @@ type GetTopicUsageResponse struct {
 
 func (x *GetTopicUsageResponse) Reset() {
 	*x = GetTopicUsageResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3148,7 @@ func (x *GetTopicUsageResponse) String() string {
 func (*GetTopicUsageResponse) ProtoMessage() {}
 
 func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3161,7 @@ func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetTopicUsageResponse) GetUsages() []*TopicUsage {
@@ -2936,7 +3190,22 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rLoginResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x1f\n" +
 	"\vlifetime_ms\x18\x02 \x01(\x03R\n" +
-	"lifetimeMs\"\x14\n" +
+	"lifetimeMs\"n\n" +
+	"\x13AuthenticateRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\x12+\n" +
+	"\x11certificate_names\x18\x03 \x03(\tR\x10certificateNames\"O\n" +
+	"\x14AuthenticateResponse\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12#\n" +
+	"\rcredential_id\x18\x02 \x01(\tR\fcredentialId\"|\n" +
+	"\x11LoginScramRequest\x12!\n" +
+	"\fclient_first\x18\x01 \x01(\fR\vclientFirst\x12!\n" +
+	"\fserver_first\x18\x02 \x01(\fR\vserverFirst\x12!\n" +
+	"\fclient_final\x18\x03 \x01(\fR\vclientFinal\"t\n" +
+	"\x12LoginScramResponse\x12%\n" +
+	"\x0eserver_message\x18\x01 \x01(\fR\rserverMessage\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12#\n" +
+	"\rcredential_id\x18\x03 \x01(\tR\fcredentialId\"\x14\n" +
 	"\x12GetIdentityRequest\"T\n" +
 	"\x13GetIdentityResponse\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12)\n" +
@@ -3107,7 +3376,7 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x15AUTH_MODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rAUTH_MODE_OFF\x10\x01\x12\x13\n" +
 	"\x0fAUTH_MODE_TRIAL\x10\x02\x12\x10\n" +
-	"\fAUTH_MODE_ON\x10\x03*\xa2\x01\n" +
+	"\fAUTH_MODE_ON\x10\x03*\xba\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vACTION_READ\x10\x01\x12\x10\n" +
@@ -3116,7 +3385,8 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rACTION_CREATE\x10\x04\x12\x11\n" +
 	"\rACTION_DELETE\x10\x05\x12\x10\n" +
 	"\fACTION_ALTER\x10\x06\x12\x10\n" +
-	"\fACTION_ADMIN\x10\a*\xaa\x01\n" +
+	"\fACTION_ADMIN\x10\a\x12\x16\n" +
+	"\x12ACTION_IMPERSONATE\x10\b*\xaa\x01\n" +
 	"\fResourceKind\x12\x1d\n" +
 	"\x19RESOURCE_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13RESOURCE_KIND_TOPIC\x10\x01\x12\x17\n" +
@@ -3129,9 +3399,12 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x11AUDIT_KIND_CHANGE\x10\x01\x12\x16\n" +
 	"\x12AUDIT_KIND_REFUSED\x10\x02\x12\x1b\n" +
 	"\x17AUDIT_KIND_WOULD_REFUSE\x10\x03\x12\x13\n" +
-	"\x0fAUDIT_KIND_LOST\x10\x042\xa0\x01\n" +
+	"\x0fAUDIT_KIND_LOST\x10\x042\xc4\x02\n" +
 	"\fLoginService\x12>\n" +
-	"\x05Login\x12\x19.flotilla.v1.LoginRequest\x1a\x1a.flotilla.v1.LoginResponse\x12P\n" +
+	"\x05Login\x12\x19.flotilla.v1.LoginRequest\x1a\x1a.flotilla.v1.LoginResponse\x12S\n" +
+	"\fAuthenticate\x12 .flotilla.v1.AuthenticateRequest\x1a!.flotilla.v1.AuthenticateResponse\x12M\n" +
+	"\n" +
+	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\x12P\n" +
 	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse2\x99\n" +
 	"\n" +
 	"\x0fSecurityService\x12D\n" +
@@ -3172,7 +3445,7 @@ func file_flotilla_v1_security_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_flotilla_v1_security_proto_goTypes = []any{
 	(AuthMode)(0),                   // 0: flotilla.v1.AuthMode
 	(Action)(0),                     // 1: flotilla.v1.Action
@@ -3180,111 +3453,119 @@ var file_flotilla_v1_security_proto_goTypes = []any{
 	(AuditKind)(0),                  // 3: flotilla.v1.AuditKind
 	(*LoginRequest)(nil),            // 4: flotilla.v1.LoginRequest
 	(*LoginResponse)(nil),           // 5: flotilla.v1.LoginResponse
-	(*GetIdentityRequest)(nil),      // 6: flotilla.v1.GetIdentityRequest
-	(*GetIdentityResponse)(nil),     // 7: flotilla.v1.GetIdentityResponse
-	(*AuthSettings)(nil),            // 8: flotilla.v1.AuthSettings
-	(*GetAuthRequest)(nil),          // 9: flotilla.v1.GetAuthRequest
-	(*GetAuthResponse)(nil),         // 10: flotilla.v1.GetAuthResponse
-	(*UpdateAuthRequest)(nil),       // 11: flotilla.v1.UpdateAuthRequest
-	(*UpdateAuthResponse)(nil),      // 12: flotilla.v1.UpdateAuthResponse
-	(*User)(nil),                    // 13: flotilla.v1.User
-	(*ApiKey)(nil),                  // 14: flotilla.v1.ApiKey
-	(*CreateUserRequest)(nil),       // 15: flotilla.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),      // 16: flotilla.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),       // 17: flotilla.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),      // 18: flotilla.v1.UpdateUserResponse
-	(*DeleteUserRequest)(nil),       // 19: flotilla.v1.DeleteUserRequest
-	(*DeleteUserResponse)(nil),      // 20: flotilla.v1.DeleteUserResponse
-	(*ListUsersRequest)(nil),        // 21: flotilla.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),       // 22: flotilla.v1.ListUsersResponse
-	(*CreateApiKeyRequest)(nil),     // 23: flotilla.v1.CreateApiKeyRequest
-	(*CreateApiKeyResponse)(nil),    // 24: flotilla.v1.CreateApiKeyResponse
-	(*DeleteApiKeyRequest)(nil),     // 25: flotilla.v1.DeleteApiKeyRequest
-	(*DeleteApiKeyResponse)(nil),    // 26: flotilla.v1.DeleteApiKeyResponse
-	(*Grant)(nil),                   // 27: flotilla.v1.Grant
-	(*AddGrantsRequest)(nil),        // 28: flotilla.v1.AddGrantsRequest
-	(*AddGrantsResponse)(nil),       // 29: flotilla.v1.AddGrantsResponse
-	(*RemoveGrantsRequest)(nil),     // 30: flotilla.v1.RemoveGrantsRequest
-	(*RemoveGrantsResponse)(nil),    // 31: flotilla.v1.RemoveGrantsResponse
-	(*ListGrantsRequest)(nil),       // 32: flotilla.v1.ListGrantsRequest
-	(*SubjectGrants)(nil),           // 33: flotilla.v1.SubjectGrants
-	(*ListGrantsResponse)(nil),      // 34: flotilla.v1.ListGrantsResponse
-	(*CheckAccessRequest)(nil),      // 35: flotilla.v1.CheckAccessRequest
-	(*CheckAccessResponse)(nil),     // 36: flotilla.v1.CheckAccessResponse
-	(*Quota)(nil),                   // 37: flotilla.v1.Quota
-	(*SetQuotaRequest)(nil),         // 38: flotilla.v1.SetQuotaRequest
-	(*SetQuotaResponse)(nil),        // 39: flotilla.v1.SetQuotaResponse
-	(*ListQuotasRequest)(nil),       // 40: flotilla.v1.ListQuotasRequest
-	(*UserQuota)(nil),               // 41: flotilla.v1.UserQuota
-	(*ListQuotasResponse)(nil),      // 42: flotilla.v1.ListQuotasResponse
-	(*AuditEvent)(nil),              // 43: flotilla.v1.AuditEvent
-	(*ListAuditEventsRequest)(nil),  // 44: flotilla.v1.ListAuditEventsRequest
-	(*ListAuditEventsResponse)(nil), // 45: flotilla.v1.ListAuditEventsResponse
-	(*GetTopicUsageRequest)(nil),    // 46: flotilla.v1.GetTopicUsageRequest
-	(*TopicUsage)(nil),              // 47: flotilla.v1.TopicUsage
-	(*GetTopicUsageResponse)(nil),   // 48: flotilla.v1.GetTopicUsageResponse
-	(*TopicRef)(nil),                // 49: flotilla.v1.TopicRef
+	(*AuthenticateRequest)(nil),     // 6: flotilla.v1.AuthenticateRequest
+	(*AuthenticateResponse)(nil),    // 7: flotilla.v1.AuthenticateResponse
+	(*LoginScramRequest)(nil),       // 8: flotilla.v1.LoginScramRequest
+	(*LoginScramResponse)(nil),      // 9: flotilla.v1.LoginScramResponse
+	(*GetIdentityRequest)(nil),      // 10: flotilla.v1.GetIdentityRequest
+	(*GetIdentityResponse)(nil),     // 11: flotilla.v1.GetIdentityResponse
+	(*AuthSettings)(nil),            // 12: flotilla.v1.AuthSettings
+	(*GetAuthRequest)(nil),          // 13: flotilla.v1.GetAuthRequest
+	(*GetAuthResponse)(nil),         // 14: flotilla.v1.GetAuthResponse
+	(*UpdateAuthRequest)(nil),       // 15: flotilla.v1.UpdateAuthRequest
+	(*UpdateAuthResponse)(nil),      // 16: flotilla.v1.UpdateAuthResponse
+	(*User)(nil),                    // 17: flotilla.v1.User
+	(*ApiKey)(nil),                  // 18: flotilla.v1.ApiKey
+	(*CreateUserRequest)(nil),       // 19: flotilla.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),      // 20: flotilla.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),       // 21: flotilla.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),      // 22: flotilla.v1.UpdateUserResponse
+	(*DeleteUserRequest)(nil),       // 23: flotilla.v1.DeleteUserRequest
+	(*DeleteUserResponse)(nil),      // 24: flotilla.v1.DeleteUserResponse
+	(*ListUsersRequest)(nil),        // 25: flotilla.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),       // 26: flotilla.v1.ListUsersResponse
+	(*CreateApiKeyRequest)(nil),     // 27: flotilla.v1.CreateApiKeyRequest
+	(*CreateApiKeyResponse)(nil),    // 28: flotilla.v1.CreateApiKeyResponse
+	(*DeleteApiKeyRequest)(nil),     // 29: flotilla.v1.DeleteApiKeyRequest
+	(*DeleteApiKeyResponse)(nil),    // 30: flotilla.v1.DeleteApiKeyResponse
+	(*Grant)(nil),                   // 31: flotilla.v1.Grant
+	(*AddGrantsRequest)(nil),        // 32: flotilla.v1.AddGrantsRequest
+	(*AddGrantsResponse)(nil),       // 33: flotilla.v1.AddGrantsResponse
+	(*RemoveGrantsRequest)(nil),     // 34: flotilla.v1.RemoveGrantsRequest
+	(*RemoveGrantsResponse)(nil),    // 35: flotilla.v1.RemoveGrantsResponse
+	(*ListGrantsRequest)(nil),       // 36: flotilla.v1.ListGrantsRequest
+	(*SubjectGrants)(nil),           // 37: flotilla.v1.SubjectGrants
+	(*ListGrantsResponse)(nil),      // 38: flotilla.v1.ListGrantsResponse
+	(*CheckAccessRequest)(nil),      // 39: flotilla.v1.CheckAccessRequest
+	(*CheckAccessResponse)(nil),     // 40: flotilla.v1.CheckAccessResponse
+	(*Quota)(nil),                   // 41: flotilla.v1.Quota
+	(*SetQuotaRequest)(nil),         // 42: flotilla.v1.SetQuotaRequest
+	(*SetQuotaResponse)(nil),        // 43: flotilla.v1.SetQuotaResponse
+	(*ListQuotasRequest)(nil),       // 44: flotilla.v1.ListQuotasRequest
+	(*UserQuota)(nil),               // 45: flotilla.v1.UserQuota
+	(*ListQuotasResponse)(nil),      // 46: flotilla.v1.ListQuotasResponse
+	(*AuditEvent)(nil),              // 47: flotilla.v1.AuditEvent
+	(*ListAuditEventsRequest)(nil),  // 48: flotilla.v1.ListAuditEventsRequest
+	(*ListAuditEventsResponse)(nil), // 49: flotilla.v1.ListAuditEventsResponse
+	(*GetTopicUsageRequest)(nil),    // 50: flotilla.v1.GetTopicUsageRequest
+	(*TopicUsage)(nil),              // 51: flotilla.v1.TopicUsage
+	(*GetTopicUsageResponse)(nil),   // 52: flotilla.v1.GetTopicUsageResponse
+	(*TopicRef)(nil),                // 53: flotilla.v1.TopicRef
 }
 var file_flotilla_v1_security_proto_depIdxs = []int32{
 	0,  // 0: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
 	0,  // 1: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
-	8,  // 2: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
-	8,  // 3: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
-	14, // 4: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
-	13, // 5: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
+	12, // 2: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
+	12, // 3: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
+	18, // 4: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
+	17, // 5: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
 	1,  // 6: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
 	2,  // 7: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
-	27, // 8: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	27, // 9: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	27, // 10: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
-	27, // 11: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
-	33, // 12: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
-	27, // 13: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
-	37, // 14: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
-	37, // 15: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
-	41, // 16: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
+	31, // 8: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	31, // 9: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	31, // 10: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
+	31, // 11: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
+	37, // 12: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
+	31, // 13: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
+	41, // 14: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
+	41, // 15: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
+	45, // 16: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
 	3,  // 17: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
-	43, // 18: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
-	49, // 19: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
-	47, // 20: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
+	47, // 18: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
+	53, // 19: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
+	51, // 20: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
 	4,  // 21: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
-	6,  // 22: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
-	9,  // 23: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
-	11, // 24: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
-	15, // 25: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
-	17, // 26: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
-	19, // 27: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
-	21, // 28: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
-	23, // 29: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
-	25, // 30: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
-	28, // 31: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
-	30, // 32: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
-	32, // 33: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
-	35, // 34: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
-	38, // 35: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
-	40, // 36: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
-	44, // 37: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
-	46, // 38: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
-	5,  // 39: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
-	7,  // 40: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
-	10, // 41: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
-	12, // 42: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
-	16, // 43: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
-	18, // 44: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
-	20, // 45: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
-	22, // 46: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
-	24, // 47: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
-	26, // 48: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
-	29, // 49: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
-	31, // 50: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
-	34, // 51: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
-	36, // 52: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
-	39, // 53: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
-	42, // 54: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
-	45, // 55: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
-	48, // 56: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
-	39, // [39:57] is the sub-list for method output_type
-	21, // [21:39] is the sub-list for method input_type
+	6,  // 22: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
+	8,  // 23: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
+	10, // 24: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
+	13, // 25: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
+	15, // 26: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
+	19, // 27: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
+	21, // 28: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
+	23, // 29: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
+	25, // 30: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
+	27, // 31: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
+	29, // 32: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
+	32, // 33: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
+	34, // 34: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
+	36, // 35: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
+	39, // 36: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
+	42, // 37: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
+	44, // 38: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
+	48, // 39: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
+	50, // 40: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
+	5,  // 41: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
+	7,  // 42: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
+	9,  // 43: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
+	11, // 44: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
+	14, // 45: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
+	16, // 46: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
+	20, // 47: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
+	22, // 48: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
+	24, // 49: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
+	26, // 50: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
+	28, // 51: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
+	30, // 52: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
+	33, // 53: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
+	35, // 54: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
+	38, // 55: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
+	40, // 56: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
+	43, // 57: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
+	46, // 58: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
+	49, // 59: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
+	52, // 60: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
+	41, // [41:61] is the sub-list for method output_type
+	21, // [21:41] is the sub-list for method input_type
 	21, // [21:21] is the sub-list for extension type_name
 	21, // [21:21] is the sub-list for extension extendee
 	0,  // [0:21] is the sub-list for field type_name
@@ -3296,15 +3577,15 @@ func file_flotilla_v1_security_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
-	file_flotilla_v1_security_proto_msgTypes[13].OneofWrappers = []any{}
-	file_flotilla_v1_security_proto_msgTypes[33].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[17].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_security_proto_rawDesc), len(file_flotilla_v1_security_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   45,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -20,8 +20,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LoginService_Login_FullMethodName       = "/flotilla.v1.LoginService/Login"
-	LoginService_GetIdentity_FullMethodName = "/flotilla.v1.LoginService/GetIdentity"
+	LoginService_Login_FullMethodName        = "/flotilla.v1.LoginService/Login"
+	LoginService_Authenticate_FullMethodName = "/flotilla.v1.LoginService/Authenticate"
+	LoginService_LoginScram_FullMethodName   = "/flotilla.v1.LoginService/LoginScram"
+	LoginService_GetIdentity_FullMethodName  = "/flotilla.v1.LoginService/GetIdentity"
 )
 
 // LoginServiceClient is the client API for LoginService service.
@@ -37,12 +39,39 @@ const (
 // A key or token takes precedence over a certificate. With AUTH_MODE_ON every other call fails with UNAUTHENTICATED for
 // an anonymous caller, and with PERMISSION_DENIED for one that lacks a grant. Streams fail the same way within 5
 // seconds after their user, key, token or grant is removed or expires.
+//
+// Impersonation
+//
+//	A gateway authenticates as its own user, and calls on behalf of its clients with this metadata:
+//
+//	  flotilla-for-address     the client's address, "10.0.0.7:41234" or "[::1]:41234"
+//	  flotilla-for-user        the client's user, or "(nobody)" for an anonymous client; needs flotilla-for-address
+//	  flotilla-for-credential  optional: the `credential_id` of the client's login; needs flotilla-for-user
+//
+//	Grants, quotas, login limits, group members and the audit log then see that user and address. None of the gateway's
+//	own grants apply to a call with flotilla-for-user. The gateway needs ACTION_IMPERSONATE on the user; for "(nobody)" or
+//	an address alone, on any user. Like every grant, it is enforced with AUTH_MODE_ON. Naming a user needs TLS.
+//
+//	In every mode, a call fails with UNAUTHENTICATED once the user or the credential no longer exists; a stream fails
+//	within 5 seconds. Malformed metadata gives INVALID_ARGUMENT. Below feature level 6 the metadata gives UNSUPPORTED.
+//	Older brokers ignore it and would apply the gateway's grants, so a gateway checks GetServerInfo first.
 type LoginServiceClient interface {
 	// Gives a token for a password. The token is good at every node until its lifetime is over, the password is changed, or the user is
 	// deleted. A wrong password is answered after a second.
 	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed).
 	// Retry: safe.
 	Login(ctx context.Context, in *LoginRequest, opts ...grpc.CallOption) (*LoginResponse, error)
+	// Verifies the password, API key or certificate of a gateway's client. Send flotilla-for-address: the delay and the limits
+	// of Login apply to that address. Needs TLS, feature level 6, and ACTION_IMPERSONATE on the client's user.
+	// Errors: UNAUTHENTICATED (it does not reveal whether the user exists), OVERLOADED, INVALID_ARGUMENT, UNSUPPORTED.
+	// Retry: safe.
+	Authenticate(ctx context.Context, in *AuthenticateRequest, opts ...grpc.CallOption) (*AuthenticateResponse, error)
+	// As Authenticate, for one round of SCRAM-SHA-256 (RFC 7677) without channel binding. Nodes keep no state between the
+	// rounds, so any node may get the second one. The caller prevents replays: it passes only the `server_first` that it got
+	// for this connection. The first round also succeeds for an unknown user, with a salt that is the same at every node.
+	// Errors: as Authenticate; INVALID_ARGUMENT for a malformed message.
+	// Retry: safe.
+	LoginScram(ctx context.Context, in *LoginScramRequest, opts ...grpc.CallOption) (*LoginScramResponse, error)
 	// Returns the caller's identity, in every mode. Use it to test a key before it is required.
 	// Errors: UNAUTHENTICATED.
 	// Retry: safe.
@@ -61,6 +90,26 @@ func (c *loginServiceClient) Login(ctx context.Context, in *LoginRequest, opts .
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LoginResponse)
 	err := c.cc.Invoke(ctx, LoginService_Login_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *loginServiceClient) Authenticate(ctx context.Context, in *AuthenticateRequest, opts ...grpc.CallOption) (*AuthenticateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AuthenticateResponse)
+	err := c.cc.Invoke(ctx, LoginService_Authenticate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *loginServiceClient) LoginScram(ctx context.Context, in *LoginScramRequest, opts ...grpc.CallOption) (*LoginScramResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LoginScramResponse)
+	err := c.cc.Invoke(ctx, LoginService_LoginScram_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -90,12 +139,39 @@ func (c *loginServiceClient) GetIdentity(ctx context.Context, in *GetIdentityReq
 // A key or token takes precedence over a certificate. With AUTH_MODE_ON every other call fails with UNAUTHENTICATED for
 // an anonymous caller, and with PERMISSION_DENIED for one that lacks a grant. Streams fail the same way within 5
 // seconds after their user, key, token or grant is removed or expires.
+//
+// Impersonation
+//
+//	A gateway authenticates as its own user, and calls on behalf of its clients with this metadata:
+//
+//	  flotilla-for-address     the client's address, "10.0.0.7:41234" or "[::1]:41234"
+//	  flotilla-for-user        the client's user, or "(nobody)" for an anonymous client; needs flotilla-for-address
+//	  flotilla-for-credential  optional: the `credential_id` of the client's login; needs flotilla-for-user
+//
+//	Grants, quotas, login limits, group members and the audit log then see that user and address. None of the gateway's
+//	own grants apply to a call with flotilla-for-user. The gateway needs ACTION_IMPERSONATE on the user; for "(nobody)" or
+//	an address alone, on any user. Like every grant, it is enforced with AUTH_MODE_ON. Naming a user needs TLS.
+//
+//	In every mode, a call fails with UNAUTHENTICATED once the user or the credential no longer exists; a stream fails
+//	within 5 seconds. Malformed metadata gives INVALID_ARGUMENT. Below feature level 6 the metadata gives UNSUPPORTED.
+//	Older brokers ignore it and would apply the gateway's grants, so a gateway checks GetServerInfo first.
 type LoginServiceServer interface {
 	// Gives a token for a password. The token is good at every node until its lifetime is over, the password is changed, or the user is
 	// deleted. A wrong password is answered after a second.
 	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed).
 	// Retry: safe.
 	Login(context.Context, *LoginRequest) (*LoginResponse, error)
+	// Verifies the password, API key or certificate of a gateway's client. Send flotilla-for-address: the delay and the limits
+	// of Login apply to that address. Needs TLS, feature level 6, and ACTION_IMPERSONATE on the client's user.
+	// Errors: UNAUTHENTICATED (it does not reveal whether the user exists), OVERLOADED, INVALID_ARGUMENT, UNSUPPORTED.
+	// Retry: safe.
+	Authenticate(context.Context, *AuthenticateRequest) (*AuthenticateResponse, error)
+	// As Authenticate, for one round of SCRAM-SHA-256 (RFC 7677) without channel binding. Nodes keep no state between the
+	// rounds, so any node may get the second one. The caller prevents replays: it passes only the `server_first` that it got
+	// for this connection. The first round also succeeds for an unknown user, with a salt that is the same at every node.
+	// Errors: as Authenticate; INVALID_ARGUMENT for a malformed message.
+	// Retry: safe.
+	LoginScram(context.Context, *LoginScramRequest) (*LoginScramResponse, error)
 	// Returns the caller's identity, in every mode. Use it to test a key before it is required.
 	// Errors: UNAUTHENTICATED.
 	// Retry: safe.
@@ -112,6 +188,12 @@ type UnimplementedLoginServiceServer struct{}
 
 func (UnimplementedLoginServiceServer) Login(context.Context, *LoginRequest) (*LoginResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Login not implemented")
+}
+func (UnimplementedLoginServiceServer) Authenticate(context.Context, *AuthenticateRequest) (*AuthenticateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Authenticate not implemented")
+}
+func (UnimplementedLoginServiceServer) LoginScram(context.Context, *LoginScramRequest) (*LoginScramResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LoginScram not implemented")
 }
 func (UnimplementedLoginServiceServer) GetIdentity(context.Context, *GetIdentityRequest) (*GetIdentityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetIdentity not implemented")
@@ -155,6 +237,42 @@ func _LoginService_Login_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LoginService_Authenticate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AuthenticateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LoginServiceServer).Authenticate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LoginService_Authenticate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LoginServiceServer).Authenticate(ctx, req.(*AuthenticateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LoginService_LoginScram_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LoginScramRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LoginServiceServer).LoginScram(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LoginService_LoginScram_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LoginServiceServer).LoginScram(ctx, req.(*LoginScramRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _LoginService_GetIdentity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetIdentityRequest)
 	if err := dec(in); err != nil {
@@ -183,6 +301,14 @@ var LoginService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Login",
 			Handler:    _LoginService_Login_Handler,
+		},
+		{
+			MethodName: "Authenticate",
+			Handler:    _LoginService_Authenticate_Handler,
+		},
+		{
+			MethodName: "LoginScram",
+			Handler:    _LoginService_LoginScram_Handler,
 		},
 		{
 			MethodName: "GetIdentity",
