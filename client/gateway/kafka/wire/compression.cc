@@ -1,0 +1,161 @@
+#include "client/gateway/kafka/wire/compression.h"
+
+#include <lz4frame.h>
+#include <snappy-c.h>
+#include <zlib.h>
+#include <zstd.h>
+#include <zstd_errors.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+
+#include "client/gateway/kafka/wire/primitives.h"
+
+namespace flotilla::gateway::wire {
+namespace {
+
+enum class Outcome { kComplete, kMalformed, kTooLarge };
+
+// The size of the next output chunk. It reaches one byte past the limit, which tells an output that fits exactly from a larger one.
+size_t NextChunkBytes(size_t input_bytes, size_t output_bytes, size_t limit) {
+  return std::min(std::max(4 * input_bytes + 256, output_bytes), limit + 1 - output_bytes);
+}
+
+Outcome DecompressGzip(std::string_view input, size_t limit, OutputBuffer& out) {
+  constexpr int kGzipWindowBits = 16 + MAX_WBITS;
+  z_stream stream = {};
+  CHECK_EQ(inflateInit2(&stream, kGzipWindowBits), Z_OK);
+  const std::unique_ptr<z_stream, decltype(&inflateEnd)> cleanup(&stream, &inflateEnd);
+  stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));
+  stream.avail_in = static_cast<uInt>(input.size());
+  while (true) {
+    if (stream.avail_out == 0) {
+      const size_t chunk = NextChunkBytes(input.size(), out.size(), limit);
+      stream.next_out = reinterpret_cast<Bytef*>(out.Reserve(chunk));
+      stream.avail_out = static_cast<uInt>(chunk);
+    }
+    const int result = inflate(&stream, Z_NO_FLUSH);
+    out.SetEnd(reinterpret_cast<const char*>(stream.next_out));
+    if (out.size() > limit) return Outcome::kTooLarge;
+    if (result == Z_OK) continue;
+    if (result != Z_STREAM_END) return Outcome::kMalformed;
+    if (stream.avail_in == 0) return Outcome::kComplete;
+    CHECK_EQ(inflateReset(&stream), Z_OK);  // another gzip member follows
+  }
+}
+
+Outcome DecompressSnappyBlock(std::string_view block, size_t limit, OutputBuffer& out) {
+  constexpr size_t kRatioMax = 22;  // the densest element is a copy of 64 bytes in 3
+  size_t size = 0;
+  if (snappy_uncompressed_length(block.data(), block.size(), &size) != SNAPPY_OK) return Outcome::kMalformed;
+  if (size > kRatioMax * block.size()) return Outcome::kMalformed;
+  if (size > limit - out.size()) return Outcome::kTooLarge;
+  char* start = out.Reserve(size);
+  out.SetEnd(start + size);
+  return snappy_uncompress(block.data(), block.size(), start, &size) == SNAPPY_OK ? Outcome::kComplete : Outcome::kMalformed;
+}
+
+// The framing of snappy-java: magic, int32 version, int32 compatible version, then blocks that each have an int32 length.
+Outcome DecompressSnappy(std::string_view input, size_t limit, OutputBuffer& out) {
+  constexpr std::string_view kFramingMagic("\x82SNAPPY\0", 8);
+  if (!input.starts_with(kFramingMagic)) return DecompressSnappyBlock(input, limit, out);
+  Reader reader(input);
+  reader.Take(kFramingMagic.size() + 2 * sizeof(int32_t));
+  while (!reader.rest().empty()) {
+    const std::string_view block = reader.Take(reader.Int<uint32_t>());
+    if (block.empty()) return Outcome::kMalformed;
+    if (const Outcome outcome = DecompressSnappyBlock(block, limit, out); outcome != Outcome::kComplete) return outcome;
+  }
+  return reader.ok() ? Outcome::kComplete : Outcome::kMalformed;
+}
+
+Outcome DecompressLz4(std::string_view input, size_t limit, OutputBuffer& out) {
+  LZ4F_dctx* context = nullptr;
+  CHECK(!LZ4F_isError(LZ4F_createDecompressionContext(&context, LZ4F_VERSION)));
+  const std::unique_ptr<LZ4F_dctx, decltype(&LZ4F_freeDecompressionContext)> cleanup(context, &LZ4F_freeDecompressionContext);
+  while (true) {
+    size_t written = NextChunkBytes(input.size(), out.size(), limit);
+    size_t consumed = input.size();
+    char* start = out.Reserve(written);
+    const size_t expected = LZ4F_decompress(context, start, &written, input.data(), &consumed, nullptr);
+    if (LZ4F_isError(expected)) {
+      // The library does not report how much it wrote before the error, so the whole chunk is charged.
+      out.SetEnd(start + NextChunkBytes(input.size(), out.size(), limit));
+      return Outcome::kMalformed;
+    }
+    out.SetEnd(start + written);
+    input.remove_prefix(consumed);
+    if (out.size() > limit) return Outcome::kTooLarge;
+    if (expected == 0) return input.empty() ? Outcome::kComplete : Outcome::kMalformed;
+    if (consumed == 0 && written == 0) return Outcome::kMalformed;
+  }
+}
+
+// The streaming API would allocate the window that a frame asks for, up to 128 MiB. A single call needs no window. It is repeated with
+// a larger buffer if the frame does not declare its size, as those of the Java client do not.
+Outcome DecompressZstd(std::string_view input, size_t limit, OutputBuffer& out) {
+  static thread_local const std::unique_ptr<ZSTD_DCtx, decltype(&ZSTD_freeDCtx)> context(ZSTD_createDCtx(), &ZSTD_freeDCtx);
+  const uint64_t declared = ZSTD_getFrameContentSize(input.data(), input.size());
+  if (declared == ZSTD_CONTENTSIZE_ERROR) return Outcome::kMalformed;
+  const bool is_declared = declared != ZSTD_CONTENTSIZE_UNKNOWN;
+  if (is_declared && declared > limit) return Outcome::kTooLarge;
+  size_t capacity = std::min<size_t>(is_declared ? declared : 16 * input.size(), limit);
+  while (true) {
+    char* start = out.Reserve(capacity);
+    const size_t size = ZSTD_decompressDCtx(context.get(), start, capacity, input.data(), input.size());
+    if (!ZSTD_isError(size)) {
+      out.SetEnd(start + size);
+      return Outcome::kComplete;
+    }
+    const bool too_small = ZSTD_getErrorCode(size) == ZSTD_error_dstSize_tooSmall;
+    if (!too_small || capacity == limit) {
+      out.SetEnd(start + capacity);  // charged as written
+      return too_small ? Outcome::kTooLarge : Outcome::kMalformed;
+    }
+    capacity = std::min(4 * capacity + 256, limit);
+  }
+}
+
+Outcome DecompressInto(Compression compression, std::string_view input, size_t limit, OutputBuffer& out) {
+  if (input.empty()) return Outcome::kMalformed;
+  switch (compression) {
+    case Compression::kGzip: return DecompressGzip(input, limit, out);
+    case Compression::kSnappy: return DecompressSnappy(input, limit, out);
+    case Compression::kLz4: return DecompressLz4(input, limit, out);
+    case Compression::kZstd: return DecompressZstd(input, limit, out);
+    case Compression::kNone: break;
+  }
+  return Outcome::kMalformed;
+}
+
+}  // namespace
+
+Result<Bytes> Decompress(Compression compression, std::string_view input, DecompressionBudget& budget) {
+  const size_t limit = std::min(budget.bytes_left, kBatchBytesMax);
+  OutputBuffer out;
+  const Outcome outcome = limit == 0 ? Outcome::kTooLarge : DecompressInto(compression, input, limit, out);
+  budget.bytes_left -= std::min(out.size(), limit);
+  if (outcome == Outcome::kMalformed) return Status(Reason::kCorruptMessage, "the compressed records are malformed");
+  if (outcome == Outcome::kTooLarge) {
+    return Status(Reason::kLimitExceeded,
+                  "the records decompress to more than " + std::to_string(limit) + " bytes; send smaller batches or requests");
+  }
+  return out.Finish();
+}
+
+Bytes CompressLz4(std::string_view input) {
+  // Nodes compare a retried batch by the checksum of this output. Changing a parameter breaks retries across gateway versions.
+  LZ4F_preferences_t preferences = {};
+  preferences.frameInfo.blockSizeID = LZ4F_max64KB;
+  preferences.frameInfo.blockMode = LZ4F_blockIndependent;
+  const size_t capacity = LZ4F_compressFrameBound(input.size(), &preferences);
+  OutputBuffer out;
+  char* start = out.Reserve(capacity);
+  const size_t size = LZ4F_compressFrame(start, capacity, input.data(), input.size(), &preferences);
+  CHECK(!LZ4F_isError(size)) << LZ4F_getErrorName(size);
+  if (size >= input.size()) return {};
+  return Bytes::Copy({start, size});  // without the spare capacity, which would stay allocated while the batch is in flight
+}
+
+}  // namespace flotilla::gateway::wire

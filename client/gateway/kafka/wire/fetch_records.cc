@@ -1,0 +1,144 @@
+#include "client/gateway/kafka/wire/fetch_records.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "client/cpp/compression.h"
+#include "client/cpp/wire_walk.h"
+#include "client/gateway/kafka/wire/compression.h"
+#include "client/gateway/kafka/wire/limits.h"
+#include "client/gateway/kafka/wire/record_formats.h"
+
+namespace flotilla::gateway::wire {
+namespace {
+
+// Writes records with ascending offsets as Kafka batches.
+class KafkaBatchWriter {
+ public:
+  KafkaBatchWriter(const FetchOptions& options, size_t expected_bytes) : options_(options), next_offset_(options.fetch_offset) {
+    out_.Reserve(std::min(expected_bytes, options.bytes_max));
+  }
+
+  int64_t next_offset() const { return next_offset_; }
+  // A record did not fit. Nothing may be added after it.
+  bool full() const { return full_; }
+
+  void Add(int64_t offset, const ParsedRecord& record, uint16_t attributes) {
+    if (header_.records_count > 0 && !CanJoin(offset, record, attributes)) CloseBatch();
+    if (header_.records_count == 0) OpenBatch(offset, record, attributes);
+    const auto offset_delta = static_cast<int32_t>(offset - header_.base_offset);
+    const bool unlimited = options_.at_least_one && next_offset_ == options_.fetch_offset;
+    const size_t size_max = unlimited ? SIZE_MAX : options_.bytes_max - std::min(options_.bytes_max, saved_bytes_);
+    full_ = !AppendKafkaRecord(record, header_.base_timestamp, offset_delta, size_max, out_);
+    if (full_) {
+      if (header_.records_count == 0) out_.SetEnd(out_.data() + batch_start_);
+      return;
+    }
+    ++header_.records_count;
+    header_.last_offset_delta = offset_delta;
+    header_.max_timestamp = std::max(header_.max_timestamp, record.timestamp_ms);
+    next_offset_ = offset + 1;
+  }
+
+  FetchedRecords Finish() {
+    if (header_.records_count > 0) CloseBatch();
+    return {.records = out_.size() == 0 ? Bytes() : out_.Finish(), .next_offset = next_offset_};
+  }
+
+ private:
+  bool CanJoin(int64_t offset, const ParsedRecord& record, uint16_t attributes) const {
+    if (attributes != header_.attributes) return false;
+    // With log append time, consumers give every record the batch's max timestamp.
+    if ((attributes & BatchHeader::kLogAppendTime) != 0 && record.timestamp_ms != header_.max_timestamp) return false;
+    // Clients add 1 to the last offset delta in 32 bits.
+    return offset - header_.base_offset < INT32_MAX && out_.size() - batch_start_ < kFetchedBatchBytes;
+  }
+
+  void OpenBatch(int64_t offset, const ParsedRecord& record, uint16_t attributes) {
+    header_ = {.base_offset = offset, .attributes = attributes, .base_timestamp = record.timestamp_ms, .max_timestamp = record.timestamp_ms};
+    batch_start_ = out_.size();
+    out_.SetEnd(out_.Reserve(BatchHeader::kBytes) + BatchHeader::kBytes);
+  }
+
+  void CloseBatch() {
+    if (options_.compress_lz4 && (header_.attributes & BatchHeader::kControl) == 0) CompressBatch();
+    WriteBatchHeader(header_, out_.data() + batch_start_, out_.size() - batch_start_);
+    header_ = {};
+  }
+
+  void CompressBatch() {
+    const size_t records_start = batch_start_ + BatchHeader::kBytes;
+    const std::string_view records = out_.view().substr(records_start);
+    const Bytes frame = CompressLz4(records);
+    if (frame.empty()) return;
+    saved_bytes_ += records.size() - frame.size();
+    out_.SetEnd(PutRaw(out_.data() + records_start, frame.view()));
+    header_.attributes |= static_cast<uint16_t>(Compression::kLz4);
+  }
+
+  const FetchOptions options_;
+  OutputBuffer out_;
+  BatchHeader header_;  // of the open batch; no batch is open while records_count is 0
+  size_t batch_start_ = 0;
+  size_t saved_bytes_ = 0;  // by compression
+  int64_t next_offset_;
+  bool full_ = false;
+};
+
+Status MalformedBatch(const client::BatchView& batch) {
+  return {Reason::kCorruptMessage, "the fetched batch at offset " + std::to_string(batch.base_offset) + " is malformed"};
+}
+
+Status AddRecordSet(std::string_view record_set, const client::BatchView& batch, int64_t end_offset, KafkaBatchWriter& writer) {
+  const uint16_t attributes = batch.append_time ? BatchHeader::kLogAppendTime : uint16_t{0};
+  ParsedRecord record;
+  client::WireWalk walk(record_set);
+  for (int64_t offset = batch.base_offset; offset < end_offset && !writer.full() && walk.Next(); ++offset) {
+    if (walk.field() != 1 || !walk.is_bytes()) return MalformedBatch(batch);
+    if (offset < writer.next_offset()) continue;
+    if (!ReadFlotillaRecord(walk.bytes(), record)) return MalformedBatch(batch);
+    if (batch.append_time || record.timestamp_ms == kNoTimestamp) record.timestamp_ms = batch.append_timestamp_ms;
+    writer.Add(offset, record, attributes);
+  }
+  return walk.ok() ? Status() : MalformedBatch(batch);
+}
+
+Status AddFetchedBatch(const client::BatchView& batch, int64_t end_offset, KafkaBatchWriter& writer) {
+  if (batch.codec == client::Codec::kNone) return AddRecordSet(batch.records, batch, end_offset, writer);
+  if (batch.uncompressed_bytes > kBatchBytesMax) return MalformedBatch(batch);
+  auto record_set = client::Decompress(batch.codec, batch.records, batch.uncompressed_bytes);
+  if (!record_set.ok()) return MalformedBatch(batch);
+  return AddRecordSet(record_set->view(), batch, end_offset, writer);
+}
+
+// Every client skips a commit marker and advances past its offset. Some clients do not advance past an empty batch.
+void AddFiller(int64_t offset, KafkaBatchWriter& writer) {
+  const ParsedRecord marker = {.key = std::string_view("\0\0\0\1", 4),           // version 0, type commit
+                               .value = std::string_view("\0\0\0\0\0\0", 6)};  // version 0, coordinator epoch 0
+  writer.Add(offset, marker, BatchHeader::kControl | BatchHeader::kTransactional);
+}
+
+// An estimate that saves growing the buffer. A record is rarely larger in Kafka's format.
+size_t ExpectedKafkaBytes(std::span<const client::BatchView> batches) {
+  size_t bytes = BatchHeader::kBytes;
+  for (const client::BatchView& batch : batches) bytes += std::max(batch.records.size(), batch.uncompressed_bytes);
+  return std::min(bytes + bytes / 16, kBatchBytesMax);
+}
+
+}  // namespace
+
+Result<FetchedRecords> TranscodeFetched(std::span<const client::BatchView> batches, const FetchOptions& options) {
+  if (options.fetch_offset < 0) {
+    return Status(Reason::kInvalidArgument, "fetch offset " + std::to_string(options.fetch_offset) + " is negative");
+  }
+  KafkaBatchWriter writer(options, ExpectedKafkaBytes(batches));
+  for (const client::BatchView& batch : batches) {
+    if (writer.full()) break;
+    FLOTILLA_RETURN_IF_ERROR(AddFetchedBatch(batch, options.end_offset, writer));
+  }
+  if (!writer.full() && writer.next_offset() < options.end_offset) AddFiller(options.end_offset - 1, writer);
+  return writer.Finish();
+}
+
+}  // namespace flotilla::gateway::wire

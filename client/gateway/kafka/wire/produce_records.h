@@ -1,0 +1,48 @@
+// Validates the `records` field of a Produce request and transcodes it to a Flotilla batch. Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+
+#include "client/cpp/compression.h"
+#include "client/gateway/kafka/wire/compression.h"
+#include "client/gateway/kafka/wire/error_code.h"
+#include "storage/base/bytes.h"
+
+namespace flotilla::gateway::wire {
+
+struct ProduceOptions {
+  int16_t api_version = 0;  // zstd needs v7
+  bool compacted = false;   // the topic requires keys, and its batches are not compressed again
+};
+
+// The parts of a flotilla.v1.RecordBatch.
+struct ProducedBatch {
+  // As in Kafka: all are -1 if the producer is not idempotent.
+  int64_t producer_id = -1;
+  int16_t producer_epoch = -1;
+  int32_t base_sequence = -1;
+
+  int32_t record_count = 0;
+  client::Codec codec = client::Codec::kNone;  // kLz4 if the batch arrived compressed and LZ4 makes it smaller
+  int32_t uncompressed_bytes = 0;              // 0 without a codec
+  Bytes content;                               // a serialized RecordSet, compressed by `codec`
+  uint32_t crc32c = 0;                         // of `content`
+};
+
+// For the partition's entry in the Produce response.
+struct BatchError {
+  ErrorCode code = ErrorCode::kInvalidRecord;
+  std::string message;
+  std::optional<int32_t> record_index;  // if one record is the cause
+};
+
+using ProduceResult = std::variant<ProducedBatch, BatchError>;
+
+// The same records and options give the same content. The README lists the errors.
+ProduceResult TranscodeProduced(std::string_view records, const ProduceOptions& options, DecompressionBudget& budget);
+
+}  // namespace flotilla::gateway::wire
