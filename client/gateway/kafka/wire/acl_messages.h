@@ -100,9 +100,7 @@ struct CreateAclsRequestCreation {
 struct CreateAclsRequest {
   std::vector<CreateAclsRequestCreation> creations;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.creations);
-  }
+  static void Fields(auto& m, auto& field) { field(m.creations); }
 };
 
 struct CreateAclsResponseResult {
@@ -150,9 +148,7 @@ struct DeleteAclsRequestFilter {
 struct DeleteAclsRequest {
   std::vector<DeleteAclsRequestFilter> filters;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.filters);
-  }
+  static void Fields(auto& m, auto& field) { field(m.filters); }
 };
 
 struct DeleteAclsResponseMatchingAcl {

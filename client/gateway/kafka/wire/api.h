@@ -8,39 +8,39 @@
 #include "client/gateway/kafka/wire/field.h"
 
 // Name, key, min version, max version, first flexible version.
-#define FLOTILLA_KAFKA_APIS(API) \
-  API(Produce, 0, 3, 11, 9) \
-  API(Fetch, 1, 4, 12, 12) \
-  API(ListOffsets, 2, 1, 6, 6) \
-  API(Metadata, 3, 0, 12, 9) \
-  API(OffsetCommit, 8, 2, 9, 8) \
-  API(OffsetFetch, 9, 1, 9, 6) \
-  API(FindCoordinator, 10, 0, 4, 3) \
-  API(JoinGroup, 11, 0, 9, 6) \
-  API(Heartbeat, 12, 0, 4, 4) \
-  API(LeaveGroup, 13, 0, 5, 4) \
-  API(SyncGroup, 14, 0, 5, 4) \
-  API(DescribeGroups, 15, 0, 5, 5) \
-  API(ListGroups, 16, 0, 5, 3) \
-  API(SaslHandshake, 17, 0, 1, kNever) \
-  API(ApiVersions, 18, 0, 3, 3) \
-  API(CreateTopics, 19, 2, 7, 5) \
-  API(DeleteTopics, 20, 1, 6, 4) \
-  API(DeleteRecords, 21, 0, 2, 2) \
-  API(InitProducerId, 22, 0, 4, 2) \
-  API(OffsetForLeaderEpoch, 23, 2, 4, 4) \
-  API(DescribeAcls, 29, 1, 3, 2) \
-  API(CreateAcls, 30, 1, 3, 2) \
-  API(DeleteAcls, 31, 1, 3, 2) \
-  API(DescribeConfigs, 32, 1, 4, 4) \
-  API(AlterConfigs, 33, 0, 2, 2) \
-  API(SaslAuthenticate, 36, 0, 2, 2) \
-  API(CreatePartitions, 37, 0, 3, 2) \
-  API(DeleteGroups, 42, 0, 2, 2) \
+#define FLOTILLA_KAFKA_APIS(API)            \
+  API(Produce, 0, 3, 11, 9)                 \
+  API(Fetch, 1, 4, 12, 12)                  \
+  API(ListOffsets, 2, 1, 6, 6)              \
+  API(Metadata, 3, 0, 12, 9)                \
+  API(OffsetCommit, 8, 2, 9, 8)             \
+  API(OffsetFetch, 9, 1, 9, 6)              \
+  API(FindCoordinator, 10, 0, 4, 3)         \
+  API(JoinGroup, 11, 0, 9, 6)               \
+  API(Heartbeat, 12, 0, 4, 4)               \
+  API(LeaveGroup, 13, 0, 5, 4)              \
+  API(SyncGroup, 14, 0, 5, 4)               \
+  API(DescribeGroups, 15, 0, 5, 5)          \
+  API(ListGroups, 16, 0, 5, 3)              \
+  API(SaslHandshake, 17, 0, 1, kNever)      \
+  API(ApiVersions, 18, 0, 3, 3)             \
+  API(CreateTopics, 19, 2, 7, 5)            \
+  API(DeleteTopics, 20, 1, 6, 4)            \
+  API(DeleteRecords, 21, 0, 2, 2)           \
+  API(InitProducerId, 22, 0, 4, 2)          \
+  API(OffsetForLeaderEpoch, 23, 2, 4, 4)    \
+  API(DescribeAcls, 29, 1, 3, 2)            \
+  API(CreateAcls, 30, 1, 3, 2)              \
+  API(DeleteAcls, 31, 1, 3, 2)              \
+  API(DescribeConfigs, 32, 1, 4, 4)         \
+  API(AlterConfigs, 33, 0, 2, 2)            \
+  API(SaslAuthenticate, 36, 0, 2, 2)        \
+  API(CreatePartitions, 37, 0, 3, 2)        \
+  API(DeleteGroups, 42, 0, 2, 2)            \
   API(IncrementalAlterConfigs, 44, 0, 1, 1) \
-  API(OffsetDelete, 47, 0, 0, kNever) \
-  API(DescribeCluster, 60, 0, 2, 0) \
-  API(ConsumerGroupHeartbeat, 68, 0, 1, 0) \
+  API(OffsetDelete, 47, 0, 0, kNever)       \
+  API(DescribeCluster, 60, 0, 2, 0)         \
+  API(ConsumerGroupHeartbeat, 68, 0, 1, 0)  \
   API(ConsumerGroupDescribe, 69, 0, 1, 0)
 
 namespace flotilla::gateway::wire {
@@ -75,16 +75,16 @@ template <typename Message>
 struct MessageTraits;
 
 // NOLINTBEGIN(bugprone-macro-parentheses): the arguments form type names
-#define FLOTILLA_KAFKA_API_TRAITS(name, key, min, max, flexible)               \
-  struct name##Request;                                                        \
-  struct name##Response;                                                       \
-  template <>                                                                  \
-  struct MessageTraits<name##Response> {                                       \
-    static constexpr Api kApi = {ApiKey::k##name, #name, min, max, flexible};  \
-  };                                                                           \
-  template <>                                                                  \
-  struct MessageTraits<name##Request> : MessageTraits<name##Response> {        \
-    using Response = name##Response;                                           \
+#define FLOTILLA_KAFKA_API_TRAITS(name, key, min, max, flexible)              \
+  struct name##Request;                                                       \
+  struct name##Response;                                                      \
+  template <>                                                                 \
+  struct MessageTraits<name##Response> {                                      \
+    static constexpr Api kApi = {ApiKey::k##name, #name, min, max, flexible}; \
+  };                                                                          \
+  template <>                                                                 \
+  struct MessageTraits<name##Request> : MessageTraits<name##Response> {       \
+    using Response = name##Response;                                          \
   };
 FLOTILLA_KAFKA_APIS(FLOTILLA_KAFKA_API_TRAITS)
 #undef FLOTILLA_KAFKA_API_TRAITS

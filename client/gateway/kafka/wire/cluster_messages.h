@@ -85,9 +85,7 @@ struct ApiVersionsResponse {
 struct SaslHandshakeRequest {
   std::string mechanism;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.mechanism);
-  }
+  static void Fields(auto& m, auto& field) { field(m.mechanism); }
 };
 
 struct SaslHandshakeResponse {
@@ -105,9 +103,7 @@ struct SaslHandshakeResponse {
 struct SaslAuthenticateRequest {
   Bytes auth_bytes;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.auth_bytes);
-  }
+  static void Fields(auto& m, auto& field) { field(m.auth_bytes); }
 };
 
 struct SaslAuthenticateResponse {

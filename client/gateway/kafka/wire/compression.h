@@ -23,7 +23,8 @@ struct DecompressionBudget {
 // kNone. CORRUPT_MESSAGE: malformed. LIMIT_EXCEEDED: the output exceeds the budget or kBatchBytesMax.
 Result<Bytes> Decompress(Compression compression, std::string_view input, DecompressionBudget& budget);
 
-// One LZ4 frame of independent 64 KiB blocks: the Java client rejects linked blocks. Empty if the frame would not be smaller than the input.
+// One LZ4 frame of independent 64 KiB blocks: the Java client rejects linked blocks. Empty if the frame would not be smaller than the
+// input.
 Bytes CompressLz4(std::string_view input);
 
 }  // namespace flotilla::gateway::wire

@@ -121,9 +121,13 @@ class Encoder {
 
   // The argument only selects the overload.
   template <typename Struct>
-  void WriteNull(const Struct& /*type*/) { WriteInt(int8_t{-1}); }
+  void WriteNull(const Struct& /*type*/) {
+    WriteInt(int8_t{-1});
+  }
   template <typename T>
-  void WriteNull(const std::vector<T>& /*type*/) { WriteLength<int32_t>(-1); }
+  void WriteNull(const std::vector<T>& /*type*/) {
+    WriteLength<int32_t>(-1);
+  }
   void WriteNull(const std::string& /*type*/) { WriteLength<int16_t>(-1); }
   void WriteNull(const Bytes& /*type*/) { WriteLength<int32_t>(-1); }
 
@@ -146,7 +150,9 @@ class Encoder {
   }
 
   template <typename Integer>
-  void WriteInt(Integer value) { copied_.SetEnd(PutInt(copied_.Reserve(sizeof value), value)); }
+  void WriteInt(Integer value) {
+    copied_.SetEnd(PutInt(copied_.Reserve(sizeof value), value));
+  }
   void WriteVarint(uint64_t value) { copied_.SetEnd(PutVarint(copied_.Reserve(kVarintBytesMax), value)); }
   void WriteRaw(std::string_view bytes) { copied_.SetEnd(PutRaw(copied_.Reserve(bytes.size()), bytes)); }
 

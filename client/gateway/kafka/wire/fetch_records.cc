@@ -56,7 +56,8 @@ class KafkaBatchWriter {
   }
 
   void OpenBatch(int64_t offset, const ParsedRecord& record, uint16_t attributes) {
-    header_ = {.base_offset = offset, .attributes = attributes, .base_timestamp = record.timestamp_ms, .max_timestamp = record.timestamp_ms};
+    header_ = {
+        .base_offset = offset, .attributes = attributes, .base_timestamp = record.timestamp_ms, .max_timestamp = record.timestamp_ms};
     batch_start_ = out_.size();
     out_.SetEnd(out_.Reserve(BatchHeader::kBytes) + BatchHeader::kBytes);
   }
@@ -114,7 +115,7 @@ Status AddFetchedBatch(const client::BatchView& batch, int64_t end_offset, Kafka
 
 // Every client skips a commit marker and advances past its offset. Some clients do not advance past an empty batch.
 void AddFiller(int64_t offset, KafkaBatchWriter& writer) {
-  const ParsedRecord marker = {.key = std::string_view("\0\0\0\1", 4),           // version 0, type commit
+  const ParsedRecord marker = {.key = std::string_view("\0\0\0\1", 4),         // version 0, type commit
                                .value = std::string_view("\0\0\0\0\0\0", 6)};  // version 0, coordinator epoch 0
   writer.Add(offset, marker, BatchHeader::kControl | BatchHeader::kTransactional);
 }

@@ -137,9 +137,7 @@ struct ConsumerGroupDescribeResponseTopic {
 struct ConsumerGroupDescribeResponseAssignment {
   std::vector<ConsumerGroupDescribeResponseTopic> topic_partitions;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.topic_partitions);
-  }
+  static void Fields(auto& m, auto& field) { field(m.topic_partitions); }
 };
 
 struct ConsumerGroupDescribeResponseMember {
@@ -209,9 +207,7 @@ struct ConsumerGroupDescribeResponse {
 struct DeleteGroupsRequest {
   std::vector<std::string> groups_names;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.groups_names);
-  }
+  static void Fields(auto& m, auto& field) { field(m.groups_names); }
 };
 
 struct DeleteGroupsResponseResult {

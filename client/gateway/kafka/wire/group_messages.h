@@ -257,9 +257,7 @@ struct ConsumerGroupHeartbeatResponseTopic {
 struct ConsumerGroupHeartbeatResponseAssignment {
   std::vector<ConsumerGroupHeartbeatResponseTopic> topic_partitions;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.topic_partitions);
-  }
+  static void Fields(auto& m, auto& field) { field(m.topic_partitions); }
 };
 
 struct ConsumerGroupHeartbeatResponse {

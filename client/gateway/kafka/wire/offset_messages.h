@@ -182,9 +182,7 @@ struct OffsetFetchResponse {
 struct OffsetDeleteRequestPartition {
   int32_t partition_index = 0;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-  }
+  static void Fields(auto& m, auto& field) { field(m.partition_index); }
 };
 
 struct OffsetDeleteRequestTopic {

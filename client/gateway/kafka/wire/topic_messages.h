@@ -162,9 +162,7 @@ struct DeleteTopicsResponse {
 struct CreatePartitionsRequestAssignment {
   std::vector<int32_t> broker_ids;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.broker_ids);
-  }
+  static void Fields(auto& m, auto& field) { field(m.broker_ids); }
 };
 
 struct CreatePartitionsRequestTopic {

@@ -1,0 +1,153 @@
+#include <gtest/gtest.h>
+#include <snappy-c.h>
+#include <zlib.h>
+#include <zstd.h>
+
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "client/gateway/kafka/wire/fetch_records.h"
+#include "client/gateway/kafka/wire/produce_records.h"
+#include "client/gateway/kafka/wire/record_formats.h"
+#include "flotilla/v1/records.pb.h"
+#include "tests/unit/gateway/hex.h"
+
+namespace flotilla::gateway::wire {
+namespace {
+
+std::string KafkaBatch(const std::string& records, const BatchHeader& header = {.records_count = 1}) {
+  std::string batch = std::string(BatchHeader::kBytes, '\0') + records;
+  WriteBatchHeader(header, batch.data(), batch.size());
+  return batch;
+}
+
+ProduceResult Transcode(const std::string& batch, const ProduceOptions& options = {.api_version = 7}, DecompressionBudget budget = {}) {
+  return TranscodeProduced(batch, options, budget);
+}
+
+ErrorCode CodeOfResult(const ProduceResult& result) {
+  const auto* error = std::get_if<BatchError>(&result);
+  return error == nullptr ? ErrorCode::kNone : error->code;
+}
+
+// A null key and a value of 1,000 bytes.
+std::string LargeRecord() { return Hex("de0f 00 00 00 01 d00f") + std::string(1000, 'v') + Hex("00"); }
+
+std::string Gzip(std::string input) {
+  std::string out(2048, '\0');
+  z_stream stream = {};
+  deflateInit2(&stream, 1, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY);
+  stream.next_in = reinterpret_cast<Bytef*>(input.data());
+  stream.avail_in = static_cast<uInt>(input.size());
+  stream.next_out = reinterpret_cast<Bytef*>(out.data());
+  stream.avail_out = static_cast<uInt>(out.size());
+  deflate(&stream, Z_FINISH);
+  out.resize(stream.total_out);
+  deflateEnd(&stream);
+  return out;
+}
+
+std::vector<std::pair<Compression, std::string>> InEveryCodec(const std::string& input) {
+  std::string snappy(2048, '\0');
+  size_t snappy_size = snappy.size();
+  snappy_compress(input.data(), input.size(), snappy.data(), &snappy_size);
+  snappy.resize(snappy_size);
+  std::string zstd(2048, '\0');
+  zstd.resize(ZSTD_compress(zstd.data(), zstd.size(), input.data(), input.size(), 1));
+  return {{Compression::kGzip, Gzip(input)},
+          {Compression::kSnappy, snappy},
+          {Compression::kSnappy, Hex("82534e4150505900 00000001 00000001 000000") + static_cast<char>(snappy_size) + snappy},
+          {Compression::kLz4, std::string(CompressLz4(input).view())},
+          {Compression::kZstd, zstd}};
+}
+
+TEST(KafkaRecordsTest, NullsHeadersAndTimestampsSurviveInBothDirections) {
+  // An empty key, a null value and the headers h=null, h="". Then a null key and an empty value, 1 ms earlier.
+  const std::string records = Hex("18 00 00 00 00 01 04 026801 026800   0c 00 01 02 01 00 00");
+  const std::string batch = KafkaBatch(records, {.last_offset_delta = 1, .base_timestamp = 9, .max_timestamp = 9, .records_count = 2});
+  EXPECT_EQ(batch.substr(0, 17), Hex("0000000000000000 00000045 ffffffff 02"));
+  EXPECT_EQ(batch.substr(21, 40), Hex("0000 00000001 0000000000000009 0000000000000009 ffffffffffffffff ffff ffffffff 00000002"));
+
+  const auto produced = std::get<ProducedBatch>(Transcode(batch));
+  EXPECT_EQ(produced.content.view(), Hex("0a10 0a00 1a05 0a0168 1801 1a03 0a0168 2009   0a04 1200 2008"));
+  v1::RecordSet parsed;
+  ASSERT_TRUE(parsed.ParseFromString(std::string(produced.content.view())));
+  EXPECT_FALSE(parsed.records(0).has_value());
+  EXPECT_EQ(parsed.SerializeAsString(), produced.content.view());
+
+  const std::vector<client::BatchView> stored = {{.records = produced.content.view()}};
+  EXPECT_EQ(TranscodeFetched(stored, {.end_offset = 2})->records.view(), batch);
+}
+
+TEST(KafkaRecordsTest, EveryCodecIsRecompressedWithLz4WithinTheBudget) {
+  const std::string record = LargeRecord();
+  const Bytes expected = CompressLz4(std::get<ProducedBatch>(Transcode(KafkaBatch(record))).content.view());
+  for (const auto& [compression, bytes] : InEveryCodec(record)) {
+    const BatchHeader header = {.attributes = static_cast<uint16_t>(compression), .records_count = 1};
+    SCOPED_TRACE(header.attributes);
+    const std::string batch = KafkaBatch(bytes, header);
+    DecompressionBudget budget = {.bytes_left = 2 * record.size() - 1};
+    EXPECT_EQ(std::get<ProducedBatch>(TranscodeProduced(batch, {.api_version = 7}, budget)).content.view(), expected.view());
+    EXPECT_EQ(CodeOfResult(TranscodeProduced(batch, {.api_version = 7}, budget)), ErrorCode::kMessageTooLarge);
+    EXPECT_EQ(CodeOfResult(Transcode(batch, {.api_version = 7}, {.bytes_left = record.size()})), ErrorCode::kNone);
+    for (size_t size = 0; size < bytes.size(); ++size) {
+      EXPECT_EQ(CodeOfResult(Transcode(KafkaBatch(bytes.substr(0, size), header))), ErrorCode::kInvalidRecord) << size;
+    }
+  }
+}
+
+TEST(KafkaRecordsTest, InvalidBatchesGetKafkasErrorCodes) {
+  const std::string record = Hex("0c 00 00 00 01 01 00");
+  const std::string batch = KafkaBatch(record);
+  const std::vector<std::pair<std::string, ErrorCode>> cases = {
+      {batch, ErrorCode::kNone},
+      {batch.substr(0, batch.size() - 1) + "x", ErrorCode::kCorruptMessage},
+      {batch + batch, ErrorCode::kInvalidRecord},
+      {std::string(batch).replace(16, 1, "\1"), ErrorCode::kInvalidRecord},
+      {KafkaBatch(record + record), ErrorCode::kInvalidRecord},
+      {KafkaBatch(record, {.last_offset_delta = 1, .records_count = 1}), ErrorCode::kInvalidRecord},
+      {KafkaBatch(record, {.last_offset_delta = INT32_MAX - 1, .records_count = INT32_MAX}), ErrorCode::kMessageTooLarge},
+      {KafkaBatch(record, {.attributes = BatchHeader::kControl, .records_count = 1}), ErrorCode::kInvalidRecord},
+      {KafkaBatch(record, {.attributes = BatchHeader::kTransactional, .records_count = 1}), ErrorCode::kUnsupportedVersion},
+      {KafkaBatch(record, {.attributes = 4, .records_count = 1}), ErrorCode::kUnsupportedCompressionType},
+      {KafkaBatch(record, {.base_timestamp = -2, .records_count = 1}), ErrorCode::kInvalidTimestamp},
+      {KafkaBatch(record, {.producer_id = 1, .producer_epoch = 0, .records_count = 1}), ErrorCode::kInvalidRecord},
+      {KafkaBatch(Hex("14 00 00 00 01 01 feffffff0f")), ErrorCode::kInvalidRecord},  // 2^31 - 1 headers
+      {KafkaBatch(Hex("12 00 00 00 01 01 02 02ff 00")), ErrorCode::kInvalidRecord},  // a header key that is not UTF-8
+  };
+  for (size_t i = 0; i < cases.size(); ++i) EXPECT_EQ(CodeOfResult(Transcode(cases[i].first, {.api_version = 6})), cases[i].second) << i;
+  EXPECT_EQ(CodeOfResult(Transcode(batch, {.api_version = 7, .compacted = true})), ErrorCode::kInvalidRecord);
+  for (size_t size = 0; size < batch.size(); ++size) EXPECT_EQ(CodeOfResult(Transcode(batch.substr(0, size))), ErrorCode::kInvalidRecord);
+}
+
+TEST(KafkaRecordsTest, FetchJoinsRunsAndFillsAnEmptyTail) {
+  const std::string two_records = Hex("0a00 0a00");
+  const std::vector<client::BatchView> stored = {{.base_offset = 9, .append_timestamp_ms = 5, .records = two_records},
+                                                 {.base_offset = 14, .append_timestamp_ms = 5, .records = two_records}};
+  const std::string joined =
+      KafkaBatch(Hex("0c000000010100 0c000008010100 0c00000a010100"),
+                 {.base_offset = 10, .last_offset_delta = 5, .base_timestamp = 5, .max_timestamp = 5, .records_count = 3});
+  const std::string filler =
+      KafkaBatch(Hex("20 00 00 00 08 00000001 0c 000000000000 00"), {.base_offset = 19, .attributes = 0x30, .records_count = 1});
+  EXPECT_EQ(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20})->records.view(), joined + filler);
+  EXPECT_EQ(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20, .bytes_max = joined.size()})->records.view(), joined);
+  EXPECT_EQ(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20, .bytes_max = 1})->next_offset, 11);
+  EXPECT_TRUE(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20, .bytes_max = 1, .at_least_one = false})->records.empty());
+}
+
+TEST(KafkaRecordsTest, FetchReadsFlotillasCodecsAndWritesLz4) {
+  const Bytes set = std::get<ProducedBatch>(Transcode(KafkaBatch(LargeRecord()))).content;
+  for (const client::Codec codec : {client::Codec::kLz4, client::Codec::kZstd}) {
+    const Bytes frame = client::Compress(codec, set.view());
+    const std::vector<client::BatchView> stored = {
+        {.append_timestamp_ms = 5, .append_time = true, .codec = codec, .uncompressed_bytes = set.size(), .records = frame.view()}};
+    EXPECT_EQ(TranscodeFetched(stored, {.end_offset = 1, .compress_lz4 = true})->records.view(),
+              KafkaBatch(std::string(CompressLz4(LargeRecord()).view()),
+                         {.attributes = 0x0b, .base_timestamp = 5, .max_timestamp = 5, .records_count = 1}));
+  }
+}
+
+}  // namespace
+}  // namespace flotilla::gateway::wire
