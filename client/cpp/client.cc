@@ -52,19 +52,6 @@ Result<std::string> ParseBroker(const std::string& broker) {
   return broker;
 }
 
-// Whether another broker, or the same one a little later, may do better.
-bool WorthAnotherAttempt(const Error& error, bool idempotent) {
-  if (error.reason() == reasons::kNotInitialized) return false;  // somebody has to act first
-  switch (error.retry()) {
-    case Retry::kSafe: return true;
-    case Retry::kIfIdempotent:
-      return idempotent && (error.code() == ErrorCode::kUnavailable || error.code() == ErrorCode::kDeadlineExceeded ||
-                            error.reason() == reasons::kOutcomeUnknown);
-    case Retry::kNever: return false;
-  }
-  return false;
-}
-
 // The last attempt was cut off by the end of the time, which says nothing; what a broker said before does.
 Error WithWhatWasSaid(const Error& cut_off, const Error& said) {
   if (said.ok() || cut_off.reason() != reasons::kDeadlineExceeded) return cut_off;
@@ -101,6 +88,18 @@ Result<std::vector<std::string>> BrokersOf(const ClientOptions& options, const E
 }
 
 }  // namespace
+
+bool WorthAnotherAttempt(const Error& error, bool idempotent) {
+  if (error.reason() == reasons::kNotInitialized) return false;  // somebody has to act first
+  switch (error.retry()) {
+    case Retry::kSafe: return true;
+    case Retry::kIfIdempotent:
+      return idempotent && (error.code() == ErrorCode::kUnavailable || error.code() == ErrorCode::kDeadlineExceeded ||
+                            error.reason() == reasons::kOutcomeUnknown);
+    case Retry::kNever: return false;
+  }
+  return false;
+}
 
 Error CheckIdentity(const ClientOptions& options) {
   const auto refuse = [](const char* text) { return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, text); };
@@ -160,11 +159,15 @@ std::shared_ptr<Connection> Client::ConnectionTo(const std::string& address) {
   const std::lock_guard lock(mutex_);
   std::shared_ptr<Connection>& connection = connections_[address];
   if (connection) return connection;
-  ConnectionOptions options = options_.connection;
-  if (std::string name = discovery_->AuthorityOf(address); !name.empty()) options.authority = std::move(name);
-  connection = std::make_shared<Connection>(address, options, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
+  connection = NewConnection(address);
   if (stopping_) connection->CancelCalls();
   return connection;
+}
+
+std::shared_ptr<Connection> Client::NewConnection(const std::string& address) const {
+  ConnectionOptions options = options_.connection;
+  if (std::string name = discovery_->AuthorityOf(address); !name.empty()) options.authority = std::move(name);
+  return std::make_shared<Connection>(address, options, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
 }
 
 void Client::Post(std::function<void()> task) {

@@ -68,6 +68,9 @@ struct CallOptions {
   std::function<void(const Error& error)> on_retry = {};
 };
 
+// Whether a retry may succeed, on another broker or a little later.
+bool WorthAnotherAttempt(const Error& error, bool idempotent);
+
 // Parses an address list such as "a:9650, b", separated by any number of commas, semicolons or spaces. Adds the default port where it is
 // missing. INVALID_ARGUMENT names the invalid address and the expected form.
 Result<std::vector<std::string>> ParseBrokers(const std::vector<std::string>& lists);
@@ -97,6 +100,8 @@ class Client {
   Discovery& discovery() { return *discovery_; }
   const Clock& clock() const { return clock_; }
   std::shared_ptr<Connection> ConnectionTo(const std::string& address);
+  // A connection that is not shared, for callers with more calls in flight than a broker allows on one. The client outlives it.
+  std::shared_ptr<Connection> NewConnection(const std::string& address) const;
   // Runs it on the client's own thread, after what was posted before; there it may wait.
   void Post(std::function<void()> task);
 

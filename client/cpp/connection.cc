@@ -31,6 +31,13 @@ grpc::Slice SliceOf(const Bytes& bytes) {
       const_cast<char*>(bytes.data()), bytes.size(), [](void* kept) { delete static_cast<Bytes*>(kept); }, owner);
 }
 
+grpc::ByteBuffer BufferOf(const std::vector<Bytes>& pieces) {
+  std::vector<grpc::Slice> slices;
+  slices.reserve(pieces.size());
+  for (const Bytes& piece : pieces) slices.push_back(SliceOf(piece));
+  return grpc::ByteBuffer(slices.data(), slices.size());
+}
+
 Bytes BytesOf(const grpc::ByteBuffer& buffer) {
   auto slice = std::make_shared<grpc::Slice>();
   if (!buffer.DumpToSingleSlice(slice.get()).ok()) return {};
@@ -93,17 +100,17 @@ class CallSecret {
 // The calls that use a channel. gRPC's callback queue goes away with the last channel, and must not while a call still ends.
 class OpenStreams {
  public:
-  void Add(const std::shared_ptr<Stream>& stream) {
+  void Add(const std::shared_ptr<PendingCall>& stream) {
     const std::lock_guard lock(mutex_);
     streams_[stream.get()] = stream;
   }
-  void Remove(Stream* stream) {
+  void Remove(PendingCall* stream) {
     const std::lock_guard lock(mutex_);
     streams_.erase(stream);
     if (streams_.empty()) none_.notify_all();  // under the lock: whoever waits destroys this
   }
   void CancelAndWait() {
-    std::vector<std::shared_ptr<Stream>> cancelled;
+    std::vector<std::shared_ptr<PendingCall>> cancelled;
     {
       const std::lock_guard lock(mutex_);
       for (const auto& [address, stream] : streams_) {
@@ -119,7 +126,7 @@ class OpenStreams {
  private:
   std::mutex mutex_;
   std::condition_variable none_;
-  std::map<Stream*, std::weak_ptr<Stream>> streams_;  // guarded by mutex_
+  std::map<PendingCall*, std::weak_ptr<PendingCall>> streams_;  // guarded by mutex_
 };
 
 // The unary calls in flight on a channel.
@@ -168,10 +175,7 @@ class GrpcStream final : public Stream,
 
   void Write(std::vector<Bytes> pieces, bool more_follows) override {
     if (!Hold()) return;
-    std::vector<grpc::Slice> slices;
-    slices.reserve(pieces.size());
-    for (const Bytes& piece : pieces) slices.push_back(SliceOf(piece));
-    outgoing_ = grpc::ByteBuffer(slices.data(), slices.size());
+    outgoing_ = BufferOf(pieces);
     grpc::WriteOptions options;
     if (more_follows) options.set_buffer_hint();
     StartWrite(&outgoing_, options);
@@ -256,6 +260,14 @@ class GrpcStream final : public Stream,
   bool ended_ = false;      // guarded by mutex_
   bool reading_ = false;    // guarded by mutex_
   bool cancelled_ = false;  // guarded by mutex_
+};
+
+struct AsyncUnaryCall final : PendingCall {
+  void Cancel() override { context.TryCancel(); }
+
+  grpc::ClientContext context;
+  grpc::ByteBuffer outgoing;
+  grpc::ByteBuffer incoming;
 };
 
 grpc::ChannelArguments ArgumentsFor(const ConnectionOptions& options, const TlsKeys* tls) {
@@ -357,6 +369,24 @@ Result<std::string> Connection::Call(const std::string& method, const std::strin
   channel_->calls.Remove(context);
   if (!status.ok()) return secret.Ended(ErrorOf(status, context, address_, channel_->tls.get()));
   return std::string(BytesOf(incoming).view());
+}
+
+std::shared_ptr<PendingCall> Connection::StartCall(const std::string& method, const std::vector<Bytes>& request, Duration timeout,
+                                                   const Metadata& metadata, std::function<void(Result<Bytes>)> done) {
+  auto call = std::make_shared<AsyncUnaryCall>();
+  call->context.set_deadline(std::chrono::system_clock::now() + std::chrono::duration_cast<std::chrono::system_clock::duration>(timeout));
+  for (const auto& [key, value] : metadata) call->context.AddMetadata(key, value);
+  const CallSecret secret(channel_->identity, method);
+  secret.AddTo(call->context);
+  call->outgoing = BufferOf(request);
+  channel_->open.Add(call);
+  const auto finish = [this, call, secret, on_done = std::move(done)](const grpc::Status& status) {
+    if (status.ok()) on_done(BytesOf(call->incoming));
+    else on_done(secret.Ended(ErrorOf(status, call->context, address_, channel_->tls.get())));
+    channel_->open.Remove(call.get());  // the connection may be destroyed from here on
+  };
+  channel_->stub.UnaryCall(&call->context, method, {}, &call->outgoing, &call->incoming, finish);
+  return call;
 }
 
 void Connection::CancelCalls() { channel_->calls.CancelAll(); }

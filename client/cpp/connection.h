@@ -49,10 +49,17 @@ class StreamEvents {
   virtual void OnEnd(const Error& error) = 0;
 };
 
-// A bidirectional stream, or one with a single request. Any thread.
-class Stream {
+// A call in flight. Any thread.
+class PendingCall {
  public:
-  virtual ~Stream() = default;
+  virtual ~PendingCall() = default;
+  // The call's last callback follows. Does nothing once the call has ended.
+  virtual void Cancel() = 0;
+};
+
+// A bidirectional stream, or one with a single request. Any thread.
+class Stream : public PendingCall {
+ public:
   // The pieces make one message. One at a time: the next one after OnWritten. Ignored on a stream that has ended. With `more_follows`
   // the caller promises to write the next one as soon as OnWritten says so: this one may wait for it, to leave with it.
   virtual void Write(std::vector<Bytes> pieces, bool more_follows) = 0;
@@ -60,7 +67,7 @@ class Stream {
   // Asks for the next message; one at a time.
   virtual void Read() = 0;
   // OnEnd follows.
-  virtual void Cancel() = 0;
+  void Cancel() override = 0;
 };
 
 class Connection {
@@ -78,6 +85,10 @@ class Connection {
   // Waits. `method` as "/flotilla.v1.AdminService/CreateTopic". DEADLINE_EXCEEDED, UNREACHABLE, CONNECTION_LOST, or what the
   // broker says.
   Result<std::string> Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata = {});
+
+  // The same without waiting. The pieces of `request` make one message. A gRPC thread calls `done` once; it must not block.
+  std::shared_ptr<PendingCall> StartCall(const std::string& method, const std::vector<Bytes>& request, Duration timeout,
+                                         const Metadata& metadata, std::function<void(Result<Bytes>)> done);
 
   // Ends every Call that is in flight, and every later one, with CANCELLED.
   void CancelCalls();
