@@ -212,7 +212,7 @@ endforeach()
 
 # No record passes through these. Not less than -O1: of an inline function the linker keeps one copy for all callers, maybe theirs.
 # They use no precompiled headers, which GCC 14 takes only at the level that they were made with.
-foreach(target flotilla_config flotilla_metadata_record_proto flotilla_standard)
+foreach(target flotilla_config flotilla_config_syntax flotilla_metadata_record_proto flotilla_standard)
   flotilla_release_options(${target} -O1)
 endforeach()
 target_precompile_headers(flotilla_messages PRIVATE <google/protobuf/generated_message_reflection.h> <google/protobuf/map_field_inl.h>

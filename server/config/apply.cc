@@ -3,7 +3,7 @@
 #include <set>
 
 #include "server/config/schema.h"
-#include "server/config/values.h"
+#include "storage/service/values.h"
 
 namespace flotilla::config {
 namespace {

@@ -12,9 +12,9 @@
 #include <tuple>
 
 #include "server/config/relations.h"
-#include "server/config/text_form.h"
-#include "server/config/values.h"
-#include "server/config/yaml_document.h"
+#include "storage/service/text_form.h"
+#include "storage/service/values.h"
+#include "storage/service/yaml_document.h"
 
 extern char** environ;
 

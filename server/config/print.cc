@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/config/yaml_document.h"
+#include "storage/service/yaml_document.h"
 
 namespace flotilla::config {
 namespace {

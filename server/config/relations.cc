@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "server/config/values.h"
+#include "storage/service/values.h"
 
 namespace flotilla::config {
 namespace {

@@ -26,9 +26,9 @@
 #include "server/daemon/metadata_recovery.h"
 #include "server/daemon/old_logs.h"
 #include "server/daemon/reload.h"
-#include "server/daemon/service_manager.h"
 #include "server/daemon/stopped_node.h"
 #include "server/daemon/version.h"
+#include "storage/service/service_manager.h"
 
 namespace flotilla {
 namespace {

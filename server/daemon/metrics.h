@@ -7,11 +7,11 @@
 
 #include "server/broker/wiring/broker.h"
 #include "server/daemon/last_failure.h"
-#include "server/http/metrics.h"
-#include "server/http/readiness.h"
 #include "server/rpc/client/client_server.h"
 #include "server/rpc/peer/peer_server.h"
 #include "storage/log/log_store.h"
+#include "storage/service/metrics.h"
+#include "storage/service/readiness.h"
 
 namespace flotilla {
 

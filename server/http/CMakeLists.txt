@@ -1,9 +1,3 @@
-# Numbers and readiness: what the broker writes and knows. No HTTP.
-flotilla_library(
-  flotilla_metrics
-  SOURCES latency_histogram.cc metrics.cc pages.cc
-  PUBLIC flotilla_base)
-
 # The listener. libcpp-httplib-dev has no CMake files. What its pkg-config file defines has to be defined here: the library
 # was built with it, and its classes have other sizes without.
 find_library(FLOTILLA_HTTPLIB cpp-httplib REQUIRED)

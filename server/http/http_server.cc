@@ -18,7 +18,7 @@
 #include <utility>
 
 #include "server/http/connection.h"
-#include "server/http/pages.h"
+#include "storage/service/pages.h"
 
 namespace flotilla::http {
 namespace {

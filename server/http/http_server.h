@@ -11,10 +11,10 @@
 #include <string>
 #include <vector>
 
-#include "server/http/metrics.h"
-#include "server/http/readiness.h"
 #include "storage/base/clock.h"
 #include "storage/base/status.h"
+#include "storage/service/metrics.h"
+#include "storage/service/readiness.h"
 
 namespace flotilla::http {
 

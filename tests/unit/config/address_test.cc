@@ -1,4 +1,4 @@
-#include "server/config/address.h"
+#include "storage/service/address.h"
 
 #include <gmock/gmock.h>
 

@@ -1,5 +1,5 @@
 // Configuration files as people save them: read as the clean one, or refused with the cause.
-#include "server/config/text_form.h"
+#include "storage/service/text_form.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "server/config/yaml_document.h"
+#include "storage/service/yaml_document.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "server/daemon/service_manager.h"
+#include "storage/service/service_manager.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

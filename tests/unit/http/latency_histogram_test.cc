@@ -1,4 +1,4 @@
-#include "server/http/latency_histogram.h"
+#include "storage/service/latency_histogram.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "server/http/metrics.h"
+#include "storage/service/metrics.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "server/http/pages.h"
+#include "storage/service/pages.h"
 
 #include <gmock/gmock.h>
 

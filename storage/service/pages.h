@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
-#include "server/http/metrics.h"
-#include "server/http/readiness.h"
+#include "storage/service/metrics.h"
+#include "storage/service/readiness.h"
 
 namespace flotilla::http {
 

@@ -1,4 +1,4 @@
-#include "server/config/values.h"
+#include "storage/service/values.h"
 
 #include <algorithm>
 #include <array>

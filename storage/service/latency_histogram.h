@@ -15,8 +15,8 @@
 #include <span>
 #include <vector>
 
-#include "server/http/metrics.h"
 #include "storage/base/clock.h"
+#include "storage/service/metrics.h"
 
 namespace flotilla::http {
 

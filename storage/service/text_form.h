@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/config/yaml_document.h"
+#include "storage/service/yaml_document.h"
 
 namespace flotilla::config {
 

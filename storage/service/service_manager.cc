@@ -1,4 +1,4 @@
-#include "server/daemon/service_manager.h"
+#include "storage/service/service_manager.h"
 
 #include <sys/socket.h>
 #include <sys/un.h>

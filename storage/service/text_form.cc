@@ -1,4 +1,4 @@
-#include "server/config/text_form.h"
+#include "storage/service/text_form.h"
 
 #include <algorithm>
 #include <array>

@@ -1,0 +1,19 @@
+# What flotillad and flotilla-gateway share as long-running services.
+find_package(yaml-cpp CONFIG REQUIRED) # libyaml-cpp-dev
+
+flotilla_library(
+  flotilla_config_syntax
+  SOURCES address.cc text_form.cc values.cc yaml_document.cc
+  HEADERS none # with precompiled headers GCC 12 warns of what the standard library does with strings here
+  PUBLIC flotilla_base
+  PRIVATE yaml-cpp)
+
+flotilla_library(
+  flotilla_metrics
+  SOURCES latency_histogram.cc metrics.cc pages.cc
+  PUBLIC flotilla_base)
+
+flotilla_library(
+  flotilla_service_manager
+  SOURCES service_manager.cc
+  PUBLIC flotilla_base)
