@@ -2,3 +2,9 @@ flotilla_test(
   kafka_wire_test
   SOURCES kafka_codec_test.cc kafka_records_test.cc
   LIBRARIES flotilla_kafka_wire flotilla_messages ${FLOTILLA_SNAPPY} ${FLOTILLA_ZLIB} ${FLOTILLA_ZSTD})
+
+flotilla_test(
+  gateway_test
+  SOURCES config_test.cc kafka_mapping_test.cc session_test.cc task_test.cc
+  HEADERS message_tests
+  LIBRARIES flotilla_gateway_program)

@@ -1,0 +1,63 @@
+# flotilla-gateway. Each library uses only those above it, and none uses server/.
+find_package(Boost 1.74 CONFIG REQUIRED) # libboost-dev: Asio is header-only
+find_package(CLI11 CONFIG REQUIRED)
+find_package(OpenSSL REQUIRED)
+
+# Asio's macros and templates stay out of the other sources' unit.
+set_source_files_properties(net/event_loop.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+flotilla_library(
+  flotilla_gateway_net
+  SOURCES net/event_loop.cc
+          net/listener.cc
+          net/logging.cc
+          net/memory_budget.cc
+          net/peer_certificate.cc
+          net/socket.cc
+          net/status_server.cc
+          net/tls_context.cc
+          net/wait.cc
+  PUBLIC flotilla_base flotilla_config_syntax flotilla_metrics flotilla_tls
+  PRIVATE Boost::headers OpenSSL::SSL)
+
+flotilla_library(
+  flotilla_gateway_cluster
+  SOURCES cluster/caller.cc
+          cluster/cluster.cc
+          cluster/gateway_registry.cc
+          cluster/metadata_cache.cc
+          cluster/node_pool.cc
+          cluster/produce_streams.cc
+  HEADERS messages
+  PUBLIC flotilla_client flotilla_gateway_net flotilla_messages)
+
+add_subdirectory(kafka/wire)
+
+# The session, then the handlers of each subject.
+flotilla_library(
+  flotilla_gateway_kafka
+  SOURCES kafka/context.cc kafka/dispatch_table.cc kafka/errors.cc kafka/ids.cc kafka/server.cc kafka/session.cc
+
+          kafka/data_handlers.cc
+
+          kafka/group_handlers.cc
+
+          kafka/admin_handlers.cc
+
+          kafka/sasl_handlers.cc
+
+  HEADERS messages
+  PUBLIC flotilla_gateway_cluster flotilla_kafka_wire)
+
+flotilla_library(
+  flotilla_gateway_program
+  SOURCES config.cc config_schema.cc gateway.cc
+  HEADERS messages
+  PUBLIC flotilla_gateway_kafka flotilla_service_manager)
+
+flotilla_binary(
+  flotilla_gateway
+  SOURCES main.cc
+  HEADERS messages
+  LIBRARIES flotilla_gateway_program flotilla_allocator CLI11::CLI11 absl::synchronization)
+target_compile_definitions(flotilla_gateway PRIVATE FLOTILLA_VERSION="${PROJECT_VERSION}")
+set_target_properties(flotilla_gateway PROPERTIES OUTPUT_NAME flotilla-gateway)

@@ -1,0 +1,17 @@
+#include "client/gateway/cluster/caller.h"
+
+namespace flotilla::gateway {
+
+client::Metadata Caller::ToMetadata() const {
+  client::Metadata metadata;
+  if (!address.empty()) metadata.emplace_back("flotilla-for-address", address);
+  if (!user.empty()) metadata.emplace_back("flotilla-for-user", user);
+  if (!credential_id.empty()) metadata.emplace_back("flotilla-for-credential", credential_id);
+  return metadata;
+}
+
+void Caller::Note(const client::Error& error) {
+  if (!user.empty() && error.code() == client::ErrorCode::kUnauthenticated) rejection = error;
+}
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,38 @@
+// On whose behalf a call is made. The nodes apply this user's grants and quotas, and write this address to the audit log.
+#pragma once
+
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "client/cpp/connection.h"
+#include "client/cpp/error.h"
+
+namespace flotilla::gateway {
+
+inline constexpr std::string_view kAnonymousUser = "(nobody)";
+
+struct Caller {
+  // The gateway's own user and grants. Never for a client's request.
+  static Caller Gateway(std::stop_token token) { return {.stop = std::move(token)}; }
+  // The gateway's user with the client's address, for Authenticate and LoginScram.
+  Caller ForLogin() const { return {.address = address, .stop = stop}; }
+
+  // The gRPC metadata that names this caller.
+  client::Metadata ToMetadata() const;
+  // Sets `rejection` if `error` means that the user or its credential is no longer accepted.
+  void Note(const client::Error& error);
+
+  // "": the gateway itself.
+  std::string user;
+  std::string credential_id;
+  // "IP:PORT".
+  std::string address;
+  // Cancels the caller's calls.
+  std::stop_token stop;
+  // Not OK: a call failed with UNAUTHENTICATED, and the listener has to close the client's connection.
+  client::Error rejection;
+};
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,127 @@
+#include "client/gateway/cluster/cluster.h"
+
+#include <glog/logging.h>
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
+
+#include <algorithm>
+
+#include "flotilla/v1/cluster.pb.h"
+
+namespace flotilla::gateway {
+namespace {
+
+// Below this level a node would ignore the caller's user and apply the gateway's grants.
+constexpr int32_t kFeatureLevelMin = 6;
+// An idempotent call moves on to another node after this time.
+constexpr Duration kAttemptTimeout = std::chrono::seconds(10);
+constexpr Duration kRetryBackoffMin = std::chrono::milliseconds(20);
+constexpr Duration kRetryBackoffMax = std::chrono::milliseconds(500);
+constexpr Duration kStartupCallTimeout = std::chrono::seconds(2);
+constexpr Duration kStartupBackoff = std::chrono::milliseconds(200);
+
+std::string FindMethod(const google::protobuf::Descriptor* request, const google::protobuf::Descriptor* response) {
+  const google::protobuf::FileDescriptor* file = request->file();
+  for (int i = 0; i < file->service_count(); ++i) {
+    const google::protobuf::ServiceDescriptor* service = file->service(i);
+    for (int j = 0; j < service->method_count(); ++j) {
+      const google::protobuf::MethodDescriptor* method = service->method(j);
+      if (method->input_type() == request && method->output_type() == response) return "/" + service->full_name() + "/" + method->name();
+    }
+  }
+  return "";
+}
+
+client::Error NotReady(std::string_view reason, std::string message) {
+  return client::Error(client::ErrorCode::kUnavailable, reason, client::Retry::kSafe, std::move(message));
+}
+
+}  // namespace
+
+Task<client::Error> Cluster::Connect(std::stop_token stop) {
+  StartupRetry retry(loop_, stop);
+  while (true) {
+    const client::Error error = co_await CheckServerInfo(stop);
+    const bool again = co_await retry.After(error);
+    if (!again) co_return error;
+  }
+}
+
+Task<client::Error> Cluster::Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response) {
+  const CallOptions options;
+  co_return co_await Call(caller, request, response, options);
+}
+
+Task<client::Error> Cluster::Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response,
+                                  const CallOptions& options) {
+  RawRequest raw;
+  raw.method = MethodFor(request.GetDescriptor(), response.GetDescriptor());
+  raw.pieces.emplace_back(request.SerializeAsString());
+  const client::Result<Bytes> bytes = co_await CallRaw(caller, raw, options);
+  if (!bytes.ok()) co_return bytes.error();
+  if (response.ParseFromArray(bytes->data(), static_cast<int>(bytes->size()))) co_return client::Error();
+  co_return client::Error(client::ErrorCode::kInternal, client::reasons::kCorruptMessage, client::Retry::kIfIdempotent,
+                          "the response to " + raw.method + " does not decode");
+}
+
+Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options) {
+  const client::Metadata metadata = caller.ToMetadata();
+  const std::stop_token stop = caller.stop;
+  const MonotonicTime deadline = loop_.Now() + options.wait + options.timeout;
+  std::string address = nodes_.Choose(options.address);
+  Duration backoff = kRetryBackoffMin;
+  while (true) {
+    const Duration left = deadline - loop_.Now();
+    const Duration timeout = options.idempotent ? std::min(left, options.wait + kAttemptTimeout) : left;
+    client::Result<Bytes> response = co_await nodes_.Attempt(address, request, metadata, timeout, stop);
+    const client::Error error = response.error();
+    caller.Note(error);
+    if (error.code() == client::ErrorCode::kUnavailable || error.code() == client::ErrorCode::kDeadlineExceeded) {
+      nodes_.view().Avoid(address);
+    }
+    const Duration pause = std::max(backoff, error.retry_after());
+    if (error.ok() || !client::WorthAnotherAttempt(error, options.idempotent) || loop_.Now() + pause >= deadline) {
+      co_return std::move(response);
+    }
+    co_await Sleep(loop_, pause, stop);
+    backoff = std::min(backoff * 2, kRetryBackoffMax);
+    address = nodes_.Choose("");
+  }
+}
+
+const std::string& Cluster::MethodFor(const google::protobuf::Descriptor* request, const google::protobuf::Descriptor* response) {
+  std::string& method = methods_[{request, response}];
+  if (method.empty()) method = FindMethod(request, response);
+  CHECK(!method.empty()) << "no method takes " << request->full_name() << " and returns " << response->full_name();
+  return method;
+}
+
+Task<client::Error> Cluster::CheckServerInfo(std::stop_token stop) {
+  Caller caller = Caller::Gateway(stop);
+  CallOptions options;
+  options.timeout = kStartupCallTimeout;
+  const v1::GetServerInfoRequest request;
+  v1::GetServerInfoResponse info;
+  const client::Error error = co_await Call(caller, request, info, options);
+  if (!error.ok()) co_return error;
+  if (info.cluster_id().empty()) {
+    co_return NotReady(client::reasons::kNotInitialized, "the cluster is not initialized; run `flotilla cluster init`");
+  }
+  if (info.feature_level() < kFeatureLevelMin) {
+    co_return NotReady("UNSUPPORTED", "the cluster has feature level " + std::to_string(info.feature_level()) + " and the gateway needs " +
+                                          std::to_string(kFeatureLevelMin) + "; upgrade all nodes, then run `flotilla cluster upgrade`");
+  }
+  id_ = info.cluster_id();
+  co_return client::Error();
+}
+
+Task<bool> StartupRetry::After(client::Error error) {
+  // A new cluster creates its coordinators a moment after it is initialized.
+  const bool permanent = error.retry() == client::Retry::kNever && error.reason() != "COORDINATORS_MISSING";
+  if (error.ok() || permanent || stop_.stop_requested()) co_return false;
+  LOG_IF(WARNING, log_limiter_.Allow(std::string(error.reason()))) << "waiting for the cluster: " << error;
+  const std::stop_token stop = stop_;
+  co_return co_await Sleep(loop_, kStartupBackoff, stop);
+}
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,81 @@
+// Unary calls to the Flotilla cluster, with retries and failover. Event loop thread only.
+//
+//   v1::DeleteGroupRequest request;
+//   request.set_group(name);
+//   v1::DeleteGroupResponse response;
+//   const client::Error error = co_await cluster.Call(caller, request, response);
+//
+// The request's type selects the method. All reference parameters outlive the task.
+#pragma once
+
+#include <map>
+#include <stop_token>
+#include <string>
+#include <utility>
+
+#include "client/gateway/cluster/caller.h"
+#include "client/gateway/cluster/node_pool.h"
+#include "client/gateway/net/logging.h"
+
+namespace google::protobuf {
+class Descriptor;
+class Message;
+}  // namespace google::protobuf
+
+namespace flotilla::gateway {
+
+struct CallOptions {
+  // For all attempts together, beyond `wait`. The default ends before a Kafka client's request timeout.
+  Duration timeout = std::chrono::seconds(25);
+  // How long the node holds the call on purpose, as in a long poll.
+  Duration wait = Duration::zero();
+  // False: the call is retried only if it was certainly not applied.
+  bool idempotent = true;
+  // The node for the first attempt, from NodePool::LeaderOf. "": any node.
+  std::string address;
+};
+
+class Cluster {
+ public:
+  // `loop` and `nodes` outlive the cluster.
+  Cluster(EventLoop& loop, NodePool& nodes) : loop_(loop), nodes_(nodes) {}
+
+  // Waits until the cluster is initialized and can act for the gateway's clients, and logs why it is not. Fails after `stop`, and for
+  // errors that waiting does not fix.
+  Task<client::Error> Connect(std::stop_token stop);
+  // The cluster's UUID, after Connect.
+  const std::string& id() const { return id_; }
+  NodePool& nodes() { return nodes_; }
+
+  Task<client::Error> Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response);
+  Task<client::Error> Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response,
+                           const CallOptions& options);
+  // Returns the serialized response, for callers that walk its bytes.
+  Task<client::Result<Bytes>> CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options);
+
+ private:
+  const std::string& MethodFor(const google::protobuf::Descriptor* request, const google::protobuf::Descriptor* response);
+  Task<client::Error> CheckServerInfo(std::stop_token stop);
+
+  EventLoop& loop_;
+  NodePool& nodes_;
+  std::string id_;
+  // By request and response type.
+  std::map<std::pair<const google::protobuf::Descriptor*, const google::protobuf::Descriptor*>, std::string> methods_;
+};
+
+// Paces the retries of a step that the gateway needs before it can serve, and logs why the step fails.
+class StartupRetry {
+ public:
+  StartupRetry(EventLoop& loop, std::stop_token stop) : loop_(loop), stop_(std::move(stop)), log_limiter_(loop.clock()) {}
+
+  // True, after a pause: try again. False: `error` is OK or permanent, or `stop` was requested.
+  Task<bool> After(client::Error error);
+
+ private:
+  EventLoop& loop_;
+  const std::stop_token stop_;
+  LogLimiter log_limiter_;
+};
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,199 @@
+#include "client/gateway/cluster/gateway_registry.h"
+
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "client/cpp/coordination.h"
+#include "flotilla/v1/coordination.pb.h"
+#include "storage/base/crc32c.h"
+
+namespace flotilla::gateway {
+namespace {
+
+constexpr char kRegistryRoot[] = "/flotilla.gateways";
+constexpr std::string_view kIdsPrefix = "/flotilla.gateways/ids/";
+constexpr std::string_view kLivePrefix = "/flotilla.gateways/live/";
+// Clients are sent to a dead gateway for this long. A session survives two lost renewals.
+constexpr int32_t kRegistrationTtlMs = 8'000;
+constexpr Duration kRefreshInterval = std::chrono::seconds(1);
+constexpr Duration kRegistryCallTimeout = std::chrono::seconds(2);
+
+std::string RegistryKey(std::string_view prefix, int32_t broker_id) { return std::string(prefix) + std::to_string(broker_id); }
+
+// 0: the text is not a broker id.
+int32_t ParseBrokerId(std::string_view text) {
+  int32_t id = 0;
+  const std::from_chars_result parsed = std::from_chars(text.data(), text.data() + text.size(), id);
+  return parsed.ptr == text.data() + text.size() ? std::max(id, 0) : 0;
+}
+
+// SplitMix64's finalizer. All versions of the gateway should compute the same value.
+uint64_t Mix(uint64_t value) {
+  value = (value ^ (value >> 30)) * 0xbf58476d1ce4e5b9;
+  value = (value ^ (value >> 27)) * 0x94d049bb133111eb;
+  return value ^ (value >> 31);
+}
+
+}  // namespace
+
+GatewayRegistry::GatewayRegistry(EventLoop& loop, Cluster& cluster, GatewayInfo self)
+    : loop_(loop),
+      cluster_(cluster),
+      self_(std::move(self)),
+      call_options_{.timeout = kRegistryCallTimeout},
+      live_(1, self_),
+      log_limiter_(loop.clock()) {}
+
+Task<client::Error> GatewayRegistry::Register(std::stop_token stop) {
+  Caller caller = Caller::Gateway(stop);
+  StartupRetry retry(loop_, stop);
+  while (true) {
+    client::Error error = co_await ClaimBrokerId(caller);
+    if (error.reason() == "REVISION_MISMATCH") continue;  // another gateway took the id first
+    if (error.ok()) {
+      const client::Error refreshed = co_await Refresh(caller);
+      error = refreshed;
+    }
+    const bool again = co_await retry.After(error);
+    if (!again) co_return error;
+  }
+}
+
+Task<void> GatewayRegistry::Maintain(std::stop_token stop) {
+  Caller caller = Caller::Gateway(stop);
+  while (true) {
+    const bool running = co_await Sleep(loop_, kRefreshInterval, stop);
+    if (!running) break;
+    const client::Error error = co_await Refresh(caller);
+    LOG_IF(WARNING, !error.ok() && !stop.stop_requested() && log_limiter_.Allow(std::string(error.reason())))
+        << "cannot refresh the list of gateways: " << error;
+  }
+  co_await Deregister();
+}
+
+// Rendezvous hashing.
+const GatewayInfo& GatewayRegistry::Pick(std::string_view name, int32_t partition) const {
+  const uint64_t key = Mix(uint64_t{crc32c::Value(name)} << 32 | static_cast<uint32_t>(partition));
+  const auto score = [key](const GatewayInfo& gateway) { return Mix(key ^ Mix(static_cast<uint64_t>(gateway.broker_id))); };
+  return *std::max_element(live_.begin(), live_.end(),
+                           [&score](const GatewayInfo& a, const GatewayInfo& b) { return score(a) < score(b); });
+}
+
+Task<client::Error> GatewayRegistry::ClaimBrokerId(Caller& caller) {
+  const client::Result<Entries> owners = co_await Read(caller, kIdsPrefix);
+  if (!owners.ok()) co_return owners.error();
+  const std::string address = config::ToString(self_.address);
+  for (const auto& owner : *owners) {
+    if (owner.second != address || (self_.broker_id != 0 && self_.broker_id != owner.first)) continue;
+    self_.broker_id = owner.first;
+    co_return client::Error();
+  }
+  v1::PutRequest request;
+  int32_t id = self_.broker_id;
+  if (id == 0) {
+    id = 1;
+    while (owners->contains(id)) ++id;
+    request.set_expected_revision(0);
+  }
+  request.set_key(RegistryKey(kIdsPrefix, id));
+  request.set_value(address);
+  v1::PutResponse response;
+  const client::Error error = co_await cluster_.Call(caller, request, response, call_options_);
+  if (error.ok()) self_.broker_id = id;
+  co_return error;
+}
+
+Task<client::Error> GatewayRegistry::Refresh(Caller& caller) {
+  const client::Error renewed = co_await RenewSession(caller);
+  if (!renewed.ok()) co_return renewed;
+  const client::Result<Entries> entries = co_await Read(caller, kLivePrefix);
+  if (!entries.ok()) co_return entries.error();
+  SetLive(*entries);
+  // A key from before a restart belongs to the old session, and is replaced.
+  if (registered_ && entries->contains(self_.broker_id)) co_return client::Error();
+  co_return co_await PutLiveKey(caller);
+}
+
+Task<client::Error> GatewayRegistry::RenewSession(Caller& caller) {
+  if (!session_.empty()) {
+    v1::KeepAliveRequest renewal;
+    renewal.set_path(kRegistryRoot);
+    renewal.set_session(session_);
+    v1::KeepAliveResponse renewed;
+    const client::Error error = co_await cluster_.Call(caller, renewal, renewed, call_options_);
+    if (error.reason() != client::reasons::kSessionNotFound) co_return error;
+  }
+  registered_ = false;
+  v1::OpenSessionRequest request;
+  request.set_path(kRegistryRoot);
+  request.set_ttl_ms(kRegistrationTtlMs);
+  request.set_owner("flotilla-gateway " + std::to_string(self_.broker_id));
+  v1::OpenSessionResponse response;
+  const client::Error opened = co_await cluster_.Call(caller, request, response, call_options_);
+  session_ = response.session();
+  co_return opened;
+}
+
+Task<client::Error> GatewayRegistry::PutLiveKey(Caller& caller) {
+  v1::PutRequest request;
+  request.set_key(RegistryKey(kLivePrefix, self_.broker_id));
+  request.set_value(config::ToString(self_.address) + (self_.rack.empty() ? "" : " ") + self_.rack);
+  request.set_session(session_);
+  v1::PutResponse response;
+  const client::Error error = co_await cluster_.Call(caller, request, response, call_options_);
+  registered_ = error.ok();
+  co_return error;
+}
+
+Task<client::Result<GatewayRegistry::Entries>> GatewayRegistry::Read(Caller& caller, std::string_view prefix) {
+  v1::RangeRequest request;
+  request.set_prefix(std::string(prefix));
+  Entries entries;
+  do {
+    v1::RangeResponse response;
+    const client::Error error = co_await cluster_.Call(caller, request, response, call_options_);
+    if (!error.ok()) co_return error;
+    for (const v1::KeyValue& entry : response.entries()) {
+      const int32_t id = ParseBrokerId(std::string_view(entry.key()).substr(prefix.size()));
+      if (id != 0) entries[id] = entry.value();
+    }
+    request.set_page_token(response.next_page_token());
+  } while (!request.page_token().empty());
+  co_return std::move(entries);
+}
+
+Task<void> GatewayRegistry::Deregister() {
+  if (session_.empty()) co_return;
+  Caller caller = Caller::Gateway(std::stop_token());
+  v1::CloseSessionRequest request;
+  request.set_path(kRegistryRoot);
+  request.set_session(session_);
+  v1::CloseSessionResponse response;
+  const client::Error error = co_await cluster_.Call(caller, request, response, call_options_);
+  LOG_IF(WARNING, !error.ok()) << "cannot deregister; the registration will expire: " << error;
+}
+
+void GatewayRegistry::SetLive(const Entries& entries) {
+  std::vector<GatewayInfo> gateways(1, self_);
+  for (const auto& [id, value] : entries) {
+    const size_t space = std::min(value.find(' '), value.size());
+    const Result<config::Address> address = config::ParseAddress(value.substr(0, space));
+    if (!address.ok()) continue;
+    if (id == self_.broker_id) {
+      LOG_IF(ERROR, registered_ && *address != self_.address && log_limiter_.Allow("duplicate id"))
+          << "another gateway has this broker id; change kafka.broker_id: broker_id=" << id << " other=" << config::ToString(*address);
+      continue;
+    }
+    // Remote clients cannot reach a gateway that somebody runs on loopback against the same cluster.
+    if (config::IsLoopback(address->host) && !config::IsLoopback(self_.address.host)) continue;
+    gateways.push_back({.broker_id = id, .address = *address, .rack = value.substr(std::min(space + 1, value.size()))});
+  }
+  std::sort(gateways.begin(), gateways.end(), [](const GatewayInfo& a, const GatewayInfo& b) { return a.broker_id < b.broker_id; });
+  LOG_IF(INFO, gateways != live_) << "the live gateways changed: count=" << gateways.size();
+  live_ = std::move(gateways);
+}
+
+}  // namespace flotilla::gateway

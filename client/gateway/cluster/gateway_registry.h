@@ -1,0 +1,68 @@
+// The live gateways of a cluster, which Kafka clients see as its brokers. Event loop thread only.
+//
+// The registry is in the cluster's key-value store:
+//
+//   /flotilla.gateways/ids/ID    persistent: the advertised address that has this broker id
+//   /flotilla.gateways/live/ID   ephemeral: the advertised address, then optionally a space and the rack
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/gateway/cluster/cluster.h"
+#include "storage/service/address.h"
+
+namespace flotilla::gateway {
+
+struct GatewayInfo {
+  int32_t broker_id = 0;
+  config::Address address;
+  std::string rack;
+
+  bool operator==(const GatewayInfo&) const = default;
+};
+
+class GatewayRegistry {
+ public:
+  // Without a `broker_id` in `self`, Register takes the id that the address had before, or else the smallest free one.
+  // `loop` and `cluster` outlive the registry.
+  GatewayRegistry(EventLoop& loop, Cluster& cluster, GatewayInfo self);
+
+  // Registers this gateway and reads the others. Retries transient errors until `stop`.
+  Task<client::Error> Register(std::stop_token stop);
+  // Renews the registration and refreshes live() until `stop`, then deregisters. The last list stays in use while the cluster is down.
+  Task<void> Maintain(std::stop_token stop);
+
+  const GatewayInfo& self() const { return self_; }
+  // By broker id; always includes this gateway. The reference is valid until the next co_await.
+  const std::vector<GatewayInfo>& live() const { return live_; }
+  // The gateway that clients should use for a partition or a group. Gateways with the same list agree, and a change of the list moves
+  // only the keys of the gateway that came or went. Any gateway can serve any key.
+  const GatewayInfo& Pick(std::string_view name, int32_t partition) const;
+
+ private:
+  using Entries = std::map<int32_t, std::string>;  // values by broker id
+
+  Task<client::Error> ClaimBrokerId(Caller& caller);
+  Task<client::Error> Refresh(Caller& caller);
+  Task<client::Error> RenewSession(Caller& caller);
+  Task<client::Error> PutLiveKey(Caller& caller);
+  Task<client::Result<Entries>> Read(Caller& caller, std::string_view prefix);
+  Task<void> Deregister();
+  void SetLive(const Entries& entries);
+
+  EventLoop& loop_;
+  Cluster& cluster_;
+  GatewayInfo self_;
+  CallOptions call_options_;
+  std::string session_;      // "": none
+  bool registered_ = false;  // the live key was put under `session_`
+  std::vector<GatewayInfo> live_;
+  LogLimiter log_limiter_;
+};
+
+}  // namespace flotilla::gateway

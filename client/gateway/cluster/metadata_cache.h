@@ -1,0 +1,52 @@
+// Topics and their partitions. Every answer also teaches the NodePool the partitions' leaders. Event loop thread only.
+// A partition's `leader_epoch` never decreases here, although a node's copy of the metadata may lag.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "client/gateway/cluster/cluster.h"
+#include "flotilla/v1/cluster.pb.h"
+
+namespace flotilla::gateway {
+
+using TopicPointer = std::shared_ptr<const v1::TopicMetadata>;
+
+class MetadataCache {
+ public:
+  // `loop` and `cluster` outlive the cache.
+  MetadataCache(EventLoop& loop, Cluster& cluster) : loop_(loop), cluster_(cluster) {}
+
+  // Asks the cluster, with the caller's grants. No `topics`: all that the caller may see. One missing or denied topic fails the call.
+  // `caller` outlives the task.
+  Task<client::Result<std::vector<TopicPointer>>> Describe(Caller& caller, std::vector<v1::TopicRef> topics);
+
+  // A topic by name or by id, up to five seconds old. No grants of a client are checked, so do not show the result to one.
+  Task<client::Result<TopicPointer>> Find(v1::TopicRef topic, std::stop_token stop);
+
+  // Call after creating, changing or deleting a topic, with the response's metadata version. Later answers include the change.
+  void Invalidate(const std::string& name, int64_t metadata_version);
+
+ private:
+  struct Entry {
+    TopicPointer topic;
+    MonotonicTime fresh_until;
+  };
+
+  TopicPointer Cached(const v1::TopicRef& topic) const;
+  TopicPointer Store(v1::TopicMetadata topic, int64_t metadata_version);
+  void EvictUnused();
+
+  EventLoop& loop_;
+  Cluster& cluster_;
+  std::map<std::string, Entry> entries_;      // by name
+  std::map<std::string, std::string> names_;  // by topic id
+  int64_t min_version_ = 0;
+  MonotonicTime next_eviction_;
+};
+
+}  // namespace flotilla::gateway

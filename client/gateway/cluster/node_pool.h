@@ -1,0 +1,72 @@
+// The gRPC connections to the nodes: which node to call, and whether it still responds. Event loop thread only.
+// Addresses and partition leaders come from the C++ client's discovery.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/cpp/client.h"
+#include "client/gateway/net/wait.h"
+#include "storage/base/bytes.h"
+
+namespace flotilla::gateway {
+
+struct RawRequest {
+  // As "/flotilla.v1.ConsumeService/Fetch".
+  std::string method;
+  // The pieces of the serialized message; at least one. Large pieces are not copied.
+  std::vector<Bytes> pieces;
+};
+
+class NodePool {
+ public:
+  // `loop` and `client` outlive the pool.
+  NodePool(EventLoop& loop, client::Client& client) : loop_(loop), client_(client) {}
+
+  // Probes every node once a second until `stop`.
+  Task<void> Monitor(std::stop_token stop);
+  bool AnyResponsive() const;
+
+  // `preferred` if that node responds, else another node. `preferred` may be "".
+  std::string Choose(const std::string& preferred) const;
+  // The partition's leader if it is known and responds, else another node, which forwards.
+  std::string LeaderOf(std::string_view topic, int32_t partition) const;
+  // Learns leaders from responses.
+  client::ClusterView& view() { return client_.view(); }
+
+  // One call to one node. CANCELLED after `stop`; CONNECTION_LOST if the node freezes. `request` and `metadata` outlive the task.
+  Task<client::Result<Bytes>> Attempt(std::string address, const RawRequest& request, const client::Metadata& metadata, Duration timeout,
+                                      std::stop_token stop);
+
+  // A connection with capacity for another call or stream. Hold the pointer until that has ended, on the event loop thread.
+  std::shared_ptr<client::Connection> Lease(const std::string& address);
+  // Requested when the node stops responding while another node responds.
+  std::stop_token FailoverToken(const std::string& address) { return nodes_[address].failover.get_token(); }
+
+ private:
+  struct Node {
+    std::vector<std::shared_ptr<client::Connection>> connections;
+    std::stop_source failover;
+    bool responsive = true;  // until a probe fails
+    bool probing = false;
+  };
+
+  Task<void> Probe(std::string address, std::stop_token stop);
+  bool IsResponsive(const std::string& address) const;
+  void StartDiscovery();
+
+  EventLoop& loop_;
+  client::Client& client_;
+  std::map<std::string, Node> nodes_;
+};
+
+client::Error CancelledError();
+// The call was abandoned because the node at `address` stopped responding. It may have been applied.
+client::Error FailoverError(const std::string& address);
+
+}  // namespace flotilla::gateway

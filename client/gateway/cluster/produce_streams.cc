@@ -1,0 +1,199 @@
+#include "client/gateway/cluster/produce_streams.h"
+
+#include <google/protobuf/io/coded_stream.h>
+
+#include <array>
+#include <deque>
+#include <optional>
+
+namespace flotilla::gateway {
+namespace {
+
+// A node limits its open streams, and each costs memory on both sides.
+constexpr Duration kStreamIdleTimeout = std::chrono::seconds(30);
+
+// The bytes of a ProduceStreamRequest that precede its `request`.
+Bytes StreamRequestPrefix(int64_t correlation_id, const std::vector<Bytes>& request) {
+  using Output = google::protobuf::io::CodedOutputStream;
+  constexpr uint32_t kLengthDelimited = 2;
+  size_t request_bytes = 0;
+  for (const Bytes& piece : request) request_bytes += piece.size();
+  std::array<uint8_t, 32> buffer{};
+  uint8_t* end = Output::WriteTagToArray(v1::ProduceStreamRequest::kCorrelationIdFieldNumber << 3, buffer.data());
+  end = Output::WriteVarint64ToArray(static_cast<uint64_t>(correlation_id), end);
+  end = Output::WriteTagToArray(v1::ProduceStreamRequest::kRequestFieldNumber << 3 | kLengthDelimited, end);
+  end = Output::WriteVarint64ToArray(request_bytes, end);
+  return Bytes(std::string(buffer.data(), end));
+}
+
+client::Error StreamClosed(const std::string& address, const std::string& cause) {
+  return client::Error(client::ErrorCode::kUnavailable, client::reasons::kConnectionLost, client::Retry::kIfIdempotent,
+                       address + ": the produce stream was closed: " + cause);
+}
+
+}  // namespace
+
+class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStream> {
+ public:
+  NodeStream(EventLoop& loop, NodePool& nodes, std::string address, std::string user)
+      : loop_(loop),
+        nodes_(nodes),
+        address_(std::move(address)),
+        user_(std::move(user)),
+        on_failover_(nodes.FailoverToken(address_), Failover{this}) {}
+  ~NodeStream() { Close(CancelledError()); }
+
+  void Open(const client::Metadata& metadata) {
+    connection_ = nodes_.Lease(address_);
+    stream_ = connection_->Open("/flotilla.v1.ProduceService/ProduceStream", metadata, std::make_shared<Events>(loop_, weak_from_this()));
+  }
+  bool IsOpenFor(const Caller& caller) const { return stream_ != nullptr && user_ == caller.user; }
+
+  // The stream is open.
+  Task<client::Result<v1::ProduceResponse>> Exchange(std::vector<Bytes> request, std::stop_token stop, MonotonicTime deadline) {
+    Pending pending(loop_);
+    const int64_t id = next_correlation_id_++;
+    pending_[id] = &pending;
+    idle_timer_.reset();
+    request.insert(request.begin(), StreamRequestPrefix(id, request));
+    unwritten_.push_back(std::move(request));
+    WriteNext();
+    co_await pending.done.Wait(stop, deadline);
+    if (!pending.result.has_value()) Close(StreamClosed(address_, stop.stop_requested() ? "cancelled" : "a request timed out"));
+    co_return std::move(*pending.result);
+  }
+
+ private:
+  struct Pending {
+    explicit Pending(EventLoop& loop) : done(loop) {}
+    Condition done;
+    std::optional<client::Result<v1::ProduceResponse>> result;
+  };
+
+  struct Failover {
+    void operator()() const { self->Close(FailoverError(self->address_)); }
+    NodeStream* self;
+  };
+
+  // Passes events from gRPC's threads to the event loop.
+  class Events final : public client::StreamEvents {
+   public:
+    Events(EventLoop& loop, std::weak_ptr<NodeStream> target) : loop_(loop), target_(std::move(target)) {}
+
+    void OnMessage(Bytes message) override {
+      loop_.Post([target = target_, message] {
+        if (const auto alive = target.lock()) alive->Receive(message);
+      });
+    }
+    void OnWritten() override {
+      loop_.Post([target = target_] {
+        if (const auto alive = target.lock()) alive->FinishWrite();
+      });
+    }
+    void OnEnd(const client::Error& error) override {
+      loop_.Post([target = target_, error] {
+        if (const auto alive = target.lock()) alive->End(error);
+      });
+    }
+
+   private:
+    EventLoop& loop_;
+    const std::weak_ptr<NodeStream> target_;
+  };
+
+  void WriteNext() {
+    if (writing_ || unwritten_.empty()) return;
+    writing_ = true;
+    stream_->Write(std::move(unwritten_.front()), /*more_follows=*/false);
+    unwritten_.pop_front();
+  }
+
+  void FinishWrite() {
+    writing_ = false;
+    WriteNext();
+  }
+
+  void Receive(const Bytes& bytes) {
+    if (stream_ == nullptr) return;
+    v1::ProduceStreamResponse message;
+    if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+      return Close(StreamClosed(address_, "a response does not decode"));
+    }
+    stream_->Read();
+    const auto found = pending_.find(message.correlation_id());
+    if (found == pending_.end()) return;  // a heartbeat
+    for (const v1::LeaderHint& hint : message.response().leaders()) nodes_.view().Learn(hint);
+    if (message.has_error()) found->second->result.emplace(client::Error::From(message.error()));
+    else found->second->result.emplace(std::move(*message.mutable_response()));
+    found->second->done.NotifyAll();
+    pending_.erase(found);
+    if (pending_.empty()) idle_timer_.emplace(loop_, loop_.Now() + kStreamIdleTimeout, [this] { Close(CancelledError()); });
+  }
+
+  void End(const client::Error& error) {
+    if (stream_ != nullptr && error.code() == client::ErrorCode::kUnavailable) nodes_.view().Avoid(address_);
+    Close(error.ok() ? StreamClosed(address_, "the node ended it") : error);
+  }
+
+  // Fails the requests in flight.
+  void Close(const client::Error& error) {
+    if (stream_ == nullptr) return;
+    std::exchange(stream_, nullptr)->Cancel();
+    connection_.reset();
+    unwritten_.clear();
+    idle_timer_.reset();
+    for (const auto& [id, pending] : pending_) {
+      pending->result.emplace(error);
+      pending->done.NotifyAll();
+    }
+    pending_.clear();
+  }
+
+  EventLoop& loop_;
+  NodePool& nodes_;
+  const std::string address_;
+  const std::string user_;
+  std::shared_ptr<client::Connection> connection_;
+  std::shared_ptr<client::Stream> stream_;  // null: closed
+  std::deque<std::vector<Bytes>> unwritten_;
+  bool writing_ = false;
+  int64_t next_correlation_id_ = 1;
+  std::map<int64_t, Pending*> pending_;  // by correlation id
+  std::optional<Timer> idle_timer_;
+  std::stop_callback<Failover> on_failover_;
+};
+
+std::string ProduceStreams::Route(const std::string& topic, int32_t partition) const {
+  const auto pin = pins_.find({topic, partition});
+  return pin != pins_.end() ? pin->second.address : nodes_.LeaderOf(topic, partition);
+}
+
+Task<client::Result<v1::ProduceResponse>> ProduceStreams::Send(Caller& caller, ProduceCall call) {
+  const std::shared_ptr<NodeStream> stream = StreamTo(call.address, caller);
+  const Task<client::Result<v1::ProduceResponse>> exchange =
+      stream->Exchange(std::move(call.request), caller.stop, loop_.Now() + call.timeout);
+  AddInFlight(call, 1);
+  client::Result<v1::ProduceResponse> response = co_await exchange;
+  AddInFlight(call, -1);
+  caller.Note(response.error());
+  co_return std::move(response);
+}
+
+std::shared_ptr<ProduceStreams::NodeStream> ProduceStreams::StreamTo(const std::string& address, const Caller& caller) {
+  std::shared_ptr<NodeStream>& stream = streams_[address];
+  if (stream == nullptr || !stream->IsOpenFor(caller)) {
+    stream = std::make_shared<NodeStream>(loop_, nodes_, address, caller.user);
+    stream->Open(caller.ToMetadata());
+  }
+  return stream;
+}
+
+void ProduceStreams::AddInFlight(const ProduceCall& call, int delta) {
+  for (const int32_t partition : call.partitions) {
+    const auto pin = pins_.try_emplace({call.topic, partition}, Pin{.address = call.address}).first;
+    pin->second.in_flight += delta;
+    if (pin->second.in_flight == 0) pins_.erase(pin);
+  }
+}
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,151 @@
+#include "client/gateway/config_schema.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "client/cpp/client.h"
+#include "storage/service/values.h"
+
+namespace flotilla::gateway {
+namespace {
+
+using std::chrono::hours;
+using std::chrono::milliseconds;
+using std::chrono::minutes;
+using std::chrono::seconds;
+
+constexpr size_t kMebibyte = size_t{1} << 20;
+
+Status BadValue(std::string advice) { return Status(Reason::kInvalidArgument, std::move(advice)); }
+
+std::string CountText(uint64_t count) { return std::to_string(count); }
+
+SettingField TextField(std::string* field) {
+  const auto set = [field](std::string_view text) {
+    *field = text;
+    return Status();
+  };
+  return {.text = *field, .set = set};
+}
+
+SettingField BrokersField(std::string* field) {
+  const auto set = [field](std::string_view text) {
+    const client::Result<std::vector<std::string>> brokers = client::ParseBrokers({std::string(text)});
+    if (!brokers.ok()) return BadValue(std::string(brokers.error().message()));
+    if (brokers->empty()) return BadValue("name at least one node as HOST:PORT");
+    *field = text;
+    return Status();
+  };
+  return {.text = *field, .set = set, .takes_list = true};
+}
+
+// `Field` is `Value` or an optional `Value`.
+template <typename Field, typename Value>
+SettingField ParsedField(Field* field, std::string shown, Result<Value> (*parse)(std::string_view)) {
+  const auto set = [field, parse](std::string_view text) -> Status {
+    const Result<Value> value = parse(text);
+    if (value.ok()) *field = *value;
+    return value.status();
+  };
+  return {.text = std::move(shown), .set = set};
+}
+
+SettingField BoolField(bool* field) { return ParsedField(field, *field ? "true" : "false", &config::ParseBool); }
+
+SettingField AddressField(std::optional<config::Address>* field) {
+  return ParsedField(field, field->has_value() ? config::ToString(**field) : std::string(), &config::ParseAddress);
+}
+
+template <typename Field, typename Value>
+SettingField RangeField(Field* field, Value min, Value max, Result<Value> (*parse)(std::string_view), std::string (*format)(Value)) {
+  const auto set = [field, min, max, parse, format](std::string_view text) -> Status {
+    const Result<Value> value = parse(text);
+    if (!value.ok()) return value.status();
+    if (*value < min || *value > max) return BadValue("use a value from " + format(min) + " to " + format(max));
+    *field = static_cast<Field>(*value);
+    return {};
+  };
+  return {.text = format(static_cast<Value>(*field)), .set = set};
+}
+
+SettingField CountField(int32_t* field, uint64_t min, uint64_t max) { return RangeField(field, min, max, &config::ParseCount, &CountText); }
+
+SettingField SizeField(size_t* field, uint64_t min, uint64_t max) {
+  return RangeField(field, min, max, &config::ParseSize, &config::FormatSize);
+}
+
+SettingField DurationField(Duration* field, Duration min, Duration max) {
+  return RangeField(field, min, max, &config::ParseDuration, &config::FormatDuration);
+}
+
+// `names` are in the order of the enum.
+template <typename Enum>
+SettingField ChoiceField(Enum* field, const std::vector<std::string>& names) {
+  std::string advice = "use one of:";
+  for (const std::string& name : names) advice.append(" ").append(name);
+  const auto set = [field, names, advice](std::string_view text) {
+    const auto found = std::find(names.begin(), names.end(), text);
+    if (found == names.end()) return BadValue(advice);
+    *field = static_cast<Enum>(found - names.begin());
+    return Status();
+  };
+  return {.text = names[static_cast<size_t>(*field)], .set = set};
+}
+
+}  // namespace
+
+std::vector<Setting> SettingsOf(GatewayConfig& target) {
+  kafka::Settings& own = target.kafka;
+  return {
+      {"cluster.brokers", BrokersField(&target.brokers), "Client addresses of some nodes; the others are discovered."},
+      {"cluster.ca", TextField(&target.cluster_tls.ca_file), "The CA certificate of the nodes. Without it the gateway uses plain text."},
+      {"cluster.cert", TextField(&target.cluster_tls.cert_file), "The gateway's client certificate for the nodes."},
+      {"cluster.key", TextField(&target.cluster_tls.key_file), "The private key of cluster.cert."},
+      {"cluster.server_name", TextField(&target.cluster_tls.server_name), "The name that a node's certificate must carry."},
+      {"cluster.api_key_file", TextField(&target.api_key_file), "A file with the API key of the gateway's user."},
+
+      {"kafka.listen", AddressField(&target.listen), "The address of the Kafka listener. Port 0 takes a free port."},
+      {"kafka.advertise", AddressField(&target.advertise), "The address at which clients reach this gateway. Default: kafka.listen."},
+      {"kafka.broker_id", CountField(&target.broker_id, 0, std::numeric_limits<int32_t>::max()),
+       "The broker id that clients see. 0: the cluster assigns one to the advertised address."},
+      {"kafka.rack", TextField(&target.rack), "The rack that clients see."},
+      {"kafka.allow_anonymous", ParsedField(&target.allow_anonymous, "", &config::ParseBool),
+       "Whether clients may skip authentication. Default: only without cluster.cert and cluster.api_key_file."},
+      {"kafka.fetch_compression", ChoiceField(&own.fetch_compression, {"none", "lz4"}), "The compression of fetched batches: none or lz4."},
+
+      {"tls.cert", TextField(&target.tls.files.certificate), "The listener's certificate; enables TLS. The files reload on change."},
+      {"tls.key", TextField(&target.tls.files.key), "The private key of tls.cert."},
+      {"tls.ca", TextField(&target.tls.files.authorities), "The CA certificate that signs client certificates."},
+      {"tls.crl", TextField(&target.tls.crl_file), "The certificate revocation list."},
+      {"tls.client_auth", ChoiceField(&target.tls.client_auth, {"none", "optional", "required"}),
+       "Whether clients present a certificate: none, optional or required."},
+      {"tls.insecure", BoolField(&target.insecure), "Whether the listener may use plain text beyond loopback."},
+
+      {"topics.auto_create", BoolField(&own.auto_create_topics), "Whether Metadata requests create missing topics, for users who may."},
+      {"topics.partitions", CountField(&own.default_partitions, 1, 1'000), "The partition count when a client gives none."},
+      {"topics.replication_factor", CountField(&own.default_replication_factor, 0, 5),
+       "The replication factor when a client gives none: 1, 3 or 5. 0: the cluster's default."},
+      {"topics.delete_immediately", BoolField(&own.delete_topics_immediately),
+       "Whether DeleteTopics purges a topic at once, so that it cannot be restored."},
+
+      {"groups.initial_rebalance_delay", DurationField(&own.initial_rebalance_delay, seconds(0), minutes(1)),
+       "How long an empty classic group waits for more members."},
+      {"groups.consumer_session_timeout", DurationField(&own.consumer_session_timeout, seconds(6), minutes(5)),
+       "The session timeout with group.protocol=consumer."},
+      {"groups.consumer_heartbeat_interval", DurationField(&own.consumer_heartbeat_interval, milliseconds(100), minutes(1)),
+       "The heartbeat interval with group.protocol=consumer."},
+
+      {"limits.max_connections", CountField(&target.connections_max, 1, 1'000'000), "The maximum number of Kafka connections."},
+      {"limits.max_request_size", SizeField(&own.request_bytes_max, kMebibyte, 1'024 * kMebibyte), "The maximum size of a request."},
+      {"limits.request_memory", SizeField(&own.request_memory_bytes, kMebibyte, 65'536 * kMebibyte),
+       "The memory for requests in flight, over all connections."},
+      {"limits.response_memory", SizeField(&own.response_memory_bytes, kMebibyte, 65'536 * kMebibyte),
+       "The memory for large responses that clients have not read yet."},
+      {"limits.idle_timeout", DurationField(&own.idle_timeout, seconds(1), hours(24)), "How long an idle connection stays open."},
+
+      {"metrics.listen", AddressField(&target.metrics_listen), "The address for /metrics, /healthz and /readyz. Default: none."},
+  };
+}
+
+}  // namespace flotilla::gateway

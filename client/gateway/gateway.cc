@@ -1,0 +1,158 @@
+#include "client/gateway/gateway.h"
+
+#include <glog/logging.h>
+
+#include <utility>
+
+#include "client/gateway/kafka/handlers.h"
+
+namespace flotilla::gateway {
+namespace {
+
+// Enough for several scrapers and probes.
+constexpr size_t kStatusConnectionsMax = 64;
+
+Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
+  client::ClientOptions options;
+  options.brokers.push_back(settings.brokers);
+  options.tls = settings.cluster_tls;
+  if (!settings.api_key_file.empty()) {
+    const Result<std::string> text = ReadTextFile(settings.api_key_file);
+    if (!text.ok()) return text.status();
+    options.api_key = text->substr(0, text->find_last_not_of(" \t\r\n") + 1);
+    if (options.api_key.empty()) return Status(Reason::kInvalidArgument, "cluster.api_key_file is empty: " + settings.api_key_file);
+  }
+  client::Error error = client::ReadTlsKeys(options.tls).error();
+  if (error.ok()) error = client::CheckIdentity(options);
+  if (!error.ok()) return Status(Reason::kInvalidArgument, "invalid credentials for the cluster: " + std::string(error.message()));
+  return options;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayConfig& settings) {
+  Result<client::ClientOptions> client_options = ClientOptionsOf(settings);
+  if (!client_options.ok()) return client_options.status();
+  std::unique_ptr<Gateway> opened(new Gateway(loop, settings, *std::move(client_options)));
+  FLOTILLA_RETURN_IF_ERROR(opened->OpenListeners());
+  return opened;
+}
+
+Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions client_options)
+    : loop_(loop),
+      config_(std::move(settings)),
+      client_(std::move(client_options)),
+      nodes_(loop, client_),
+      cluster_(loop, nodes_),
+      metadata_(loop, cluster_),
+      pages_({static_cast<http::MetricSource*>(this)}, {static_cast<http::ReadinessSource*>(this)}),
+      status_server_(loop, pages_) {}
+
+Status Gateway::OpenListeners() {
+  if (config_.tls.enabled()) {
+    Result<std::unique_ptr<TlsContext>> context = TlsContext::Open(config_.tls, loop_.clock());
+    if (!context.ok()) return context.status();
+    tls_ = *std::move(context);
+  }
+  Result<std::unique_ptr<Listener>> listener = Listener::Open(
+      loop_, {.address = *config_.listen, .connections_max = static_cast<size_t>(config_.connections_max), .tls = tls_.get()});
+  if (!listener.ok()) return listener.status();
+  kafka_listener_ = *std::move(listener);
+
+  GatewayInfo self{.broker_id = config_.broker_id, .address = *config_.advertise, .rack = config_.rack};
+  if (self.address.port == 0) self.address.port = kafka_listener_->address().port;
+  registry_ = std::make_unique<GatewayRegistry>(loop_, cluster_, std::move(self));
+
+  if (!config_.metrics_listen) return {};
+  listener = Listener::Open(loop_, {.address = *config_.metrics_listen, .connections_max = kStatusConnectionsMax});
+  if (!listener.ok()) return listener.status();
+  status_listener_ = *std::move(listener);
+  return {};
+}
+
+Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
+  const std::stop_token stop = stop_.get_token();
+  TaskGroup background(loop_);
+  background.Spawn(nodes_.Monitor(stop));
+  if (status_listener_ != nullptr) {
+    LOG(INFO) << "serving metrics: address=" << config::ToString(status_listener_->address());
+    background.Spawn(status_listener_->Run(status_server_, stop));
+  }
+  const std::optional<Duration> watchdog = manager.watchdog();
+  if (watchdog.has_value()) background.Spawn(FeedWatchdog(manager, *watchdog / 3));
+
+  manager.Status("waiting for the cluster");
+  const client::Error error = co_await JoinCluster();
+  if (error.ok()) {
+    background.Spawn(registry_->Maintain(stop));
+    co_await ServeKafka(manager, out);
+  } else if (!stop.stop_requested()) {
+    failure_ = error;
+  }
+  Stop();
+  co_await background.Join();
+}
+
+Task<client::Error> Gateway::JoinCluster() {
+  const std::stop_token stop = stop_.get_token();
+  const client::Error connected = co_await cluster_.Connect(stop);
+  if (!connected.ok()) co_return connected;
+  const client::Error registered = co_await registry_->Register(stop);
+  if (registered.code() != client::ErrorCode::kPermissionDenied) co_return registered;
+  co_return registered.Prefixed("the gateway's user needs read and write on path:/flotilla.gateways/*");
+}
+
+Task<void> Gateway::ServeKafka(const ServiceManager& manager, std::ostream& out) {
+  const kafka::Services services{
+      .loop = loop_, .settings = config_.kafka, .cluster = cluster_, .metadata = metadata_, .gateways = *registry_};
+  kafka_server_ = std::make_unique<kafka::Server>(services, kafka::AllHandlers());
+  const std::string ready = ReadyLine();
+  LOG(INFO) << ready;
+  out << ready << '\n' << std::flush;
+  manager.Status(ready);
+  manager.Ready();
+  kafka::Server& server = *kafka_server_;
+  Listener& listener = *kafka_listener_;
+  const std::stop_token stop = stop_.get_token();
+  co_await listener.Run(server, stop);
+}
+
+Task<void> Gateway::FeedWatchdog(const ServiceManager& manager, Duration interval) {
+  const std::stop_token stop = stop_.get_token();
+  while (!stop.stop_requested()) {
+    manager.Alive();
+    co_await Sleep(loop_, interval, stop);
+  }
+}
+
+std::string Gateway::ReadyLine() const {
+  std::string line = "flotilla-gateway is ready: kafka=" + config::ToString(kafka_listener_->address());
+  line += " advertised=" + config::ToString(registry_->self().address);
+  line += " broker_id=" + std::to_string(registry_->self().broker_id);
+  if (status_listener_ != nullptr) line += " metrics=" + config::ToString(status_listener_->address());
+  return line;
+}
+
+void Gateway::Collect(http::MetricWriter& writer) {
+  const http::Labels labels = {{.name = "listener", .value = "kafka"}};
+  const ListenerCounters& counters = kafka_listener_->counters();
+  writer.Gauge("flotilla_gateway_connections", "Open client connections.", labels, static_cast<double>(kafka_listener_->connections()));
+  writer.Counter("flotilla_gateway_connections_accepted_total", "Accepted connections.", labels, static_cast<double>(counters.accepted));
+  writer.Counter("flotilla_gateway_connections_rejected_total", "Connections closed at limits.max_connections.", labels,
+                 static_cast<double>(counters.rejected));
+  writer.Counter("flotilla_gateway_tls_handshake_failures_total", "Failed TLS handshakes.", labels,
+                 static_cast<double>(counters.failed_handshakes));
+  writer.Gauge("flotilla_gateway_live_gateways", "Live gateways, this one included.", {}, static_cast<double>(registry_->live().size()));
+  if (tls_ != nullptr) {
+    writer.Gauge("flotilla_gateway_certificate_expiry_seconds", "When the listener's certificate expires, as Unix time.", {},
+                 static_cast<double>(tls_->certificate_expiry_s()));
+  }
+  if (kafka_server_ != nullptr) kafka_server_->Collect(writer);
+}
+
+std::vector<http::ReadinessCheck> Gateway::Checks() {
+  return {{.name = "registered", .ok = kafka_server_ != nullptr, .reason = "waiting for the cluster; the log says why"},
+          {.name = "cluster", .ok = nodes_.AnyResponsive(), .reason = "no node responds"}};
+}
+
+}  // namespace flotilla::gateway

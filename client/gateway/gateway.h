@@ -1,0 +1,57 @@
+// The parts of flotilla-gateway, wired together. Event loop thread only.
+#pragma once
+
+#include <memory>
+#include <ostream>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "client/gateway/config.h"
+#include "client/gateway/kafka/server.h"
+#include "client/gateway/net/status_server.h"
+#include "storage/service/service_manager.h"
+
+namespace flotilla::gateway {
+
+class Gateway final : private http::MetricSource, private http::ReadinessSource {
+ public:
+  // Reads the key files and binds the ports; does not need the cluster. `loop` outlives the gateway.
+  static Result<std::unique_ptr<Gateway>> Open(EventLoop& loop, const GatewayConfig& settings);
+  ~Gateway() override = default;
+
+  // Waits for the cluster, writes one line with the bound addresses to `out`, and serves until Stop. The arguments outlive the task.
+  Task<void> Run(const ServiceManager& manager, std::ostream& out);
+  void Stop() { stop_.request_stop(); }
+  // After Run: why the gateway could not start. OK if it was stopped.
+  const client::Error& failure() const { return failure_; }
+
+ private:
+  Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions client_options);
+  Status OpenListeners();
+  Task<client::Error> JoinCluster();
+  Task<void> ServeKafka(const ServiceManager& manager, std::ostream& out);
+  Task<void> FeedWatchdog(const ServiceManager& manager, Duration interval);
+  std::string ReadyLine() const;
+
+  void Collect(http::MetricWriter& writer) override;
+  std::vector<http::ReadinessCheck> Checks() override;
+
+  EventLoop& loop_;
+  const GatewayConfig config_;
+  std::stop_source stop_;
+  client::Client client_;
+  NodePool nodes_;
+  Cluster cluster_;
+  MetadataCache metadata_;
+  const http::Pages pages_;
+  StatusServer status_server_;
+  std::unique_ptr<TlsContext> tls_;  // null: plain text
+  std::unique_ptr<Listener> kafka_listener_;
+  std::unique_ptr<Listener> status_listener_;  // null: none
+  std::unique_ptr<GatewayRegistry> registry_;
+  std::unique_ptr<kafka::Server> kafka_server_;  // null until the gateway has joined the cluster
+  client::Error failure_;
+};
+
+}  // namespace flotilla::gateway

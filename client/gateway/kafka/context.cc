@@ -1,0 +1,40 @@
+#include "client/gateway/kafka/context.h"
+
+#include <glog/logging.h>
+
+namespace flotilla::gateway::kafka {
+
+Context::Context(ListenerState& listener, ConnectionState& connection, const wire::RequestHeader& header, std::stop_token stop,
+                 Reply& reply, std::function<void()> allow_next)
+    : listener_(listener),
+      connection_(connection),
+      header_(header),
+      reply_(reply),
+      allow_next_(std::move(allow_next)),
+      caller_{.user = connection.principal ? connection.principal->user : std::string(kAnonymousUser),
+              .credential_id = connection.principal ? connection.principal->credential_id : std::string(),
+              .address = config::ToString(connection.peer),
+              .stop = std::move(stop)} {}
+
+Task<bool> Context::ReserveResponseMemory(size_t bytes) {
+  reply_.memory.ShrinkTo(0);
+  MemoryBudget& budget = listener_.response_memory;
+  const std::stop_token stop = caller_.stop;
+  std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(bytes, stop);
+  if (!reservation.has_value()) co_return false;
+  reply_.memory = std::move(*reservation);
+  co_return true;
+}
+
+void Context::LogUnsupported(std::string_view feature) {
+  LogClientEvent(listener_, connection_, client_id(), "not supported: " + std::string(feature));
+}
+
+void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event) {
+  if (!listener.log_limiter.Allow(connection.peer.host + Escaped(client_id) + event)) return;
+  LOG(WARNING) << event << "; client=" << config::ToString(connection.peer) << " client_id=" << Escaped(client_id)
+               << " software=" << (connection.client_software.empty() ? "unknown" : connection.client_software)
+               << " user=" << (connection.principal ? Escaped(connection.principal->user) : std::string(kAnonymousUser));
+}
+
+}  // namespace flotilla::gateway::kafka

@@ -1,0 +1,132 @@
+// What a handler gets besides its request. Event loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "client/gateway/cluster/cluster.h"
+#include "client/gateway/cluster/gateway_registry.h"
+#include "client/gateway/cluster/metadata_cache.h"
+#include "client/gateway/cluster/produce_streams.h"
+#include "client/gateway/kafka/sasl_state.h"
+#include "client/gateway/kafka/settings.h"
+#include "client/gateway/kafka/wire/codec.h"
+#include "client/gateway/net/logging.h"
+#include "client/gateway/net/memory_budget.h"
+
+namespace flotilla::gateway::kafka {
+
+// The parts of the gateway that outlive the Kafka listener.
+struct Services {
+  EventLoop& loop;
+  const Settings& settings;
+  Cluster& cluster;
+  MetadataCache& metadata;
+  const GatewayRegistry& gateways;
+};
+
+// Shared by all connections.
+struct ListenerState {
+  explicit ListenerState(const Services& parts)
+      : services(parts),
+        request_memory(parts.loop, parts.settings.request_memory_bytes),
+        response_memory(parts.loop, parts.settings.response_memory_bytes),
+        log_limiter(parts.loop.clock()) {}
+
+  const Services services;
+  // Separate budgets, so that requests which wait for their turn cannot block the response that they wait for.
+  MemoryBudget request_memory;
+  MemoryBudget response_memory;
+  LogLimiter log_limiter;
+};
+
+struct Principal {
+  std::string user;
+  std::string credential_id;
+};
+
+// Shared by the requests of one connection.
+struct ConnectionState {
+  config::Address peer;
+  bool encrypted = false;
+  // Set by a client certificate or a SASL handler. It applies from the next request on.
+  std::optional<Principal> principal;
+  SaslState sasl;
+  // The name and version from ApiVersions, escaped for the log.
+  std::string client_software;
+  ProduceStreams produce_streams;
+};
+
+// What the session does when a request's handler has ended.
+struct Reply {
+  // Empty: no response.
+  wire::Buffers frame;
+  MemoryBudget::Reservation memory;
+  bool suppressed = false;
+  // Not empty: the connection is closed after `frame`, and this is logged.
+  std::string close_reason;
+  std::string client_id;  // for that log line
+};
+
+// Outlives the handler's task.
+class Context {
+ public:
+  // The references outlive the context. `stop` cancels the request.
+  Context(ListenerState& listener, ConnectionState& connection, const wire::RequestHeader& header, std::stop_token stop, Reply& reply,
+          std::function<void()> allow_next);
+
+  const wire::RequestHeader& header() const { return header_; }
+  int16_t version() const { return header_.api_version; }
+  // Not checked for UTF-8.
+  std::string client_id() const { return header_.client_id.value_or(""); }
+  ConnectionState& connection() { return connection_; }
+  // The client's user and address. `caller().stop` is requested when the client has gone.
+  Caller& caller() { return caller_; }
+
+  EventLoop& loop() { return listener_.services.loop; }
+  const Settings& settings() const { return listener_.services.settings; }
+  Cluster& cluster() { return listener_.services.cluster; }
+  MetadataCache& metadata() { return listener_.services.metadata; }
+  const GatewayRegistry& gateways() const { return listener_.services.gateways; }
+
+  // Cluster::Call as the client. If the client's user is no longer accepted, the session closes the connection.
+  Task<client::Error> Call(const google::protobuf::Message& request, google::protobuf::Message& response) {
+    return cluster().Call(caller_, request, response);
+  }
+  Task<client::Error> Call(const google::protobuf::Message& request, google::protobuf::Message& response, const CallOptions& options) {
+    return cluster().Call(caller_, request, response, options);
+  }
+
+  // For Produce, once its batches are queued on the streams: the connection's next Produce request may start.
+  void AllowNextProduce() const { allow_next_(); }
+  // Waits for memory for a large response, and holds it until the response is written. A later call replaces the reservation.
+  // Do not hold it during a long poll. False: the request was cancelled.
+  Task<bool> ReserveResponseMemory(size_t bytes);
+
+  // The handler's response is not sent, as for acks=0.
+  void SuppressResponse() { reply_.suppressed = true; }
+  // Closes the connection after this response, and logs `reason`. Later requests are dropped.
+  void CloseConnection(std::string reason) { reply_.close_reason = std::move(reason); }
+  // Logs, at a limited rate and with the client's name, that it used something that the gateway does not support.
+  void LogUnsupported(std::string_view feature);
+
+ private:
+  ListenerState& listener_;
+  ConnectionState& connection_;
+  const wire::RequestHeader& header_;
+  Reply& reply_;
+  const std::function<void()> allow_next_;
+  Caller caller_;
+};
+
+// Logs a warning that names the client, at most once a minute for the same event, host and client id. `event` holds no unescaped text
+// from the client.
+void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event);
+
+}  // namespace flotilla::gateway::kafka

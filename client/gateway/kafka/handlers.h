@@ -1,0 +1,22 @@
+// The handlers of the Kafka listener, by subject.
+#pragma once
+
+#include "client/gateway/kafka/dispatch_table.h"
+
+namespace flotilla::gateway::kafka {
+
+void RegisterDataHandlers(DispatchTable& table);   // data_handlers.cc
+void RegisterGroupHandlers(DispatchTable& table);  // group_handlers.cc
+void RegisterAdminHandlers(DispatchTable& table);  // admin_handlers.cc
+void RegisterSaslHandlers(DispatchTable& table);   // sasl_handlers.cc
+
+inline DispatchTable AllHandlers() {
+  DispatchTable table;
+  RegisterDataHandlers(table);
+  RegisterGroupHandlers(table);
+  RegisterAdminHandlers(table);
+  RegisterSaslHandlers(table);
+  return table;
+}
+
+}  // namespace flotilla::gateway::kafka

@@ -1,0 +1,31 @@
+// The fixed limits of a Kafka connection. settings.h has the configurable ones, and wire/limits.h those of the codec.
+#pragma once
+
+#include <cstddef>
+
+#include "storage/base/clock.h"
+
+namespace flotilla::gateway::kafka {
+
+// API key, version, correlation id and a null client id.
+inline constexpr size_t kRequestBytesMin = 10;
+// The size limit before authentication. It holds any SASL message that the nodes accept.
+inline constexpr size_t kUnauthenticatedRequestBytesMax = size_t{20} << 10;
+// Requests up to this size bypass the memory budget, so that a heartbeat never waits behind other clients' batches.
+inline constexpr size_t kUnbudgetedRequestBytesMax = size_t{4} << 10;
+
+// A connection is not read further while this many requests, or this many bytes of requests, are in flight.
+inline constexpr size_t kInFlightRequestsMax = 16;
+inline constexpr size_t kInFlightBytesMax = size_t{16} << 20;
+static_assert(kInFlightRequestsMax >= 5, "an idempotent producer keeps five requests in flight");
+
+// From the start of the connection.
+inline constexpr Duration kAuthenticationTimeout = std::chrono::seconds(30);
+// For one whole request, which holds its memory meanwhile. Clients give up on a request after 30 seconds by default.
+inline constexpr Duration kRequestReadTimeout = std::chrono::seconds(60);
+// A client that accepts no byte of a response for this long is disconnected. A consumer reads only while its application polls.
+inline constexpr Duration kWriteStallTimeout = std::chrono::seconds(60);
+// How long Produce requests may go on after the client has closed its side or the gateway has begun to stop.
+inline constexpr Duration kDrainTimeout = std::chrono::seconds(10);
+
+}  // namespace flotilla::gateway::kafka

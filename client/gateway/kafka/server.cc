@@ -1,0 +1,29 @@
+#include "client/gateway/kafka/server.h"
+
+#include <string>
+
+#include "client/gateway/kafka/session.h"
+
+namespace flotilla::gateway::kafka {
+
+Task<void> Server::Serve(Socket& socket, std::stop_token stop) {
+  Session session(state_, table_, metrics_, socket);
+  co_await session.Run(stop);
+}
+
+void Server::Collect(http::MetricWriter& writer) const {
+  for (const auto& [api, latency] : metrics_.latencies) {
+    writer.Histogram("flotilla_gateway_kafka_request_seconds", "From reading a request to writing its response.",
+                     {{.name = "api", .value = std::string(api)}}, latency.Snapshot().Export());
+  }
+  writer.Counter("flotilla_gateway_kafka_received_bytes_total", "Bytes of requests.", {}, static_cast<double>(metrics_.received_bytes));
+  writer.Counter("flotilla_gateway_kafka_sent_bytes_total", "Bytes of responses.", {}, static_cast<double>(metrics_.sent_bytes));
+  writer.Counter("flotilla_gateway_kafka_connection_errors_total", "Connections that the gateway closed because of an error.", {},
+                 static_cast<double>(metrics_.closed_on_error));
+  writer.Gauge("flotilla_gateway_kafka_request_memory_bytes", "The used part of limits.request_memory.", {},
+               static_cast<double>(state_.request_memory.used_bytes()));
+  writer.Gauge("flotilla_gateway_kafka_response_memory_bytes", "The used part of limits.response_memory.", {},
+               static_cast<double>(state_.response_memory.used_bytes()));
+}
+
+}  // namespace flotilla::gateway::kafka

@@ -1,0 +1,146 @@
+#include "client/gateway/net/listener.h"
+
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace flotilla::gateway {
+namespace {
+
+// After a failed accept, usually for lack of file descriptors.
+constexpr Duration kAcceptBackoff = std::chrono::milliseconds(100);
+// A peer that vanished is noticed after 90 seconds.
+constexpr int kKeepaliveIdleSeconds = 60;
+constexpr int kKeepaliveIntervalSeconds = 10;
+constexpr int kKeepaliveProbes = 3;
+
+void SetOption(int fd, int level, int name, int value) { ::setsockopt(fd, level, name, &value, sizeof(value)); }
+
+void SetConnectionOptions(int fd) {
+  SetOption(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+  SetOption(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+  SetOption(fd, IPPROTO_TCP, TCP_KEEPIDLE, kKeepaliveIdleSeconds);
+  SetOption(fd, IPPROTO_TCP, TCP_KEEPINTVL, kKeepaliveIntervalSeconds);
+  SetOption(fd, IPPROTO_TCP, TCP_KEEPCNT, kKeepaliveProbes);
+}
+
+config::Address AddressOf(const sockaddr_storage& address, socklen_t length) {
+  constexpr std::string_view kMappedIpv4 = "::ffff:";
+  std::array<char, NI_MAXHOST> host{};
+  ::getnameinfo(reinterpret_cast<const sockaddr*>(&address), length, host.data(), host.size(), nullptr, 0, NI_NUMERICHOST);
+  std::string_view text = host.data();
+  if (text.starts_with(kMappedIpv4) && text.find('.') != std::string_view::npos) text.remove_prefix(kMappedIpv4.size());
+  const uint16_t port = address.ss_family == AF_INET6 ? reinterpret_cast<const sockaddr_in6*>(&address)->sin6_port
+                                                      : reinterpret_cast<const sockaddr_in*>(&address)->sin_port;
+  return {.host = std::string(text.substr(0, text.find('%'))), .port = ntohs(port)};
+}
+
+Status CannotListen(const config::Address& address, const std::string& cause) {
+  return Status(Reason::kInvalidArgument, "cannot listen on " + config::ToString(address) + ": " + cause);
+}
+
+// Of a name with several addresses the first IPv4 address is taken, because clients try that one for "localhost".
+Result<int> BindAndListen(const config::Address& address) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* list = nullptr;
+  const int failure = ::getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &list);
+  if (failure != 0) return CannotListen(address, ::gai_strerror(failure));
+  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owner(list, &freeaddrinfo);
+  const addrinfo* chosen = list;
+  while (chosen != nullptr && chosen->ai_family != AF_INET) chosen = chosen->ai_next;
+  if (chosen == nullptr) chosen = list;
+
+  const int fd = ::socket(chosen->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (fd < 0) return CannotListen(address, std::generic_category().message(errno));
+  SetOption(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+  if (::bind(fd, chosen->ai_addr, chosen->ai_addrlen) == 0 && ::listen(fd, SOMAXCONN) == 0) return fd;
+  const std::string cause = std::generic_category().message(errno);
+  ::close(fd);
+  return CannotListen(address, cause);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Listener>> Listener::Open(EventLoop& loop, ListenerOptions options) {
+  const Result<int> fd = BindAndListen(options.address);
+  if (!fd.ok()) return fd.status();
+  sockaddr_storage bound{};
+  socklen_t length = sizeof(bound);
+  PCHECK(::getsockname(*fd, reinterpret_cast<sockaddr*>(&bound), &length) == 0);
+  options.address.port = AddressOf(bound, length).port;
+  return std::unique_ptr<Listener>(new Listener(loop, *fd, std::move(options)));
+}
+
+Listener::Listener(EventLoop& loop, int fd, ListenerOptions options)
+    : loop_(loop),
+      options_(std::move(options)),
+      ready_(loop),
+      descriptor_(std::make_unique<Descriptor>(loop, fd, [this] { ready_.NotifyAll(); })),
+      connections_(loop),
+      log_limiter_(loop.clock()) {}
+
+Task<void> Listener::Run(Protocol& protocol, std::stop_token stop) {
+  while (!stop.stop_requested()) {
+    const int error = AcceptOne(protocol, stop);
+    if (error == 0 || error == ECONNABORTED || error == EINTR) {
+      co_await Yield(loop_);
+    } else if (error == EAGAIN && descriptor_->Arm(Descriptor::Direction::kRead)) {
+      co_await ready_.Wait(stop, kNoDeadline);
+    } else {
+      co_await Sleep(loop_, kAcceptBackoff, stop);
+    }
+  }
+  descriptor_.reset();
+  co_await connections_.Join();
+}
+
+int Listener::AcceptOne(Protocol& protocol, const std::stop_token& stop) {
+  sockaddr_storage peer{};
+  socklen_t length = sizeof(peer);
+  const int fd = ::accept4(descriptor_->fd(), reinterpret_cast<sockaddr*>(&peer), &length, SOCK_NONBLOCK | SOCK_CLOEXEC);
+  if (fd < 0) {
+    const int error = errno;
+    LOG_IF(WARNING, error != EAGAIN && error != ECONNABORTED && log_limiter_.Allow("accept"))
+        << "cannot accept a connection: listener=" << config::ToString(address()) << " error=" << std::generic_category().message(error);
+    return error;
+  }
+  if (connections_.size() >= options_.connections_max) {
+    ::close(fd);
+    ++counters_.rejected;
+    LOG_IF(WARNING, log_limiter_.Allow("limit"))
+        << "rejecting connections at the limit: listener=" << config::ToString(address()) << " limit=" << options_.connections_max;
+    return 0;
+  }
+  ++counters_.accepted;
+  SetConnectionOptions(fd);
+  connections_.Spawn(Serve(protocol, fd, AddressOf(peer, length), stop));
+  return 0;
+}
+
+Task<void> Listener::Serve(Protocol& protocol, int fd, config::Address peer, std::stop_token stop) {
+  Socket socket(loop_, fd, peer);
+  if (options_.tls != nullptr) {
+    TlsContext& context = *options_.tls;
+    const MonotonicTime deadline = loop_.Now() + options_.handshake_timeout;
+    const Status handshake = co_await socket.AcceptTls(context, stop, deadline);
+    if (handshake.reason() == Reason::kCancelled) co_return;
+    if (!handshake.ok()) {
+      ++counters_.failed_handshakes;
+      LOG_IF(WARNING, log_limiter_.Allow(peer.host))
+          << "TLS handshake failed: client=" << config::ToString(peer) << " error=" << Escaped(handshake.message());
+      co_return;
+    }
+  }
+  co_await protocol.Serve(socket, stop);
+}
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,51 @@
+// A limit on the bytes that all connections hold together. Waiters are served in FIFO order. Event loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <list>
+#include <optional>
+#include <stop_token>
+#include <utility>
+
+#include "client/gateway/net/wait.h"
+
+namespace flotilla::gateway {
+
+class MemoryBudget {
+ public:
+  // Returns its bytes to the budget when it is destroyed. The budget outlives it.
+  class Reservation {
+   public:
+    Reservation() = default;
+    Reservation(Reservation&& other) noexcept : budget_(other.budget_), bytes_(std::exchange(other.bytes_, 0)) {}
+    Reservation& operator=(Reservation&& other) noexcept;
+    ~Reservation() { ShrinkTo(0); }
+
+    // Does nothing if the reservation is not larger than `bytes`.
+    void ShrinkTo(size_t bytes);
+
+   private:
+    friend class MemoryBudget;
+    Reservation(MemoryBudget* budget, size_t bytes) : budget_(budget), bytes_(bytes) {}
+
+    MemoryBudget* budget_ = nullptr;
+    size_t bytes_ = 0;
+  };
+
+  MemoryBudget(EventLoop& loop, size_t capacity_bytes) : loop_(loop), capacity_bytes_(capacity_bytes) {}
+
+  // Waits until `bytes` are free. More than the capacity counts as the capacity. Nothing: the wait was cancelled.
+  // A task that waits while it holds a reservation of the same budget can deadlock.
+  Task<std::optional<Reservation>> Reserve(size_t bytes, std::stop_token stop);
+  size_t used_bytes() const { return used_bytes_; }
+
+ private:
+  void NotifyFirst();
+
+  EventLoop& loop_;
+  const size_t capacity_bytes_;
+  size_t used_bytes_ = 0;
+  std::list<Condition> waiters_;
+};
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,116 @@
+#include "client/gateway/net/task.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <optional>
+#include <stop_token>
+#include <utility>
+#include <vector>
+
+#include "client/gateway/net/memory_budget.h"
+#include "client/gateway/net/wait.h"
+
+namespace flotilla::gateway {
+namespace {
+
+using testing::ElementsAre;
+
+template <typename T>
+Task<void> StoreResult(Task<T> task, std::optional<T>* result) {
+  T value = co_await task;
+  result->emplace(std::move(value));
+}
+
+Task<int> ReturnOne() { co_return 1; }
+
+Task<int> AddOnes(int count) {
+  int sum = 0;
+  for (int i = 0; i < count; ++i) {
+    const int one = co_await ReturnOne();
+    sum += one;
+  }
+  co_return sum;
+}
+
+Task<int> EndAfterYields(EventLoop& loop, int yields, std::vector<int>* ended) {
+  for (int i = 0; i < yields; ++i) {
+    co_await Yield(loop);
+  }
+  ended->push_back(yields);
+  co_return yields;
+}
+
+class TaskTest : public testing::Test {
+ protected:
+  template <typename T>
+  T Await(Task<T> task) {
+    std::optional<T> result;
+    RunUntilDone(loop_, StoreResult(std::move(task), &result));
+    return std::move(result).value();
+  }
+
+  EventLoop loop_;
+  std::stop_source stop_;
+};
+
+TEST_F(TaskTest, TasksThatNeverSuspendDoNotGrowTheStack) { EXPECT_EQ(Await(AddOnes(200'000)), 200'000); }
+
+TEST_F(TaskTest, WhenAllRunsTasksConcurrentlyAndKeepsTheirOrder) {
+  std::vector<int> ended;
+  std::vector<Task<int>> tasks;
+  for (const int yields : {9, 0, 4}) tasks.push_back(EndAfterYields(loop_, yields, &ended));
+  EXPECT_THAT(Await(WhenAll(std::move(tasks))), ElementsAre(9, 0, 4));
+  EXPECT_THAT(ended, ElementsAre(0, 4, 9));
+}
+
+TEST_F(TaskTest, CancellationEndsASleep) {
+  Task<bool> sleeping = Sleep(loop_, std::chrono::hours(1), stop_.get_token());
+  sleeping.Start();
+  stop_.request_stop();
+  EXPECT_FALSE(Await(std::move(sleeping)));
+}
+
+TEST_F(TaskTest, WaitTimesOutWithoutANotification) {
+  Condition condition(loop_);
+  EXPECT_FALSE(Await(condition.Wait(stop_.get_token(), loop_.Now() + std::chrono::milliseconds(1))));
+}
+
+TEST_F(TaskTest, TwoNotificationsResumeAWaiterOnce) {
+  Condition condition(loop_);
+  Task<bool> waiting = condition.Wait(stop_.get_token(), kNoDeadline);
+  waiting.Start();
+  condition.NotifyAll();
+  condition.NotifyAll();
+  EXPECT_TRUE(Await(std::move(waiting)));
+}
+
+TEST_F(TaskTest, SmallReservationDoesNotOvertakeALargeOne) {
+  MemoryBudget budget(loop_, 100);
+  auto held = Await(budget.Reserve(60, stop_.get_token()));
+  auto large = budget.Reserve(80, stop_.get_token());
+  auto small = budget.Reserve(10, stop_.get_token());
+  large.Start();
+  small.Start();
+  EXPECT_EQ(budget.used_bytes(), 60U);
+
+  held.reset();
+  const auto granted_small = Await(std::move(small));
+  const auto granted_large = Await(std::move(large));
+  EXPECT_EQ(budget.used_bytes(), 90U);
+}
+
+TEST_F(TaskTest, CancelledReservationUnblocksTheNextOne) {
+  MemoryBudget budget(loop_, 100);
+  const auto held = Await(budget.Reserve(60, std::stop_token()));
+  auto large = budget.Reserve(80, stop_.get_token());
+  auto small = budget.Reserve(10, std::stop_token());
+  large.Start();
+  small.Start();
+  stop_.request_stop();
+  EXPECT_FALSE(Await(std::move(large)).has_value());
+  EXPECT_TRUE(Await(std::move(small)).has_value());
+}
+
+}  // namespace
+}  // namespace flotilla::gateway
