@@ -280,10 +280,11 @@ void CallBoard::Refused(uint64_t id, const Status& status) {
     call.wait = around_.waits.Wait(group.ok() ? *group : kNoGroup, call.deadline, id, *this);
     return;
   }
-  if (again && !unknown && call.maybe_applied) {
-    return Finish(id,
-                  Status(Reason::kOutcomeUnknown,
-                         "the leader was lost after it had the call; it may have been done: look, or send it again with its request_id"));
+  if (unknown) return Finish(id, status);
+  if (again && call.maybe_applied) {
+    return Finish(id, Status(Reason::kOutcomeUnknown,
+                             "the leader was lost after it received the call, which may have been applied; check, or retry with the same "
+                             "request_id"));
   }
   if (again && !call.forwarded) {
     return Finish(id, Status(Reason::kNoLeader, "there is no leader to serve this call; a majority of its nodes may be missing: " +

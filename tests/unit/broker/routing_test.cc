@@ -344,6 +344,16 @@ TEST_F(RoutingTest, ACallThatALostLeaderMayHaveAppliedEndsWithOutcomeUnknown) {
   EXPECT_EQ(Outcome(), "OUTCOME_UNKNOWN");
 }
 
+TEST_F(RoutingTest, AnUnknownOutcomeAtTheDeadlineIsNotReportedAsNoLeader) {
+  Start();
+  first_.router.SendWithin(seconds(1), v1::HeartbeatRequest(), [this](Result<std::string> result) { result_ = std::move(result); });
+  Pass(milliseconds(950));
+  clock_.now += time_.tick();
+  time_.Advance(time_.now() + 1);  // the deadline, before the board's tick
+  BreakConnection();
+  EXPECT_EQ(Outcome(), "OUTCOME_UNKNOWN");
+}
+
 TEST_F(RoutingTest, ACancelledCallIsNotRetried) {
   Start();
   Call("Poll");
