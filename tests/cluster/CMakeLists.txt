@@ -11,6 +11,7 @@ function(flotilla_cluster_test name script label kind)
     KIND ${kind}
     TIMEOUT 600
     ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli>
+                FLOTILLA_GATEWAY=$<TARGET_FILE:flotilla_gateway>
                 FLOTILLA_CLOCK_SHIFT=$<TARGET_FILE:flotilla_clock_shift>
                 FLOTILLA_SLOW_DISK_LIBRARY=$<TARGET_FILE:flotilla_slow_disk>
                 FLOTILLA_CLUSTER_EVIDENCE=${CMAKE_CURRENT_BINARY_DIR} ${ARGN})
@@ -43,6 +44,10 @@ if(TARGET flotillad AND TARGET flotilla_cli)
                   leaderless locks peer_authority pipes produce profiles released retention topics)
   # The longest first.
   flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval)
+  # Kafka clients against gateways (gateway_scene.py): every gateway_NAME_test.py.
+  file(GLOB gateway_tests CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} gateway_*_test.py)
+  list(TRANSFORM gateway_tests REPLACE "_test\\.py$" "")
+  flotilla_scenes(light ${gateway_tests})
   foreach(test access_life full_disk lock_faults crowd)
     flotilla_cluster_test(cluster_${test}_test ${test}_test.py scenes exclusive)
   endforeach()

@@ -54,6 +54,16 @@ def cli():
     return _program("FLOTILLA", "flotilla")
 
 
+def gateway_program():
+    return _program("FLOTILLA_GATEWAY", "flotilla-gateway")
+
+
+def check_for_sanitizer_reports(log):
+    lines = log.splitlines()
+    for i, line in enumerate(lines):
+        assert not any(report in line for report in _REPORTS), "\n".join(lines[i : i + 60])
+
+
 def wait_until(what, holds, timeout_s=PATIENCE_S):
     """Returns what `holds()` returns once that is true. A call that fails counts as not yet."""
     deadline = time.monotonic() + timeout_s
@@ -214,9 +224,7 @@ class Node:
             self.process.kill()
         if self.process is not None:
             self.process.wait()
-        lines = self.log().splitlines()
-        for i, line in enumerate(lines):
-            assert not any(report in line for report in _REPORTS), "\n".join(lines[i : i + 60])
+        check_for_sanitizer_reports(self.log())
 
 
 class Cluster:

@@ -1,0 +1,348 @@
+"""A cluster with Kafka gateways in front of it, shared by the tests of a class.
+
+    class RoundTripTest(GatewayScene):
+        NODES, GATEWAYS = 3, 2                                   # 1 and 1 by default
+        GATEWAY_SETTINGS = {"topics": {"partitions": 3}}
+
+        def test_kcat_reads_what_it_wrote(self):
+            self.kcat("-P", "-t", self.topic, stdin=b"a\\n")
+            self.assertEqual(self.kcat("-C", "-t", self.topic, "-e"), b"a\\n")
+
+`self.client` is the gRPC client of the first node, and `self.topic` is a name for this test. A failed test prints the
+end of each gateway's log. CMake finds every file named gateway_NAME_test.py, and runs it as cluster_gateway_NAME_test.
+"""
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import ssl
+import subprocess
+import tempfile
+import unittest.mock
+import urllib.request
+
+import confluent_kafka
+import confluent_kafka.admin
+
+from access_scene import AccessScene
+from kafka_wire import KafkaConnection
+from nodes import PATIENCE_S, SANITIZED, Cluster, check_for_sanitizer_reports, gateway_program, spawn, wait_until
+from ports import free_ports
+from scene import ClusterTest
+from secured import Secured, run_cli, said
+
+PRINTED_LOG_LINES = 40
+READY_LINE = re.compile(r"^flotilla-gateway is ready: .* broker_id=(\d+) ", re.MULTILINE)
+
+
+class Gateway:
+    """One flotilla-gateway. It keeps its ports when it is restarted."""
+
+    def __init__(self, number, directory, brokers, *settings):
+        self.number = number
+        self.address, self.metrics_address = (f"127.0.0.1:{port}" for port in free_ports(2))
+        self.config_file = directory / f"gateway{number}.yaml"
+        self.log_file = directory / f"gateway{number}.log"
+        self.process = None
+        self.broker_id = None
+        self._log_start = 0
+        self._ended_on_purpose = False
+        self._sections = {}
+        listeners = {"kafka": {"listen": self.address}, "metrics": {"listen": self.metrics_address}}
+        self.configure({"cluster": {"brokers": brokers}, "groups": {"initial_rebalance_delay": "0s"}}, listeners, *settings)
+
+    def configure(self, *settings):
+        """Adds {section: {key: value}} for the next start. None removes a key."""
+        for part in settings:
+            for section, keys in part.items():
+                self._sections.setdefault(section, {}).update(keys)
+        lines = []
+        for section, keys in self._sections.items():
+            values = {key: str(value).lower() if isinstance(value, bool) else value for key, value in keys.items() if value is not None}
+            lines += [f"{section}:", *(f"  {key}: {value}" for key, value in values.items())] if values else []
+        self.config_file.write_text("\n".join(lines) + "\n")
+
+    @property
+    def running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def start(self, wait=True):
+        assert not self.running, f"gateway {self.number} is already running"
+        self._log_start = len(self.log())
+        self._ended_on_purpose = False
+        with open(self.log_file, "ab") as log:
+            self.process = spawn([gateway_program(), "--config", self.config_file], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        if wait:
+            self.wait_until_ready()
+
+    def wait_until_ready(self):
+        def ready():
+            self.check_alive()
+            return READY_LINE.search(self.log(), self._log_start)
+
+        self.broker_id = int(wait_until(f"gateway {self.number} is ready", ready)[1])
+
+    def stop(self):
+        """Sends SIGTERM and returns the exit code."""
+        self.process.send_signal(signal.SIGTERM)
+        return self.wait_for_exit()
+
+    def kill(self):
+        self.process.kill()
+        self.wait_for_exit()
+
+    def wait_for_exit(self):
+        self._ended_on_purpose = True
+        return self.process.wait(timeout=PATIENCE_S)
+
+    def log(self):
+        return self.log_file.read_text(errors="replace") if self.log_file.exists() else ""
+
+    def log_tail(self):
+        return "\n".join(self.log().splitlines()[-PRINTED_LOG_LINES:])
+
+    def get(self, path):
+        """The body of a page on the metrics port. Raises urllib.error.HTTPError unless the status is 200."""
+        without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with without_proxy.open(f"http://{self.metrics_address}{path}", timeout=PATIENCE_S) as response:
+            return response.read().decode()
+
+    def metric(self, series):
+        """The value of 'name' or 'name{label="value"}', or None."""
+        found = re.search(rf"^{re.escape(series)} (\S+)$", self.get("/metrics"), re.MULTILINE)
+        return found and float(found[1])
+
+    def check_alive(self):
+        exited = self.process is not None and not self.running and not self._ended_on_purpose
+        assert not exited, f"gateway {self.number} exited with {self.process.returncode}:\n{self.log_tail()}"
+
+    def close(self):
+        if self.running:
+            if SANITIZED:  # leaks are reported only at a normal exit
+                self.stop()
+            else:
+                self.kill()
+        check_for_sanitizer_reports(self.log())
+
+
+class GatewayCluster(Cluster):
+    """A Cluster that also owns gateways. Every gateway gets `gateway_settings`."""
+
+    def __init__(self, nodes=1, gateway_settings=(), **options):
+        super().__init__(nodes, **options)
+        self.gateways = []
+        self._gateway_settings = gateway_settings
+
+    def add_gateway(self, *settings):
+        """The gateway is not started yet."""
+        number = max((gateway.number for gateway in self.gateways), default=0) + 1
+        self.gateways.append(Gateway(number, self.directory, self.addresses(), *self._gateway_settings, *settings))
+        return self.gateways[-1]
+
+    def wait_until_gateways_agree(self):
+        """Until each running gateway lists as many gateways as are running."""
+        running = [gateway for gateway in self.gateways if gateway.running]
+        for gateway in running:
+            wait_until(
+                f"gateway {gateway.number} lists {len(running)} gateways",
+                lambda: gateway.metric("flotilla_gateway_live_gateways") == len(running),
+            )
+
+    def heal(self):
+        super().heal()
+        for gateway in self.gateways:
+            if not gateway.running:
+                gateway.start()
+        self.wait_until_gateways_agree()
+
+    def check_alive(self):
+        super().check_alive()
+        for gateway in self.gateways:
+            gateway.check_alive()
+
+    def keep_evidence(self, name):
+        super().keep_evidence(name)
+        for gateway in self.gateways:
+            print(f"--- the end of {gateway.log_file.name}\n{gateway.log_tail()}", flush=True)
+
+    def close(self):
+        with contextlib.ExitStack() as closing:
+            closing.callback(super().close)
+            for gateway in self.gateways:
+                closing.callback(gateway.close)
+
+
+class GatewayScene(ClusterTest):
+    """Plain text, without access control. The `config` of a client holds librdkafka's properties."""
+
+    NODES = 1
+    GATEWAYS = 1
+    NODE_SETTINGS = {}
+    GATEWAY_SETTINGS = {}
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(GatewayCluster(cls.NODES, [cls.GATEWAY_SETTINGS], settings=cls.NODE_SETTINGS))
+        cls.start_gateways()
+
+    @classmethod
+    def tearDownClass(cls):
+        """The class context closes the cluster, also when setUpClass fails."""
+
+    @classmethod
+    def start_gateways(cls):
+        for _ in range(cls.GATEWAYS):
+            cls.cluster.add_gateway().start()
+        cls.cluster.wait_until_gateways_agree()
+
+    @property
+    def gateways(self):
+        return self.cluster.gateways
+
+    @property
+    def gateway(self):
+        return self.gateways[0]
+
+    def create_topic(self, partitions=1, replication_factor=None, **options):
+        return super().create_topic(partitions, replication_factor or min(self.NODES, 3), **options)
+
+    def extra_gateway(self, *settings, start=True):
+        """One more gateway, which is stopped and removed after this test."""
+        gateway = self.cluster.add_gateway(*settings)
+        self.addCleanup(self._remove_gateway, gateway)
+        if start:
+            gateway.start()
+        return gateway
+
+    def _remove_gateway(self, gateway):
+        if gateway.running:
+            gateway.stop()
+        self.gateways.remove(gateway)
+        gateway.close()
+        gateway.log_file.unlink(missing_ok=True)
+        self.cluster.wait_until_gateways_agree()
+
+    def flotilla(self, *arguments):
+        """The standard output of a CLI command that must succeed."""
+        return said(run_cli("-b", self.cluster.addresses(), *arguments, environment=self.cli_environment()))
+
+    def cli_environment(self):
+        return {}
+
+    def client_config(self, config=None):
+        bootstrap = ",".join(gateway.address for gateway in self.gateways if gateway.running)
+        return {"bootstrap.servers": bootstrap, "reconnect.backoff.max.ms": 500, **(config or {})}
+
+    def kcat_command(self, *arguments, config=None):
+        """For spawn(). `-F /dev/null` keeps kcat from reading the user's kcat.conf."""
+        properties = self.client_config(config)
+        options = [word for name, value in properties.items() for word in ("-X", f"{name}={value}")]
+        return ["kcat", "-F", os.devnull, "-b", properties["bootstrap.servers"], *options, *map(str, arguments)]
+
+    def try_kcat(self, *arguments, stdin=b"", config=None):
+        """The finished process. Its output is bytes."""
+        return subprocess.run(self.kcat_command(*arguments, config=config), input=stdin, capture_output=True, timeout=2 * PATIENCE_S)
+
+    def kcat(self, *arguments, stdin=b"", config=None):
+        """The standard output of a run that must succeed."""
+        return said(self.try_kcat(*arguments, stdin=stdin, config=config))
+
+    def producer(self, config=None):
+        return confluent_kafka.Producer(self.client_config({"message.timeout.ms": int(PATIENCE_S * 1000), **(config or {})}))
+
+    def consumer(self, config=None):
+        """In the group `self.topic`, from the earliest offset, without auto commit. Closed after the test."""
+        defaults = {"group.id": self.topic, "auto.offset.reset": "earliest", "enable.auto.commit": False, "fetch.wait.max.ms": 100}
+        consumer = confluent_kafka.Consumer(self.client_config({**defaults, **(config or {})}))
+        self.addCleanup(_close_consumer, consumer)
+        return consumer
+
+    def admin(self, config=None):
+        """Keep it in a variable: its futures fail when it is garbage collected."""
+        return confluent_kafka.admin.AdminClient(self.client_config(config))
+
+    def raw_connection(self, gateway=None, **options):
+        return self.enterContext(KafkaConnection((gateway or self.gateway).address, **options))
+
+
+class SecuredGatewayScene(GatewayScene, AccessScene):
+    """TLS everywhere and access control, with AccessScene's do() and make_user(). Kafka clients need credentials:
+
+        self.producer(self.sasl("SCRAM-SHA-256", "alice", password))
+        self.kcat("-L", config=self.certificate("root"))
+    """
+
+    @classmethod
+    def setUpClass(cls):
+        cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="flotilla_gateway_")))
+        cls.secured = Secured(cls.folder / "certificates")
+        root = cls.secured.by_certificate("root")
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, root))
+        files = {name: cls.secured.settings[name] for name in ("ca", "cert", "key")}
+        key_file = cls.folder / "gateway.key"
+        security = {"cluster": {"ca": files["ca"], "api_key_file": key_file}, "tls": {**files, "client_auth": "optional"}}
+        node_settings = {**cls.NODE_SETTINGS, "tls": {**cls.secured.settings, **cls.TLS}}
+        cls.cluster = cls.enterClassContext(GatewayCluster(cls.NODES, [security, cls.GATEWAY_SETTINGS], settings=node_settings))
+        cls.secured.enable(cls.cluster)
+
+        def as_root(command):
+            return said(run_cli("-b", cls.cluster.addresses(), *command.split(), environment=root))
+
+        key_file.write_text(as_root("user create gateway --key"))
+        for grant in ("impersonate user:*", "describe topic:*", "read,write path:/flotilla.gateways/*"):
+            as_root(f"acl grant gateway {grant}")
+        cls.start_gateways()
+
+    def cli_environment(self):
+        return self.secured.by_certificate("root")
+
+    def client_config(self, config=None):
+        return super().client_config({"security.protocol": "SSL", "ssl.ca.location": str(self.secured.settings["ca"]), **(config or {})})
+
+    def sasl(self, mechanism, user, password):
+        return {"security.protocol": "SASL_SSL", "sasl.mechanism": mechanism, "sasl.username": user, "sasl.password": password}
+
+    def certificate(self, user):
+        files = self.secured.by_certificate(user)
+        return {"ssl.certificate.location": files["FLOTILLA_CERT"], "ssl.key.location": files["FLOTILLA_KEY"]}
+
+    def raw_connection(self, gateway=None, certificate=None, **options):
+        """`certificate` is a user's name."""
+        tls = ssl.create_default_context(cafile=self.secured.settings["ca"])
+        if certificate is not None:
+            tls.load_cert_chain(*self.certificate(certificate).values())
+        return super().raw_connection(gateway, **{"tls": tls, **options})
+
+
+def produce(producer, topic, *values, **fields):
+    """Sends one record for each value, and returns the acknowledged messages. `fields`: key, partition, headers, timestamp."""
+    reports = []
+    for value in values:
+        producer.produce(topic, value, on_delivery=lambda error, message: reports.append((error, message)), **fields)
+    in_flight = producer.flush(2 * PATIENCE_S)
+    assert in_flight == 0, f"{in_flight} records were not acknowledged"
+    for error, _ in reports:
+        if error is not None:
+            raise confluent_kafka.KafkaException(error)
+    return [message for _, message in reports]
+
+
+def consume(consumer, count):
+    """The next `count` messages."""
+    messages = []
+
+    def complete():
+        for message in consumer.consume(count - len(messages), timeout=0.1):
+            if message.error() is not None:
+                raise confluent_kafka.KafkaException(message.error())
+            messages.append(message)
+        return len(messages) == count
+
+    wait_until(f"the consumer has received {count} records", complete)
+    return messages
+
+
+def _close_consumer(consumer):
+    with contextlib.suppress(RuntimeError):  # the test has closed it
+        consumer.close()
