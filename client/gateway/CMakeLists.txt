@@ -42,6 +42,7 @@ flotilla_library(
           kafka/group_handlers.cc
 
           kafka/admin_handlers.cc
+          kafka/topic_creation.cc
 
           kafka/sasl_handlers.cc
 
