@@ -26,6 +26,8 @@ flotilla_library(
           cluster/gateway_registry.cc
           cluster/metadata_cache.cc
           cluster/node_pool.cc
+          cluster/partition_reads.cc
+          cluster/produce_encoding.cc
           cluster/produce_streams.cc
   HEADERS messages
   PUBLIC flotilla_client flotilla_gateway_net flotilla_messages)
@@ -37,7 +39,8 @@ flotilla_library(
   flotilla_gateway_kafka
   SOURCES kafka/context.cc kafka/dispatch_table.cc kafka/errors.cc kafka/ids.cc kafka/server.cc kafka/session.cc
 
-          kafka/data_handlers.cc
+          kafka/data_handlers.cc kafka/fetch_handler.cc kafka/fetch_plan.cc kafka/log_offset_handlers.cc kafka/metadata_handlers.cc
+          kafka/offset_lookup.cc kafka/produce_handlers.cc
 
           kafka/group_handlers.cc
 

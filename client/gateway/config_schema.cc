@@ -141,7 +141,7 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
       {"limits.request_memory", SizeField(&own.request_memory_bytes, kMebibyte, 65'536 * kMebibyte),
        "The memory for requests in flight, over all connections."},
       {"limits.response_memory", SizeField(&own.response_memory_bytes, kMebibyte, 65'536 * kMebibyte),
-       "The memory for large responses that clients have not read yet."},
+       "The memory for Fetch responses that clients have not read yet. Responses get smaller as it fills."},
       {"limits.idle_timeout", DurationField(&own.idle_timeout, seconds(1), hours(24)), "How long an idle connection stays open."},
 
       {"metrics.listen", AddressField(&target.metrics_listen), "The address for /metrics, /healthz and /readyz. Default: none."},

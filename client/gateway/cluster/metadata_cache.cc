@@ -49,6 +49,16 @@ Task<client::Result<TopicPointer>> MetadataCache::Find(v1::TopicRef topic, std::
   co_return client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever, "the topic does not exist");
 }
 
+Task<void> MetadataCache::LearnLeaders(const std::vector<v1::LeaderHint>& hints, std::stop_token stop) {
+  const auto is_unknown = [this](const v1::LeaderHint& hint) { return !names_.contains(hint.topic().topic_id()); };
+  const auto unknown = std::find_if(hints.begin(), hints.end(), is_unknown);
+  if (unknown != hints.end()) {
+    const Task<client::Result<TopicPointer>> lookup = Find(unknown->topic(), stop);
+    [[maybe_unused]] const client::Result<TopicPointer> found = co_await lookup;  // after a failure the nodes go on forwarding
+  }
+  for (const v1::LeaderHint& hint : hints) cluster_.nodes().view().Learn(hint);
+}
+
 void MetadataCache::Invalidate(const std::string& name, int64_t metadata_version) {
   min_version_ = std::max(min_version_, metadata_version);
   if (const auto entry = entries_.find(name); entry != entries_.end()) entry->second.fresh_until = loop_.Now();

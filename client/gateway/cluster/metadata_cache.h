@@ -28,6 +28,10 @@ class MetadataCache {
   // A topic by name or by id, up to five seconds old. No grants of a client are checked, so do not show the result to one.
   Task<client::Result<TopicPointer>> Find(v1::TopicRef topic, std::stop_token stop);
 
+  // Passes the hints on to the NodePool. That ignores the hints of a topic that it does not know, so one such topic is described first.
+  // `hints` outlives the task.
+  Task<void> LearnLeaders(const std::vector<v1::LeaderHint>& hints, std::stop_token stop);
+
   // Call after creating, changing or deleting a topic, with the response's metadata version. Later answers include the change.
   void Invalidate(const std::string& name, int64_t metadata_version);
 

@@ -1,30 +1,14 @@
 #include "client/gateway/cluster/produce_streams.h"
 
-#include <google/protobuf/io/coded_stream.h>
-
-#include <array>
 #include <deque>
 #include <optional>
+#include <vector>
 
 namespace flotilla::gateway {
 namespace {
 
 // A node limits its open streams, and each costs memory on both sides.
 constexpr Duration kStreamIdleTimeout = std::chrono::seconds(30);
-
-// The bytes of a ProduceStreamRequest that precede its `request`.
-Bytes StreamRequestPrefix(int64_t correlation_id, const std::vector<Bytes>& request) {
-  using Output = google::protobuf::io::CodedOutputStream;
-  constexpr uint32_t kLengthDelimited = 2;
-  size_t request_bytes = 0;
-  for (const Bytes& piece : request) request_bytes += piece.size();
-  std::array<uint8_t, 32> buffer{};
-  uint8_t* end = Output::WriteTagToArray(v1::ProduceStreamRequest::kCorrelationIdFieldNumber << 3, buffer.data());
-  end = Output::WriteVarint64ToArray(static_cast<uint64_t>(correlation_id), end);
-  end = Output::WriteTagToArray(v1::ProduceStreamRequest::kRequestFieldNumber << 3 | kLengthDelimited, end);
-  end = Output::WriteVarint64ToArray(request_bytes, end);
-  return Bytes(std::string(buffer.data(), end));
-}
 
 client::Error StreamClosed(const std::string& address, const std::string& cause) {
   return client::Error(client::ErrorCode::kUnavailable, client::reasons::kConnectionLost, client::Retry::kIfIdempotent,
@@ -49,14 +33,13 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
   }
   bool IsOpenFor(const Caller& caller) const { return stream_ != nullptr && user_ == caller.user; }
 
-  // The stream is open.
-  Task<client::Result<v1::ProduceResponse>> Exchange(std::vector<Bytes> request, std::stop_token stop, MonotonicTime deadline) {
-    Pending pending(loop_);
+  // The stream is open. `call` outlives the task.
+  Task<ProduceOutcome> Exchange(const ProduceCall& call, std::stop_token stop, MonotonicTime deadline) {
+    Pending pending(loop_, call.items.size());
     const int64_t id = next_correlation_id_++;
     pending_[id] = &pending;
     idle_timer_.reset();
-    request.insert(request.begin(), StreamRequestPrefix(id, request));
-    unwritten_.push_back(std::move(request));
+    unwritten_.push_back(EncodeProduceCall(id, call));
     WriteNext();
     co_await pending.done.Wait(stop, deadline);
     if (!pending.result.has_value()) Close(StreamClosed(address_, stop.stop_requested() ? "cancelled" : "a request timed out"));
@@ -65,9 +48,10 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
 
  private:
   struct Pending {
-    explicit Pending(EventLoop& loop) : done(loop) {}
+    Pending(EventLoop& loop, size_t item_count) : done(loop), items(item_count) {}
     Condition done;
-    std::optional<client::Result<v1::ProduceResponse>> result;
+    size_t items;
+    std::optional<ProduceOutcome> result;
   };
 
   struct Failover {
@@ -120,12 +104,23 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
       return Close(StreamClosed(address_, "a response does not decode"));
     }
     stream_->Read();
+    Complete(message);
+    for (v1::ProduceStreamResponse& next : *message.mutable_more()) Complete(next);
+  }
+
+  void Complete(v1::ProduceStreamResponse& message) {
     const auto found = pending_.find(message.correlation_id());
     if (found == pending_.end()) return;  // a heartbeat
-    for (const v1::LeaderHint& hint : message.response().leaders()) nodes_.view().Learn(hint);
-    if (message.has_error()) found->second->result.emplace(client::Error::From(message.error()));
-    else found->second->result.emplace(std::move(*message.mutable_response()));
-    found->second->done.NotifyAll();
+    Pending& pending = *found->second;
+    if (!message.has_error() && std::cmp_not_equal(message.response().results_size(), pending.items)) {
+      return Close(StreamClosed(address_, "a response lacks results"));
+    }
+    ProduceOutcome& outcome = pending.result.emplace();
+    outcome.throttle_ms = message.throttle_ms();
+    if (message.has_error()) outcome.error = client::Error::From(message.error());
+    else outcome.response.Swap(message.mutable_response());
+    for (const v1::LeaderHint& hint : outcome.response.leaders()) nodes_.view().Learn(hint);
+    pending.done.NotifyAll();
     pending_.erase(found);
     if (pending_.empty()) idle_timer_.emplace(loop_, loop_.Now() + kStreamIdleTimeout, [this] { Close(CancelledError()); });
   }
@@ -143,7 +138,7 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     unwritten_.clear();
     idle_timer_.reset();
     for (const auto& [id, pending] : pending_) {
-      pending->result.emplace(error);
+      pending->result.emplace().error = error;
       pending->done.NotifyAll();
     }
     pending_.clear();
@@ -168,15 +163,26 @@ std::string ProduceStreams::Route(const std::string& topic, int32_t partition) c
   return pin != pins_.end() ? pin->second.address : nodes_.LeaderOf(topic, partition);
 }
 
-Task<client::Result<v1::ProduceResponse>> ProduceStreams::Send(Caller& caller, ProduceCall call) {
-  const std::shared_ptr<NodeStream> stream = StreamTo(call.address, caller);
-  const Task<client::Result<v1::ProduceResponse>> exchange =
-      stream->Exchange(std::move(call.request), caller.stop, loop_.Now() + call.timeout);
-  AddInFlight(call, 1);
-  client::Result<v1::ProduceResponse> response = co_await exchange;
-  AddInFlight(call, -1);
-  caller.Note(response.error());
-  co_return std::move(response);
+bool ProduceStreams::HasMoved(const std::string& topic, int32_t partition) const {
+  const auto pin = pins_.find({topic, partition});
+  return pin != pins_.end() && pin->second.address != nodes_.LeaderOf(topic, partition);
+}
+
+Task<void> ProduceStreams::Drain() {
+  while (!pins_.empty()) {
+    co_await call_ended_.Wait();
+  }
+}
+
+Task<ProduceOutcome> ProduceStreams::Send(Caller& caller, std::string address, ProduceCall call, Duration timeout) {
+  const std::shared_ptr<NodeStream> stream = StreamTo(address, caller);
+  const Task<ProduceOutcome> exchange = stream->Exchange(call, caller.stop, loop_.Now() + timeout);
+  AddInFlight(address, call, 1);
+  ProduceOutcome outcome = co_await exchange;
+  AddInFlight(address, call, -1);
+  call_ended_.NotifyAll();
+  caller.Note(outcome.error);
+  co_return std::move(outcome);
 }
 
 std::shared_ptr<ProduceStreams::NodeStream> ProduceStreams::StreamTo(const std::string& address, const Caller& caller) {
@@ -188,9 +194,9 @@ std::shared_ptr<ProduceStreams::NodeStream> ProduceStreams::StreamTo(const std::
   return stream;
 }
 
-void ProduceStreams::AddInFlight(const ProduceCall& call, int delta) {
-  for (const int32_t partition : call.partitions) {
-    const auto pin = pins_.try_emplace({call.topic, partition}, Pin{.address = call.address}).first;
+void ProduceStreams::AddInFlight(const std::string& address, const ProduceCall& call, int delta) {
+  for (const ProduceItem& item : call.items) {
+    const auto pin = pins_.try_emplace({call.topic, item.partition}, Pin{.address = address}).first;
     pin->second.in_flight += delta;
     if (pin->second.in_flight == 0) pins_.erase(pin);
   }

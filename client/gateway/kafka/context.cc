@@ -16,19 +16,9 @@ Context::Context(ListenerState& listener, ConnectionState& connection, const wir
               .address = config::ToString(connection.peer),
               .stop = std::move(stop)} {}
 
-Task<bool> Context::ReserveResponseMemory(size_t bytes) {
-  reply_.memory.ShrinkTo(0);
-  MemoryBudget& budget = listener_.response_memory;
-  const std::stop_token stop = caller_.stop;
-  std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(bytes, stop);
-  if (!reservation.has_value()) co_return false;
-  reply_.memory = std::move(*reservation);
-  co_return true;
-}
+void Context::LogUnsupported(std::string_view feature) { LogWarning("not supported: " + std::string(feature)); }
 
-void Context::LogUnsupported(std::string_view feature) {
-  LogClientEvent(listener_, connection_, client_id(), "not supported: " + std::string(feature));
-}
+void Context::LogWarning(const std::string& event) { LogClientEvent(listener_, connection_, client_id(), event); }
 
 void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event) {
   if (!listener.log_limiter.Allow(connection.peer.host + Escaped(client_id) + event)) return;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -40,7 +41,6 @@ struct ListenerState {
         log_limiter(parts.loop.clock()) {}
 
   const Services services;
-  // Separate budgets, so that requests which wait for their turn cannot block the response that they wait for.
   MemoryBudget request_memory;
   MemoryBudget response_memory;
   LogLimiter log_limiter;
@@ -61,6 +61,10 @@ struct ConnectionState {
   // The name and version from ApiVersions, escaped for the log.
   std::string client_software;
   ProduceStreams produce_streams;
+  // The topics and partitions in which a batch with sequence 0 failed, and no batch has succeeded since.
+  std::set<std::pair<std::string, int32_t>> failed_first_batches;
+  // How many partitions of the last Fetch response had more records to read. Nothing: there was no Fetch yet.
+  std::optional<size_t> lagging_partitions;
 };
 
 // What the session does when a request's handler has ended.
@@ -105,9 +109,10 @@ class Context {
 
   // For Produce, once its batches are queued on the streams: the connection's next Produce request may start.
   void AllowNextProduce() const { allow_next_(); }
-  // Waits for memory for a large response, and holds it until the response is written. A later call replaces the reservation.
-  // Do not hold it during a long poll. False: the request was cancelled.
-  Task<bool> ReserveResponseMemory(size_t bytes);
+  // Accounts for a large response until it is written. A later call replaces the amount. It never waits, so that slow readers cannot block
+  // other clients: a handler sizes its response by free_response_bytes().
+  void HoldResponseMemory(size_t bytes) { reply_.memory = listener_.response_memory.Take(bytes); }
+  size_t free_response_bytes() const { return listener_.response_memory.free_bytes(); }
 
   // The handler's response is not sent, as for acks=0.
   void SuppressResponse() { reply_.suppressed = true; }
@@ -115,6 +120,8 @@ class Context {
   void CloseConnection(std::string reason) { reply_.close_reason = std::move(reason); }
   // Logs, at a limited rate and with the client's name, that it used something that the gateway does not support.
   void LogUnsupported(std::string_view feature);
+  // The same for any event. `event` holds no unescaped text from the client.
+  void LogWarning(const std::string& event);
 
  private:
   ListenerState& listener_;

@@ -1,8 +1,19 @@
-// Metadata, producing, fetching and listing offsets.
+#include "client/gateway/kafka/data_handlers.h"
+
 #include "client/gateway/kafka/handlers.h"
 
 namespace flotilla::gateway::kafka {
 
-void RegisterDataHandlers(DispatchTable& /*table*/) {}
+void RegisterDataHandlers(DispatchTable& table) {
+  table.Add(&HandleMetadata);
+  table.Add(&HandleDescribeCluster);
+  table.Add(&HandleFindCoordinator);
+  table.Add(&HandleInitProducerId);
+  table.Add(&HandleProduce);
+  table.Add(&HandleFetch);
+  table.Add(&HandleListOffsets);
+  table.Add(&HandleOffsetForLeaderEpoch);
+  table.Add(&HandleDeleteRecords);
+}
 
 }  // namespace flotilla::gateway::kafka

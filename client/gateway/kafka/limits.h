@@ -19,6 +19,20 @@ inline constexpr size_t kInFlightRequestsMax = 16;
 inline constexpr size_t kInFlightBytesMax = size_t{16} << 20;
 static_assert(kInFlightRequestsMax >= 5, "an idempotent producer keeps five requests in flight");
 
+// The records of one Fetch response, however many the client asks for. It is also at most this fraction of the free response memory.
+inline constexpr size_t kFetchBytesMax = size_t{16} << 20;
+inline constexpr size_t kFetchShareOfFreeMemory = 4;
+// A Fetch response may have this size even without free memory. A long poll reads no more, because it holds no memory while it waits.
+inline constexpr size_t kUnbudgetedFetchBytes = size_t{128} << 10;
+// A larger fetch.min.bytes counts as this. It raises what a long poll reads.
+inline constexpr size_t kFetchMinBytesMax = size_t{1} << 20;
+// The nodes' limit for a long poll.
+inline constexpr Duration kFetchWaitMax = std::chrono::seconds(60);
+// The entries of ConnectionState::failed_first_batches. A client chooses their names.
+inline constexpr size_t kFailedFirstBatchesMax = 4'096;
+// A handler yields to other connections after it has transcoded this many bytes.
+inline constexpr size_t kTranscodedBytesPerYield = size_t{1} << 20;
+
 // From the start of the connection.
 inline constexpr Duration kAuthenticationTimeout = std::chrono::seconds(30);
 // For one whole request, which holds its memory meanwhile. Clients give up on a request after 30 seconds by default.

@@ -31,8 +31,12 @@ Task<std::optional<MemoryBudget::Reservation>> MemoryBudget::Reserve(size_t byte
   waiters_.erase(self);
   NotifyFirst();
   if (!waiting) co_return std::nullopt;
-  used_bytes_ += wanted;
-  co_return Reservation(this, wanted);
+  co_return Take(wanted);
+}
+
+MemoryBudget::Reservation MemoryBudget::Take(size_t bytes) {
+  used_bytes_ += bytes;
+  return {this, bytes};
 }
 
 void MemoryBudget::NotifyFirst() {

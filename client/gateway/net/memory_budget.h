@@ -1,6 +1,7 @@
 // A limit on the bytes that all connections hold together. Waiters are served in FIFO order. Event loop thread only.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <list>
 #include <optional>
@@ -37,6 +38,9 @@ class MemoryBudget {
   // Waits until `bytes` are free. More than the capacity counts as the capacity. Nothing: the wait was cancelled.
   // A task that waits while it holds a reservation of the same budget can deadlock.
   Task<std::optional<Reservation>> Reserve(size_t bytes, std::stop_token stop);
+  // Accounts for `bytes` without waiting, even beyond the capacity.
+  Reservation Take(size_t bytes);
+  size_t free_bytes() const { return capacity_bytes_ - std::min(used_bytes_, capacity_bytes_); }
   size_t used_bytes() const { return used_bytes_; }
 
  private:

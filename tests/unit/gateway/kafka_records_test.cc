@@ -118,7 +118,6 @@ TEST(KafkaRecordsTest, InvalidBatchesGetKafkasErrorCodes) {
       {KafkaBatch(Hex("12 00 00 00 01 01 02 02ff 00")), ErrorCode::kInvalidRecord},  // a header key that is not UTF-8
   };
   for (size_t i = 0; i < cases.size(); ++i) EXPECT_EQ(CodeOfResult(Transcode(cases[i].first, {.api_version = 6})), cases[i].second) << i;
-  EXPECT_EQ(CodeOfResult(Transcode(batch, {.api_version = 7, .compacted = true})), ErrorCode::kInvalidRecord);
   for (size_t size = 0; size < batch.size(); ++size) EXPECT_EQ(CodeOfResult(Transcode(batch.substr(0, size))), ErrorCode::kInvalidRecord);
 }
 

@@ -19,7 +19,6 @@ inline constexpr size_t kSharedBytesMin = 2048;
 inline constexpr size_t kBatchBytesMax = size_t{32} << 20;
 inline constexpr int32_t kBatchRecordsMax = 1 << 20;
 inline constexpr int32_t kRecordHeadersMax = 1000;
-inline constexpr size_t kCompactedKeyBytesMax = size_t{16} << 10;
 
 // Decompressed bytes of all batches in one Produce request. A limit per batch alone would be multiplied by the number of partitions.
 inline constexpr size_t kRequestDecompressedBytesMax = size_t{64} << 20;

@@ -66,13 +66,9 @@ std::optional<BatchError> CheckCompression(Compression compression, int16_t api_
   return std::nullopt;
 }
 
-std::optional<BatchError> CheckRecord(const ParsedRecord& record, bool compacted) {
+std::optional<BatchError> CheckRecord(const ParsedRecord& record) {
   if (record.timestamp_ms < kNoTimestamp) {
     return BatchError{.code = ErrorCode::kInvalidTimestamp, .message = "timestamp " + std::to_string(record.timestamp_ms) + " is negative"};
-  }
-  if (compacted && !record.key) return InvalidRecord("a compacted topic does not accept a record without a key");
-  if (compacted && record.key->size() > kCompactedKeyBytesMax) {
-    return InvalidRecord("a compacted topic does not accept a key of more than " + std::to_string(kCompactedKeyBytesMax) + " bytes");
   }
   for (const ParsedRecord::Header& header : record.headers) {
     if (!client::IsUtf8(header.key)) return InvalidRecord("a header key is not UTF-8");
@@ -80,7 +76,7 @@ std::optional<BatchError> CheckRecord(const ParsedRecord& record, bool compacted
   return std::nullopt;
 }
 
-std::optional<BatchError> TranscodeRecords(std::string_view records, const BatchHeader& header, bool compacted, OutputBuffer& out) {
+std::optional<BatchError> TranscodeRecords(std::string_view records, const BatchHeader& header, OutputBuffer& out) {
   if (records.size() > kBatchBytesMax) return BatchTooLarge(kBatchBytesMax, "bytes");
   // A record grows by a few bytes, because its timestamp is no longer a delta. The count is not verified yet.
   out.Reserve(records.size() + std::min(records.size(), size_t{8} * static_cast<size_t>(header.records_count)));
@@ -89,7 +85,7 @@ std::optional<BatchError> TranscodeRecords(std::string_view records, const Batch
   for (int32_t index = 0; index < header.records_count; ++index) {
     std::optional<BatchError> error =
         ReadKafkaRecord(reader, header.base_timestamp, record)
-            ? CheckRecord(record, compacted)
+            ? CheckRecord(record)
             : InvalidRecord("a record is missing, is malformed or has more than " + std::to_string(kRecordHeadersMax) + " headers");
     if (error) {
       error->record_index = index;
@@ -136,8 +132,8 @@ ProduceResult TranscodeProduced(std::string_view records, const ProduceOptions& 
                       .message = std::string(plain.status().message())};
   }
   OutputBuffer record_set;
-  if (auto error = TranscodeRecords(plain->view(), header, options.compacted, record_set)) return *std::move(error);
-  return MakeProducedBatch(header, record_set.Finish(), compressed && !options.compacted);
+  if (auto error = TranscodeRecords(plain->view(), header, record_set)) return *std::move(error);
+  return MakeProducedBatch(header, record_set.Finish(), compressed);
 }
 
 }  // namespace flotilla::gateway::wire

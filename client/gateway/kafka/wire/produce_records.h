@@ -16,7 +16,6 @@ namespace flotilla::gateway::wire {
 
 struct ProduceOptions {
   int16_t api_version = 0;  // zstd needs v7
-  bool compacted = false;   // the topic requires keys, and its batches are not compressed again
 };
 
 // The parts of a flotilla.v1.RecordBatch.

@@ -1,0 +1,15 @@
+// The nodes' limits for one call, as the protos state them.
+#pragma once
+
+#include <cstddef>
+
+namespace flotilla::gateway {
+
+// Partitions of a Fetch or ListOffsets call, batches of a ProduceRequest, topics of a GetMetadata call.
+inline constexpr size_t kCallItemsMax = 1'000;
+// The batches of one ProduceRequest. The request may have 8 MiB; the rest is for the topic's name and the fields around a batch.
+inline constexpr size_t kProduceCallBytesMax = (size_t{8} << 20) - 512;
+// The fields around each further batch.
+inline constexpr size_t kProduceItemOverheadBytes = 80;
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,53 @@
+// Reads any number of partitions with the nodes' Fetch call. Records are not parsed or copied. Event loop thread only.
+// All reference parameters outlive the task.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+#include "client/cpp/record_cursor.h"
+#include "client/gateway/cluster/cluster.h"
+#include "client/gateway/cluster/metadata_cache.h"
+
+namespace flotilla::gateway {
+
+struct PartitionRead {
+  // True if the result has records, or skips offsets that compaction removed.
+  bool advances() const { return result.error.ok() && result.next_offset > offset; }
+
+  std::string_view topic;  // UTF-8
+  int32_t partition = 0;
+  int64_t offset = 0;  // not negative
+  // Limits count bytes as they are stored. The first record of a call may exceed them.
+  size_t bytes_max = 1;
+  // Replaced by each read. An error of a whole call is in the results of its partitions.
+  client::FetchedMessage result;
+};
+
+struct LongPoll {
+  size_t bytes_min = 1;
+  size_t bytes_max = 1;
+  Duration wait = Duration::zero();
+};
+
+class PartitionReader {
+ public:
+  // The arguments outlive the reader.
+  PartitionReader(EventLoop& loop, Cluster& cluster, MetadataCache& metadata, Caller& caller)
+      : loop_(loop), cluster_(cluster), metadata_(metadata), caller_(caller) {}
+
+  // Reads what is there, with one concurrent call per leader. Once a call has returned records, a slow node's call is soon cancelled.
+  Task<void> ReadAvailable(std::span<PartitionRead> reads, size_t bytes_max);
+  // Waits until there are enough bytes, a partition has an error, or the wait is over.
+  Task<void> Poll(std::span<PartitionRead> reads, LongPoll poll);
+
+ private:
+  EventLoop& loop_;
+  Cluster& cluster_;
+  MetadataCache& metadata_;
+  Caller& caller_;
+};
+
+}  // namespace flotilla::gateway

@@ -1,0 +1,243 @@
+// Metadata, DescribeCluster and FindCoordinator. Clients see the live gateways as the cluster's brokers.
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/gateway/cluster/limits.h"
+#include "client/gateway/kafka/data_handlers.h"
+#include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/ids.h"
+#include "client/gateway/kafka/topic_creation.h"
+
+namespace flotilla::gateway::kafka {
+namespace {
+
+// FindCoordinator's key types.
+constexpr int8_t kGroupKeyType = 0;
+constexpr int8_t kTransactionKeyType = 1;
+// DescribeCluster's endpoint types.
+constexpr int8_t kBrokerEndpointType = 1;
+constexpr int8_t kControllerEndpointType = 2;
+
+std::optional<std::string> RackOf(const GatewayInfo& gateway) {
+  return gateway.rack.empty() ? std::nullopt : std::optional<std::string>(gateway.rack);
+}
+
+// A partition that has no leader among the nodes is reported so. Producers and consumers then avoid it, and it delays no other partition.
+wire::MetadataResponsePartition ToPartitionMetadata(const v1::Partition& partition, int32_t broker_id) {
+  wire::MetadataResponsePartition result{.partition_index = partition.partition(),
+                                         .leader_id = broker_id,
+                                         .leader_epoch = static_cast<int32_t>(std::min<int64_t>(partition.leader_epoch(), INT32_MAX)),
+                                         .replica_nodes = {broker_id},
+                                         .isr_nodes = {broker_id}};
+  if (partition.leader_node_id() == 0) {
+    result.error_code = wire::ErrorCode::kLeaderNotAvailable;
+    result.leader_id = -1;
+    result.isr_nodes.clear();
+  }
+  return result;
+}
+
+class MetadataOperation {
+ public:
+  // The arguments outlive the operation.
+  MetadataOperation(Context& context, const wire::MetadataRequest& request)
+      : context_(context), request_(request), creates_topics_(request.allow_auto_topic_creation && context.settings().auto_create_topics) {}
+
+  Task<wire::MetadataResponse> Run() {
+    const bool all_topics = !request_.topics.has_value() || (context_.version() == 0 && request_.topics->empty());
+    if (all_topics) {
+      co_await DescribeAllTopics();
+    } else {
+      co_await DescribeRequestedTopics();
+    }
+    // There is no suspension from here on, so every leader is among the brokers.
+    const GatewayRegistry& gateways = context_.gateways();
+    for (const GatewayInfo& gateway : gateways.live()) {
+      response_.brokers.push_back(
+          {.node_id = gateway.broker_id, .host = gateway.address.host, .port = gateway.address.port, .rack = RackOf(gateway)});
+    }
+    response_.cluster_id = ToKafkaClusterId(context_.cluster().id());
+    response_.controller_id = gateways.self().broker_id;
+    for (const TopicPointer& topic : found_) AddTopic(*topic);
+    co_return std::move(response_);
+  }
+
+ private:
+  // The response has no error code of its own, and an empty list would tell the client that its topics were deleted.
+  Task<void> DescribeAllTopics() {
+    const Task<client::Error> describe = Describe({});
+    const client::Error error = co_await describe;
+    if (error.ok() || error.code() == client::ErrorCode::kPermissionDenied || context_.caller().stop.stop_requested()) co_return;
+    context_.SuppressResponse();
+    context_.CloseConnection("cannot list the topics: " + error.ToString());
+  }
+
+  Task<void> DescribeRequestedTopics() {
+    const std::vector<v1::TopicRef> topics = ValidReferences();
+    for (size_t first = 0; first < topics.size(); first += kCallItemsMax) {
+      const std::span<const v1::TopicRef> part = std::span(topics).subspan(first, std::min(kCallItemsMax, topics.size() - first));
+      co_await DescribeOrSplit(part);
+    }
+    for (const v1::TopicRef* topic : missing_) {
+      co_await CreateMissingTopic(topic);
+    }
+  }
+
+  // Without duplicates.
+  std::vector<v1::TopicRef> ValidReferences() {
+    std::vector<v1::TopicRef> topics;
+    std::set<std::pair<std::string, std::string>> seen;
+    for (const wire::MetadataRequestTopic& requested : *request_.topics) {
+      const bool by_id = requested.topic_id != wire::Uuid{};
+      const std::string name = by_id ? "" : requested.name.value_or("");
+      const std::string id = by_id ? FromKafkaUuid(requested.topic_id) : "";
+      if (!seen.emplace(name, id).second) continue;
+      if (!by_id && !IsLegalTopicName(name)) {
+        response_.topics.push_back({.error_code = wire::ErrorCode::kInvalidTopicException, .name = name});
+        continue;
+      }
+      v1::TopicRef& topic = topics.emplace_back();
+      topic.set_name(name);
+      topic.set_topic_id(id);
+    }
+    return topics;
+  }
+
+  // One missing or denied topic fails a call. Bisection finds it with few calls.
+  Task<void> DescribeOrSplit(std::span<const v1::TopicRef> topics) {
+    const Task<client::Error> describe = Describe(topics);
+    const client::Error error = co_await describe;
+    if (error.ok()) co_return;
+    const bool missing = error.reason() == client::reasons::kTopicNotFound;
+    if (topics.size() > 1 && (missing || error.code() == client::ErrorCode::kPermissionDenied)) {
+      std::vector<Task<void>> halves;
+      halves.push_back(DescribeOrSplit(topics.first(topics.size() / 2)));
+      halves.push_back(DescribeOrSplit(topics.subspan(topics.size() / 2)));
+      const Task<void> both = WhenAll(std::move(halves));
+      co_await both;
+    } else if (missing && creates_topics_ && !topics.front().name().empty()) {
+      missing_.push_back(&topics.front());
+    } else {
+      for (const v1::TopicRef& topic : topics) AddError(topic, ToKafkaError(error, ErrorScope::kMetadata));
+    }
+  }
+
+  // No `topics`: all that the client may see.
+  Task<client::Error> Describe(std::span<const v1::TopicRef> topics) {
+    const Task<client::Result<std::vector<TopicPointer>>> call =
+        context_.metadata().Describe(context_.caller(), std::vector<v1::TopicRef>(topics.begin(), topics.end()));
+    const client::Result<std::vector<TopicPointer>> described = co_await call;
+    if (described.ok()) found_.insert(found_.end(), described->begin(), described->end());
+    co_return described.error();
+  }
+
+  Task<void> CreateMissingTopic(const v1::TopicRef* topic) {
+    const Task<client::Result<v1::Topic>> creation = CreateTopic(context_, {.name = topic->name()});
+    const client::Result<v1::Topic> created = co_await creation;
+    const wire::ErrorCode code = ToCreationError(created.error(), ErrorScope::kMetadata);
+    if (code != wire::ErrorCode::kNone && code != wire::ErrorCode::kTopicAlreadyExists) {
+      // Clients retry most of these errors silently.
+      context_.LogWarning("cannot auto-create topic " + Escaped(topic->name()) + ": " + std::string(wire::ErrorName(code)));
+      AddError(*topic, code);
+      co_return;
+    }
+    const Task<client::Error> describe = Describe(std::span(topic, 1));
+    const client::Error error = co_await describe;
+    if (!error.ok()) AddError(*topic, wire::ErrorCode::kLeaderNotAvailable);
+  }
+
+  void AddError(const v1::TopicRef& topic, wire::ErrorCode code) {
+    wire::MetadataResponseTopic& result = response_.topics.emplace_back();
+    const bool by_id = topic.name().empty();
+    result.error_code = by_id && code == wire::ErrorCode::kUnknownTopicOrPartition ? wire::ErrorCode::kUnknownTopicId : code;
+    if (by_id) result.topic_id = ToKafkaUuid(topic.topic_id());
+    else result.name = topic.name();
+  }
+
+  void AddTopic(const v1::TopicMetadata& topic) {
+    const v1::TopicRef& reference = topic.topic().topic();
+    wire::MetadataResponseTopic& result = response_.topics.emplace_back();
+    result.name = reference.name();
+    result.topic_id = ToKafkaUuid(reference.topic_id());
+    result.partitions.reserve(static_cast<size_t>(topic.partitions_size()));
+    for (const v1::Partition& partition : topic.partitions()) {
+      result.partitions.push_back(
+          ToPartitionMetadata(partition, context_.gateways().Pick(reference.name(), partition.partition()).broker_id));
+    }
+  }
+
+  Context& context_;
+  const wire::MetadataRequest& request_;
+  const bool creates_topics_;
+  wire::MetadataResponse response_;
+  std::vector<TopicPointer> found_;
+  std::vector<const v1::TopicRef*> missing_;  // to be created
+};
+
+wire::FindCoordinatorResponseCoordinator LocateCoordinator(Context& context, int8_t key_type, const std::string& key) {
+  wire::FindCoordinatorResponseCoordinator result{.key = key, .node_id = -1, .port = -1};
+  if (key_type == kGroupKeyType) {
+    const GatewayInfo& gateway = context.gateways().Pick(key, 0);
+    result.node_id = gateway.broker_id;
+    result.host = gateway.address.host;
+    result.port = gateway.address.port;
+  } else if (key_type == kTransactionKeyType) {
+    // Every client treats this code as fatal. librdkafka would retry UNSUPPORTED_VERSION for ever.
+    context.LogUnsupported("transactions");
+    result.error_code = wire::ErrorCode::kTransactionalIdAuthorizationFailed;
+    result.error_message = "Flotilla does not support transactions; unset transactional.id";
+  } else {
+    context.LogUnsupported("coordinators of type " + std::to_string(key_type));
+    result.error_code = wire::ErrorCode::kInvalidRequest;
+    result.error_message = "Flotilla has coordinators only for consumer groups";
+  }
+  return result;
+}
+
+}  // namespace
+
+Task<wire::MetadataResponse> HandleMetadata(Context& context, const wire::MetadataRequest& request) {
+  MetadataOperation operation(context, request);
+  co_return co_await operation.Run();
+}
+
+Task<wire::DescribeClusterResponse> HandleDescribeCluster(Context& context, const wire::DescribeClusterRequest& request) {
+  wire::DescribeClusterResponse response;
+  if (request.endpoint_type != kBrokerEndpointType) {
+    const bool known = request.endpoint_type == kControllerEndpointType;
+    response.error_code = known ? wire::ErrorCode::kMismatchedEndpointType : wire::ErrorCode::kUnsupportedEndpointType;
+    response.error_message = "a gateway is a broker endpoint; use bootstrap.servers";
+    co_return std::move(response);
+  }
+  response.cluster_id = ToKafkaClusterId(context.cluster().id());
+  response.controller_id = context.gateways().self().broker_id;
+  for (const GatewayInfo& gateway : context.gateways().live()) {
+    response.brokers.push_back(
+        {.broker_id = gateway.broker_id, .host = gateway.address.host, .port = gateway.address.port, .rack = RackOf(gateway)});
+  }
+  co_return std::move(response);
+}
+
+// Versions up to 3 have one key, and encode only the response's own fields. Later versions encode only `coordinators`.
+Task<wire::FindCoordinatorResponse> HandleFindCoordinator(Context& context, const wire::FindCoordinatorRequest& request) {
+  constexpr int16_t kFirstBatchedVersion = 4;
+  wire::FindCoordinatorResponse response;
+  for (const std::string& key : request.coordinator_keys)
+    response.coordinators.push_back(LocateCoordinator(context, request.key_type, key));
+  if (context.version() < kFirstBatchedVersion) {
+    const wire::FindCoordinatorResponseCoordinator only = LocateCoordinator(context, request.key_type, request.key);
+    response.error_code = only.error_code;
+    response.error_message = only.error_message;
+    response.node_id = only.node_id;
+    response.host = only.host;
+    response.port = only.port;
+  }
+  co_return std::move(response);
+}
+
+}  // namespace flotilla::gateway::kafka

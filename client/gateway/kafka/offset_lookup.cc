@@ -1,0 +1,81 @@
+#include "client/gateway/kafka/offset_lookup.h"
+
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/gateway/cluster/limits.h"
+#include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/topic_creation.h"
+#include "flotilla/v1/consume.pb.h"
+
+namespace flotilla::gateway::kafka {
+namespace {
+
+// A partition without a leader holds the call this long.
+constexpr Duration kOffsetLookupTimeout = std::chrono::seconds(10);
+
+void AddLookupItem(const OffsetLookup& lookup, v1::ListOffsetsRequest& request) {
+  v1::ListOffsetsItem& item = *request.add_items();
+  item.mutable_topic()->set_name(std::string(lookup.topic));
+  item.set_partition(lookup.partition);
+  if (lookup.timestamp >= 0) item.mutable_position()->set_timestamp_ms(lookup.timestamp);
+  else item.mutable_position()->set_point(lookup.timestamp == kLatestTimestamp ? v1::START_POINT_LATEST : v1::START_POINT_EARLIEST);
+}
+
+void SetLookupResult(const v1::ListOffsetsResult& result, OffsetLookup& lookup) {
+  if (result.has_error()) {
+    lookup.error = ToKafkaError(client::Error::From(result.error()), ErrorScope::kFetch);
+  } else if (lookup.timestamp < 0) {
+    lookup.offset = result.offsets().offset();
+  } else if (result.has_timestamp_ms()) {
+    lookup.offset = result.offsets().offset();
+    lookup.record_timestamp = result.timestamp_ms();
+  }
+}
+
+// One call. A denied topic fails the whole call, so each topic is then asked for separately.
+Task<void> CallListOffsets(Context& context, std::vector<OffsetLookup*> lookups) {
+  v1::ListOffsetsRequest request;
+  std::map<std::string_view, std::vector<OffsetLookup*>> by_topic;
+  for (OffsetLookup* lookup : lookups) {
+    AddLookupItem(*lookup, request);
+    by_topic[lookup->topic].push_back(lookup);
+  }
+  CallOptions options;
+  options.timeout = kOffsetLookupTimeout;
+  options.address = context.cluster().nodes().LeaderOf(lookups.front()->topic, lookups.front()->partition);
+  v1::ListOffsetsResponse response;
+  const client::Error error = co_await context.Call(request, response, options);
+
+  if (error.code() == client::ErrorCode::kPermissionDenied && by_topic.size() > 1) {
+    std::vector<Task<void>> calls;
+    calls.reserve(by_topic.size());
+    for (auto& topic : by_topic) calls.push_back(CallListOffsets(context, std::move(topic.second)));
+    const Task<void> all = WhenAll(std::move(calls));
+    co_await all;
+  } else if (error.ok() && std::cmp_equal(response.results_size(), lookups.size())) {
+    for (size_t i = 0; i < lookups.size(); ++i) SetLookupResult(response.results(static_cast<int>(i)), *lookups[i]);
+  } else {
+    const wire::ErrorCode code = error.ok() ? wire::ErrorCode::kUnknownServerError : ToKafkaError(error, ErrorScope::kFetch);
+    for (OffsetLookup* lookup : lookups) lookup->error = code;
+  }
+}
+
+}  // namespace
+
+Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups) {
+  std::vector<OffsetLookup*> pending;
+  for (OffsetLookup& lookup : lookups) {
+    if (!IsLegalTopicName(lookup.topic)) lookup.error = wire::ErrorCode::kUnknownTopicOrPartition;
+    else if (lookup.timestamp < kEarliestTimestamp) lookup.error = wire::ErrorCode::kUnsupportedVersion;  // these need v7 or later
+    else pending.push_back(&lookup);
+    const bool is_last = &lookup == &lookups.back();
+    if (pending.empty() || (pending.size() < kCallItemsMax && !is_last)) continue;
+    const Task<void> call = CallListOffsets(context, std::exchange(pending, {}));
+    co_await call;
+  }
+}
+
+}  // namespace flotilla::gateway::kafka

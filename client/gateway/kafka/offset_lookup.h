@@ -1,0 +1,31 @@
+// Looks up offsets in any number of partitions, with the client's grants. Event loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+#include "client/gateway/kafka/context.h"
+#include "client/gateway/kafka/wire/error_code.h"
+
+namespace flotilla::gateway::kafka {
+
+// The timestamps with which ListOffsets asks for the high watermark and the log start offset.
+inline constexpr int64_t kLatestTimestamp = -1;
+inline constexpr int64_t kEarliestTimestamp = -2;
+
+struct OffsetLookup {
+  std::string_view topic;
+  int32_t partition = 0;
+  int64_t timestamp = kLatestTimestamp;
+
+  // The result. Both numbers are -1 after an error, and if all records are older than `timestamp`.
+  wire::ErrorCode error = wire::ErrorCode::kNone;
+  int64_t offset = -1;
+  int64_t record_timestamp = -1;
+};
+
+// Sets the results. `context` and `lookups` outlive the task.
+Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups);
+
+}  // namespace flotilla::gateway::kafka

@@ -1,0 +1,281 @@
+// Produce and InitProducerId.
+#include <algorithm>
+#include <map>
+#include <span>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "client/gateway/cluster/limits.h"
+#include "client/gateway/kafka/data_handlers.h"
+#include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/offset_lookup.h"
+#include "client/gateway/kafka/topic_creation.h"
+#include "client/gateway/kafka/wire/produce_records.h"
+
+namespace flotilla::gateway::kafka {
+namespace {
+
+// The range of a request's timeout. The lower bound outlasts an election; the upper ends before a client's request timeout.
+constexpr Duration kProduceTimeoutMin = std::chrono::seconds(5);
+constexpr Duration kProduceTimeoutMax = std::chrono::seconds(25);
+
+ProduceItem ToProduceItem(int32_t partition, wire::ProducedBatch batch) {
+  ProduceItem item{.partition = partition, .content = std::move(batch.content)};
+  item.header.set_record_count(batch.record_count);
+  item.header.set_crc32c(batch.crc32c);
+  if (batch.codec != client::Codec::kNone) {
+    item.header.set_codec(static_cast<v1::Codec>(batch.codec));
+    item.header.set_uncompressed_bytes(batch.uncompressed_bytes);
+  }
+  if (batch.producer_id > 0) {
+    item.header.set_producer_id(batch.producer_id);
+    item.header.set_producer_epoch(batch.producer_epoch);
+    item.header.set_base_sequence(batch.base_sequence);
+    item.header.set_sequence_wraps(true);
+  }
+  return item;
+}
+
+void SetBatchError(const wire::BatchError& error, wire::ProduceResponsePartition& result) {
+  result.error_code = error.code;
+  result.error_message = error.message;
+  if (error.record_index) result.record_errors.push_back({.batch_index = *error.record_index, .batch_index_error_message = error.message});
+}
+
+bool UsesLogAppendTime(const v1::TopicMetadata& topic) {
+  const auto entry = topic.topic().config().find("timestamp_type");
+  return entry != topic.topic().config().end() && entry->second == "append";
+}
+
+class ProduceOperation {
+ public:
+  // The arguments outlive the operation.
+  ProduceOperation(Context& context, const wire::ProduceRequest& request) : context_(context), request_(request) {}
+
+  Task<wire::ProduceResponse> Run() {
+    co_await Transcode();
+    ProduceStreams& streams = context_.connection().produce_streams;
+    const auto has_moved = [&streams](const Batch& batch) { return streams.HasMoved(*batch.topic, batch.item.partition); };
+    if (std::any_of(batches_.begin(), batches_.end(), has_moved)) {
+      co_await streams.Drain();
+    }
+    std::vector<Task<void>> calls;
+    for (NodeCall& call : GroupIntoCalls()) calls.push_back(Send(std::move(call)));
+    const Task<void> all = WhenAll(std::move(calls));
+    all.Start();
+    context_.AllowNextProduce();
+    co_await all;
+    co_return std::move(response_);
+  }
+
+ private:
+  struct Batch {
+    const std::string* topic = nullptr;
+    ProduceItem item;
+    wire::ProduceResponsePartition* result = nullptr;
+  };
+  struct NodeCall {
+    std::string address;
+    ProduceCall call;
+    size_t bytes = 0;
+    std::vector<wire::ProduceResponsePartition*> results;  // one per item
+  };
+
+  Task<void> Transcode() {
+    EventLoop& loop = context_.loop();
+    response_.responses.reserve(request_.topic_data.size());  // the batches refer to their results
+    size_t next_yield = kTranscodedBytesPerYield;
+    size_t received_bytes = 0;
+    for (const wire::ProduceRequestTopic& topic : request_.topic_data) {
+      wire::ProduceResponseTopic& results = response_.responses.emplace_back();
+      results.name = topic.name;
+      results.partition_responses.reserve(topic.partition_data.size());
+      for (const wire::ProduceRequestPartition& partition : topic.partition_data) {
+        const size_t transcoded_bytes = received_bytes + wire::kRequestDecompressedBytesMax - decompression_.bytes_left;
+        if (transcoded_bytes >= next_yield) {
+          next_yield = transcoded_bytes + kTranscodedBytesPerYield;
+          co_await Yield(loop);
+        }
+        AddBatch(topic.name, partition, results.partition_responses.emplace_back());
+        received_bytes += partition.records.size();
+      }
+    }
+  }
+
+  void AddBatch(const std::string& topic, const wire::ProduceRequestPartition& partition, wire::ProduceResponsePartition& result) {
+    result.index = partition.index;
+    result.base_offset = -1;
+    result.error_code = CheckRequest(topic);
+    if (result.error_code != wire::ErrorCode::kNone) return;
+    wire::ProduceResult transcoded = wire::TranscodeProduced(partition.records.view(), {.api_version = context_.version()}, decompression_);
+    if (const auto* error = std::get_if<wire::BatchError>(&transcoded)) return SetBatchError(*error, result);
+    auto& batch = std::get<wire::ProducedBatch>(transcoded);
+    if (batch.content.size() > kProduceCallBytesMax) {
+      const std::string message = "the batch has more than " + std::to_string(kProduceCallBytesMax) + " bytes; send smaller batches";
+      return SetBatchError({.code = wire::ErrorCode::kMessageTooLarge, .message = message}, result);
+    }
+    batches_.push_back({.topic = &topic, .item = ToProduceItem(partition.index, std::move(batch)), .result = &result});
+  }
+
+  wire::ErrorCode CheckRequest(const std::string& topic) const {
+    if (request_.acks < -1 || request_.acks > 1) return wire::ErrorCode::kInvalidRequiredAcks;
+    if (!request_.transactional_id.value_or("").empty()) return wire::ErrorCode::kTransactionalIdAuthorizationFailed;
+    return IsLegalTopicName(topic) ? wire::ErrorCode::kNone : wire::ErrorCode::kUnknownTopicOrPartition;
+  }
+
+  // One call per topic and leader, or more if the batches exceed the limits of a call. acks=1 waits for the quorum too: it costs little
+  // more, and no acknowledged record is lost.
+  std::vector<NodeCall> GroupIntoCalls() {
+    const v1::Acks acks = request_.acks == 0 ? v1::ACKS_NONE : v1::ACKS_QUORUM;
+    std::vector<NodeCall> calls;
+    std::map<std::pair<const std::string*, std::string>, size_t> open_calls;  // indexes by topic and address
+    for (Batch& batch : batches_) {
+      const std::string address = context_.connection().produce_streams.Route(*batch.topic, batch.item.partition);
+      const size_t bytes = batch.item.content.size() + kProduceItemOverheadBytes;
+      size_t& index = open_calls.try_emplace({batch.topic, address}, calls.size()).first->second;
+      if (index == calls.size() || calls[index].results.size() == kCallItemsMax || calls[index].bytes + bytes > kProduceCallBytesMax) {
+        index = calls.size();
+        calls.push_back({.address = address, .call = {.topic = *batch.topic, .acks = acks}});
+      }
+      calls[index].bytes += bytes;
+      calls[index].call.items.push_back(std::move(batch.item));
+      calls[index].results.push_back(batch.result);
+    }
+    return calls;
+  }
+
+  // Queues the call before it first suspends.
+  Task<void> Send(NodeCall node_call) {
+    const std::string topic = node_call.call.topic;
+    std::vector<bool> is_first_batch;
+    is_first_batch.reserve(node_call.call.items.size());
+    for (const ProduceItem& item : node_call.call.items) {
+      is_first_batch.push_back(item.header.producer_id() != 0 && item.header.base_sequence() == 0);
+    }
+    const Duration timeout = std::clamp<Duration>(std::chrono::milliseconds(request_.timeout_ms), kProduceTimeoutMin, kProduceTimeoutMax);
+    const Task<ProduceOutcome> sent =
+        context_.connection().produce_streams.Send(context_.caller(), node_call.address, std::move(node_call.call), timeout);
+    const ProduceOutcome outcome = co_await sent;
+    response_.throttle_time_ms = std::max(response_.throttle_time_ms, outcome.throttle_ms);
+    const std::span<wire::ProduceResponsePartition* const> results(node_call.results);
+    for (size_t i = 0; i < results.size(); ++i) {
+      SetResult(outcome, static_cast<int>(i), *results[i]);
+      TrackFirstBatch(topic, is_first_batch[i], *results[i]);
+    }
+    co_await AddLogStartOffsets(topic, results);
+    co_await ApplyTimestampType(topic, results);
+  }
+
+  static void SetResult(const ProduceOutcome& outcome, int index, wire::ProduceResponsePartition& result) {
+    client::Error error = outcome.error;
+    if (error.ok() && outcome.response.results(index).has_error()) error = client::Error::From(outcome.response.results(index).error());
+    if (!error.ok()) {
+      result.error_code = ToKafkaError(error, ErrorScope::kProduce);
+      result.error_message = std::string(error.message());
+      return;
+    }
+    result.log_start_offset = 0;  // the nodes do not report it, and clients use it only with UNKNOWN_PRODUCER_ID
+    for (const v1::Placement& placement : outcome.response.results(index).placements()) {
+      result.base_offset = placement.base_offset();
+      if (placement.append_timestamp_ms() != 0) result.log_append_time_ms = placement.append_timestamp_ms();
+    }
+  }
+
+  // If a producer's first batch failed, the partition does not know the producer of the batches behind it. The client has to send them
+  // again in order, as after any gap. UNKNOWN_PRODUCER_ID would make it change its epoch instead, or give up.
+  void TrackFirstBatch(const std::string& topic, bool is_first_batch, wire::ProduceResponsePartition& result) {
+    auto& failed = context_.connection().failed_first_batches;
+    if (result.error_code == wire::ErrorCode::kNone) {
+      if (!failed.empty()) failed.erase({topic, result.index});
+    } else if (is_first_batch) {
+      if (failed.size() < kFailedFirstBatchesMax) failed.emplace(topic, result.index);
+    } else if (result.error_code == wire::ErrorCode::kUnknownProducerId && failed.contains({topic, result.index})) {
+      result.error_code = wire::ErrorCode::kOutOfOrderSequenceNumber;
+    }
+  }
+
+  // The Java client decides by the log start offset whether it may continue after UNKNOWN_PRODUCER_ID. `topic` outlives the task.
+  Task<void> AddLogStartOffsets(const std::string& topic, std::span<wire::ProduceResponsePartition* const> results) {
+    Context& context = context_;
+    for (wire::ProduceResponsePartition* result : results) {
+      if (result->error_code != wire::ErrorCode::kUnknownProducerId) continue;
+      OffsetLookup start{.topic = topic, .partition = result->index, .timestamp = kEarliestTimestamp};
+      const std::span<OffsetLookup> lookups(&start, 1);
+      co_await LookUpOffsets(context, lookups);
+      result->log_start_offset = std::max<int64_t>(start.offset, 0);
+    }
+  }
+
+  // Only a topic with LogAppendTime reports the append time. The cached lookup also keeps the partitions' leaders known. `topic` outlives
+  // the task.
+  Task<void> ApplyTimestampType(const std::string& topic, std::span<wire::ProduceResponsePartition* const> results) {
+    const auto succeeded = [](const wire::ProduceResponsePartition* result) { return result->error_code == wire::ErrorCode::kNone; };
+    if (std::none_of(results.begin(), results.end(), succeeded)) co_return;
+    v1::TopicRef reference;
+    reference.set_name(topic);
+    const Task<client::Result<TopicPointer>> lookup = context_.metadata().Find(std::move(reference), context_.caller().stop);
+    const client::Result<TopicPointer> found = co_await lookup;
+    if (found.ok() && UsesLogAppendTime(**found)) co_return;
+    for (wire::ProduceResponsePartition* result : results) result->log_append_time_ms = -1;
+  }
+
+  Context& context_;
+  const wire::ProduceRequest& request_;
+  wire::ProduceResponse response_;
+  wire::DecompressionBudget decompression_;
+  std::vector<Batch> batches_;
+};
+
+// With acks=0 there is no response. A closed connection makes the client refresh its metadata.
+void CloseOnProduceError(Context& context, const wire::ProduceResponse& response) {
+  for (const wire::ProduceResponseTopic& topic : response.responses) {
+    for (const wire::ProduceResponsePartition& result : topic.partition_responses) {
+      if (result.error_code == wire::ErrorCode::kNone) continue;
+      return context.CloseConnection("Produce with acks=0 failed: topic=" + Escaped(topic.name) +
+                                     " error=" + std::string(wire::ErrorName(result.error_code)));
+    }
+  }
+}
+
+}  // namespace
+
+Task<wire::ProduceResponse> HandleProduce(Context& context, const wire::ProduceRequest& request) {
+  if (!request.transactional_id.value_or("").empty()) context.LogUnsupported("transactions");
+  ProduceOperation operation(context, request);
+  wire::ProduceResponse response = co_await operation.Run();
+  if (request.acks == 0) {
+    context.SuppressResponse();
+    CloseOnProduceError(context, response);
+  }
+  co_return std::move(response);
+}
+
+// As in Kafka, a producer without a transactional id always gets a new producer id.
+Task<wire::InitProducerIdResponse> HandleInitProducerId(Context& context, const wire::InitProducerIdRequest& request) {
+  wire::InitProducerIdResponse response;
+  response.producer_epoch = -1;
+  if (!request.transactional_id.value_or("").empty()) {
+    context.LogUnsupported("transactions");
+    response.error_code = wire::ErrorCode::kTransactionalIdAuthorizationFailed;
+    co_return response;
+  }
+  const v1::InitProducerRequest call;
+  v1::InitProducerResponse producer;
+  const client::Error error = co_await context.Call(call, producer);
+  if (error.ok()) {
+    response.producer_id = producer.producer_id();
+    response.producer_epoch = static_cast<int16_t>(producer.producer_epoch());
+  } else if (error.code() == client::ErrorCode::kPermissionDenied) {
+    response.error_code = wire::ErrorCode::kClusterAuthorizationFailed;
+  } else {
+    // After COORDINATOR_NOT_AVAILABLE the Java client would look for a transaction coordinator.
+    const bool transient = error.retry() != client::Retry::kNever;
+    response.error_code = transient ? wire::ErrorCode::kCoordinatorLoadInProgress : wire::ErrorCode::kUnknownServerError;
+  }
+  co_return response;
+}
+
+}  // namespace flotilla::gateway::kafka
