@@ -42,7 +42,7 @@ flotilla_library(
           kafka/data_handlers.cc kafka/fetch_handler.cc kafka/fetch_plan.cc kafka/log_offset_handlers.cc kafka/metadata_handlers.cc
           kafka/offset_lookup.cc kafka/produce_handlers.cc
 
-          kafka/group_handlers.cc
+          kafka/committed_offset_handlers.cc kafka/group_admin_handlers.cc kafka/group_fields.cc kafka/group_handlers.cc
 
           kafka/admin_handlers.cc
           kafka/topic_creation.cc

@@ -52,7 +52,8 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"CONSUMER_GROUP_ACTIVE", KafkaCode::kGroupSubscribedToTopic, ErrorScope::kOffsetDelete},
     {"CONSUMER_GROUP_ACTIVE", KafkaCode::kUnknownMemberId},
     {"COORDINATORS_MISSING", KafkaCode::kCoordinatorNotAvailable},
-    {"LIMIT_EXCEEDED", KafkaCode::kGroupMaxSizeReached, ErrorScope::kGroup},
+    {"LIMIT_EXCEEDED", KafkaCode::kGroupMaxSizeReached, ErrorScope::kClassicGroup},
+    {"LIMIT_EXCEEDED", KafkaCode::kInvalidCommitOffsetSize, ErrorScope::kCommittedOffsets},
     {"LIMIT_EXCEEDED", KafkaCode::kGroupMaxSizeReached, ErrorScope::kConsumerGroupHeartbeat},
 
     {"TOPIC_EXISTS", KafkaCode::kTopicAlreadyExists},
@@ -93,6 +94,9 @@ KafkaCode CodeForTransientError(client::Retry retry, ErrorScope scope) {
     case ErrorScope::kProduce: return retry == client::Retry::kSafe ? KafkaCode::kNotLeaderOrFollower : KafkaCode::kRequestTimedOut;
     case ErrorScope::kFetch: return KafkaCode::kNotLeaderOrFollower;
     case ErrorScope::kMetadata: return KafkaCode::kLeaderNotAvailable;
+    // Every client looks up the coordinator again and retries. KafkaJS stops its consumer after COORDINATOR_NOT_AVAILABLE.
+    case ErrorScope::kClassicGroup:
+    case ErrorScope::kCommittedOffsets: return KafkaCode::kNotCoordinator;
     case ErrorScope::kGroup:
     case ErrorScope::kConsumerGroupHeartbeat:
     case ErrorScope::kDeleteGroups:

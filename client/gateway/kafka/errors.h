@@ -13,7 +13,9 @@ enum class ErrorScope : uint8_t {
   kProduce,
   kFetch,  // also ListOffsets and OffsetForLeaderEpoch
   kMetadata,
-  kGroup,  // also InitProducerId and FindCoordinator
+  kGroup,  // ListGroups, FindCoordinator and InitProducerId
+  kClassicGroup,
+  kCommittedOffsets,
   kConsumerGroupHeartbeat,
   kDeleteGroups,
   kOffsetDelete,

@@ -10,10 +10,15 @@ void RegisterGroupHandlers(DispatchTable& table);  // group_handlers.cc
 void RegisterAdminHandlers(DispatchTable& table);  // admin_handlers.cc
 void RegisterSaslHandlers(DispatchTable& table);   // sasl_handlers.cc
 
+void RegisterCommittedOffsetHandlers(DispatchTable& table);  // committed_offset_handlers.cc
+void RegisterGroupAdminHandlers(DispatchTable& table);       // group_admin_handlers.cc
+
 inline DispatchTable AllHandlers() {
   DispatchTable table;
   RegisterDataHandlers(table);
   RegisterGroupHandlers(table);
+  RegisterCommittedOffsetHandlers(table);
+  RegisterGroupAdminHandlers(table);
   RegisterAdminHandlers(table);
   RegisterSaslHandlers(table);
   return table;

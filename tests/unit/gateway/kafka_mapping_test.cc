@@ -22,6 +22,7 @@ TEST(ErrorMappingTest, TransientErrorGetsACodeThatTheClientRetries) {
   EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_NO_LEADER), ErrorScope::kProduce), 6);
   EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_OUTCOME_UNKNOWN), ErrorScope::kProduce), 7);
   EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_NO_LEADER), ErrorScope::kGroup), 15);
+  EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_NO_LEADER), ErrorScope::kClassicGroup), 16);
 }
 
 TEST(ErrorMappingTest, ScopeSelectsBetweenCodes) {
