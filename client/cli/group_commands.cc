@@ -2,6 +2,8 @@
 #include <chrono>
 #include <map>
 #include <memory>
+#include <utility>
+#include <vector>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -31,9 +33,10 @@ int ListGroups(Session& session, const GroupOptions& options) {
   v1::ListGroupsResponse response;
   if (client::Error error = CallAllPages(session, GroupMethod("ListGroups"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
-  Table table({"GROUP", "MEMBERS", "PARTITIONS"});
+  Table table({"GROUP", "MEMBERS", "PARTITIONS", "TYPE", "STATE", "PROTOCOL-TYPE"});
   for (const v1::GroupSummary& group : response.groups()) {
-    table.Add({group.group(), std::to_string(group.members()), std::to_string(group.partitions())});
+    table.Add({NameText(group.group()), std::to_string(group.members()), std::to_string(group.partitions()), GroupTypeText(group.type()),
+               GroupStateText(group.state()), NameText(group.protocol_type())});
   }
   table.Print(session.out());
   return kExitOk;
@@ -47,13 +50,17 @@ std::string GroupPartitionText(const Row& row) {
 }
 
 void PrintMembers(Session& session, const v1::GetGroupResponse& group) {
-  Table table({"MEMBER", "ADDRESS", "PARTITIONS", "BUSY", "SESSION", "TOPICS", "RACK"});
+  std::vector<std::string> header = {"MEMBER", "ADDRESS", "PARTITIONS", "BUSY", "SESSION", "TOPICS", "RACK"};
+  const auto has_client_id = [](const v1::GroupMember& member) { return !member.client_id().empty(); };
+  if (std::any_of(group.members().begin(), group.members().end(), has_client_id)) header.emplace_back("CLIENT");
+  Table table(std::move(header));
   for (const v1::GroupMember& member : group.members()) {
     std::string topics;
     for (const std::string& topic : member.topics()) topics += (topics.empty() ? "" : ",") + topic;
+    if (!member.topic_regex().empty()) topics += (topics.empty() ? "/" : ",/") + NameText(member.topic_regex()) + "/";
     const int64_t busy_ms = member.busy_since_ms() == 0 ? 0 : SystemClock().WallMillis() - member.busy_since_ms();
     table.Add({NameOf(member), member.address(), std::to_string(member.partitions()), busy_ms <= 0 ? "" : SpanText(busy_ms),
-               SpanText(member.session_left_ms()), topics, member.rack()});
+               SpanText(member.session_left_ms()), topics, member.rack(), NameText(member.client_id())});
   }
   table.Print(session.out());
 }
@@ -69,7 +76,7 @@ void ReportBlockingRecord(Session& session, const std::string& group, const v1::
     return;
   }
   session.Say(GroupPartitionText(partition) + ": the record at offset " + std::to_string(partition.offset()) + " " + why +
-              "; to inspect and skip it: flotilla group skip " + group + " " + GroupPartitionText(partition));
+              "; to inspect and skip it: flotilla group skip " + NameText(group) + " " + GroupPartitionText(partition));
 }
 
 // A single word, so that the columns can be split at spaces.
@@ -110,14 +117,28 @@ void PrintPartitions(Session& session, const v1::GetGroupResponse& group) {
   for (const v1::GroupPartition& partition : group.partitions()) ReportBlockingRecord(session, group.group(), partition);
 }
 
+std::string ClassicGroupText(const v1::GetGroupResponse& group) {
+  std::string text = "classic group, state " + GroupStateText(group.state()) + ", generation " + std::to_string(group.generation()) +
+                     ", protocol type " + NameText(group.protocol_type());
+  if (!group.protocol().empty()) text += ", protocol " + NameText(group.protocol());
+  for (const v1::GroupMember& member : group.members()) {
+    if (member.member() == group.leader()) text += ", leader " + NameOf(member);
+  }
+  return text;
+}
+
 void PrintDescription(Session& session, const v1::GetGroupResponse& group) {
+  const bool classic = group.type() == v1::GROUP_TYPE_CLASSIC;
+  // Groups such as Kafka Connect's share no partitions.
+  const bool with_partitions = !classic || !group.partitions().empty();
+  if (classic) session.Say(ClassicGroupText(group));
   if (group.members().empty()) {
     session.Say("the group has no members");
   } else {
     PrintMembers(session, group);
-    session.out() << "\n";
+    if (with_partitions) session.out() << "\n";
   }
-  PrintPartitions(session, group);
+  if (with_partitions) PrintPartitions(session, group);
   if (group.last_change().empty()) return;
   std::string text = "last rebalance at " + TimeText(group.last_change_time_ms()) + ": " + group.last_change();
   if (group.partitions_changing_hands() != 0) {

@@ -10,6 +10,43 @@ namespace flotilla::cli {
 
 std::string GroupMethod(const char* name) { return std::string("/flotilla.v1.GroupService/") + name; }
 
+std::string NameText(std::string_view name) {
+  constexpr std::string_view kHexDigits = "0123456789abcdef";
+  // U+0080 to U+009F are control characters, and U+00A0 is a space.
+  const auto starts_control = [name](size_t at) {
+    return name[at] == '\xc2' && at + 1 < name.size() && static_cast<unsigned char>(name[at + 1]) <= 0xa0;
+  };
+  std::string text;
+  for (size_t i = 0; i < name.size(); ++i) {
+    const auto byte = static_cast<unsigned char>(name[i]);
+    if (byte <= ' ' || byte == '\\' || byte == 0x7f || starts_control(i) || (i > 0 && starts_control(i - 1))) {
+      text += {'\\', 'x', kHexDigits[byte >> 4U], kHexDigits[byte & 0xfU]};
+    } else {
+      text += name[i];
+    }
+  }
+  return text;
+}
+
+std::string GroupTypeText(v1::GroupType type) {
+  switch (type) {
+    case v1::GROUP_TYPE_CONSUMER: return "consumer";
+    case v1::GROUP_TYPE_CLASSIC: return "classic";
+    default: return "";
+  }
+}
+
+std::string GroupStateText(v1::GroupState state) {
+  switch (state) {
+    case v1::GROUP_STATE_EMPTY: return "empty";
+    case v1::GROUP_STATE_STABLE: return "stable";
+    case v1::GROUP_STATE_PREPARING_REBALANCE: return "preparing-rebalance";
+    case v1::GROUP_STATE_COMPLETING_REBALANCE: return "completing-rebalance";
+    case v1::GROUP_STATE_RECONCILING: return "reconciling";
+    default: return "";
+  }
+}
+
 client::Error GroupUsage(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, std::move(message));
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "client/cli/session.h"
 #include "flotilla/v1/group.pb.h"
@@ -10,6 +11,11 @@ namespace flotilla::cli {
 
 // "/flotilla.v1.GroupService/Poll" for "Poll".
 std::string GroupMethod(const char* name);
+// A name that a client chose, as one word for a table: spaces, backslashes and control characters are written as \xHH.
+std::string NameText(std::string_view name);
+// "classic", "preparing-rebalance"; empty if the broker did not report it.
+std::string GroupTypeText(v1::GroupType type);
+std::string GroupStateText(v1::GroupState state);
 client::Error GroupUsage(std::string message);
 client::Result<v1::GetGroupResponse> GetGroup(Session& session, const std::string& group);
 // Prints the old and the new committed offsets.

@@ -49,9 +49,14 @@ flotilla_library(
     disk/disk_watch.cc
     disk/log_stats.cc
     groups/backlogs.cc
+    groups/classic_calls.cc
+    groups/classic_waits.cc
+    groups/describe_group.cc
     groups/group_access.cc
     groups/group_calls.cc
+    groups/group_commits.cc
     groups/group_lag.cc
+    groups/group_maintenance.cc
     groups/group_offsets.cc
     groups/group_rules.cc
     groups/group_stream.cc
@@ -59,6 +64,7 @@ flotilla_library(
     groups/offset_resolver.cc
     groups/polled_records.cc
     groups/polls.cc
+    groups/subscriptions.cc
     locks/fence_calls.cc
     locks/key_watches.cc
     locks/local_copies.cc

@@ -81,8 +81,6 @@ WITHOUT_HANDLER = {
     "Authenticate",
     "LoginScram",
     "ConsumerHeartbeat",
-    "JoinClassic",
-    "SyncClassic",
 }
 
 

@@ -1,7 +1,6 @@
 #include "server/broker/coordinators/coordinator_registry.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -14,9 +13,8 @@
 namespace flotilla::broker {
 namespace {
 
-// Session timeouts and new topics are checked twice a second.
-constexpr Duration kCheckInterval = std::chrono::milliseconds(500);
-constexpr Duration kSweepInterval = std::chrono::hours(1);
+// How soon a new leader loads its partitions without a request.
+constexpr Duration kLoadInterval = std::chrono::milliseconds(500);
 
 }  // namespace
 
@@ -64,21 +62,6 @@ Coordinator& CoordinatorRegistry::CoordinatorOf(GroupId group) {
   return *coordinator;
 }
 
-SubscriptionMatch CoordinatorRegistry::MatchSubscription(const TopicTexts& topics) const {
-  const groups::TopicShapes there = ShapesOf(member_.image(), topics);
-  const auto missing = std::find_if(topics.begin(), topics.end(), [&there](const std::string& wanted) {
-    return std::none_of(there.begin(), there.end(), [&wanted](const auto& shape) { return groups::MatchesTopic(wanted, shape.first); });
-  });
-  if (missing == topics.end()) return {};
-  return {.missing = *missing, .nothing_there = there.empty() && missing->back() != '*'};
-}
-
-Status CoordinatorRegistry::FollowSubscription(const TopicTexts& topics, groups::Group* group, groups::Now now) const {
-  std::set<std::string> wanted = group->Subscriptions();
-  wanted.insert(topics.begin(), topics.end());
-  return group->Follow(ShapesOf(member_.image(), wanted), now);
-}
-
 raft::Tick CoordinatorRegistry::WaitUntil(uint64_t call, Duration wait) const {
   const raft::Tick deadline = member_.board.DeadlineOf(call);
   const raft::Tick margin = member_.time.Ticks(limits::kLongPollMargin);
@@ -88,55 +71,8 @@ raft::Tick CoordinatorRegistry::WaitUntil(uint64_t call, Duration wait) const {
 void CoordinatorRegistry::Tick() {
   for (auto& [group, coordinator] : coordinators_) coordinator->Tick();
   if (check_at_ > member_.time.now()) return;
-  check_at_ = member_.time.In(kCheckInterval);
+  check_at_ = member_.time.In(kLoadInterval);
   LoadLedPartitions();
-  const bool sweep = sweep_at_ <= member_.time.now();
-  if (sweep) sweep_at_ = member_.time.In(kSweepInterval);
-  const bool follow = seen_ != member_.metadata.image()->version;
-  seen_ = member_.metadata.image()->version;
-  for (auto& [group, coordinator] : coordinators_) {
-    if (!coordinator->ready()) continue;
-    std::vector<std::string> changed = coordinator->groups().Expire(coordinator->now());
-    if (follow) FollowTopics(group, *coordinator);
-    if (follow || sweep) ForgetTopics(*coordinator);
-    if (sweep) coordinator->groups().Sweep(coordinator->now().wall_ms);
-    if (!coordinator->groups().changed()) continue;
-    coordinator->WriteSoon();
-    for (const std::string& name : changed) listener_.OnGroupChanged(group, name);
-  }
-}
-
-// Groups with members adopt new topics.
-void CoordinatorRegistry::FollowTopics(GroupId group, Coordinator& coordinator) {
-  const metadata::Image& image = member_.image();
-  std::vector<std::string> active;
-  for (const auto& [name, entry] : coordinator.groups().groups()) {
-    if (!entry->members().empty()) active.push_back(name);
-  }
-  for (const std::string& name : active) {
-    groups::Group& found = *coordinator.groups().Find(name);
-    // A group that would have too many partitions stays unchanged. Its members get the error with their next calls.
-    (void)found.Follow(ShapesOf(image, found.Subscriptions()), coordinator.now());
-    listener_.OnGroupChanged(group, name);
-  }
-}
-
-void CoordinatorRegistry::ForgetTopics(Coordinator& coordinator) {
-  const auto gone = [this, &coordinator] {
-    std::set<std::pair<std::string, Uuid>> topics;
-    for (const auto& [name, group] : coordinator.groups().groups()) {
-      for (const auto& [id, partition] : group->partitions()) {
-        if (member_.image().FindTopic(id.topic) == nullptr) topics.emplace(name, id.topic);
-      }
-    }
-    return topics;
-  };
-  if (gone().empty()) return;
-  member_.board.SyncMetadata([&coordinator, gone](const Status& synced) {
-    if (!synced.ok() || !coordinator.ready()) return;
-    for (const auto& [name, topic] : gone()) coordinator.groups().Find(name)->ForgetTopic(topic);
-    coordinator.WriteSoon();
-  });
 }
 
 }  // namespace flotilla::broker

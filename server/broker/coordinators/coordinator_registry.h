@@ -7,7 +7,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,16 +14,6 @@
 #include "server/broker/coordinators/coordinator.h"
 
 namespace flotilla::broker {
-
-using TopicTexts = google::protobuf::RepeatedPtrField<std::string>;
-
-// How a subscription matches the topics that this node knows.
-struct SubscriptionMatch {
-  // The first entry that matches no topic, if any.
-  std::optional<std::string> missing;
-  // No entry matches a topic, and `missing` is a full name, not a pattern.
-  bool nothing_there = false;
-};
 
 class CoordinatorRegistry {
  public:
@@ -56,9 +45,6 @@ class CoordinatorRegistry {
   // Returns the coordinators that are current().
   std::vector<Coordinator*> Ready() const;
 
-  SubscriptionMatch MatchSubscription(const TopicTexts& topics) const;
-  // Makes the group follow the caller's `topics` and its members' subscriptions. LIMIT_EXCEEDED.
-  Status FollowSubscription(const TopicTexts& topics, groups::Group* group, groups::Now now) const;
   // Returns when a long poll must be answered: after `wait`, or shortly before the call's deadline.
   raft::Tick WaitUntil(uint64_t call, Duration wait) const;
   // Makes the group's pending calls check it again.
@@ -69,9 +55,6 @@ class CoordinatorRegistry {
  private:
   // Lock sessions expire on time only if a new leader loads them without waiting for a request.
   void LoadLedPartitions();
-  void FollowTopics(GroupId group, Coordinator& coordinator);
-  // Drops the offsets of deleted topics. It syncs the metadata first, because this node's image may be older than the groups.
-  void ForgetTopics(Coordinator& coordinator);
 
   const MemberContext member_;
   Random random_;
@@ -80,25 +63,6 @@ class CoordinatorRegistry {
   LeadershipChecks leadership_{member_};
   std::map<GroupId, std::unique_ptr<Coordinator>> coordinators_;
   raft::Tick check_at_ = 0;
-  raft::Tick sweep_at_ = 0;
-  LogIndex seen_;  // version of the metadata that groups have followed
 };
-
-// Returns the topics of the image that match the subscription `wanted`.
-template <typename Subscriptions>
-groups::TopicShapes ShapesOf(const metadata::Image& image, const Subscriptions& wanted) {
-  groups::TopicShapes shapes;
-  const std::string space(metadata::kDefaultNamespace);
-  for (const std::string& text : wanted) {
-    const bool many = !text.empty() && text.back() == '*';
-    const std::string begin = many ? text.substr(0, text.size() - 1) : text;
-    image.topic_names.ForEachFrom({space, begin}, [&](const metadata::TopicName& name, const Uuid& id) {
-      if (name.topic_namespace != space || !groups::MatchesTopic(text, name.name)) return false;
-      shapes[name.name] = {.id = id, .partitions = static_cast<uint32_t>(image.FindTopic(id)->partitions.size())};
-      return many;
-    });
-  }
-  return shapes;
-}
 
 }  // namespace flotilla::broker

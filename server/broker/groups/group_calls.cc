@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "server/broker/groups/describe_group.h"
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
@@ -30,25 +31,32 @@ Duration LongestWaitOf(const Request& request) {
   return std::chrono::milliseconds(std::clamp(request.max_wait_ms(), 0, 60'000));
 }
 
+PartitionId PartitionIdOf(const v1::GroupPartition& row) {
+  return {.topic = *Uuid::FromText(row.topic().topic_id()), .partition = static_cast<uint32_t>(row.partition())};
+}
+
+uint32_t KafkaLevelIf(bool needed) { return needed ? feature::kKafkaGroups.level : 0; }
+
+uint32_t LevelOfHeartbeat(const v1::HeartbeatRequest& request) {
+  return KafkaLevelIf(request.has_generation() || !request.instance().empty());
+}
+
+uint32_t LevelOfLeave(const v1::LeaveGroupRequest& request) { return KafkaLevelIf(!request.members().empty()); }
+
 uint32_t LevelOfCommit(const v1::CommitOffsetsRequest& request) {
+  const auto has_metadata = [](const v1::GroupOffset& offset) { return !offset.metadata().empty(); };
+  const bool with_metadata = std::any_of(request.offsets().begin(), request.offsets().end(), has_metadata);
+  if (with_metadata || request.has_generation() || !request.instance().empty()) return feature::kKafkaGroups.level;
   return request.member().empty() ? 0 : feature::kSelfFetchingMembers.level;
 }
 
-Status HasMembers(const Group& group) {
-  return Refuse(Refusal::kConsumerGroupActive, "group " + Quoted(group.name()) + " has " + std::to_string(group.members().size()) +
-                                                   " members: " + HoldersOf(group) + "; stop them, or use force")
-      .With("consumer_group", group.name())
-      .With("members", group.members().size());
-}
-
-Status Fenced(const v1::CommitOffsetsRequest& request, const PartitionId& partition, const metadata::Image& image) {
-  const metadata::Topic* topic = TopicInUse(image, partition.topic);
-  const std::string name = topic == nullptr ? partition.topic.ToString() : topic->name;
-  return Refuse(Refusal::kFenced, "partition " + name + "/" + std::to_string(partition.partition) + " is not assigned to member " +
-                                      Quoted(request.member()) + " of group " + Quoted(request.group()) +
-                                      " at this epoch; nothing was committed; call JoinGroup for the current assignment")
-      .With("topic", name)
-      .With("partition", partition.partition);
+// Older nodes refuse the wider group names and the longer instance ids.
+template <typename Request>
+uint32_t LevelOfNames(const Request& request) {
+  if constexpr (requires { request.instance(); }) {
+    if (IsLongInstanceId(request.instance())) return feature::kKafkaGroups.level;
+  }
+  return KafkaLevelIf(IsWideGroupName(request.group()));
 }
 
 }  // namespace
@@ -58,6 +66,7 @@ void GroupCalls::Register(std::string_view name, void (GroupCalls::*serve)(uint6
                           CoordinatorRouter::Route<Request> route) {
   route.group = [this](const Request& request) { return coordinators_.GroupFor(request.group()); };
   route.serve = std::bind_front(serve, this);
+  route.level = [own = route.level](const Request& request) { return std::max(own ? own(request) : 0U, LevelOfNames(request)); };
   router_.Register(name, std::move(route));
 }
 
@@ -68,13 +77,19 @@ GroupCalls::GroupCalls(const MemberContext& member, raft::Executor& workers, Ran
       resolver_(member_, coordinators_),
       polls_(member_, workers, coordinators_, resolver_),
       joins_(member_, coordinators_, resolver_),
+      classic_waits_(member_, coordinators_),
+      maintenance_(member_, coordinators_),
       lag_watch_(member_, coordinators_) {
   Register("Poll", &GroupCalls::Poll, {.wait = LongestWaitOf<v1::PollRequest>});
   Register("JoinGroup", &GroupCalls::JoinGroup,
            {.wait = LongestWaitOf<v1::JoinGroupRequest>, .level = Needs(feature::kSelfFetchingMembers)});
-  Register("Heartbeat", &GroupCalls::Heartbeat);
-  Register("LeaveGroup", &GroupCalls::Leave);
-  Register<v1::CommitOffsetsRequest>("CommitOffsets", &GroupCalls::Commit, {.level = LevelOfCommit});
+  Register("JoinClassic", &GroupCalls::JoinClassic,
+           {.wait = RequestedWaitOf<v1::JoinClassicRequest>, .level = Needs(feature::kKafkaGroups)});
+  Register("SyncClassic", &GroupCalls::SyncClassic,
+           {.wait = RequestedWaitOf<v1::SyncClassicRequest>, .level = Needs(feature::kKafkaGroups)});
+  Register("Heartbeat", &GroupCalls::Heartbeat, {.level = LevelOfHeartbeat});
+  Register("LeaveGroup", &GroupCalls::Leave, {.level = LevelOfLeave});
+  Register("CommitOffsets", &GroupCalls::Commit, {.level = LevelOfCommit});
   Register("GetOffsets", &GroupCalls::GetOffsets, {.level = Needs(feature::kOffsetCalls)});
   Register("DeleteOffsets", &GroupCalls::DeleteOffsets, {.level = Needs(feature::kOffsetCalls)});
   Register("GetGroup", &GroupCalls::Get);
@@ -91,8 +106,10 @@ GroupCalls::~GroupCalls() = default;
 
 void GroupCalls::Tick() {
   coordinators_.Tick();
+  maintenance_.Tick();
   polls_.Tick();
   joins_.Tick();
+  classic_waits_.Tick();
   lag_watch_.Tick();
   router_.Tick();
 }
@@ -127,9 +144,14 @@ void GroupCalls::WhenLeaderConfirmed(uint64_t id, Coordinator& coordinator, std:
   });
 }
 
+void GroupCalls::FailWhenConfirmed(Coordinator& coordinator, uint64_t id, const Status& error) {
+  coordinator.WhenConfirmed([this, id, error](const Status& confirmed) { member_.board.Fail(id, confirmed.ok() ? error : confirmed); });
+}
+
 // --- Membership
 
 void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
+  if (request.has_generation()) return HeartbeatClassic(id, request);
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
   WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
     Group* group = Current(coordinator, request.group());
@@ -142,6 +164,7 @@ void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
 }
 
 void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
+  if (!request.members().empty()) return LeaveMembers(id, request);
   if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
   Result<groups::PollToken> done = groups::DecodePollToken(request.done());
   if (!done.ok()) return member_.board.Fail(id, done.status());
@@ -157,69 +180,7 @@ void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
   });
 }
 
-// --- Committed offsets
-
-void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
-  const Status valid = request.member().empty() ? Status() : CheckMemberId(request.member(), "member");
-  valid.ok() ? Commit(id, request, false) : member_.board.Fail(id, valid);
-}
-
-void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced) {
-  if (request.offsets().empty() || static_cast<size_t>(request.offsets_size()) > limits::kRequestItemsMax) {
-    return member_.board.Fail(id, Status(request.offsets().empty() ? Reason::kInvalidArgument : Reason::kLimitExceeded,
-                                         std::to_string(request.offsets_size()) + " offsets; commit 1 to " +
-                                             std::to_string(limits::kRequestItemsMax) + " in one call")
-                                      .With("field", "offsets"));
-  }
-  std::map<PartitionId, groups::OffsetCommit> offsets;
-  for (const v1::GroupOffset& commit : request.offsets()) {
-    const Result<metadata::PartitionKey> key = FindPartition(commit.topic(), commit.partition(), member_.image());
-    if (!key.ok() && !synced) {
-      // The topic may just have been created through another node.
-      return member_.board.SyncMetadata([this, id, request](const Status&) { Commit(id, request, true); });
-    }
-    if (!key.ok()) return member_.board.Fail(id, key.status());
-    if (commit.offset() < 0) {
-      return member_.board.Fail(
-          id,
-          Status(Reason::kInvalidArgument, "offset " + std::to_string(commit.offset()) + " is negative").With("field", "offsets.offset"));
-    }
-    if (!request.member().empty() && commit.epoch() <= 0) {
-      return member_.board.Fail(id, Status(Reason::kInvalidArgument, "epoch " + std::to_string(commit.epoch()) + " of partition " +
-                                                                         std::to_string(commit.partition()) +
-                                                                         " is invalid; use the epoch that JoinGroup returned")
-                                        .With("field", "offsets.epoch"));
-    }
-    offsets[{.topic = key->topic, .partition = key->partition}] = {.next = Offset{static_cast<uint64_t>(commit.offset())},
-                                                                   .epoch = static_cast<groups::Epoch>(commit.epoch())};
-  }
-  if (!request.member().empty()) return CommitAsMember(id, request, offsets);
-  WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
-    const Group* there = Current(coordinator, request.group());
-    if (there != nullptr && !there->members().empty()) return member_.board.Fail(id, HasMembers(*there));
-    Group& group = coordinator.groups().Make(request.group());
-    for (const auto& [partition, commit] : offsets) group.ResetTo(partition, commit.next, coordinator.now());
-    AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
-  });
-}
-
-void GroupCalls::CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& request,
-                                const std::map<PartitionId, groups::OffsetCommit>& offsets) {
-  WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
-    Group* group = Current(coordinator, request.group());
-    if (group != nullptr) {
-      if (Status status = group->CheckNotDeparted(request.member()); !status.ok()) return member_.board.Fail(id, status);
-    }
-    const PartitionId* fenced = group == nullptr ? &offsets.begin()->first : group->FirstFenced(request.member(), offsets);
-    if (fenced != nullptr) {
-      return WhenLeaderConfirmed(id, coordinator, [this, id, request, partition = *fenced] {
-        member_.board.Fail(id, Fenced(request, partition, member_.image()));
-      });
-    }
-    group->Commit(offsets, coordinator.now());
-    AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
-  });
-}
+// --- Resetting and deleting
 
 void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
   const bool absolute_offset = request.position().position_case() == v1::StartPosition::kOffset;
@@ -274,6 +235,8 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
         change.set_new_offset(static_cast<int64_t>(state.result.start_offset.value()));
         if (!request.validate_only()) now_there->ResetTo(partition, state.result.start_offset, coordinator.now());
       }
+      if (!request.validate_only() && !found.empty())
+        now_there->RemoveAllKafkaMembers("the committed offsets were reset", coordinator.now());
       polls_.EndAllOf(request.group());
       OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
       AnswerWhenWritten(coordinator, id, response);
@@ -355,65 +318,31 @@ void GroupCalls::Get(uint64_t id, const v1::GetGroupRequest& request) {
 
 void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& coordinator) {
   const Group* group = Current(coordinator, request.group());
-  if (group == nullptr || (group->members().empty() && group->partitions().empty())) {
+  if (group == nullptr || !group->IsVisible()) {
     return coordinator.WhenWritten(
         [this, id, name = request.group()](const Status& written) { member_.board.Fail(id, written.ok() ? NoSuchGroup(name) : written); });
   }
   const groups::Now now = coordinator.now();
-  v1::GetGroupResponse response;
-  response.set_group(request.group());
-  response.set_last_change(group->row().change());
-  response.set_last_change_time_ms(group->row().changed_at_ms());
-  if (const int64_t settled = group->row().settled_at_ms()) response.set_last_change_took_ms(settled - group->row().changed_at_ms());
-  response.set_partitions_changing_hands(static_cast<int32_t>(group->PartitionsRebalancing()));
+  const GroupAudience audience{
+      .image = member_.image(), .principal = member_.board.PrincipalOf(id), .with_member_data = request.with_member_data()};
+  v1::GetGroupResponse response = DescribeConsumerGroup(*group, audience, now);
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
-  const std::string principal = member_.board.PrincipalOf(id);
-  std::map<std::string, int32_t> held;
+  if (!request.with_lag()) return AnswerWhenWritten(coordinator, id, response);
   std::vector<OffsetLookup> offsets;
-  for (const auto& [partition, state] : group->partitions()) {
-    const metadata::Topic* topic = member_.image().FindTopic(partition.topic);
-    if (topic == nullptr || topic->shelved || !security::Sees(member_.image(), principal, *topic)) continue;
-    v1::GroupPartition& row = *response.add_partitions();
-    *row.mutable_topic() = RefOf(*topic);
-    row.set_partition(static_cast<int32_t>(partition.partition));
-    if (state.next) row.set_offset(static_cast<int64_t>(state.next->value()));
-    row.set_member(state.holder);
-    row.set_commit_time_ms(state.committed_at_ms);
-    row.set_lost_deliveries(static_cast<int32_t>(state.lost_deliveries));
-    row.set_not_receivable_bytes(static_cast<int64_t>(state.not_receivable_bytes));
-    ++held[state.holder];
-    if (!request.with_lag()) continue;
-    if (const Status led = CheckHasLeader(member_, partition); !led.ok()) {
+  for (v1::GroupPartition& row : *response.mutable_partitions()) {
+    if (const Status led = CheckHasLeader(member_, PartitionIdOf(row)); !led.ok()) {
       *row.mutable_lag_error() = ToError(led);
-    } else {
-      offsets.push_back({.partition = partition,
-                         .start = state.next ? partition::StartPosition(*state.next) : partition::StartPosition(partition::Earliest{})});
+      continue;
     }
-  }
-  std::sort(response.mutable_partitions()->begin(), response.mutable_partitions()->end(),
-            [](const v1::GroupPartition& a, const v1::GroupPartition& b) {
-              return std::pair(a.topic().name(), a.partition()) < std::pair(b.topic().name(), b.partition());
-            });
-  for (const auto& [name, member] : group->members()) {
-    v1::GroupMember& row = *response.add_members();
-    row.set_member(name);
-    row.set_instance(member.row.instance());
-    row.set_address(member.row.address());
-    for (const std::string& topic : member.row.topics()) {
-      if (security::Sees(member_.image(), principal, security::Kind::kTopic, topic)) row.add_topics(topic);
-    }
-    row.set_partitions(held[name]);
-    row.set_busy_since_ms(member.busy_since_ms);
-    row.set_session_left_ms(SessionLeftMillis(member, now));
-    row.set_rack(member.row.rack());
+    OffsetLookup& lookup = offsets.emplace_back(OffsetLookup{.partition = PartitionIdOf(row), .start = partition::Earliest{}});
+    if (row.has_offset()) lookup.start = Offset{static_cast<uint64_t>(row.offset())};
   }
   // The group may have changed since leadership was confirmed. A reported offset must survive the loss of this leader.
   coordinator.WhenWritten([this, id, offsets, response, now](const Status& written) {
     if (!written.ok()) return member_.board.Fail(id, written);
     LookUpWaiting(id, offsets, [this, id, response, now](const std::map<PartitionId, ReadAnswer>& found) mutable {
       for (v1::GroupPartition& row : *response.mutable_partitions()) {
-        const std::optional<Uuid> topic = Uuid::FromText(row.topic().topic_id());
-        const auto at = found.find({.topic = *topic, .partition = static_cast<uint32_t>(row.partition())});
+        const auto at = found.find(PartitionIdOf(row));
         if (at == found.end()) continue;
         const partition::FetchResult& read = at->second.result;
         if (!at->second.status.ok()) {
@@ -451,13 +380,9 @@ void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest
   for (auto at = groups.lower_bound(std::max(prefix, request.after())); at != groups.end(); ++at) {
     const auto& [name, entry] = *at;
     if (name.compare(0, prefix.size(), prefix) != 0 || static_cast<uint32_t>(response.groups_size()) == request.count()) break;
-    if (name == request.after() || (entry->members().empty() && entry->partitions().empty())) continue;
+    if (name == request.after() || !entry->IsVisible()) continue;
     if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kGroup, name)) continue;
-    v1::GroupSummary& summary = *response.add_groups();
-    summary.set_group(name);
-    summary.set_members(static_cast<int32_t>(entry->members().size()));
-    summary.set_partitions(static_cast<int32_t>(std::count_if(entry->partitions().begin(), entry->partitions().end(),
-                                                              [](const auto& state) { return state.second.next.has_value(); })));
+    *response.add_groups() = SummarizeConsumerGroup(*entry);
   }
   AnswerWhenWritten(coordinator, id, response);
 }

@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "flotilla/v1/group.pb.h"
+#include "server/broker/groups/classic_waits.h"
 #include "server/broker/groups/group_lag.h"
+#include "server/broker/groups/group_maintenance.h"
 #include "server/broker/groups/joins.h"
 #include "server/broker/groups/polls.h"
 #include "server/broker/routing/coordinator_router.h"
@@ -22,7 +24,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   ~GroupCalls() override;
 
   void Tick() override;
-  size_t polls() const { return polls_.size() + joins_.size(); }
+  size_t polls() const { return polls_.size() + joins_.size() + classic_waits_.size(); }
   const std::shared_ptr<const GroupLags>& lags() const { return lag_watch_.lags(); }
   CoordinatorRegistry& coordinators() { return coordinators_; }
 
@@ -38,19 +40,34 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   groups::Group* Current(Coordinator& coordinator, const std::string& name);
   template <typename Response>
   void AnswerWhenWritten(Coordinator& coordinator, uint64_t id, const Response& response);
+  // For errors that make a member rejoin: a deposed coordinator must not cause a rebalance.
+  void FailWhenConfirmed(Coordinator& coordinator, uint64_t id, const Status& error);
 
   void Poll(uint64_t id, const v1::PollRequest& request) { polls_.Begin(id, request); }
   void Heartbeat(uint64_t id, const v1::HeartbeatRequest& request);
   void Leave(uint64_t id, const v1::LeaveGroupRequest& request);
   void JoinGroup(uint64_t id, const v1::JoinGroupRequest& request) { joins_.Begin(id, request); }
-  void Commit(uint64_t id, const v1::CommitOffsetsRequest& request);
-  void Commit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced);
-  void CommitAsMember(uint64_t id, const v1::CommitOffsetsRequest& request,
-                      const std::map<groups::PartitionId, groups::OffsetCommit>& offsets);
   void Get(uint64_t id, const v1::GetGroupRequest& request);
   void Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& coordinator);
   void Reset(uint64_t id, const v1::ResetOffsetsRequest& request);
   void Delete(uint64_t id, const v1::DeleteGroupRequest& request);
+
+  // In classic_calls.cc.
+  void JoinClassic(uint64_t id, const v1::JoinClassicRequest& request);
+  void ServeJoinClassic(uint64_t id, const v1::JoinClassicRequest& request, Coordinator& coordinator);
+  void SyncClassic(uint64_t id, const v1::SyncClassicRequest& request);
+  void ServeSyncClassic(uint64_t id, const v1::SyncClassicRequest& request, Coordinator& coordinator);
+  void HeartbeatClassic(uint64_t id, const v1::HeartbeatRequest& request);
+  void LeaveMembers(uint64_t id, const v1::LeaveGroupRequest& request);
+  void ServeLeaveMembers(uint64_t id, const v1::LeaveGroupRequest& request, Coordinator& coordinator);
+
+  // In group_commits.cc.
+  using OffsetCommits = std::map<groups::PartitionId, groups::OffsetCommit>;
+  void Commit(uint64_t id, const v1::CommitOffsetsRequest& request);
+  void ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced);
+  void CommitWithGeneration(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
+  void CommitWithEpochs(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
+  void CommitWithoutMember(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
 
   // In group_offsets.cc.
   void GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request);
@@ -85,10 +102,12 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   void OnDropped(GroupId group, const Status& why) override {
     polls_.OnDropped(group, why);
     joins_.OnDropped(group, why);
+    classic_waits_.OnDropped(group, why);
   }
   void OnGroupChanged(GroupId group, const std::string& name) override {
     polls_.OnGroupChanged(group, name);
     joins_.OnGroupChanged(group, name);
+    classic_waits_.OnGroupChanged(group, name);
   }
 
   const MemberContext member_;
@@ -97,6 +116,8 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   OffsetResolver resolver_;
   Polls polls_;
   Joins joins_;
+  ClassicWaits classic_waits_;
+  GroupMaintenance maintenance_;
   GroupLagWatch lag_watch_;
   uint64_t next_token_ = 1;
   std::map<uint64_t, Lookups> lookups_;                                          // by call

@@ -13,11 +13,12 @@ namespace {
 
 using groups::Group;
 
-v1::GroupOffset OffsetOf(const metadata::Topic& topic, uint32_t partition, Offset next) {
+v1::GroupOffset OffsetOf(const metadata::Topic& topic, uint32_t partition, const Group::Partition& committed) {
   v1::GroupOffset offset;
   *offset.mutable_topic() = RefOf(topic);
   offset.set_partition(static_cast<int32_t>(partition));
-  offset.set_offset(static_cast<int64_t>(next.value()));
+  offset.set_offset(static_cast<int64_t>(committed.next->value()));
+  offset.set_metadata(committed.metadata);
   return offset;
 }
 
@@ -60,7 +61,7 @@ void GroupCalls::AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& requ
     const metadata::Topic* topic = TopicInUse(member_.image(), partition.topic);
     if (topic == nullptr || !state.next || (only && *only != topic->id)) continue;
     if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic)) continue;
-    *response.add_offsets() = OffsetOf(*topic, partition.partition, *state.next);
+    *response.add_offsets() = OffsetOf(*topic, partition.partition, state);
   }
   std::stable_sort(response.mutable_offsets()->begin(), response.mutable_offsets()->end(),
                    [](const v1::GroupOffset& a, const v1::GroupOffset& b) { return a.topic().name() < b.topic().name(); });
@@ -90,7 +91,7 @@ void GroupCalls::AnswerDeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest
   for (const auto& [partition, state] : group->partitions()) {
     if (partition.topic != topic.id || (!only.empty() && !only.contains(partition.partition))) continue;
     ids.push_back(partition);
-    if (state.next) *response.add_offsets() = OffsetOf(topic, partition.partition, *state.next);
+    if (state.next) *response.add_offsets() = OffsetOf(topic, partition.partition, state);
   }
   if (!request.validate_only() && !ids.empty()) group->DeleteOffsets(topic.name, ids, coordinator.now());
   AnswerWhenWritten(coordinator, id, response);

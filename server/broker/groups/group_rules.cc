@@ -3,13 +3,12 @@
 #include <algorithm>
 #include <vector>
 
+#include "server/broker/limits.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {
 namespace {
-
-namespace limits = groups::limits;
 
 Status Wrong(const char* field, std::string message) { return Status(Reason::kInvalidArgument, std::move(message)).With("field", field); }
 
@@ -20,24 +19,31 @@ Status TooMuch(const char* field, int64_t value, int64_t limit) {
       .With("value", std::to_string(value));
 }
 
+Status CheckAtMost(const char* field, size_t value, size_t limit) {
+  return value <= limit ? Status() : TooMuch(field, static_cast<int64_t>(value), static_cast<int64_t>(limit));
+}
+
+Status CheckNotNegative(const char* field, int32_t value) {
+  return value >= 0 ? Status() : Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
+}
+
 // Applies the rules of topic names, with a different message.
-Status CheckName(std::string_view name, const char* field, const std::string& what) {
-  const Status status = metadata::CheckTopicName(name);
-  if (status.ok()) return {};
-  if (name.size() > limits::kGroupNameBytesMax) return TooMuch(field, static_cast<int64_t>(name.size()), limits::kGroupNameBytesMax);
-  return Wrong(field, what + " " + Quoted(name) + " is invalid; use 1 to 249 letters, digits, '.', '_', '-'");
+Status CheckSubscribedName(std::string_view name) {
+  if (metadata::CheckTopicName(name).ok()) return {};
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("topics", name.size(), flotilla::limits::kTopicNameBytesMax));
+  return Wrong("topics", "topic name " + Quoted(name) + " is invalid; use 1 to 249 letters, digits, '.', '_', '-'");
 }
 
 template <typename Request>
 Status CheckTopics(const Request& request) {
   if (request.topics().empty()) return Wrong("topics", "topics is empty; give a topic name, or a prefix followed by *");
-  if (static_cast<size_t>(request.topics_size()) > limits::kTopicsPerMemberMax) {
-    return TooMuch("topics", request.topics_size(), limits::kTopicsPerMemberMax);
+  if (static_cast<size_t>(request.topics_size()) > groups::limits::kTopicsPerMemberMax) {
+    return TooMuch("topics", request.topics_size(), groups::limits::kTopicsPerMemberMax);
   }
   for (const std::string& topic : request.topics()) {
     if (topic == "*") continue;
     const bool beginning = !topic.empty() && topic.back() == '*';
-    FLOTILLA_RETURN_IF_ERROR(CheckName(std::string_view(topic).substr(0, topic.size() - (beginning ? 1 : 0)), "topics", "topic name"));
+    FLOTILLA_RETURN_IF_ERROR(CheckSubscribedName(std::string_view(topic).substr(0, topic.size() - (beginning ? 1 : 0))));
   }
   return {};
 }
@@ -58,29 +64,45 @@ template <typename Request>
 Status CheckMemberCall(const Request& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckGroupName(request.group()));
   FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
-  if (!request.instance().empty()) FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.instance(), "instance"));
+  FLOTILLA_RETURN_IF_ERROR(CheckInstanceId(request.instance()));
   FLOTILLA_RETURN_IF_ERROR(CheckTopics(request));
   FLOTILLA_RETURN_IF_ERROR(CheckRack(request.rack()));
   FLOTILLA_RETURN_IF_ERROR(CheckGroupStart(request.start(), "start"));
-  for (const auto& [field, value] : {std::pair{"max_wait_ms", request.max_wait_ms()}, std::pair{"session_ms", request.session_ms()}}) {
-    if (value < 0) return Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
-  }
-  if (request.session_ms() > limits::kSessionTimeoutMax.count())
-    return TooMuch("session_ms", request.session_ms(), limits::kSessionTimeoutMax.count());
-  if (request.session_ms() != 0 && request.session_ms() < limits::kSessionTimeoutMin.count()) {
-    return Wrong("session_ms", "session_ms " + std::to_string(request.session_ms()) + " is too short; use " +
-                                   std::to_string(limits::kSessionTimeoutMin.count()) +
-                                   " or more, or omit it for a session timeout of one minute");
-  }
-  return {};
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("max_wait_ms", request.max_wait_ms()));
+  return CheckSessionTimeout(request.session_ms());
 }
 
 }  // namespace
 
-Status CheckGroupName(std::string_view name) { return CheckName(name, "group", "group name"); }
+// Protobuf has checked that the name is UTF-8.
+Status CheckGroupName(std::string_view name) {
+  if (name.empty()) return Wrong("group", "the group name is empty; use 1 to 255 bytes of UTF-8");
+  return CheckAtMost("group", name.size(), groups::limits::kGroupNameBytesMax);
+}
+
+bool IsWideGroupName(std::string_view name) { return !metadata::CheckTopicName(name).ok() && CheckGroupName(name).ok(); }
+
+Status CheckInstanceId(std::string_view id) {
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("instance", id.size(), groups::limits::kInstanceIdBytesMax));
+  if (IsWord(id)) return {};
+  return Wrong("instance", "instance " + Quoted(id) + " is invalid; use 1 to 249 printable ASCII characters without spaces");
+}
+
+bool IsLongInstanceId(std::string_view id) { return id.size() > groups::limits::kMemberIdBytesMax && CheckInstanceId(id).ok(); }
+
+Status CheckSessionTimeout(int32_t session_ms) {
+  const int64_t shortest = groups::limits::kSessionTimeoutMin.count();
+  const int64_t longest = groups::limits::kSessionTimeoutMax.count();
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("session_ms", session_ms));
+  if (session_ms > longest) return TooMuch("session_ms", session_ms, longest);
+  if (session_ms == 0 || session_ms >= shortest) return {};
+  return Wrong("session_ms", "session_ms " + std::to_string(session_ms) + " is too short; use " + std::to_string(shortest) +
+                                 " or more, or omit it for a session timeout of one minute");
+}
 
 Status CheckMemberId(std::string_view id, const char* field) {
-  if (id.size() > limits::kMemberIdBytesMax) return TooMuch(field, static_cast<int64_t>(id.size()), limits::kMemberIdBytesMax);
+  if (id.size() > groups::limits::kMemberIdBytesMax)
+    return TooMuch(field, static_cast<int64_t>(id.size()), groups::limits::kMemberIdBytesMax);
   if (!id.empty() && IsWord(id)) return {};
   return Wrong(field, std::string(field) + " " + Quoted(id) +
                           " is invalid; use 1 to 64 printable ASCII characters without spaces, such as a UUID generated at process start");
@@ -105,8 +127,8 @@ Status CheckPoll(const v1::PollRequest& request) {
 
 Status CheckJoin(const v1::JoinGroupRequest& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckMemberCall(request));
-  if (static_cast<size_t>(request.held_size()) > limits::kPartitionsMax)
-    return TooMuch("held", request.held_size(), limits::kPartitionsMax);
+  if (static_cast<size_t>(request.held_size()) > groups::limits::kPartitionsMax)
+    return TooMuch("held", request.held_size(), groups::limits::kPartitionsMax);
   for (const v1::HeldPartition& held : request.held()) {
     if (!Uuid::FromText(held.topic().topic_id()) || held.partition() < 0 || held.epoch() <= 0) {
       return Wrong("held", "held names partition " + std::to_string(held.partition()) + " of topic " + Quoted(held.topic().topic_id()) +
@@ -115,6 +137,74 @@ Status CheckJoin(const v1::JoinGroupRequest& request) {
     }
   }
   return {};
+}
+
+Status CheckJoinClassic(const v1::JoinClassicRequest& request) {
+  FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
+  FLOTILLA_RETURN_IF_ERROR(CheckInstanceId(request.instance()));
+  FLOTILLA_RETURN_IF_ERROR(CheckSessionTimeout(request.session_ms()));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("rebalance_timeout_ms", request.rebalance_timeout_ms()));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("initial_delay_ms", request.initial_delay_ms()));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("max_wait_ms", request.max_wait_ms()));
+  if (const int64_t longest = groups::limits::kInitialRebalanceDelayMax.count(); request.initial_delay_ms() > longest) {
+    return TooMuch("initial_delay_ms", request.initial_delay_ms(), longest);
+  }
+  if (request.reserve_only() && !request.new_member()) return Wrong("reserve_only", "reserve_only needs new_member");
+  if (request.protocol_type().empty()) return Wrong("protocol_type", "protocol_type is empty; give one such as \"consumer\"");
+  if (request.protocols().empty()) return Wrong("protocols", "protocols is empty; give at least one");
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("protocol_type", request.protocol_type().size(), groups::limits::kLabelBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("client_id", request.client_id().size(), groups::limits::kLabelBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("protocols", static_cast<size_t>(request.protocols_size()), groups::limits::kProtocolsPerMemberMax));
+  for (const v1::ClassicProtocol& protocol : request.protocols()) {
+    FLOTILLA_RETURN_IF_ERROR(CheckAtMost("protocols.name", protocol.name().size(), groups::limits::kLabelBytesMax));
+  }
+  return CheckAtMost("topics", static_cast<size_t>(request.topics().names_size()), groups::limits::kPartitionsMax);
+}
+
+Status CheckSyncClassic(const v1::SyncClassicRequest& request) {
+  FLOTILLA_RETURN_IF_ERROR(CheckFencedMember(IdentityOf(request), request.generation()));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("max_wait_ms", request.max_wait_ms()));
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("assignments", static_cast<size_t>(request.assignments_size()), groups::limits::kMembersMax));
+  size_t partitions = 0;
+  for (const v1::ClassicAssignment& assignment : request.assignments()) {
+    for (const v1::TopicPartitions& topic : assignment.partitions().topics()) partitions += static_cast<size_t>(topic.partitions_size());
+  }
+  return CheckAtMost("assignments.partitions", partitions, groups::limits::kPartitionsMax);
+}
+
+Status CheckFencedMember(const groups::MemberIdentity& member, int32_t generation) {
+  FLOTILLA_RETURN_IF_ERROR(CheckMemberId(member.member, "member"));
+  FLOTILLA_RETURN_IF_ERROR(CheckInstanceId(member.instance));
+  return CheckNotNegative("generation", generation);
+}
+
+// An id that no member can have is not an error of the call: its entry gets UNKNOWN_MEMBER.
+Status CheckLeavingMembers(const v1::LeaveGroupRequest& request) {
+  if (!request.member().empty() || !request.done().empty()) return Wrong("members", "members cannot be combined with member or done");
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("members", static_cast<size_t>(request.members_size()), groups::limits::kMembersMax));
+  for (const v1::LeavingMember& leaving : request.members()) {
+    FLOTILLA_RETURN_IF_ERROR(CheckAtMost("members.member", leaving.member().size(), groups::limits::kLabelBytesMax));
+  }
+  return {};
+}
+
+Status CheckCommit(const v1::CommitOffsetsRequest& request) {
+  if (request.has_generation()) FLOTILLA_RETURN_IF_ERROR(CheckFencedMember(IdentityOf(request), request.generation()));
+  if (IsFencedByEpoch(request)) FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
+  if (!request.offsets().empty() && static_cast<size_t>(request.offsets_size()) <= limits::kRequestItemsMax) return {};
+  return Status(
+             request.offsets().empty() ? Reason::kInvalidArgument : Reason::kLimitExceeded,
+             std::to_string(request.offsets_size()) + " offsets; commit 1 to " + std::to_string(limits::kRequestItemsMax) + " in one call")
+      .With("field", "offsets");
+}
+
+Status CheckCommittedOffset(const v1::CommitOffsetsRequest& request, const v1::GroupOffset& offset) {
+  if (offset.offset() < 0) return Wrong("offsets.offset", "offset " + std::to_string(offset.offset()) + " is negative");
+  if (IsFencedByEpoch(request) && offset.epoch() <= 0) {
+    return Wrong("offsets.epoch", "epoch " + std::to_string(offset.epoch()) + " of partition " + std::to_string(offset.partition()) +
+                                      " is invalid; use the epoch that JoinGroup returned");
+  }
+  return CheckAtMost("metadata", offset.metadata().size(), groups::limits::kOffsetMetadataBytesMax);
 }
 
 std::string AddressText(const Caller* caller) {
@@ -128,13 +218,14 @@ std::string HoldersOf(const groups::Group& group) {
   for (const auto& [id, member] : group.members()) {
     const bool holds = std::any_of(group.partitions().begin(), group.partitions().end(),
                                    [&name = id](const auto& entry) { return entry.second.holder == name; });
-    if (holds) holders.push_back(Quoted(id) + (member.row.address().empty() ? "" : " at " + member.row.address()));
+    if (holds || member.row.has_classic())
+      holders.push_back(Quoted(id) + (member.row.address().empty() ? "" : " at " + member.row.address()));
   }
   return metadata::NamesOf(holders);
 }
 
 int64_t SessionLeftMillis(const groups::Group::Member& member, groups::Now now) {
-  return std::max<int64_t>(0, member.row.session_ms() - (now.monotonic - member.last_heartbeat) / std::chrono::milliseconds(1));
+  return std::max<int64_t>(0, member.row.session_ms() - (now.monotonic - member.SessionStart(now)) / std::chrono::milliseconds(1));
 }
 
 int64_t HeldUntilMillis(const groups::Group& group, groups::Now now) {
@@ -158,6 +249,13 @@ groups::ClusterView ViewOf(const metadata::MetadataMachine& metadata) {
     return node == nullptr ? std::string() : node->description.rack;
   };
   return {.feature_level = metadata.image()->feature_level(), .rack_of = rack_of};
+}
+
+Status HasMembers(const groups::Group& group) {
+  return Refuse(Refusal::kConsumerGroupActive, "group " + Quoted(group.name()) + " has " + std::to_string(group.members().size()) +
+                                                   " members: " + HoldersOf(group) + "; stop them, or use force")
+      .With("consumer_group", group.name())
+      .With("members", group.members().size());
 }
 
 Status NoSuchGroup(const std::string& name) {

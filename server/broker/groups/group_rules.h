@@ -20,8 +20,22 @@ namespace flotilla::broker {
 // INVALID_ARGUMENT, LIMIT_EXCEEDED.
 Status CheckGroupName(std::string_view name);
 Status CheckMemberId(std::string_view id, const char* field);
+// An empty id is valid: the member is not static.
+Status CheckInstanceId(std::string_view id);
+Status CheckSessionTimeout(int32_t session_ms);
 Status CheckPoll(const v1::PollRequest& request);
 Status CheckJoin(const v1::JoinGroupRequest& request);
+Status CheckJoinClassic(const v1::JoinClassicRequest& request);
+Status CheckSyncClassic(const v1::SyncClassicRequest& request);
+// Checks how a member of Kafka's protocols names itself, and its generation.
+Status CheckFencedMember(const groups::MemberIdentity& member, int32_t generation);
+Status CheckLeavingMembers(const v1::LeaveGroupRequest& request);
+// Checks all but the single offsets, and one of those.
+Status CheckCommit(const v1::CommitOffsetsRequest& request);
+Status CheckCommittedOffset(const v1::CommitOffsetsRequest& request, const v1::GroupOffset& offset);
+// Whether the text is valid, but only from feature level 6 on.
+bool IsWideGroupName(std::string_view name);
+bool IsLongInstanceId(std::string_view id);
 // Returns "10.0.0.1:4711" for "ipv4:10.0.0.1:4711", for display.
 std::string AddressText(const Caller* caller);
 // Checks that the start position applies to several partitions at once. An absolute offset does not.
@@ -32,14 +46,23 @@ template <typename Request>
 Duration SessionOf(const Request& request) {
   return request.session_ms() == 0 ? groups::limits::kSessionTimeoutDefault : std::chrono::milliseconds(request.session_ms());
 }
-// The long-poll wait of a request: at most half the session timeout.
+// The wait that a long poll asks for.
 template <typename Request>
-Duration WaitOf(const Request& request) {
+Duration RequestedWaitOf(const Request& request) {
   constexpr int32_t kDefaultMillis = 5000;
   constexpr int32_t kMostMillis = 60'000;
-  const int32_t millis = request.has_max_wait_ms() ? std::min(request.max_wait_ms(), kMostMillis) : kDefaultMillis;
-  return std::min<Duration>(std::chrono::milliseconds(millis), SessionOf(request) / 2);
+  return std::chrono::milliseconds(request.has_max_wait_ms() ? std::clamp(request.max_wait_ms(), 0, kMostMillis) : kDefaultMillis);
 }
+// The same for a call that does not renew the session while it waits: at most half the session timeout.
+template <typename Request>
+Duration WaitOf(const Request& request) {
+  return std::min<Duration>(RequestedWaitOf(request), SessionOf(request) / 2);
+}
+template <typename Request>
+groups::MemberIdentity IdentityOf(const Request& request) {
+  return {.member = request.member(), .instance = request.instance()};
+}
+inline bool IsFencedByEpoch(const v1::CommitOffsetsRequest& request) { return !request.member().empty() && !request.has_generation(); }
 // `caller` may be null.
 template <typename Request>
 groups::MemberCall MemberCallOf(const Request& request, const Caller* caller) {
@@ -59,6 +82,7 @@ std::string HoldersOf(const groups::Group& group);
 // The wall time of the earliest session timeout among the members that own partitions; 0: no member owns any.
 int64_t HeldUntilMillis(const groups::Group& group, groups::Now now);
 int64_t SessionLeftMillis(const groups::Group::Member& member, groups::Now now);
+Status HasMembers(const groups::Group& group);
 Status NoSuchGroup(const std::string& name);
 Status NoSuchTopic(const std::string& name);
 

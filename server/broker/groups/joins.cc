@@ -6,6 +6,7 @@
 
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
+#include "server/broker/groups/subscriptions.h"
 #include "server/broker/messages/describe.h"
 
 namespace flotilla::broker {
@@ -48,7 +49,7 @@ void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced)
   const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
   Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
   if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
-  const SubscriptionMatch asked = coordinators_.MatchSubscription(request.topics());
+  const SubscriptionMatch asked = MatchSubscription(member_.image(), request.topics());
   if (asked.missing && !synced) {
     // The topic may just have been created through another node.
     return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
@@ -72,7 +73,7 @@ void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced)
   Group& group = coordinator.groups().Make(request.group());
   const groups::Now now = coordinator.now();
   group.SetClusterView(ViewOf(member_.metadata));
-  Status status = coordinators_.FollowSubscription(request.topics(), &group, now);
+  Status status = FollowSubscription(member_.image(), request.topics(), &group, now);
   if (status.ok()) status = group.Join(join.call, now);
   const std::vector<HeldPartition> held = group.HeldBy(request.member());
   if (status.ok()) resolver_.FollowRecoveries(held, &group, now, join.response.mutable_notices());

@@ -8,6 +8,7 @@
 
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
+#include "server/broker/groups/subscriptions.h"
 #include "server/broker/limits.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/partition/codec.h"
@@ -95,7 +96,7 @@ void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   for (const auto& [partition, offset] : done->offsets) {
     if (Status status = AuthorizePartition(member_, caller->principal, partition); !status.ok()) return member_.board.Fail(id, status);
   }
-  const SubscriptionMatch asked = coordinators_.MatchSubscription(request.topics());
+  const SubscriptionMatch asked = MatchSubscription(member_.image(), request.topics());
   if (asked.missing && !synced) {
     // The topic may just have been created through another node.
     return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
@@ -105,7 +106,8 @@ void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
   groups::Group& group = coordinator.groups().Make(request.group());
   const groups::Now now = coordinator.now();
   group.SetClusterView(ViewOf(member_.metadata));
-  if (Status status = coordinators_.FollowSubscription(request.topics(), &group, now); !status.ok()) return member_.board.Fail(id, status);
+  if (Status status = FollowSubscription(member_.image(), request.topics(), &group, now); !status.ok())
+    return member_.board.Fail(id, status);
   Result<groups::PollGrant> grant = group.Poll(CallOf(id, request, *done), now);
   coordinator.WriteSoon();  // the write runs while the partitions are fetched
   if (!grant.ok()) return member_.board.Fail(id, grant.status());

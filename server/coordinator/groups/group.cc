@@ -3,26 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/coordinator/groups/classic_group.h"
+#include "server/coordinator/groups/group_errors.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::groups {
-namespace {
-
-Status TooMany(const std::string& what, size_t value, size_t limit) {
-  return Status(Reason::kLimitExceeded, std::to_string(value) + " " + what + "; the limit is " + std::to_string(limit))
-      .With("limit", limit)
-      .With("value", value);
-}
-
-template <typename Names>
-size_t BytesOf(const Names& names) {
-  size_t bytes = 0;
-  for (const std::string& name : names) bytes += name.size();
-  return bytes;
-}
-
-}  // namespace
 
 bool MatchesTopic(std::string_view wanted, std::string_view topic) {
   if (wanted.empty() || wanted.back() != '*') return wanted == topic;
@@ -36,7 +22,8 @@ bool SubscribesTo(const google::protobuf::RepeatedPtrField<std::string>& wanted,
 
 const Group::Member* Group::SubscriberOf(std::string_view topic) const {
   for (const auto& [id, member] : members_) {
-    if (SubscribesTo(member.row.topics(), topic)) return &member;
+    const bool unknown = member.row.has_classic() && !member.row.classic().subscription_known();
+    if (unknown || SubscribesTo(member.row.topics(), topic)) return &member;
   }
   return nullptr;
 }
@@ -50,6 +37,7 @@ std::set<std::string> Group::Subscriptions() const {
 // --- Topics
 
 Status Group::Follow(const TopicShapes& shapes, Now now) {
+  FLOTILLA_RETURN_IF_ERROR(CheckNotClassic());
   if (shapes == shapes_) return {};
   size_t fresh = 0;
   for (const auto& [name, shape] : shapes) {
@@ -136,6 +124,7 @@ Status Group::CheckNotDeparted(const std::string& member) const {
 Result<PollGrant> Group::Poll(const PollCall& call, Now now) {
   const std::string& id = call.from.member;
   Expire(now);
+  FLOTILLA_RETURN_IF_ERROR(CheckNotClassic());
   FLOTILLA_RETURN_IF_ERROR(CheckNotDeparted(id));
   FLOTILLA_RETURN_IF_ERROR(CheckLimits(call.from));
   bool holds_nothing = false;
@@ -185,6 +174,7 @@ Result<PollGrant> Group::Poll(const PollCall& call, Now now) {
 Status Group::Join(const JoinCall& call, Now now) {
   const std::string& id = call.from.member;
   Expire(now);
+  FLOTILLA_RETURN_IF_ERROR(CheckNotClassic());
   FLOTILLA_RETURN_IF_ERROR(CheckNotDeparted(id));
   FLOTILLA_RETURN_IF_ERROR(CheckLimits(call.from));
   if (!members_.contains(id)) Admit(call.from, now);
@@ -241,17 +231,40 @@ void Group::NoteRevocationsSent(const std::string& member, std::set<PartitionId>
   if (found != members_.end()) found->second.notified_revoked = std::move(partitions);
 }
 
+Status Group::CheckNotClassic() const {
+  return HasClassicMembers() ? InconsistentProtocol(name_, "has members of Kafka's classic protocol; stop them, or use another group")
+                             : Status();
+}
+
 Status Group::CheckLimits(const MemberCall& call) const {
   const auto known = members_.find(call.member);
-  const Member* before = known != members_.end() ? &known->second : HolderOf(call.instance, call.member);
+  internal::v1::MemberRow row;
+  row.set_instance(known != members_.end() ? known->second.row.instance() : call.instance);
+  row.mutable_topics()->Assign(call.topics.begin(), call.topics.end());
+  return CheckLimits(row, known != members_.end() ? &known->second : HolderOf(call.instance, call.member));
+}
+
+Status Group::CheckLimits(const internal::v1::MemberRow& row, const Member* before) const {
   if (before == nullptr && members_.size() >= limits::kMembersMax) {
     return TooMany("members in group " + Quoted(name_), members_.size() + 1, limits::kMembersMax);
   }
-  size_t bytes = BytesOf(call.topics);
-  if (before != nullptr && bytes <= BytesOf(before->row.topics())) return {};
-  for (const auto& [id, member] : members_) bytes += &member == before ? 0 : BytesOf(member.row.topics());
-  if (bytes <= limits::kSubscriptionBytesMax) return {};
-  return TooMany("bytes of topic names that the members of group " + Quoted(name_) + " subscribe to", bytes, limits::kSubscriptionBytesMax);
+  size_t bytes = DataBytesOf(row);
+  if (before != nullptr && bytes <= DataBytesOf(before->row)) return {};
+  for (const auto& [id, member] : members_) bytes += &member == before ? 0 : DataBytesOf(member.row);
+  return CheckDataBytes(bytes);
+}
+
+size_t Group::DataBytesOf(const internal::v1::MemberRow& row) {
+  if (row.protocol_case() != internal::v1::MemberRow::PROTOCOL_NOT_SET) return row.ByteSizeLong();
+  // limits::kMemberRowBytesMax covers the rest of the row.
+  size_t bytes = row.instance().size() > limits::kMemberIdBytesMax ? row.instance().size() : 0;
+  for (const std::string& topic : row.topics()) bytes += topic.size();
+  return bytes;
+}
+
+Status Group::CheckDataBytes(size_t bytes) const {
+  if (bytes <= limits::kMemberDataBytesMax) return {};
+  return TooMany("bytes of topic names and other member data in group " + Quoted(name_), bytes, limits::kMemberDataBytesMax);
 }
 
 void Group::Admit(const MemberCall& call, Now now) {
@@ -259,6 +272,8 @@ void Group::Admit(const MemberCall& call, Now now) {
   member.row.set_member(call.member);
   member.row.set_instance(call.instance);
   row_.set_empty_since_ms(0);
+  row_.clear_classic();
+  if (cluster_.feature_level >= feature::kKafkaGroups.level || row_.type() != 0) row_.set_type(v1::GROUP_TYPE_CONSUMER);
   row_changed_ = true;
   changed_members_.insert(call.member);
   if (const Member* before = HolderOf(call.instance, call.member)) {
@@ -307,6 +322,7 @@ void Group::Update(Member* member, const MemberCall& call, bool self_fetching, N
 void Group::Remove(const std::string& id, const std::string& by, const std::string& why, Now now) {
   const auto found = members_.find(id);
   if (found == members_.end()) return;
+  if (found->second.row.has_classic()) return ClassicGroup(*this).Remove(id, why, now);
   for (const auto& [partition_id, end] : found->second.uncommitted) {
     const auto at = partitions_.find(partition_id);
     if (at == partitions_.end() || !at->second.next || end <= *at->second.next) continue;
@@ -335,9 +351,13 @@ void Group::Remove(const std::string& id, const std::string& by, const std::stri
     membership_changed_ = true;
     Rebalance(why, now);
   } else {
-    departed_[id] = {.replaced_by = by, .until_ms = now.wall_ms + limits::kDepartedRetention.count()};
-    changed_departed_.insert(id);
+    NoteDeparted(id, by, now);
   }
+}
+
+void Group::NoteDeparted(const std::string& id, const std::string& replaced_by, Now now) {
+  departed_[id] = {.replaced_by = replaced_by, .until_ms = now.wall_ms + limits::kDepartedRetention.count()};
+  changed_departed_.insert(id);
 }
 
 void Group::MarkDelivered(const std::string& id, const PollToken& token, Now now) {
@@ -368,6 +388,10 @@ Status Group::Heartbeat(const std::string& member, Now now) {
                                                        "; its session may have timed out, and its next Poll joins the group again")
         .With("consumer_group", name_);
   }
+  if (HasClassicMembers()) {
+    return Status(Reason::kInvalidArgument, "member " + Quoted(member) + " is a classic member; send its generation")
+        .With("field", "generation");
+  }
   found->second.last_heartbeat = now.monotonic;
   return {};
 }
@@ -380,14 +404,14 @@ void Group::Leave(const std::string& id, const PollToken& done, Now now) {
     if (last != answered_.end() && last->second.number == done.number) found->second.uncommitted.clear();
     Remove(id, "", "member " + Quoted(id) + " left", now);
   }
-  departed_[id] = {.replaced_by = "", .until_ms = now.wall_ms + limits::kDepartedRetention.count()};
-  changed_departed_.insert(id);
+  NoteDeparted(id, "", now);
 }
 
 // --- Committed offsets
 
 void Group::Move(const PartitionId& id, Partition* partition, Offset next, Now now) {
   partition->next = next;
+  partition->metadata.clear();
   partition->committed_at_ms = now.wall_ms;
   partition->lost_deliveries = 0;
   partition->not_receivable_bytes = 0;
@@ -412,7 +436,43 @@ const PartitionId* Group::FirstFenced(const std::string& member, const std::map<
 }
 
 void Group::Commit(const std::map<PartitionId, OffsetCommit>& offsets, Now now) {
-  for (const auto& [id, commit] : offsets) AdvanceTo(id, commit.next, now);
+  for (const auto& [id, commit] : offsets) {
+    AdvanceTo(id, commit.next, now);
+    Partition& partition = partitions_.at(id);
+    if (partition.next != commit.next || partition.metadata == commit.metadata) continue;
+    partition.metadata = commit.metadata;
+    changed_partitions_.insert(id);
+  }
+}
+
+void Group::Reset(const std::map<PartitionId, OffsetCommit>& offsets, Now now) {
+  for (const auto& [id, commit] : offsets) {
+    ResetTo(id, commit.next, now);
+    partitions_.at(id).metadata = commit.metadata;
+  }
+}
+
+Status Group::CheckCommitLimits(const std::map<PartitionId, OffsetCommit>& offsets) const {
+  size_t fresh = 0;
+  size_t added_bytes = 0;
+  size_t freed_bytes = 0;
+  for (const auto& [id, commit] : offsets) {
+    const auto at = partitions_.find(id);
+    const bool known = at != partitions_.end();
+    if (known && commit.epoch != 0 && at->second.next > commit.next) continue;  // Commit ignores it
+    fresh += known ? 0 : 1;
+    added_bytes += commit.metadata.size();
+    freed_bytes += known ? at->second.metadata.size() : 0;
+  }
+  if (fresh != 0 && partitions_.size() + fresh > limits::kPartitionsMax) {
+    return TooMany("partitions in group " + Quoted(name_), partitions_.size() + fresh, limits::kPartitionsMax).With("field", "offsets");
+  }
+  if (added_bytes <= freed_bytes) return {};
+  size_t bytes = added_bytes - freed_bytes;
+  for (const auto& [id, partition] : partitions_) bytes += partition.metadata.size();
+  if (bytes <= limits::kGroupOffsetMetadataBytesMax) return {};
+  return TooMany("bytes of offset metadata in group " + Quoted(name_), bytes, limits::kGroupOffsetMetadataBytesMax)
+      .With("field", "metadata");
 }
 
 void Group::Begin(const PartitionId& id, Offset offset, Now now) {
@@ -458,9 +518,10 @@ void Group::AcceptRecovery(const PartitionId& id, uint64_t recovery) {
 void Group::Expire(Now now) {
   std::vector<std::string> late;
   for (const auto& [id, member] : members_) {
-    if (now.monotonic - member.last_heartbeat > std::chrono::milliseconds(member.row.session_ms())) late.push_back(id);
+    if (now.monotonic - member.SessionStart(now) > std::chrono::milliseconds(member.row.session_ms())) late.push_back(id);
   }
   for (const std::string& id : late) Remove(id, "", "the session of member " + Quoted(id) + " timed out", now);
+  ClassicGroup(*this).Advance(now);
   for (auto at = departed_.begin(); at != departed_.end();) {
     if (at->second.until_ms > now.wall_ms) {
       ++at;
@@ -476,14 +537,16 @@ void Group::Expire(Now now) {
 }
 
 bool Group::IsExpired(int64_t wall_ms) const {
-  if (!members_.empty()) return false;
+  if (!IsIdle()) return false;
   int64_t last = row_.empty_since_ms();
+  if (row_.has_classic() && partitions_.empty()) return wall_ms - last > limits::kEmptyClassicRetentionMillis;
   for (const auto& [id, partition] : partitions_) last = std::max(last, partition.committed_at_ms);
   return wall_ms - last > limits::kOffsetRetentionMillis;
 }
 
 void Group::BeginSessions(Now now) {
   for (auto& [id, member] : members_) member.last_heartbeat = now.monotonic;
+  classic_.state_since = now.monotonic;
 }
 
 }  // namespace flotilla::groups

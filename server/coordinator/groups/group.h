@@ -7,11 +7,13 @@
 //   GroupChange change = group.TakeChange(false);     // must be durable before the response is sent
 //
 // Self-fetching members call Join instead. Join updates their assignment, and they report the partitions that they have released.
+// Classic members use classic_group.h, and share a group with no other kind of member.
 //
 // The group records its decisions as rows (group_state.proto). Response numbers and heartbeat times are only in memory, so a new
 // coordinator restarts every session timeout. README.md has the rules of Poll and the reason for each.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -88,10 +90,17 @@ struct JoinCall {
   std::map<PartitionId, Epoch> reads = {};
 };
 
-// An offset that a self-fetching member commits, with the epoch of its assignment.
+// A member of Kafka's protocols, as its calls name it. `instance` is empty unless the member is static.
+struct MemberIdentity {
+  std::string member;
+  std::string instance = {};
+};
+
+// An offset to commit. Only a member of JoinGroup sends the epoch of its assignment.
 struct OffsetCommit {
   Offset next;
   Epoch epoch = 0;
+  std::string metadata = {};
 };
 
 // A partition that is assigned to the member.
@@ -131,11 +140,18 @@ class Group {
     int64_t busy_since_ms = 0;
     // Self-fetching members only: the partitions that the last response reported as revoked.
     std::set<PartitionId> notified_revoked;
+    // Classic members only: whether it has joined the rebalance in progress, and until when its call waits.
+    bool rejoined = false;
+    MonotonicTime waits_until;
+
+    // The time from which the session timeout counts. A waiting call renews the session.
+    MonotonicTime SessionStart(Now now) const { return std::max(last_heartbeat, std::min(waits_until, now.monotonic)); }
   };
   struct Partition {
     std::string holder;
     std::string target;  // the owner once the rebalance is done
     std::optional<Offset> next;
+    std::string metadata;  // of the committed offset
     int64_t committed_at_ms = 0;
     Mark mark = 0;
     uint64_t recovery = 0;
@@ -153,6 +169,7 @@ class Group {
   // --- membership
   void SetClusterView(ClusterView cluster) { cluster_ = std::move(cluster); }
   // Adopts new topics and added partitions. LIMIT_EXCEEDED: the group would have too many partitions; nothing has changed.
+  // Follow, Poll and Join return INCONSISTENT_GROUP_PROTOCOL while the group has classic members.
   Status Follow(const TopicShapes& shapes, Now now);
   // MEMBER_REPLACED, LIMIT_EXCEEDED.
   Result<PollGrant> Poll(const PollCall& call, Now now);
@@ -173,11 +190,25 @@ class Group {
   Status Heartbeat(const std::string& member, Now now);
   void Leave(const std::string& id, const PollToken& done, Now now);
 
+  // --- members of Kafka's protocols
+  // UNKNOWN_MEMBER; MEMBER_REPLACED: another member has the instance id.
+  Status CheckKafkaMember(const MemberIdentity& caller) const;
+  // Returns one result for each entry, as CheckKafkaMember. An entry without a member id names the member with its instance id.
+  std::vector<Status> RemoveKafkaMembers(const std::vector<MemberIdentity>& leaving, Now now);
+  // The members rejoin and read the committed offsets again.
+  void RemoveAllKafkaMembers(const std::string& why, Now now);
+
   // --- committed offsets
+  // LIMIT_EXCEEDED: the group would have too many partitions or too much offset metadata. Call before Commit, Overwrite and Reset.
+  Status CheckCommitLimits(const std::map<PartitionId, OffsetCommit>& offsets) const;
   // Returns the first partition that the member does not own at the given epoch; null if it owns them all.
   const PartitionId* FirstFenced(const std::string& member, const std::map<PartitionId, OffsetCommit>& offsets) const;
   // Requires that FirstFenced returned null. Offsets only move forward, so a delayed commit does no harm.
   void Commit(const std::map<PartitionId, OffsetCommit>& offsets, Now now);
+  // Commits for a member of Kafka's protocols, which the caller has fenced. Offsets may go back, and partitions may be new to the group.
+  void Overwrite(const std::map<PartitionId, OffsetCommit>& offsets, Now now);
+  // Commits for a caller that is not a member, as ResetTo does.
+  void Reset(const std::map<PartitionId, OffsetCommit>& offsets, Now now);
   // Sets the first committed offset of a partition. Does nothing if there is one already.
   void Begin(const PartitionId& id, Offset offset, Now now);
   // Moves the committed offset forward, never back. Poll tokens stay valid.
@@ -196,8 +227,10 @@ class Group {
   void NoteNotReceivable(const PartitionId& id, size_t bytes, Now now);
 
   // --- time
-  // Removes the members whose session timeout has passed.
+  // Removes the members whose session timeout has passed, and applies the timeouts of a classic rebalance.
   void Expire(Now now);
+  // Whether the group has no member and no reserved member id.
+  bool IsIdle() const { return members_.empty() && classic_.reserved_until.empty(); }
   // Whether the group has had no member and no commit for the offset retention time.
   bool IsExpired(int64_t wall_ms) const;
 
@@ -207,9 +240,12 @@ class Group {
   const std::map<PartitionId, Partition>& partitions() const { return partitions_; }
   // Holds the time and the reason of the last rebalance.
   const internal::v1::GroupRow& row() const { return row_; }
+  bool HasClassicMembers() const { return row_.has_classic() && !members_.empty(); }
+  // Whether clients are told of the group. A refused call can leave a group that has nothing to show.
+  bool IsVisible() const { return !members_.empty() || !partitions_.empty() || row_.has_classic(); }
   // The union of all members' subscriptions.
   std::set<std::string> Subscriptions() const;
-  // Returns a member that subscribes to the topic; null if there is none.
+  // Returns a member that subscribes to the topic; null if there is none. An unknown subscription includes every topic.
   const Member* SubscriberOf(std::string_view topic) const;
   // The number of partitions that have not reached their target member yet.
   size_t PartitionsRebalancing() const;
@@ -224,6 +260,8 @@ class Group {
   void BeginSessions(Now now);
 
  private:
+  friend class ClassicGroup;
+
   // The last answer to a member.
   struct Answered {
     uint64_t number = 0;         // of its token
@@ -235,15 +273,30 @@ class Group {
     std::string replaced_by;
     int64_t until_ms = 0;
   };
+  // The timers of a classic group. They are only in memory.
+  struct ClassicTimers {
+    MonotonicTime state_since;  // the rebalance timeout counts from here
+    std::optional<MonotonicTime> initial_delay_until;
+    std::map<std::string, MonotonicTime> reserved_until;  // by member id
+  };
 
   Status Replaced(const std::string& member, const std::string& by) const;
   const Member* HolderOf(const std::string& instance, const std::string& but) const;
   // LIMIT_EXCEEDED: the group would not fit into one record with this member or its subscription.
   Status CheckLimits(const MemberCall& call) const;
+  // The same for a member's new row. It replaces the row of `before`, which is null for an additional member.
+  Status CheckLimits(const internal::v1::MemberRow& row, const Member* before) const;
+  // How much of a row counts against limits::kMemberDataBytesMax, and whether all members together may have `bytes`.
+  static size_t DataBytesOf(const internal::v1::MemberRow& row);
+  Status CheckDataBytes(size_t bytes) const;
+  Status CheckNotClassic() const;
   void Admit(const MemberCall& call, Now now);
   void Update(Member* member, const MemberCall& call, bool self_fetching, Now now);
   // `by`, if not empty, replaces the member and inherits its partitions.
   void Remove(const std::string& id, const std::string& by, const std::string& why, Now now);
+  void NoteDeparted(const std::string& id, const std::string& replaced_by, Now now);
+  // Drops what an empty group knows of its former members' subscriptions.
+  void KeepOnlyCommittedOffsets();
   void Commit(const PollToken& done, Now now);
   void Give(const PartitionId& id, Partition* partition, const std::string& holder, Now now);
   static void RaiseEpoch(Partition* partition, Now now);
@@ -265,6 +318,7 @@ class Group {
   // The membership changed and the rebalance is not done. Only then may partitions move just to align racks.
   bool membership_changed_ = false;
   std::map<std::string, Answered> answered_;
+  ClassicTimers classic_;
 
   // Rows that are to be written.
   bool row_changed_ = false;

@@ -58,6 +58,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     *row.mutable_key() = KeyOf(id);
     row.set_holder(partition.holder);
     if (partition.next) row.set_next_offset(partition.next->value());
+    row.set_metadata(partition.metadata);
     row.set_committed_at_ms(partition.committed_at_ms);
     row.set_mark(partition.mark);
     row.set_recovery(partition.recovery);
@@ -104,6 +105,7 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
     Partition& partition = partitions_[*id];
     partition.holder = row.holder();
     partition.next = row.has_next_offset() ? std::optional(Offset{row.next_offset()}) : std::nullopt;
+    partition.metadata = row.metadata();
     partition.committed_at_ms = row.committed_at_ms();
     partition.mark = row.mark();
     partition.recovery = row.recovery();

@@ -63,7 +63,7 @@ void GroupTable::BeginSessions(Now now) {
 std::vector<std::string> GroupTable::Expire(Now now) {
   std::vector<std::string> active;
   for (auto& [name, group] : groups_) {
-    if (group->members().empty()) continue;
+    if (group->IsIdle()) continue;
     group->Expire(now);
     touched_.insert(name);
     active.push_back(name);

@@ -9,10 +9,16 @@
 
 namespace flotilla::groups::limits {
 
-// Group names appear beside topic names in metrics and commands.
-inline constexpr size_t kGroupNameBytesMax = flotilla::limits::kTopicNameBytesMax;
+// Group names appear in metrics and commands. Below feature level 6 they follow the rules of topic names.
+inline constexpr size_t kGroupNameBytesMax = 255;
 // A UUID in any notation fits.
 inline constexpr size_t kMemberIdBytesMax = 64;
+// Kafka's limit for group.instance.id. Below feature level 6 an instance id has the limit of a member id.
+inline constexpr size_t kInstanceIdBytesMax = 249;
+// Client ids, protocol types and protocol names are for display and comparison.
+inline constexpr size_t kLabelBytesMax = 255;
+// Kafka's clients offer up to five protocols. Selecting one compares each member's list with the leader's.
+inline constexpr size_t kProtocolsPerMemberMax = 32;
 // Each partition has one owner, so more members than this would mostly be idle.
 inline constexpr size_t kMembersMax = 1000;
 inline constexpr size_t kTopicsPerMemberMax = 100;
@@ -20,13 +26,16 @@ inline constexpr size_t kTopicsPerMemberMax = 100;
 // A group is written as one record of the coordinators' topic. The limits below keep all its rows within that.
 inline constexpr size_t kRecordBytesMax = size_t{8} << 20;
 inline constexpr size_t kPartitionsMax = 10'000;
-// The topic names in all members' subscriptions together.
-inline constexpr size_t kSubscriptionBytesMax = size_t{2} << 20;
+// All members together: their topic names and long instance ids, and the whole rows of members of Kafka's protocols.
+inline constexpr size_t kMemberDataBytesMax = size_t{2} << 20;
+// The metadata of one committed offset, as Kafka's offset.metadata.max.bytes, and of all committed offsets of a group.
+inline constexpr size_t kOffsetMetadataBytesMax = 4096;
+inline constexpr size_t kGroupOffsetMetadataBytesMax = size_t{512} << 10;
 // Further departed members are not written. After a failover, a delayed call of such a member costs one session timeout.
 inline constexpr size_t kDepartedWrittenMax = 5000;
-// Includes the row of the partition's topic.
+// Includes the row of the partition's topic, and excludes the offset metadata.
 inline constexpr size_t kPartitionRowBytesMax = 200;
-// Excludes the bytes of the subscribed topic names.
+// Excludes what counts against kMemberDataBytesMax.
 inline constexpr size_t kMemberRowBytesMax = 2 * kMemberIdBytesMax + flotilla::limits::kRackBytesMax + 3 * kTopicsPerMemberMax + 192;
 inline constexpr size_t kDepartedRowBytesMax = 2 * kMemberIdBytesMax + 32;
 
@@ -38,10 +47,14 @@ inline constexpr std::chrono::milliseconds kSessionTimeoutMax{3'600'000};
 inline constexpr std::chrono::milliseconds kDepartedRetention{120'000};
 // Offsets are kept for 30 days after the last member or the last commit.
 inline constexpr int64_t kOffsetRetentionMillis = int64_t{30} * 24 * 60 * 60 * 1000;
+// A classic group without members and offsets is listed for at least this long, so that tools see it become empty.
+inline constexpr int64_t kEmptyClassicRetentionMillis = int64_t{10} * 60 * 1000;
+// The first members of a classic group wait this long at most for further ones.
+inline constexpr std::chrono::milliseconds kInitialRebalanceDelayMax{60'000};
 
 static_assert(kSessionTimeoutMin < kSessionTimeoutDefault && kSessionTimeoutDefault < kSessionTimeoutMax);
-static_assert(kPartitionsMax * kPartitionRowBytesMax + kMembersMax * kMemberRowBytesMax + kSubscriptionBytesMax +
-                      kDepartedWrittenMax * kDepartedRowBytesMax <
+static_assert(kPartitionsMax * kPartitionRowBytesMax + kMembersMax * kMemberRowBytesMax + kMemberDataBytesMax +
+                      kGroupOffsetMetadataBytesMax + kDepartedWrittenMax * kDepartedRowBytesMax <
                   kRecordBytesMax * 3 / 4,
               "other groups are written in the same batch");
 

@@ -1,0 +1,57 @@
+// The JoinClassic and SyncClassic calls that wait on the group's coordinator. A member has at most one. Executor only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <tuple>
+
+#include "server/broker/coordinators/coordinator_registry.h"
+
+namespace flotilla::broker {
+
+class ClassicWaits {
+ public:
+  // A call that the group has accepted.
+  struct Wait {
+    uint64_t call = 0;
+    groups::MemberIdentity caller;
+    std::optional<int32_t> sync_generation = {};  // absent: the call is JoinClassic
+    Duration timeout = {};
+  };
+
+  ClassicWaits(const MemberContext& member, CoordinatorRegistry& coordinators) : member_(member), coordinators_(coordinators) {}
+
+  // Responds to the call once the group has its result or the wait times out. The member's earlier call fails with REBALANCE_IN_PROGRESS.
+  void Add(GroupId coordinator, const std::string& group, Wait wait);
+
+  void OnDropped(GroupId coordinator, const Status& why);
+  void OnGroupChanged(GroupId coordinator, const std::string& group);
+  void Tick();
+  size_t size() const { return waits_.size(); }
+
+ private:
+  struct Key {
+    GroupId coordinator;
+    std::string group;
+    std::string member;
+    bool operator<(const Key& other) const {
+      return std::tie(coordinator, group, member) < std::tie(other.coordinator, other.group, other.member);
+    }
+  };
+  struct Entry {
+    Wait wait;
+    raft::Tick until = 0;
+  };
+
+  void MaybeRespond(const Key& key);
+  template <typename Response>
+  void RespondUnlessPending(const Key& key, const Result<Response>& response);
+
+  const MemberContext member_;
+  CoordinatorRegistry& coordinators_;
+  std::map<Key, Entry> waits_;
+};
+
+}  // namespace flotilla::broker

@@ -1,0 +1,85 @@
+// GroupService.CommitOffsets, on the group's coordinator. A commit is fenced by the member's generation, by the epochs of its partitions,
+// or by the absence of members.
+#include "server/broker/groups/group_calls.h"
+#include "server/broker/groups/group_rules.h"
+#include "server/broker/messages/describe.h"
+#include "server/coordinator/groups/classic_group.h"
+#include "server/coordinator/groups/group_errors.h"
+
+namespace flotilla::broker {
+namespace {
+
+Status Fenced(const v1::CommitOffsetsRequest& request, const groups::PartitionId& partition, const metadata::Image& image) {
+  const metadata::Topic* topic = TopicInUse(image, partition.topic);
+  const std::string name = topic == nullptr ? partition.topic.ToString() : topic->name;
+  return Refuse(Refusal::kFenced, "partition " + name + "/" + std::to_string(partition.partition) + " is not assigned to member " +
+                                      Quoted(request.member()) + " of group " + Quoted(request.group()) +
+                                      " at this epoch; nothing was committed; call JoinGroup for the current assignment")
+      .With("topic", name)
+      .With("partition", partition.partition);
+}
+
+}  // namespace
+
+void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
+  const Status valid = CheckCommit(request);
+  valid.ok() ? ResolveCommit(id, request, false) : member_.board.Fail(id, valid);
+}
+
+void GroupCalls::ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced) {
+  OffsetCommits offsets;
+  for (const v1::GroupOffset& commit : request.offsets()) {
+    const Result<metadata::PartitionKey> key = FindPartition(commit.topic(), commit.partition(), member_.image());
+    if (!key.ok() && !synced) {
+      // The topic may just have been created through another node.
+      return member_.board.SyncMetadata([this, id, request](const Status&) { ResolveCommit(id, request, true); });
+    }
+    if (!key.ok()) return member_.board.Fail(id, key.status());
+    if (Status status = CheckCommittedOffset(request, commit); !status.ok()) return member_.board.Fail(id, status);
+    offsets[{.topic = key->topic, .partition = key->partition}] = {
+        .next = Offset{static_cast<uint64_t>(commit.offset())},
+        .epoch = IsFencedByEpoch(request) ? static_cast<groups::Epoch>(commit.epoch()) : 0,
+        .metadata = commit.metadata()};
+  }
+  WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
+    if (request.has_generation()) return CommitWithGeneration(id, request, offsets, coordinator);
+    if (IsFencedByEpoch(request)) return CommitWithEpochs(id, request, offsets, coordinator);
+    CommitWithoutMember(id, request, offsets, coordinator);
+  });
+}
+
+void GroupCalls::CommitWithGeneration(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
+                                      Coordinator& coordinator) {
+  groups::Group* group = Current(coordinator, request.group());
+  if (group == nullptr) return FailWhenConfirmed(coordinator, id, groups::UnknownMember(request.group(), request.member()));
+  Status status = groups::ClassicGroup(*group).AcceptCommit(IdentityOf(request), request.generation(), coordinator.now());
+  if (status.ok()) status = group->CheckCommitLimits(offsets);
+  if (!status.ok()) return FailWhenConfirmed(coordinator, id, status);
+  group->Overwrite(offsets, coordinator.now());
+  AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
+}
+
+void GroupCalls::CommitWithEpochs(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
+                                  Coordinator& coordinator) {
+  groups::Group* group = Current(coordinator, request.group());
+  if (group == nullptr) return FailWhenConfirmed(coordinator, id, Fenced(request, offsets.begin()->first, member_.image()));
+  if (Status status = group->CheckNotDeparted(request.member()); !status.ok()) return member_.board.Fail(id, status);
+  if (const groups::PartitionId* fenced = group->FirstFenced(request.member(), offsets)) {
+    return FailWhenConfirmed(coordinator, id, Fenced(request, *fenced, member_.image()));
+  }
+  if (Status status = group->CheckCommitLimits(offsets); !status.ok()) return member_.board.Fail(id, status);
+  group->Commit(offsets, coordinator.now());
+  AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
+}
+
+void GroupCalls::CommitWithoutMember(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
+                                     Coordinator& coordinator) {
+  const groups::Group* existing = Current(coordinator, request.group());
+  if (existing != nullptr && !existing->members().empty()) return member_.board.Fail(id, HasMembers(*existing));
+  groups::Group& group = coordinator.groups().Make(request.group());
+  if (Status status = group.CheckCommitLimits(offsets); !status.ok()) return member_.board.Fail(id, status);
+  group.Reset(offsets, coordinator.now());
+  AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,27 @@
+// The periodic work on the groups that this node coordinates: timeouts, new and deleted topics, and offset retention. Executor only.
+#pragma once
+
+#include "server/broker/coordinators/coordinator_registry.h"
+
+namespace flotilla::broker {
+
+class GroupMaintenance {
+ public:
+  GroupMaintenance(const MemberContext& member, CoordinatorRegistry& coordinators) : member_(member), coordinators_(coordinators) {}
+
+  void Tick();
+
+ private:
+  // Makes the groups in which the coordinator assigns the partitions adopt new topics.
+  void FollowTopics(Coordinator& coordinator);
+  // Drops the offsets of deleted topics. It syncs the metadata first, because this node's image may be older than the groups.
+  void ForgetTopics(Coordinator& coordinator);
+
+  const MemberContext member_;
+  CoordinatorRegistry& coordinators_;
+  raft::Tick check_at_ = 0;
+  raft::Tick sweep_at_ = 0;
+  LogIndex followed_;  // version of the metadata
+};
+
+}  // namespace flotilla::broker

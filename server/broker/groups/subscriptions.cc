@@ -1,0 +1,23 @@
+#include "server/broker/groups/subscriptions.h"
+
+#include <algorithm>
+#include <set>
+
+namespace flotilla::broker {
+
+SubscriptionMatch MatchSubscription(const metadata::Image& image, const TopicTexts& topics) {
+  const groups::TopicShapes there = ShapesOf(image, topics);
+  const auto missing = std::find_if(topics.begin(), topics.end(), [&there](const std::string& wanted) {
+    return std::none_of(there.begin(), there.end(), [&wanted](const auto& shape) { return groups::MatchesTopic(wanted, shape.first); });
+  });
+  if (missing == topics.end()) return {};
+  return {.missing = *missing, .nothing_there = there.empty() && missing->back() != '*'};
+}
+
+Status FollowSubscription(const metadata::Image& image, const TopicTexts& topics, groups::Group* group, groups::Now now) {
+  std::set<std::string> wanted = group->Subscriptions();
+  wanted.insert(topics.begin(), topics.end());
+  return group->Follow(ShapesOf(image, wanted), now);
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,43 @@
+// Matches the subscriptions of consumer groups with the topics in the metadata.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "server/coordinator/groups/group.h"
+#include "server/metadata/image.h"
+
+namespace flotilla::broker {
+
+using TopicTexts = google::protobuf::RepeatedPtrField<std::string>;
+
+// How a subscription matches the topics that this node knows.
+struct SubscriptionMatch {
+  // The first entry that matches no topic, if any.
+  std::optional<std::string> missing;
+  // No entry matches a topic, and `missing` is a full name, not a pattern.
+  bool nothing_there = false;
+};
+
+SubscriptionMatch MatchSubscription(const metadata::Image& image, const TopicTexts& topics);
+// Makes the group follow the caller's `topics` and its members' subscriptions. Errors as Group::Follow.
+Status FollowSubscription(const metadata::Image& image, const TopicTexts& topics, groups::Group* group, groups::Now now);
+
+// Returns the topics of the image that match the subscription `wanted`.
+template <typename Subscriptions>
+groups::TopicShapes ShapesOf(const metadata::Image& image, const Subscriptions& wanted) {
+  groups::TopicShapes shapes;
+  const std::string space(metadata::kDefaultNamespace);
+  for (const std::string& text : wanted) {
+    const bool many = !text.empty() && text.back() == '*';
+    const std::string begin = many ? text.substr(0, text.size() - 1) : text;
+    image.topic_names.ForEachFrom({space, begin}, [&](const metadata::TopicName& name, const Uuid& id) {
+      if (name.topic_namespace != space || !groups::MatchesTopic(text, name.name)) return false;
+      shapes[name.name] = {.id = id, .partitions = static_cast<uint32_t>(image.FindTopic(id)->partitions.size())};
+      return many;
+    });
+  }
+  return shapes;
+}
+
+}  // namespace flotilla::broker
