@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "storage/base/base64.h"
 #include "storage/base/clock.h"
 
 namespace flotilla::cli {
@@ -13,8 +14,6 @@ namespace flotilla::cli {
 bool IsUtf8(std::string_view bytes);
 // The error message for text that is not UTF-8. Empty: it is.
 std::string WrongUtf8(const std::string& text);
-std::string ToBase64(std::string_view bytes);
-std::optional<std::string> FromBase64(std::string_view text);
 
 // "1.5 MiB" without the space: "1.5MiB".
 std::string ByteText(int64_t bytes);

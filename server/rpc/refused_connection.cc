@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/rpc/error_details.h"
+#include "storage/base/base64.h"
 
 namespace flotilla::rpc {
 namespace {
@@ -74,17 +75,6 @@ std::string PercentEncoded(std::string_view text) {
   return encoded;
 }
 
-std::string Base64(std::string_view bytes) {
-  constexpr char kDigits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  std::string text;
-  for (size_t i = 0; i < bytes.size(); i += 3) {
-    const size_t count = std::min<size_t>(3, bytes.size() - i);
-    const uint32_t bits = NumberAt(bytes, i, count) << (8 * (3 - count));
-    for (size_t digit = 0; digit < 4; ++digit) text += digit <= count ? kDigits[bits >> (18 - 6 * digit) & 0x3f] : '=';
-  }
-  return text;
-}
-
 }  // namespace
 
 std::string RefusalTrailers(const Status& refusal) {
@@ -94,8 +84,8 @@ std::string RefusalTrailers(const Status& refusal) {
   PutField("content-type", "application/grpc", &block);
   PutField("grpc-status", std::to_string(error.code()), &block);
   PutField("grpc-message", PercentEncoded(error.message()), &block);
-  PutField("grpc-status-details-bin", Base64(ErrorDetails(error)), &block);
-  PutField("flotilla-error-bin", Base64(error.SerializeAsString()), &block);
+  PutField("grpc-status-details-bin", ToBase64(ErrorDetails(error)), &block);
+  PutField("flotilla-error-bin", ToBase64(error.SerializeAsString()), &block);
   return block;
 }
 
