@@ -180,7 +180,8 @@ void AddAclCommands(Command app, Session& session) {
     verb.AddFlag("--deny", options->deny, "The grant is a denial, which overrides every grant that allows");
   }
   for (const Command verb : {grant, revoke, check}) {
-    verb.AddOption("ACTIONS", options->actions, "Comma-separated: read, write, describe, create, delete, alter, admin").Required();
+    verb.AddOption("ACTIONS", options->actions, "Comma-separated: read, write, describe, create, delete, alter, admin, impersonate")
+        .Required();
     verb.AddOption("RESOURCE", options->resources, "cluster, or topic:, group:, user: or path: with NAME, 'PREFIX*' or '*'").Required();
   }
   grant.AddFlag("--force", options->force, "Apply it even if no administrator remains");

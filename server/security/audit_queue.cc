@@ -5,10 +5,17 @@
 #include <chrono>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/security/limits.h"
 #include "server/security/permission.h"
 
 namespace flotilla::security {
+
+std::string OutcomeOf(const Status& status) {
+  if (status.ok()) return "OK";
+  const Refusal refusal = RefusalOf(status);
+  return std::string(refusal == Refusal::kNone ? ReasonName(status.reason()) : RefusalName(refusal));
+}
 
 void AuditQueue::Add(v1::AuditEvent event) {
   {

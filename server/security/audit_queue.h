@@ -11,8 +11,12 @@
 #include "flotilla/v1/security.pb.h"
 #include "storage/base/clock.h"
 #include "storage/base/mutex.h"
+#include "storage/base/status.h"
 
 namespace flotilla::security {
+
+// The outcome of a call as an event records it: "OK", "PERMISSION_DENIED".
+std::string OutcomeOf(const Status& status);
 
 class AuditQueue {
  public:

@@ -24,6 +24,16 @@ namespace flotilla::security {
 // With the numbers of flotilla.v1.Action.
 enum class Action : uint8_t { kNone, kRead, kWrite, kDescribe, kCreate, kDelete, kAlter, kAdmin, kImpersonate };
 
+// The call metadata with which a gateway names its client, as it was received.
+inline constexpr char kForAddress[] = "flotilla-for-address";
+inline constexpr char kForUser[] = "flotilla-for-user";
+inline constexpr char kForCredential[] = "flotilla-for-credential";
+struct ImpersonationMetadata {
+  std::optional<std::string> address = {};
+  std::optional<std::string> user = {};
+  std::optional<std::string> credential_id = {};
+};
+
 // What is known about a call before its request arrives.
 struct CallInfo {
   std::string_view method;  // "/flotilla.v1.AdminService/CreateTopic"
@@ -34,6 +44,7 @@ struct CallInfo {
   std::vector<std::string> certificate = {};
   // Checks that the certificate is still valid. Any thread. Null: it is always valid.
   std::function<Status()> check_certificate = nullptr;
+  ImpersonationMetadata impersonation = {};
 };
 
 // A topic as a request names it.
@@ -47,9 +58,12 @@ class CallContext {
  public:
   virtual ~CallContext() = default;
 
+  // The user whose grants apply. For a gateway's call that is its client's user.
   virtual std::string user() const { return {}; }
+  // The address of the gateway's client. Returns nullopt unless a gateway calls.
+  virtual std::optional<std::string> client_address() const { return std::nullopt; }
   // Authenticates the caller. Called once, before the methods below. UNAUTHENTICATED, QUOTA_EXCEEDED (connections); NO_LEADER while the
-  // node's permissions may be stale.
+  // node's permissions may be stale. A gateway may also get PERMISSION_DENIED, INVALID_ARGUMENT and UNSUPPORTED.
   virtual Status Admit() { return {}; }
   // Authorizes the call's first request, which is serialized. PERMISSION_DENIED, CORRUPT_MESSAGE, and the errors of Admit.
   virtual Status Authorize(std::string_view /*request*/) { return {}; }

@@ -6,11 +6,11 @@
 #include <vector>
 
 #include "server/errors/refusal.h"
-#include "server/feature_levels.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/request_memory.h"
 #include "server/metadata/topic_rules.h"
 #include "server/security/identity.h"
+#include "server/security/impersonation.h"
 #include "server/security/limits.h"
 
 namespace flotilla::security {
@@ -37,8 +37,7 @@ Status CheckCount(size_t count, size_t limit, const std::string& what) {
 }
 
 Status CheckName(std::string_view name, const std::string& field) {
-  constexpr std::string_view kAllowed = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-@";
-  if (!name.empty() && name.size() <= limits::kNameBytesMax && name.find_first_not_of(kAllowed) == std::string_view::npos) return {};
+  if (IsValidName(name)) return {};
   return Invalid(field, Quoted(name) + " cannot be the name of a user or role; use 1 to " + std::to_string(limits::kNameBytesMax) +
                             " letters, digits, '.', '_', '-' and '@'");
 }
@@ -47,9 +46,7 @@ Status CheckName(std::string_view name, const std::string& field) {
 Status CheckImpersonationGrant(const v1::Grant& grant, const Image& image) {
   if (grant.action() != v1::ACTION_IMPERSONATE) return {};
   if (grant.kind() != v1::RESOURCE_KIND_USER) return Invalid("kind", "only a user can be impersonated; grant it on user:NAME");
-  if (image.feature_level() >= feature::kImpersonation.level) return {};
-  return Refuse(Refusal::kUnsupported, "the action impersonate needs feature level " + std::to_string(feature::kImpersonation.level) +
-                                           "; when all nodes run the new version, raise it with: flotilla cluster upgrade");
+  return CheckImpersonationSupported(image);
 }
 
 template <typename Request>

@@ -9,6 +9,7 @@
 #include "flotilla/v1/group.pb.h"
 #include "server/errors/refusal.h"
 #include "server/security/identity.h"
+#include "server/security/impersonation.h"
 #include "server/security/limits.h"
 #include "server/security/permission.h"
 #include "server/security/rules.h"
@@ -35,12 +36,15 @@ Status TokenEnded() { return Refuse(Refusal::kUnauthenticated, "the token has ex
 Status SecretInPlainText() {
   return Refuse(Refusal::kUnauthenticated, "passwords, keys and tokens travel over TLS only, and this connection is in plain text");
 }
-
-std::string OutcomeOf(const Status& status) {
-  if (status.ok()) return "OK";
-  const Refusal refusal = RefusalOf(status);
-  return std::string(refusal == Refusal::kNone ? ReasonName(status.reason()) : RefusalName(refusal));
+Status AnonymousClient() {
+  return Refuse(Refusal::kUnauthenticated, "the gateway's client is anonymous; it has to use a password, an API key or a certificate");
 }
+
+// A user at an address, as quotas and the audit log see it.
+struct Principal {
+  std::string user;
+  std::string address;
+};
 
 }  // namespace
 
@@ -55,29 +59,36 @@ class Gate::OpenCall final : public CallContext {
     }
     stranger_ = identity.status();
     if (identity.ok()) identity_ = *std::move(identity);
+    Result<std::optional<GatewayClient>> client = ParseGatewayClient(call_info_.impersonation);
+    invalid_metadata_ = client.status();
+    if (client.ok()) client_ = *std::move(client);
+    principal_ = {.user = impersonates() ? client_->user : identity_.user, .address = client_ ? client_->address : call_info_.address};
     const MutexLock lock(mutex_);
     if (image != nullptr) identified_as_of_ = image->version;
   }
   ~OpenCall() override {
     if (pause_) gate_.pauses_.erase(*pause_);
-    if (entered_) gate_.quotas_.Leave(identity_.user, call_info_.address);
+    if (entered_) gate_.quotas_.Leave(principal_.user, principal_.address);
   }
   OpenCall(const OpenCall&) = delete;
   OpenCall& operator=(const OpenCall&) = delete;
 
-  std::string user() const override { return identity_.user; }
+  std::string user() const override { return principal_.user; }
+  std::optional<std::string> client_address() const override { return client_ ? std::optional(client_->address) : std::nullopt; }
 
   Status Admit() override {
     if (rule_ == nullptr) return Refuse(Refusal::kUnsupported, "no rule says who may call " + Quoted(call_info_.method));
     if (rule_->Has(kSecret) && !call_info_.encrypted) return SecretInPlainText();
     if (call_info_.check_certificate) FLOTILLA_RETURN_IF_ERROR(call_info_.check_certificate());
-    if (rule_->Has(kOpen)) return {};
+    FLOTILLA_RETURN_IF_ERROR(invalid_metadata_);
+    if (rule_->Has(kOpen) && !client_) return {};
     const Shared<Image> image = gate_.options_.image();
+    if (image == nullptr && client_) return Refuse(Refusal::kNotInitialized, "this node is in no cluster yet, and knows no users");
     if (image == nullptr) return needs_identity() ? stranger_ : Status();
     FLOTILLA_RETURN_IF_ERROR(Check(*image, {}));
-    if (rule_->Has(kIdentity) && !stranger_.ok()) return stranger_;
+    if (rule_->Has(kIdentity) && principal_.user == kNobody) return impersonates() ? AnonymousClient() : stranger_;
     if (rule_->Has(kUnthrottled) || (!InUse(*image) && !rule_->Has(kStream))) return {};
-    FLOTILLA_RETURN_IF_ERROR(gate_.quotas_.Enter(UserQuotaOf(*image, identity_.user), call_info_.address));
+    FLOTILLA_RETURN_IF_ERROR(gate_.quotas_.Enter(UserQuotaOf(*image, principal_.user), principal_.address));
     entered_ = true;
     return {};
   }
@@ -184,7 +195,7 @@ class Gate::OpenCall final : public CallContext {
 
   void Ended(const Status& status) override {
     if (!change_ || (!change_->audited && !InUse(*gate_.options_.image()))) return;
-    Tell(v1::AUDIT_KIND_CHANGE, change_->text, status);
+    Tell(v1::AUDIT_KIND_CHANGE, principal_, change_->text, status);
   }
 
  private:
@@ -195,28 +206,67 @@ class Gate::OpenCall final : public CallContext {
 
   // Checks that the caller's identity is still valid and has all of `needs`, according to the auth mode.
   Status Check(const Image& image, const std::vector<Need>& needs) {
-    Status refusal = StillIdentified(image);
-    if (!refusal.ok() && needs_identity()) return Refused(image, std::string(refusal.message()), refusal);
+    const Status identified = StillIdentified(image);
+    if (!identified.ok() && needs_identity()) return Refused(image, peer(), std::string(identified.message()), identified);
     // Any authenticated caller may ask for the health of a cluster that has no leader.
-    if (!rule_->Has(kForNodes) || (!refusal.ok() && call_info_.certificate.empty())) FLOTILLA_RETURN_IF_ERROR(gate_.CheckKnown(image));
+    if (!rule_->Has(kForNodes) || client_ || (!identified.ok() && call_info_.certificate.empty())) {
+      FLOTILLA_RETURN_IF_ERROR(gate_.CheckKnown(image));
+    }
+    if (client_) FLOTILLA_RETURN_IF_ERROR(CheckImpersonation(image, *client_, identified));
+    if (rule_->Has(kOpen)) return {};
+    if (principal_.user == kNode) return Enforce(image, principal_, identified, {});
+    if (!impersonates()) return Enforce(image, principal_, identified, needs);
+    if (principal_.user != kNobody) return Enforce(image, principal_, {}, needs);
+    // The gateway's certificate does not stand in for its client's identity.
+    const Status anonymous = AnonymousClient();
+    if (gate_.options_.demands_identity) return Refused(image, principal_, std::string(anonymous.message()), anonymous);
+    return Enforce(image, principal_, anonymous, needs);
+  }
+
+  // Checks that the peer may call for this client, and then that the client's login is still valid.
+  Status CheckImpersonation(const Image& image, const GatewayClient& client, const Status& identified) {
+    {
+      const MutexLock lock(mutex_);
+      if (identified.ok() && impersonation_checked_as_of_ == image.version) return {};
+    }
+    FLOTILLA_RETURN_IF_ERROR(gate_.Final(CheckImpersonationSupported(image)));
+    if (impersonates() && client.user != kNobody && !call_info_.encrypted) {
+      return Refuse(Refusal::kUnauthenticated, "a gateway may name a user over TLS only, and this connection is in plain text");
+    }
+    // A denial is audited with the peer's own user and address, because its metadata is not trusted.
+    FLOTILLA_RETURN_IF_ERROR(Enforce(image, peer(), identified, {NeedToImpersonate(client.user)}));
+    if (const Status valid = CheckGatewayClient(image, client); !valid.ok()) {
+      return Refused(image, principal_, std::string(valid.message()), valid);
+    }
+    const MutexLock lock(mutex_);
+    impersonation_checked_as_of_ = image.version;
+    return {};
+  }
+
+  // Applies the auth mode to the result of authentication and to `needs`.
+  Status Enforce(const Image& image, const Principal& who, const Status& identified, const std::vector<Need>& needs) {
     if (ModeOf(image) == Mode::kOff) return {};
-    const bool stranger = !refusal.ok();
+    Status refusal = identified;
     std::string lacking(refusal.message());
     for (const Need& need : needs) {
-      if (!refusal.ok() || identity_.user == kNode) break;
-      refusal = Permit(image, identity_.user, need);
+      if (!refusal.ok()) break;
+      refusal = Permit(image, who.user, need);
       if (!refusal.ok()) lacking = Describe(need);
     }
     if (refusal.ok()) return {};
-    if (ModeOf(image) == Mode::kOn) return Refused(image, lacking, refusal);
-    if (!stranger || !told_of_stranger_.exchange(true)) Tell(v1::AUDIT_KIND_WOULD_REFUSE, lacking, refusal);
+    if (ModeOf(image) == Mode::kOn) return Refused(image, who, lacking, refusal);
+    if (identified.ok() || !told_of_stranger_.exchange(true)) Tell(v1::AUDIT_KIND_WOULD_REFUSE, who, lacking, refusal);
     return {};
   }
 
   bool needs_identity() const { return gate_.options_.demands_identity && call_info_.certificate.empty(); }
+  // Whether the call has the grants of a gateway's client instead of the peer's.
+  bool impersonates() const { return client_ && !client_->user.empty(); }
+  // The other end of the connection.
+  Principal peer() const { return {.user = identity_.user, .address = call_info_.address}; }
 
-  Status Refused(const Image& image, const std::string& lacking, const Status& refusal) {
-    if (InUse(image)) Tell(v1::AUDIT_KIND_REFUSED, lacking, refusal);
+  Status Refused(const Image& image, const Principal& who, const std::string& lacking, const Status& refusal) {
+    if (InUse(image)) Tell(v1::AUDIT_KIND_REFUSED, who, lacking, refusal);
     return call_info_.authorization.empty() && call_info_.certificate.empty() ? refusal : gate_.Final(refusal);
   }
 
@@ -235,11 +285,11 @@ class Gate::OpenCall final : public CallContext {
     return {};
   }
 
-  void Tell(v1::AuditKind kind, const std::string& detail, const Status& outcome) {
+  void Tell(v1::AuditKind kind, const Principal& who, const std::string& detail, const Status& outcome) {
     v1::AuditEvent event;
     event.set_kind(kind);
-    event.set_user(identity_.user);
-    event.set_address(std::string(HostOf(call_info_.address)));
+    event.set_user(who.user);
+    event.set_address(std::string(HostOf(who.address)));
     event.set_call(std::string(rule_->call));
     event.set_detail(detail);
     event.set_outcome(OutcomeOf(outcome));
@@ -250,7 +300,7 @@ class Gate::OpenCall final : public CallContext {
   std::optional<UserQuota> allowance() const {
     const Shared<Image> image = rule_->Has(kUnthrottled) ? nullptr : gate_.options_.image();
     if (image == nullptr || !InUse(*image)) return std::nullopt;
-    return UserQuotaOf(*image, identity_.user);
+    return UserQuotaOf(*image, principal_.user);
   }
   // The longest wait among the rates that this call counts for.
   std::pair<Duration, Limit> Wait(const UserQuota& who) {
@@ -262,7 +312,7 @@ class Gate::OpenCall final : public CallContext {
   void Slowed(Duration pause) {
     if (pause == Duration::zero()) return;
     slowed_ += pause.count();
-    gate_.quotas_.RecordThrottleTime(identity_.user, pause);
+    gate_.quotas_.RecordThrottleTime(principal_.user, pause);
   }
 
   Gate& gate_;
@@ -271,6 +321,9 @@ class Gate::OpenCall final : public CallContext {
   // As of the call's beginning.
   Identity identity_{.user = std::string(kNobody)};
   Status stranger_;  // why authentication failed
+  Status invalid_metadata_;
+  std::optional<GatewayClient> client_;  // set if a gateway calls; identity_ is the gateway's then
+  Principal principal_;                  // the gateway's client, or else the peer
   bool entered_ = false;
   std::optional<Change> change_;
   std::atomic<bool> told_of_stranger_{false};
@@ -284,6 +337,7 @@ class Gate::OpenCall final : public CallContext {
   std::set<Need> needs_ FLOTILLA_GUARDED_BY(mutex_);  // the permissions granted so far
   LogIndex identified_as_of_ FLOTILLA_GUARDED_BY(mutex_);
   LogIndex rechecked_as_of_ FLOTILLA_GUARDED_BY(mutex_);
+  std::optional<LogIndex> impersonation_checked_as_of_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
 Gate::Gate(Options options, const Clock& clock) : options_(std::move(options)), clock_(clock), quotas_(clock), audit_(clock) {}

@@ -35,7 +35,7 @@ Result<Identity> ByBearer(const metadata::Image& image, std::string_view bearer)
         "the metadata `authorization` holds neither an API key (flk_...) nor a token (flt_...); send \"Bearer \" and all of it");
   }
   if (const Subject* user = FindUser(image, name)) {
-    if (IsKeyOf(bearer, *user)) return Identity{.user = user->name()};
+    if (KeyOf(bearer, *user) != nullptr) return Identity{.user = user->name()};
     if (std::optional<Token> token = TokenOf(bearer, *user)) return Identity{.user = user->name(), .token = std::move(token)};
   }
   return Stranger("this API key or token is not, or no longer, one of user " + Quoted(name) + "; get a new key, or log in again");
@@ -59,9 +59,13 @@ const Subject* MappedUser(const metadata::Image& image, const google::protobuf::
   return nullptr;
 }
 
+bool IsNodeCertificate(const std::vector<std::string>& names) {
+  return std::count(names.begin(), names.end(), "dns:" + std::string(tls::kNodeName)) != 0;
+}
+
 Result<Identity> ByCertificate(const metadata::Image& image, const std::vector<std::string>& names) {
-  if (std::count(names.begin(), names.end(), "dns:" + std::string(tls::kNodeName)) != 0) return Identity{.user = std::string(kNode)};
-  if (const Subject* user = MappedUser(image, SettingsOf(image).certificate_rules(), names)) return Identity{.user = user->name()};
+  if (IsNodeCertificate(names)) return Identity{.user = std::string(kNode)};
+  if (const Subject* user = UserOfCertificate(image, names)) return Identity{.user = user->name()};
   return Stranger("the certificate " + Quoted(names.front()) +
                   " maps to no user; an administrator can create one with `flotilla user create`");
 }
@@ -73,6 +77,10 @@ Result<Identity> Identify(const metadata::Image& image, const CallInfo& call_inf
   if (!call_info.authorization.empty()) return ByBearer(image, BearerIn(call_info.authorization));
   if (!call_info.certificate.empty()) return ByCertificate(image, call_info.certificate);
   return Stranger("the call has no credentials; use an API key, a password or a certificate");
+}
+
+const Subject* UserOfCertificate(const metadata::Image& image, const std::vector<std::string>& names) {
+  return IsNodeCertificate(names) ? nullptr : MappedUser(image, SettingsOf(image).certificate_rules(), names);
 }
 
 Status CheckCertificateRule(std::string_view rule) {

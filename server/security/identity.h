@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "flotilla/v1/security.pb.h"
 #include "server/metadata/image.h"
@@ -19,6 +20,8 @@ struct Identity {
 
 // UNAUTHENTICATED, which does not reveal whether a user exists.
 Result<Identity> Identify(const metadata::Image& image, const CallInfo& call_info);
+// Applies the certificate rules to the names of a verified certificate. Null: they find no user, or the certificate is a node's.
+const metadata::record::Subject* UserOfCertificate(const metadata::Image& image, const std::vector<std::string>& names);
 
 // INVALID_ARGUMENT: not "PART:PATTERN" with one "*".
 Status CheckCertificateRule(std::string_view rule);

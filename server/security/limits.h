@@ -39,6 +39,16 @@ inline constexpr Duration kFailedLoginPause = std::chrono::seconds(1);
 inline constexpr size_t kFailedLoginsPerUserMax = 8;
 inline constexpr size_t kFailedLoginsPerHostMax = 64;
 static_assert(kFailedLoginsPerUserMax < kFailedLoginsPerHostMax, "one user cannot lock out the others at its address");
+// An AuthenticateRequest may hold the names of a certificate with many of them.
+inline constexpr size_t kAuthenticateBytesMax = 16 * flotilla::limits::kKiB;
+// A credential id is sent with each call of a gateway's client.
+inline constexpr size_t kCredentialIdBytesMax = 64;
+// Clients send SCRAM nonces of about 32 bytes, and messages of about 200.
+inline constexpr size_t kScramMessageBytesMax = 2'048;
+inline constexpr size_t kScramNonceBytesMax = 512;
+static_assert(2 * kScramNonceBytesMax + 512 <= kScramMessageBytesMax, "a final message may repeat the client's nonce");
+// The time between the rounds of SCRAM. Two nodes may serve them, so this also bounds the clock skew that is tolerated.
+inline constexpr int64_t kScramExchangeMsMax = int64_t{5} * 60 * 1000;
 // Renewed sessions that a node remembers: about 100 bytes each.
 inline constexpr size_t kRenewalsMax = 100'000;
 

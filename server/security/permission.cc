@@ -105,6 +105,11 @@ Mode ModeOf(const Image& image) { return image.access == nullptr ? Mode::kOff : 
 
 bool InUse(const Image& image) { return !image.subjects.empty() || ModeOf(image) != Mode::kOff; }
 
+bool IsValidName(std::string_view name) {
+  constexpr std::string_view kAllowed = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-@";
+  return !name.empty() && name.size() <= limits::kNameBytesMax && name.find_first_not_of(kAllowed) == std::string_view::npos;
+}
+
 bool IsUser(std::string_view subject) { return subject != kEverybody && !subject.starts_with(kRolePrefix); }
 
 const Subject* FindSubject(const Image& image, std::string_view name) {
@@ -134,7 +139,8 @@ Status Permit(const Image& image, std::string_view user, const Need& need) {
                 "user " + Quoted(user) + " may not " + Describe(need) + "; `flotilla acl check` says why, `flotilla acl grant` allows it")
       .With("principal", std::string(user))
       .With("action", NameOf(need.action))
-      .With("resource", ResourceText(need));
+      .With("resource", ResourceText(need))
+      .With("resource_kind", NameOf(need.kind));
 }
 
 bool Sees(const Image& image, std::string_view user, Kind kind, std::string_view name) {

@@ -59,6 +59,8 @@ Mode ModeOf(const metadata::Image& image);
 // Whether users, grants or quotas were ever configured. Until then calls are not checked.
 bool InUse(const metadata::Image& image);
 
+// Whether a user or role may have this name.
+bool IsValidName(std::string_view name);
 bool IsUser(std::string_view subject);
 // Null: there is none.
 const Subject* FindSubject(const metadata::Image& image, std::string_view name);

@@ -81,10 +81,12 @@ std::string_view UserIn(std::string_view bearer) {
   return separator == std::string_view::npos ? std::string_view() : bearer.substr(separator + 1);
 }
 
-bool IsKeyOf(std::string_view bearer, const metadata::record::Subject& user) {
-  if (!bearer.starts_with(kKeyPrefix)) return false;
+const HashedKey* KeyOf(std::string_view bearer, const metadata::record::Subject& user) {
+  if (!bearer.starts_with(kKeyPrefix)) return nullptr;
   const std::string hash = tls::Sha256(bearer);
-  return std::any_of(user.keys().begin(), user.keys().end(), [&hash](const HashedKey& key) { return tls::SameSecret(key.hash(), hash); });
+  const auto found =
+      std::find_if(user.keys().begin(), user.keys().end(), [&hash](const HashedKey& key) { return tls::SameSecret(key.hash(), hash); });
+  return found == user.keys().end() ? nullptr : &*found;
 }
 
 std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user) {

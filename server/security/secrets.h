@@ -46,7 +46,8 @@ std::string SignToken(const Token& token, const metadata::record::Subject& user)
 
 // The user that a key or token names, without verifying it. Empty: the text is neither.
 std::string_view UserIn(std::string_view bearer);
-bool IsKeyOf(std::string_view bearer, const metadata::record::Subject& user);
+// Returns null unless `bearer` is one of the user's API keys.
+const HashedKey* KeyOf(std::string_view bearer, const metadata::record::Subject& user);
 // Returns nullopt unless the token was signed for the user's current password. Does not check expiry.
 std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user);
 

@@ -40,7 +40,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
 
   # These check how long a failover takes, and which disk is the slowest.
   flotilla_scenes(exclusive failures disk)
-  flotilla_scenes(light access access_calls access_manual access_revoke bad_input certificates command_line consume keeping keys
+  flotilla_scenes(light access access_calls access_manual access_revoke bad_input certificates command_line consume impersonation keeping keys
                   leaderless locks peer_authority pipes produce profiles released retention topics)
   # The longest first.
   flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval)

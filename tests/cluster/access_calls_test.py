@@ -78,8 +78,6 @@ CALLS = {
 }
 # Calls that have an access rule and no handler. They must fail with UNSUPPORTED once they are allowed.
 WITHOUT_HANDLER = {
-    "Authenticate",
-    "LoginScram",
     "ConsumerHeartbeat",
 }
 

@@ -1,8 +1,10 @@
-// Arbitrary bytes as a key, a token, a certificate's name, a rule, an address and a password: nobody gets in by them.
+// Arbitrary bytes as a key, a token, a certificate's name, a rule, an address, a password and a SCRAM message: nobody gets in by them.
 #include <memory>
 
 #include "server/security/identity.h"
+#include "server/security/impersonation.h"
 #include "server/security/permission.h"
+#include "server/security/scram.h"
 #include "storage/tls/digests.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -23,6 +25,17 @@ metadata::Image ImageWithAnn() {
   return image;
 }
 
+// The input is the three messages of an exchange, one a line.
+void FuzzScram(const metadata::Image& image, std::string_view input) {
+  const std::string_view rest = input.substr(input.find('\n') + 1);
+  const auto first = security::ParseClientFirst(input.substr(0, input.find('\n')));
+  const auto last = security::ParseClientFinal(input.substr(input.rfind('\n') + 1));
+  if (!first.ok() || !last.ok()) return;
+  const security::ScramExchange exchange(*first, security::ScramKeysOf(image, first->user, "secret"), "ipv4:10.0.0.7:1");
+  CHECK(!exchange.ServerFinal(rest.substr(0, rest.find('\n')), *last, 0).ok());
+  CHECK(!exchange.ServerFinal(exchange.ServerFirst(0, tls::SecretBytes), *last, 0).ok());
+}
+
 }  // namespace
 
 FLOTILLA_FUZZ(input) {
@@ -34,4 +47,7 @@ FLOTILLA_FUZZ(input) {
   CHECK(security::DeriveKeys(input, keys).stored_key() != keys.stored_key());
   CHECK(!security::CheckCertificateRule(input).ok() || input.find('*') != std::string_view::npos);
   CHECK_LE(security::HostOf(input).size(), input.size());
+  const auto client = security::ParseGatewayClient({.address = std::string(input), .user = "ann"});
+  CHECK(!client.ok() || client->has_value());
+  FuzzScram(kImage, input);
 }

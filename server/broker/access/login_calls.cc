@@ -1,9 +1,10 @@
 // Passwords are verified one at a time, off the executor. The response to a wrong one is delayed, and pending failures are limited per
-// address and user. So guessing is slow for the caller and cheap for the node.
+// address and user. So guessing is slow for the caller and cheap for the node. SCRAM proofs count against the same limits.
 #include <deque>
 #include <map>
 #include <set>
 #include <utility>
+#include <vector>
 
 #include "flotilla/internal/v1/access.pb.h"
 #include "flotilla/v1/security.pb.h"
@@ -11,14 +12,20 @@
 #include "server/broker/access/services.h"
 #include "server/security/gate.h"
 #include "server/security/identity.h"
+#include "server/security/impersonation.h"
 #include "server/security/limits.h"
 #include "server/security/permission.h"
+#include "server/security/scram.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::broker {
 namespace {
 
 constexpr std::string_view kRenewSession = "/flotilla.internal.v1.AccessService/RenewSession";
+// As the audit log names them.
+constexpr std::string_view kLoginCall = "LoginService/Login";
+constexpr std::string_view kAuthenticateCall = "LoginService/Authenticate";
+constexpr std::string_view kScramCall = "LoginService/LoginScram";
 // The maximum size of a LoginRequest: a name, a password and a token.
 constexpr size_t kLoginBytesMax = 2 * security::limits::kPasswordBytesMax;
 
@@ -28,11 +35,29 @@ Status TooManyLogins(const std::string& what, size_t limit) {
       .With("retry_after_ms", 1000);
 }
 
+Status WrongPassword() { return Refuse(Refusal::kUnauthenticated, "no user has this name and this password"); }
+
+Status CheckAuthenticateRequest(const v1::AuthenticateRequest& request) {
+  if (request.ByteSizeLong() > security::limits::kAuthenticateBytesMax) {
+    return Status(Reason::kInvalidArgument,
+                  "credentials have at most " + std::to_string(security::limits::kAuthenticateBytesMax) + " bytes")
+        .With("field", "secret");
+  }
+  const bool by_secret = !request.user().empty() && request.certificate_names().empty();
+  const bool by_certificate = request.user().empty() && request.secret().empty() && !request.certificate_names().empty();
+  if (by_secret || by_certificate) return {};
+  return Status(Reason::kInvalidArgument, "set either user with secret, or certificate_names").With("field", "user");
+}
+
 class LoginCalls final : public CallService {
  public:
   explicit LoginCalls(const AccessContext& context) : context_(context), member_(context.member) {
     CallBoard& board = member_.board;
     board.Register<v1::LoginRequest>("/flotilla.v1.LoginService/Login", {.serve = [this](uint64_t id, const auto& r) { Login(id, r); }});
+    board.Register<v1::AuthenticateRequest>("/flotilla.v1.LoginService/Authenticate",
+                                            {.serve = [this](uint64_t id, const auto& r) { Authenticate(id, r); }});
+    board.Register<v1::LoginScramRequest>("/flotilla.v1.LoginService/LoginScram",
+                                          {.serve = [this](uint64_t id, const auto& r) { LoginScram(id, r); }});
     board.Register<v1::GetIdentityRequest>("/flotilla.v1.LoginService/GetIdentity",
                                            {.serve = [this](uint64_t id, const auto&) { GetIdentity(id); }});
     board.Register<internal::v1::SessionRenewal>(kRenewSession, {.serve = [this](uint64_t id, const auto& r) { HearRenewal(id, r); }});
@@ -50,10 +75,15 @@ class LoginCalls final : public CallService {
   }
 
  private:
-  struct Waiting {
+  struct Attempt {
     uint64_t id = 0;
+    std::string_view call;
     std::string host;
-    v1::LoginRequest request;
+    // The user of the gateway that relays the login. Empty: the client calls by itself.
+    std::string gateway;
+    std::string user;  // as given
+    std::string password = {};
+    std::string renew = {};
   };
   struct Failure {
     uint64_t id = 0;
@@ -63,24 +93,121 @@ class LoginCalls final : public CallService {
     raft::Tick answer_at = 0;
   };
 
+  Attempt NewAttempt(uint64_t id, std::string_view call, const std::string& user) const {
+    const Caller& caller = *member_.board.CallerOf(id);
+    return {.id = id,
+            .call = call,
+            .host = std::string(security::HostOf(caller.address)),
+            .gateway = call == kLoginCall ? "" : caller.principal,
+            .user = user};
+  }
+
   void Login(uint64_t id, const v1::LoginRequest& request) {
     if (request.ByteSizeLong() > kLoginBytesMax) {
       return member_.board.Fail(
           id,
           Status(Reason::kLimitExceeded, "a login has at most " + std::to_string(kLoginBytesMax) + " bytes").With("limit", kLoginBytesMax));
     }
-    if (waiting_.size() >= security::limits::kLoginsWaitingMax) {
-      return member_.board.Fail(id, TooManyLogins("wait at this node", security::limits::kLoginsWaitingMax));
+    Attempt login = NewAttempt(id, kLoginCall, request.user());
+    login.password = request.password();
+    login.renew = request.renew();
+    Enqueue(std::move(login));
+  }
+
+  // --- Logins that a gateway relays
+
+  Status CheckRelayingSupported() const { return context_.gate.Final(security::CheckImpersonationSupported(member_.image())); }
+
+  // Goes by the name as given, so that a denial reveals neither whether the user exists nor whether the password is right.
+  Status CheckGateway(const Attempt& login) const {
+    return login.gateway.empty() ? Status() : member_.authorizer.Check(login.gateway, security::NeedToImpersonate(login.user));
+  }
+
+  void Authenticate(uint64_t id, const v1::AuthenticateRequest& request) {
+    if (const Status supported = CheckRelayingSupported(); !supported.ok()) return member_.board.Fail(id, supported);
+    if (const Status valid = CheckAuthenticateRequest(request); !valid.ok()) return member_.board.Fail(id, valid);
+    if (request.user().empty())
+      return AuthenticateCertificate(id, {request.certificate_names().begin(), request.certificate_names().end()});
+    Attempt login = NewAttempt(id, kAuthenticateCall, request.user());
+    // An API key cannot be guessed, so it bypasses the queue and the limits. Any other secret may be a password.
+    const security::Subject* user = security::FindUser(member_.image(), login.user);
+    const security::HashedKey* key = user == nullptr ? nullptr : security::KeyOf(request.secret(), *user);
+    if (key != nullptr && CheckGateway(login).ok()) return Authenticated(login, security::KeyCredentialId(*key));
+    login.password = request.secret();
+    Enqueue(std::move(login));
+  }
+
+  void AuthenticateCertificate(uint64_t id, const std::vector<std::string>& names) {
+    const security::Subject* user = security::UserOfCertificate(member_.image(), names);
+    const Attempt login = NewAttempt(id, kAuthenticateCall, user == nullptr ? "" : user->name());
+    if (user == nullptr) {
+      const std::string problem = "the certificate " + Quoted(names.front()) + " maps to no user";
+      return RefuseNow(login, Refuse(Refusal::kUnauthenticated, problem), problem);
     }
-    waiting_.push_back({.id = id, .host = std::string(security::HostOf(member_.board.CallerOf(id)->address)), .request = request});
+    if (const Status allowed = CheckGateway(login); !allowed.ok()) {
+      return RefuseNow(login, allowed, DenialDetail(login) + " for " + Quoted(login.user));
+    }
+    Authenticated(login, security::CertificateCredentialId(member_.image(), *user));
+  }
+
+  void Authenticated(const Attempt& login, const std::string& credential_id) {
+    v1::AuthenticateResponse response;
+    response.set_user(login.user);
+    response.set_credential_id(credential_id);
+    member_.board.Answer(login.id, response);
+  }
+
+  void LoginScram(uint64_t id, const v1::LoginScramRequest& request) {
+    if (const Status supported = CheckRelayingSupported(); !supported.ok()) return member_.board.Fail(id, supported);
+    const Result<security::ClientFirst> first = security::ParseClientFirst(request.client_first());
+    if (!first.ok()) return member_.board.Fail(id, first.status());
+    const security::ScramExchange exchange(*first, security::ScramKeysOf(member_.image(), first->user, DecoySecret()),
+                                           member_.board.CallerOf(id)->address);
+    if (!request.server_first().empty() || !request.client_final().empty()) {
+      return FinishScram(NewAttempt(id, kScramCall, first->user), exchange, request);
+    }
+    v1::LoginScramResponse response;
+    response.set_server_message(exchange.ServerFirst(member_.time.clock().WallMillis(), context_.options.secrets));
+    member_.board.Answer(id, response);
+  }
+
+  void FinishScram(const Attempt& login, const security::ScramExchange& exchange, const v1::LoginScramRequest& request) {
+    const Result<security::ClientFinal> last = security::ParseClientFinal(request.client_final());
+    if (!last.ok()) return member_.board.Fail(login.id, last.status());
+    if (const Status limited = CheckFailures(login); !limited.ok()) return member_.board.Fail(login.id, limited);
+    if (const Status allowed = CheckGateway(login); !allowed.ok()) return RefuseLater(login, allowed, DenialDetail(login));
+    const Result<std::string> server_final = exchange.ServerFinal(request.server_first(), *last, member_.time.clock().WallMillis());
+    if (!server_final.ok()) return RefuseLater(login, WrongPassword(), std::string(server_final.status().message()));
+    v1::LoginScramResponse response;
+    response.set_server_message(*server_final);
+    response.set_user(login.user);
+    // Decoy keys match no proof, so the user exists.
+    response.set_credential_id(security::PasswordCredentialId(*security::FindUser(member_.image(), login.user)));
+    member_.board.Answer(login.id, response);
+  }
+
+  // Cached, because unauthenticated clients cause this call.
+  const std::string& DecoySecret() {
+    const metadata::Image& image = member_.image();
+    if (std::exchange(decoy_secret_as_of_, image.version) != image.version) decoy_secret_ = security::DecoySecret(image);
+    return decoy_secret_;
+  }
+
+  // --- Passwords
+
+  void Enqueue(Attempt login) {
+    if (waiting_.size() >= security::limits::kLoginsWaitingMax) {
+      return member_.board.Fail(login.id, TooManyLogins("wait at this node", security::limits::kLoginsWaitingMax));
+    }
+    waiting_.push_back(std::move(login));
     TryNext();
   }
 
   // Keyed by the name as given, so that the limit does not reveal whether the user exists.
-  Status CheckFailures(const Waiting& login) const {
+  Status CheckFailures(const Attempt& login) const {
     const auto failed = failed_users_.find(login.host);
     if (failed == failed_users_.end()) return {};
-    if (failed->second.count(login.request.user()) >= security::limits::kFailedLoginsPerUserMax) {
+    if (failed->second.count(login.user) >= security::limits::kFailedLoginsPerUserMax) {
       return TooManyLogins("of this user from this address have just failed", security::limits::kFailedLoginsPerUserMax);
     }
     if (failed->second.size() < security::limits::kFailedLoginsPerHostMax) return {};
@@ -89,16 +216,16 @@ class LoginCalls final : public CallService {
 
   void TryNext() {
     while (!trying_ && !waiting_.empty()) {
-      Waiting login = std::move(waiting_.front());
+      Attempt login = std::move(waiting_.front());
       waiting_.pop_front();
       if (const Status limited = CheckFailures(login); !limited.ok()) member_.board.Fail(login.id, limited);
       if (member_.board.CallerOf(login.id) == nullptr) continue;
       // Verification takes the same time whether or not the user exists.
-      const security::Subject* user = security::FindUser(member_.image(), login.request.user());
+      const security::Subject* user = security::FindUser(member_.image(), login.user);
       const security::PasswordKeys keys =
           user != nullptr && user->has_password() ? user->password() : security::NewPasswordKeys(context_.options.secrets);
       trying_ = std::move(login);
-      context_.passwords.Post([this, password = trying_->request.password(), keys] { Derive(password, keys); });
+      context_.passwords.Post([this, password = trying_->password, keys] { Derive(password, keys); });
     }
   }
 
@@ -108,15 +235,22 @@ class LoginCalls final : public CallService {
   }
 
   void Tried(const std::string& stored_key) {
-    const Waiting login = *std::exchange(trying_, std::nullopt);
-    const security::Subject* user = security::FindUser(member_.image(), login.request.user());
-    if (user != nullptr && tls::SameSecret(user->password().stored_key(), stored_key)) GiveToken(login, *user);
-    else RefuseLater(login, user);
+    Conclude(*std::exchange(trying_, std::nullopt), stored_key);
     TryNext();
   }
 
-  void GiveToken(const Waiting& login, const security::Subject& user) {
-    const std::optional<security::Token> renewed = security::TokenOf(login.request.renew(), user);
+  void Conclude(const Attempt& login, const std::string& stored_key) {
+    if (const Status allowed = CheckGateway(login); !allowed.ok()) return RefuseLater(login, allowed, DenialDetail(login));
+    const security::Subject* user = security::FindUser(member_.image(), login.user);
+    if (user == nullptr || !tls::SameSecret(user->password().stored_key(), stored_key)) {
+      return RefuseLater(login, WrongPassword(), "a wrong password");
+    }
+    if (login.call == kLoginCall) return GiveToken(login, *user);
+    Authenticated(login, security::PasswordCredentialId(*user));
+  }
+
+  void GiveToken(const Attempt& login, const security::Subject& user) {
+    const std::optional<security::Token> renewed = security::TokenOf(login.renew, user);
     v1::LoginResponse response;
     response.set_lifetime_ms(security::SettingsOf(member_.image()).token_lifetime_ms());
     const security::Token token{.session = renewed ? renewed->session : security::NewSession(context_.options.secrets),
@@ -131,22 +265,37 @@ class LoginCalls final : public CallService {
     CallOtherNodes(member_, kRenewSession, renewal, [](const auto&) {});
   }
 
-  void RefuseLater(const Waiting& login, const security::Subject* user) {
-    failed_users_[login.host].insert(login.request.user());
+  // --- Failures
+
+  static std::string DenialDetail(const Attempt& login) { return "the gateway's user " + Quoted(login.gateway) + " may not act"; }
+
+  // `cause` is for the audit log.
+  void RefuseLater(const Attempt& login, const Status& status, const std::string& cause) {
+    failed_users_[login.host].insert(login.user);
     failures_.push_back({.id = login.id,
                          .host = login.host,
-                         .user = login.request.user(),
-                         .status = context_.gate.Final(Refuse(Refusal::kUnauthenticated, "no user has this name and this password")),
+                         .user = login.user,
+                         .status = context_.gate.Final(status),
                          .answer_at = member_.time.In(security::limits::kFailedLoginPause) + 1});
+    // An unknown user name may be a password typed into the wrong field.
+    const bool exists = security::FindUser(member_.image(), login.user) != nullptr;
+    Audit(login, status, exists ? cause + " for " + Quoted(login.user) : "no such user");
+  }
+
+  void RefuseNow(const Attempt& login, const Status& status, const std::string& detail) {
+    Audit(login, status, detail);
+    member_.board.Fail(login.id, context_.gate.Final(status));
+  }
+
+  void Audit(const Attempt& login, const Status& status, const std::string& detail) {
     if (!security::InUse(member_.image())) return;
     v1::AuditEvent event;
     event.set_kind(v1::AUDIT_KIND_REFUSED);
     event.set_user(std::string(security::kNobody));
     event.set_address(login.host);
-    event.set_call("LoginService/Login");
-    // An unknown user name may be a password typed into the wrong field.
-    event.set_detail(user == nullptr ? "no such user" : "a wrong password for " + Quoted(user->name()));
-    event.set_outcome(std::string(RefusalName(Refusal::kUnauthenticated)));
+    event.set_call(std::string(login.call));
+    event.set_detail(detail);
+    event.set_outcome(security::OutcomeOf(status));
     context_.gate.audit().Add(std::move(event));
   }
 
@@ -164,10 +313,12 @@ class LoginCalls final : public CallService {
 
   const AccessContext context_;
   const MemberContext member_;
-  std::deque<Waiting> waiting_;
-  std::optional<Waiting> trying_;
+  std::deque<Attempt> waiting_;
+  std::optional<Attempt> trying_;
   std::deque<Failure> failures_;                                    // failed logins whose response is still delayed
   std::map<std::string, std::multiset<std::string>> failed_users_;  // their user names, by host
+  std::string decoy_secret_;
+  std::optional<LogIndex> decoy_secret_as_of_;
 };
 
 }  // namespace

@@ -40,7 +40,8 @@ Status AuthorizeHeartbeat(const MemberContext& member, const std::string& princi
   return Refuse(Refusal::kPermissionDenied, "user " + Quoted(principal) + " may not read " + resource + "; its session is not renewed")
       .With("principal", principal)
       .With("action", "read")
-      .With("resource", resource);
+      .With("resource", resource)
+      .With("resource_kind", "topic");
 }
 
 Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, groups::PollToken* done) {

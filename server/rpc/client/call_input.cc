@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -49,6 +50,15 @@ Result<T> Counted(Edge& edge, Result<T> result) {
   return result;
 }
 
+// Repeated values are joined with commas, as in HTTP, so that none of them is silently ignored.
+std::optional<std::string> MetadataValue(const grpc::CallbackServerContext& context, const char* key) {
+  std::optional<std::string> joined;
+  for (auto [entry, end] = context.client_metadata().equal_range(key); entry != end; ++entry) {
+    (joined ? joined->append(",") : joined.emplace()).append(entry->second.data(), entry->second.size());
+  }
+  return joined;
+}
+
 // Takes the name of nodes out of `names` when the nodes' own authority does not vouch for the certificate.
 const CertificateCheck& ChooseCheck(const ClientServerOptions& options, const grpc::AuthContext& shown, std::vector<std::string>* names) {
   if (!options.node_check) return options.check;
@@ -64,6 +74,9 @@ const CertificateCheck& ChooseCheck(const ClientServerOptions& options, const gr
 std::unique_ptr<security::CallContext> NewCallContext(const Edge& edge, const MethodCounters& counters,
                                                       const grpc::CallbackServerContext& context) {
   security::CallInfo call_info{.method = counters.method(), .address = context.peer()};
+  call_info.impersonation = {.address = MetadataValue(context, security::kForAddress),
+                             .user = MetadataValue(context, security::kForUser),
+                             .credential_id = MetadataValue(context, security::kForCredential)};
   const std::shared_ptr<const grpc::AuthContext> shown = context.auth_context();
   const std::vector<grpc::string_ref> transport = shown->FindPropertyValues(GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
   call_info.encrypted = !transport.empty() && transport.front() == GRPC_SSL_TRANSPORT_SECURITY_TYPE;
@@ -88,7 +101,7 @@ void ReportThrottleTime(const security::CallContext& call_context, grpc::Callbac
 broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::CallContext& call_context) {
   broker::Caller caller;
   caller.principal = call_context.user();
-  caller.address = context.peer();
+  caller.address = call_context.client_address().value_or(context.peer());
   caller.deadline = DeadlineOf(edge, context);
   const auto found = context.client_metadata().find(kRequireLeader);
   caller.require_leader = found != context.client_metadata().end() && found->second == "1";

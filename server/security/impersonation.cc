@@ -1,0 +1,100 @@
+#include "server/security/impersonation.h"
+
+#include <arpa/inet.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdint>
+#include <utility>
+
+#include "server/errors/refusal.h"
+#include "server/feature_levels.h"
+#include "server/security/limits.h"
+#include "storage/base/base64.h"
+#include "storage/tls/digests.h"
+
+namespace flotilla::security {
+namespace {
+
+Status InvalidMetadata(std::string_view key, const std::string& problem) {
+  return Status(Reason::kInvalidArgument, "the call metadata " + std::string(key) + " " + problem).With("field", std::string(key));
+}
+
+bool IsPortNumber(std::string_view text) {
+  uint16_t port = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
+  return error == std::errc() && end == text.data() + text.size() && text.size() <= std::string_view("65535").size();
+}
+
+// Returns "ipv4:10.0.0.7:41234" for "10.0.0.7:41234", and nullopt unless the text is an IP address with a port.
+std::optional<std::string> ToPeerAddress(const std::string& text) {
+  const size_t colon = text.rfind(':');
+  if (colon == std::string::npos || !IsPortNumber(std::string_view(text).substr(colon + 1))) return std::nullopt;
+  std::string host = text.substr(0, colon);
+  const bool ipv6 = host.starts_with('[') && host.ends_with(']');
+  if (ipv6) host = host.substr(1, host.size() - 2);
+  in6_addr parsed{};
+  if (host.find('\0') != std::string::npos || inet_pton(ipv6 ? AF_INET6 : AF_INET, host.c_str(), &parsed) != 1) return std::nullopt;
+  return (ipv6 ? "ipv6:" : "ipv4:") + text;
+}
+
+std::string ShortDigest(std::string_view bytes) {
+  constexpr size_t kDigestBytes = 12;
+  return ToBase64(tls::Sha256(bytes).substr(0, kDigestBytes));
+}
+
+bool HasCredential(const metadata::Image& image, const Subject& user, std::string_view id) {
+  if (std::any_of(user.keys().begin(), user.keys().end(), [id](const auto& key) { return KeyCredentialId(key) == id; })) return true;
+  return (user.has_password() && PasswordCredentialId(user) == id) || CertificateCredentialId(image, user) == id;
+}
+
+}  // namespace
+
+Result<std::optional<GatewayClient>> ParseGatewayClient(const ImpersonationMetadata& metadata) {
+  const auto& [address, user, credential_id] = metadata;
+  if (credential_id && (!user || *user == kNobody)) return InvalidMetadata(kForCredential, "needs a user in " + std::string(kForUser));
+  if (user && !address) return InvalidMetadata(kForUser, "needs " + std::string(kForAddress));
+  if (!address) return std::optional<GatewayClient>();
+
+  std::optional<std::string> peer = ToPeerAddress(*address);
+  if (!peer) return InvalidMetadata(kForAddress, "is " + Quoted(*address) + "; use IP:PORT, or [IP]:PORT for IPv6");
+  // An empty name must be rejected: treating it as absent would apply the gateway's grants.
+  if (user && *user != kNobody && !IsValidName(*user)) {
+    return InvalidMetadata(kForUser, "is " + Quoted(*user) + "; use the name of one user, or " + std::string(kNobody));
+  }
+  if (credential_id && (credential_id->empty() || credential_id->size() > limits::kCredentialIdBytesMax)) {
+    return InvalidMetadata(kForCredential, "is empty or too long; use the credential_id of the client's login");
+  }
+  return std::optional(GatewayClient{.address = *std::move(peer), .user = user.value_or(""), .credential_id = credential_id.value_or("")});
+}
+
+Status CheckImpersonationSupported(const metadata::Image& image) {
+  if (image.feature_level() >= feature::kImpersonation.level) return {};
+  return Refuse(Refusal::kUnsupported, "impersonation needs feature level " + std::to_string(feature::kImpersonation.level) +
+                                           "; when all nodes run the new version, raise it with: flotilla cluster upgrade");
+}
+
+Need NeedToImpersonate(std::string_view user) {
+  if (user.empty() || user == kNobody) return {.action = Action::kImpersonate, .kind = Kind::kUser, .extent = Extent::kSome};
+  return {.action = Action::kImpersonate, .kind = Kind::kUser, .name = std::string(user)};
+}
+
+Status CheckGatewayClient(const metadata::Image& image, const GatewayClient& client) {
+  if (client.user.empty() || client.user == kNobody) return {};
+  const Subject* user = FindUser(image, client.user);
+  if (user != nullptr && (client.credential_id.empty() || HasCredential(image, *user, client.credential_id))) return {};
+  return Refuse(Refusal::kUnauthenticated, "user " + Quoted(client.user) + " or its credential no longer exists; log in again");
+}
+
+std::string KeyCredentialId(const metadata::record::HashedKey& key) { return "key:" + key.key_id(); }
+
+// Every new password gets a new salt.
+std::string PasswordCredentialId(const Subject& user) { return "password:" + ShortDigest(user.password().salt()); }
+
+std::string CertificateCredentialId(const metadata::Image& image, const Subject& user) {
+  std::string mapping = std::to_string(user.created_at_ms());
+  for (const std::string& rule : SettingsOf(image).certificate_rules()) mapping.append("\n").append(rule);
+  return "certificate:" + ShortDigest(mapping);
+}
+
+}  // namespace flotilla::security
