@@ -1,8 +1,12 @@
-// Topics, configs and ACLs.
+#include "client/gateway/kafka/admin_handlers.h"
+
 #include "client/gateway/kafka/handlers.h"
 
 namespace flotilla::gateway::kafka {
 
-void RegisterAdminHandlers(DispatchTable& /*table*/) {}
+void RegisterAdminHandlers(DispatchTable& table) {
+  RegisterTopicHandlers(table);
+  RegisterConfigHandlers(table);
+}
 
 }  // namespace flotilla::gateway::kafka
