@@ -65,3 +65,7 @@ flotilla_binary(
   LIBRARIES flotilla_gateway_program flotilla_allocator CLI11::CLI11 absl::synchronization)
 target_compile_definitions(flotilla_gateway PRIVATE FLOTILLA_VERSION="${PROJECT_VERSION}")
 set_target_properties(flotilla_gateway PROPERTIES OUTPUT_NAME flotilla-gateway)
+
+# `flotillad --dev --gateway` looks for the gateway in its own directory.
+file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/server)
+file(CREATE_LINK ../client/gateway/flotilla-gateway ${CMAKE_BINARY_DIR}/server/flotilla-gateway SYMBOLIC)

@@ -20,6 +20,7 @@
 #include "server/config/print.h"
 #include "server/daemon/admin_reset.h"
 #include "server/daemon/daemon.h"
+#include "server/daemon/dev_gateway.h"
 #include "server/daemon/free_memory.h"
 #include "server/daemon/library_settings.h"
 #include "server/daemon/machine.h"
@@ -50,6 +51,8 @@ struct Arguments {
   bool print_default_config = false;
   bool dev = false;
   std::string dev_directory;
+  bool gateway = false;
+  DevGatewayOptions gateway_options;
   std::string verify;
   std::string reset_admin;
   DumpOptions dump;
@@ -95,6 +98,11 @@ int Report(const config::LoadedConfig& loaded) {
   return code;
 }
 
+int ReportFailure(const Status& failure) {
+  std::cerr << "flotillad: " << failure.message() << '\n';
+  return kExitFailed;
+}
+
 int CheckConfig(const std::string& file, const config::Environment& environment) {
   const config::LoadedConfig loaded = config::LoadConfig(file, environment);
   int code = Report(loaded);
@@ -110,19 +118,32 @@ struct Dev {
   bool temporary = false;
   // The terminal that it was started from takes it along, unless nohup says otherwise.
   bool ends_with_terminal = true;
+  std::optional<DevGatewayOptions> gateway;
 };
 
-void Show(const Dev& dev, const Daemon& daemon) {
+// `kafka_address` is empty without a gateway.
+void Show(const Dev& dev, const Daemon& daemon, const std::string& kafka_address) {
   const std::string address = daemon.client_address();
   const std::string flotilla = address == "127.0.0.1:9650" ? "flotilla " : "flotilla -b " + address + " ";
   std::cout << "flotillad --dev: one node, data in " << dev.directory << (dev.temporary ? ", gone when it stops\n" : "\n")  //
             << "  clients at " << address;
   if (!daemon.http_address().empty()) std::cout << ", metrics at http://" << daemon.http_address() << "/metrics";
+  if (!kafka_address.empty()) std::cout << "\n  Kafka clients at " << kafka_address;
   std::cout << "\ntry, in another terminal:\n"
             << "  " << flotilla << "topic create hello\n"
             << "  echo 'hello, world' | " << flotilla << "produce hello\n"
-            << "  " << flotilla << "consume hello --until-end\n"
-            << std::flush;
+            << "  " << flotilla << "consume hello --until-end\n";
+  if (!kafka_address.empty()) std::cout << "  kcat -b " << kafka_address << " -C -t hello -e\n";
+  std::cout << std::flush;
+}
+
+// With --dev, shows the addresses as soon as all of them serve clients. Null without --gateway.
+Result<std::unique_ptr<DevGateway>> StartDevServices(const std::optional<Dev>& dev, const config::Config& config, const Daemon& daemon) {
+  if (!dev) return std::unique_ptr<DevGateway>();
+  const auto show = [&options = *dev, &daemon](const std::string& kafka_address) { Show(options, daemon, kafka_address); };
+  if (dev->gateway) return DevGateway::Start(*dev->gateway, config, show);
+  show("");
+  return std::unique_ptr<DevGateway>();
 }
 
 // From ready to the end: signals, the service manager, and what the node says about itself.
@@ -136,9 +157,10 @@ class Watch {
         ends_with_terminal_(ends_with_terminal),
         look_again_(std::chrono::steady_clock::now()) {}
 
-  // Until the node has to end, by a signal or by itself. The exit code.
-  int Run(const sigset_t& signals) {
+  // Until the node has to end, by a signal or by itself. The exit code. The exit of `gateway`, which may be null, stops the node too.
+  int Run(const sigset_t& signals, DevGateway* gateway) {
     while (true) {
+      if (gateway != nullptr && !gateway->Poll()) return EXIT_SUCCESS;
       Tell();
       FeedWatchdog();
       LookAtMemory();
@@ -234,28 +256,35 @@ int Run(const config::LoadedConfig& loaded, const sigset_t& signals, const std::
   Daemon& daemon = **started;
   LOG(INFO) << "ready status=\"" << daemon.status() << '"';
   manager.Ready();
-  if (dev) Show(*dev, daemon);
-  const int code = Watch(daemon, manager, loaded, dev && dev->ends_with_terminal).Run(signals);
+  const Result<std::unique_ptr<DevGateway>> gateway = StartDevServices(dev, loaded.config, daemon);
+  const bool ends_with_terminal = dev && dev->ends_with_terminal;
+  const int code = gateway.ok() ? Watch(daemon, manager, loaded, ends_with_terminal).Run(signals, gateway->get()) : EXIT_SUCCESS;
   manager.Stopping();
   if (code != EXIT_SUCCESS) {
     // Nothing is left to save, and RocksDB 7.8 may not survive closing a database whose disk has failed.
     google::FlushLogFiles(google::GLOG_INFO);
     std::_Exit(code);
   }
+  const Status gateway_status = gateway.ok() && *gateway != nullptr ? (*gateway)->Stop() : gateway.status();
   manager.Status("stopping: handing leaderships over");
   bool again = false;
   daemon.Stop(kStopGrace, [&] {
     again |= NextSignal(signals, std::chrono::milliseconds(0)) != 0;
     return again;
   });
-  return EXIT_SUCCESS;
+  return gateway_status.ok() ? EXIT_SUCCESS : ReportFailure(gateway_status);
 }
 
 int RunDev(const Arguments& arguments, const config::Environment& environment, const sigset_t& signals) {
   struct sigaction hangup {};
   Dev dev{.directory = arguments.dev_directory,
           .temporary = arguments.dev_directory.empty(),
-          .ends_with_terminal = ::sigaction(SIGHUP, nullptr, &hangup) != 0 || hangup.sa_handler != SIG_IGN};
+          .ends_with_terminal = ::sigaction(SIGHUP, nullptr, &hangup) != 0 || hangup.sa_handler != SIG_IGN,
+          .gateway = arguments.gateway ? std::optional(arguments.gateway_options) : std::nullopt};
+  if (dev.gateway) {
+    const Result<std::string> program = FindGatewayProgram();
+    if (!program.ok()) return ReportFailure(program.status());
+  }
   if (dev.temporary) {
     std::string pattern = (std::filesystem::temp_directory_path() / "flotilla-dev-XXXXXX").string();
     if (mkdtemp(pattern.data()) == nullptr) {
@@ -276,6 +305,17 @@ int RunDev(const Arguments& arguments, const config::Environment& environment, c
   return code;
 }
 
+void DeclareGatewayOptions(CLI::App& app, CLI::Option* dev, Arguments& arguments) {
+  CLI::Option* gateway = app.add_flag("--gateway", arguments.gateway, "Also run a gateway for Kafka clients")->needs(dev);
+  app.add_option("--gateway-port", arguments.gateway_options.port, "The gateway's port, or 0 for a free one; default: 9092")
+      ->type_name("PORT")
+      ->needs(gateway);
+  app.add_option("--gateway-set", arguments.gateway_options.settings, "A setting of the gateway; repeatable")
+      ->type_name("NAME=VALUE")
+      ->allow_extra_args(false)
+      ->needs(gateway);
+}
+
 int Main(int argc, char** argv) {
   SetUpLibraries();
   Arguments arguments;
@@ -287,9 +327,11 @@ int Main(int argc, char** argv) {
                    "Check this configuration file and report all errors; exit code 78 if there are any");
   what->add_flag("--print-default-config", arguments.print_default_config, "Print every setting with its default and description");
   what->add_option("--print-config", arguments.print_config, "Print the effective value and the source of every setting for this file");
-  what->add_flag("--dev", arguments.dev, "Run a single-node cluster on loopback with a temporary data directory, for development");
+  CLI::Option* dev =
+      what->add_flag("--dev", arguments.dev, "Run a single-node cluster on loopback with a temporary data directory, for development");
   what->require_option(0, 1);
   app.add_option("--dev-directory", arguments.dev_directory, "With --dev: keep the data here instead of in a temporary directory");
+  DeclareGatewayOptions(app, dev, arguments);
   CLI::App& verify =
       *app.add_subcommand("verify", "Verify the data directory of a stopped node; exit code 65 if any of its data is damaged");
   verify.add_option("DIRECTORY", arguments.verify, "The node's data directory")->required();
