@@ -1,0 +1,124 @@
+"""Several gateways are one Kafka cluster: broker ids, the cluster id, and gateways that start, stop and die."""
+import base64
+import subprocess
+import unittest
+import urllib.error
+import uuid
+
+from flotilla.v1 import cluster_pb2
+from gateway_scene import GatewayCluster, GatewayScene, consume, produce
+from kafka_wire import Api, KafkaConnection, array
+from nodes import PATIENCE_S, gateway_program, wait_until
+from ports import free_ports
+from scene import long_scene, main
+
+
+def describe_cluster(gateway):
+    """({broker id: address}, cluster id) from Metadata v2."""
+    with KafkaConnection(gateway.address) as connection:
+        response = connection.call(Api.Metadata, 2, array([]))
+    brokers = response.array(lambda: (response.int32(), response.string(), response.int32(), response.string()))
+    return {broker_id: f"{host}:{port}" for broker_id, host, port, _rack in brokers}, response.string()
+
+
+def wait_until_it_lists(gateway, listed):
+    expected = {one.broker_id: one.address for one in listed}
+    wait_until(f"gateway {gateway.number} lists {expected}", lambda: describe_cluster(gateway)[0] == expected)
+
+
+class DiscoveryTest(GatewayScene):
+    GATEWAYS = 2
+
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(self.cluster.heal)
+
+    def test_all_gateways_report_the_same_brokers_and_cluster_id(self):
+        first, second = self.gateways
+        info = self.client.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=PATIENCE_S)
+        cluster_id = base64.urlsafe_b64encode(uuid.UUID(info.cluster_id).bytes).decode().rstrip("=")
+        for gateway in self.gateways:
+            self.assertEqual(describe_cluster(gateway), ({1: first.address, 2: second.address}, cluster_id))
+
+    def test_ids_survive_a_restart_of_everything_in_another_order(self):
+        first, second = self.gateways
+        before = describe_cluster(first)
+        self.assertEqual(first.stop(), 0)
+        second.kill()
+        self.nodes[0].kill()
+        self.nodes[0].start()
+        second.start()
+        first.start()
+        self.cluster.wait_until_gateways_agree()
+        self.assertEqual([describe_cluster(first), describe_cluster(second)], [before, before])
+
+    def test_a_stopped_gateway_deregisters_and_its_id_stays_reserved(self):
+        first, second = self.gateways
+        self.assertEqual(first.stop(), 0)
+        self.assertNotIn(first.address, self.flotilla("kv", "list", "/flotilla.gateways/live/"))
+        self.assertIn(first.address, self.flotilla("kv", "list", "/flotilla.gateways/ids/"))
+        newcomer = self.extra_gateway()
+        self.assertGreater(newcomer.broker_id, 2)
+        wait_until_it_lists(second, [second, newcomer])
+
+    @long_scene
+    def test_a_configured_broker_id_follows_the_gateway_to_another_address(self):
+        old = self.extra_gateway({"kafka": {"broker_id": 70}})
+        wait_until_it_lists(self.gateway, self.gateways)
+        old.kill()
+        new = self.extra_gateway({"kafka": {"broker_id": 70}})
+        self.assertEqual(new.broker_id, 70)
+        wait_until_it_lists(self.gateway, [*self.gateways[:2], new])
+
+    @long_scene
+    def test_a_dead_gateway_leaves_the_metadata_and_its_partitions_move(self):
+        first, second = self.gateways
+        self.create_topic(partitions=16)
+        producer = self.producer({"enable.idempotence": True})
+        leaders = {partition.leader for partition in producer.list_topics(self.topic, PATIENCE_S).topics[self.topic].partitions.values()}
+        self.assertEqual(leaders, {1, 2})
+        for partition in range(16):
+            produce(producer, self.topic, b"before", partition=partition)
+        first.kill()
+        for partition in range(16):
+            produce(producer, self.topic, b"after", partition=partition)
+        wait_until_it_lists(second, [second])
+        consumer = self.consumer()
+        consumer.subscribe([self.topic])
+        records = sorted((message.partition(), message.offset(), message.value()) for message in consume(consumer, 32))
+        self.assertEqual(records, [(partition, *record) for partition in range(16) for record in enumerate([b"before", b"after"])])
+
+
+class StartupTest(unittest.TestCase):
+    def test_a_gateway_that_starts_before_the_cluster_waits_for_it(self):
+        self.cluster = GatewayCluster(1)
+        self.addCleanup(self.cluster.close)
+        gateway = self.cluster.add_gateway()
+        gateway.start(wait=False)
+        wait_until("the gateway logs that it waits", lambda: "waiting for the cluster" in gateway.log())
+        self.cluster.start()
+        wait_until("the gateway logs the missing step", lambda: "flotilla cluster init" in gateway.log())
+        gateway.get("/healthz")
+        with self.assertRaises(urllib.error.HTTPError) as not_ready:
+            gateway.get("/readyz")
+        self.assertEqual(not_ready.exception.code, 503)
+        self.cluster.init()
+        gateway.wait_until_ready()
+        wait_until_it_lists(gateway, [gateway])
+
+    def test_plain_text_beyond_loopback_needs_insecure(self):
+        node, port = free_ports(2)
+        command = [gateway_program(), "--check-config", "--brokers", f"127.0.0.1:{node}", "--kafka", f"0.0.0.0:{port}"]
+
+        def check(*arguments):
+            return subprocess.run([*command, *arguments], capture_output=True, text=True, timeout=PATIENCE_S)
+
+        refused = check("--advertise", f"127.0.0.1:{port}")
+        self.assertEqual(refused.returncode, 78)
+        self.assertIn("beyond loopback and TLS is off", refused.stderr)
+        self.assertIn("wildcard", check("--insecure").stderr)
+        self.assertEqual(check("--advertise", f"127.0.0.1:{port}", "--insecure").returncode, 0)
+
+
+if __name__ == "__main__":
+    main()
