@@ -16,6 +16,7 @@ usage: tests/run.sh [--label SET] [--jobs N]
                   sim      whole clusters in one thread, thousands of seeds
                   crash    processes that are killed while they write
                   clients  the client packages as users install them, where their tools are (needs their registries)
+                  kafka    Kafka Connect and Debezium through the gateway, where Java and Maven are (needs Maven's registry)
                   torture  real nodes, killed, frozen, cut off and filled up for 20 minutes (links and disks only as root)
                   abuse    real nodes and clients that want too much, take too long, or mean harm
                   deploy   three machines with systemd, as containers: the package, power cuts, full disks (root)
@@ -32,7 +33,7 @@ With CI in the environment, warnings are errors and a missing linter is a failur
 TXT
 }
 
-readonly SETS=(unit asan tsan scenes sim crash clients torture abuse deploy fuzz lint mutants bench)
+readonly SETS=(unit asan tsan scenes sim crash clients kafka torture abuse deploy fuzz lint mutants bench)
 
 say() { printf '==> %s\n' "$*"; }
 refuse() {
@@ -142,7 +143,7 @@ run_set() {
       if setarch -R true 2>/dev/null; then personality=(setarch -R); fi
       ctest_set tsan tsan
       ;;
-    scenes | sim | crash | clients | torture | abuse | deploy | ci) ctest_set release "$1" ;;
+    scenes | sim | crash | clients | kafka | torture | abuse | deploy | ci) ctest_set release "$1" ;;
     lint) ctest_set release lint --target flotilla_python_stubs ;;
     fuzz)
       export ASAN_SYMBOLIZER_PATH=${ASAN_SYMBOLIZER_PATH:-/usr/bin/llvm-symbolizer-22}

@@ -1,0 +1,11 @@
+# The set `kafka`: Kafka Connect and Debezium against gateways. A test whose tools are missing is reported as skipped.
+foreach(test connect debezium)
+  flotilla_python_test(
+    kafka_${test}_test
+    SCRIPT ${test}_test.py
+    LABEL kafka
+    TIMEOUT 1800
+    ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli> FLOTILLA_GATEWAY=$<TARGET_FILE:flotilla_gateway>
+                FLOTILLA_CLUSTER_EVIDENCE=${CMAKE_CURRENT_BINARY_DIR})
+  set_tests_properties(kafka_${test}_test PROPERTIES SKIP_RETURN_CODE 77)
+endforeach()
