@@ -4,7 +4,7 @@
 #   deploy/image.sh                              # makes the package, and writes build/packages/flotilla_VERSION_ARCH.image.tar.gz
 #   deploy/image.sh --package FILE --output DIR  # from a package that was made on this release of Debian
 #
-# The image holds the two programs, a shell, and this machine's copies of the libraries that they load.
+# The image holds the three programs, a shell, and this machine's copies of the libraries that they load.
 set -euo pipefail
 umask 022
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -48,7 +48,7 @@ add_from_machine() {
 make_tree() {
   local loaded libraries
   dpkg-deb --extract "$package" "$tree"
-  loaded=$(LC_ALL=C ldd "$tree/usr/bin/flotillad" "$tree/usr/bin/flotilla" /bin/sh 2>&1)
+  loaded=$(LC_ALL=C ldd "$tree"/usr/bin/{flotillad,flotilla,flotilla-gateway} /bin/sh 2>&1)
   if grep 'not found' <<<"$loaded" >&2; then fail "this machine lacks the libraries above; run this where the package was made"; fi
   mapfile -t libraries < <(sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' <<<"$loaded" | sort -u)
   add_from_machine /bin/sh "${libraries[@]}"

@@ -10,7 +10,7 @@ usage() {
 usage: deploy/install.sh [--build-dir DIR] [--stage DIR]
        deploy/install.sh --uninstall [--stage DIR]
 
-  --build-dir DIR   where flotillad and flotilla were built (default: build/release)
+  --build-dir DIR   where the programs were built (default: build/release)
   --stage DIR       install under DIR, for a package: no user is made, systemd is not told
   --uninstall       remove what was installed; /etc/flotilla and /var/lib/flotilla stay
 TXT
@@ -42,6 +42,8 @@ readonly MADE='@made' # marks files that are made from the programs
 files() {
   echo "755 $build/server/flotillad /usr/bin/flotillad"
   echo "755 $build/client/cli/flotilla /usr/bin/flotilla"
+  echo "755 $build/client/gateway/flotilla-gateway /usr/bin/flotilla-gateway"
+  echo "644 $ROOT/deploy/systemd/flotilla-gateway.service $UNITS/flotilla-gateway.service"
   echo "644 $ROOT/deploy/systemd/flotilla.service $UNITS/flotilla.service"
   echo "644 $ROOT/deploy/systemd/flotilla@.service $UNITS/flotilla@.service"
   echo "644 $ROOT/deploy/sysusers.d/flotilla.conf /usr/lib/sysusers.d/flotilla.conf"
@@ -53,6 +55,8 @@ files() {
   echo "644 $MADE/flotilla.1 /usr/share/man/man1/flotilla.1"
   echo "644 $MADE/flotillad.8 /usr/share/man/man8/flotillad.8"
   echo "644 $MADE/flotilla.yaml.5 /usr/share/man/man5/flotilla.yaml.5"
+  echo "644 $MADE/flotilla-gateway.8 /usr/share/man/man8/flotilla-gateway.8"
+  echo "644 $ROOT/deploy/gateway.yaml $SHARE/gateway.yaml"
   echo "644 $ROOT/deploy/flotilla.yaml $SHARE/flotilla.yaml"
   echo "644 $ROOT/deploy/sysctl.d/60-flotilla.conf $SHARE/60-flotilla.conf"
   local file
@@ -67,7 +71,7 @@ files() {
 }
 
 make_files() {
-  "$ROOT/deploy/man/make.py" "$build/server/flotillad" "$build/client/cli/flotilla" "$made"
+  "$ROOT/deploy/man/make.py" "$build/server/flotillad" "$build/client/cli/flotilla" "$build/client/gateway/flotilla-gateway" "$made"
   local shell
   for shell in bash zsh fish; do "$build/client/cli/flotilla" completion "$shell" >"$made/$shell"; done
   # zsh finds it by its name and its first line, and runs it as a function
@@ -82,6 +86,7 @@ if [ -z "$stage" ]; then
 fi
 
 if [ -n "$uninstall" ]; then
+  [ -n "$stage" ] || systemctl disable --now flotilla-gateway.service 2>/dev/null || true
   [ -n "$stage" ] || systemctl disable --now flotilla.service 2>/dev/null || true
   while read -r _ _ to; do rm -f "$stage$to"; done < <(files)
   find "$stage$SHARE" -depth -type d -empty -delete 2>/dev/null || true
@@ -90,9 +95,9 @@ if [ -n "$uninstall" ]; then
   exit 0
 fi
 
-for program in server/flotillad client/cli/flotilla; do
+for program in server/flotillad client/cli/flotilla client/gateway/flotilla-gateway; do
   [ -x "$build/$program" ] ||
-    fail "$build/$program is not there; build it: cmake --preset release && cmake --build --preset release --target flotillad flotilla"
+    fail "$build/$program is not there; build it: cmake --preset release && cmake --build --preset release --target ${program##*/}"
 done
 made=$(mktemp -d)
 trap 'rm -rf "$made"' EXIT

@@ -37,7 +37,7 @@ if [ -z "$build" ]; then
   ensure_packages "${BUILD_PACKAGES[@]}"
   build=$ROOT/build/release
   step "build" cmake --preset release >/dev/null
-  cmake --build --preset release --target flotillad flotilla
+  cmake --build --preset release --target flotillad flotilla flotilla_gateway
 fi
 cmake --build "$build" --target flotilla_shared_client
 

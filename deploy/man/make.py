@@ -1,12 +1,14 @@
 #!/usr/bin/python3
 """Writes the manual pages from what the programs say about themselves, so that they cannot go stale.
 
-    deploy/man/make.py FLOTILLAD FLOTILLA DIRECTORY      # flotilla.1 flotillad.8 flotilla.yaml.5
+    deploy/man/make.py FLOTILLAD FLOTILLA GATEWAY DIRECTORY      # flotilla.1 flotillad.8 flotilla.yaml.5 flotilla-gateway.8
 """
 import pathlib
 import re
 import subprocess
 import sys
+
+import gateway_help
 
 FILES = """
 /etc/flotilla/flotilla.yaml|the configuration, see flotilla.yaml(5)
@@ -130,7 +132,7 @@ def daemon_page(program):
     for path, inner in commands(program):
         out += [f'.SS "{roff(inner.usage)}"', roff(inner.about), *inner.options(but=["-h,"])]
     out += [".SH SIGNALS", *table(SIGNALS), ".SH FILES", *table(FILES), ".SH EXIT STATUS", *table(EXIT_DAEMON)]
-    return out + [".SH SEE ALSO", "flotilla(1), flotilla.yaml(5)"]
+    return out + [".SH SEE ALSO", "flotilla(1), flotilla.yaml(5), flotilla\\-gateway(8)"]
 
 
 def config_page(program):
@@ -157,14 +159,30 @@ def config_page(program):
     return out + [".SH SEE ALSO", "flotillad(8)"]
 
 
+def gateway_page(program: str) -> list[str]:
+    help_ = gateway_help.read(program)
+    out = header("flotilla-gateway", 8, "serves Kafka's protocol in front of a Flotilla cluster")
+    out += [".SH SYNOPSIS", ".B " + roff("flotilla-gateway"), roff("--config FILE"), ".br", ".B " + roff("flotilla-gateway"),
+            roff("--brokers HOST:PORT,... --kafka HOST:PORT")]
+    out += [".SH DESCRIPTION", "Runs in the foreground and stores nothing. It waits for the cluster, registers as a Kafka broker, and "
+            "prints its address. SIGTERM lets Produce requests finish and deregisters the gateway."]
+    out += [".SH OPTIONS", *Help(help_.options).options()]
+    out += [".SH SETTINGS", "In the YAML file, kafka.listen is the key listen in the section kafka."]
+    for setting in help_.settings:
+        out += [".TP", ".B " + roff(setting.name), roff(setting.meaning + (f" Default: {setting.default}" if setting.default else ""))]
+    out += [".SH FILES", *table(gateway_help.FILES), ".SH EXIT STATUS", *table(gateway_help.EXIT_CODES)]
+    return out + [".SH SEE ALSO", "flotilla(1), flotillad(8)"]
+
+
 def main():
-    daemon, cli, directory = sys.argv[1:]
-    pages = {"flotilla.1": cli_page(cli), "flotillad.8": daemon_page(daemon), "flotilla.yaml.5": config_page(daemon)}
+    daemon, cli, gateway, directory = sys.argv[1:]
+    pages = {"flotilla.1": cli_page(cli), "flotillad.8": daemon_page(daemon), "flotilla.yaml.5": config_page(daemon),
+             "flotilla-gateway.8": gateway_page(gateway)}
     for name, lines in pages.items():
         (pathlib.Path(directory) / name).write_text("\n".join(lines) + "\n")
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 4:
+    if len(sys.argv) != 5:
         sys.exit(__doc__)
     main()

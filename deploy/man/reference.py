@@ -1,15 +1,18 @@
 #!/usr/bin/python3
 """Writes the reference pages of the manual from the output of the built programs.
 
-    deploy/man/reference.py FLOTILLAD FLOTILLA      # cli-reference.md, node-settings.md, topic-settings.md, metrics.md
+    deploy/man/reference.py FLOTILLAD FLOTILLA GATEWAY      # cli-reference.md, metrics.md, and the three pages of settings
 """
 import contextlib
 import dataclasses
+import itertools
 import json
 import os
 import pathlib
 import re
 import socket
+import ssl
+import struct
 import subprocess
 import sys
 import tempfile
@@ -18,6 +21,7 @@ import time
 import urllib.request
 from collections.abc import Iterable, Iterator, Sequence
 
+import gateway_help
 import make
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -26,6 +30,8 @@ TIMEOUT_S = 90
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("FLOTILLA_")} | {"FLOTILLA_PROFILE": "none"}
 # Metrics that no short run can provoke, with their labels. Their type and description come from the source.
 RARE_METRICS = {"flotilla_disk_full_in_seconds": {"node_id"}}
+# Size, API key, version, correlation id, null client id.
+API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 1, -1)
 
 
 def escape(text: str) -> str:
@@ -109,6 +115,24 @@ def node_settings_page(flotillad: str) -> str:
     return page("Node settings", *blocks)
 
 
+def gateway_settings_page(gateway: str) -> str:
+    parsed = gateway_help.read(gateway)
+    blocks = [paragraph("The [Kafka gateway](gateway.md) reads a YAML file, in which `kafka.listen` is the key `listen` in the section "
+                        "`kafka`. A change needs a restart.")]
+    for section, settings in itertools.groupby(parsed.settings, lambda setting: setting.name.partition(".")[0]):
+        rows = [(f"`{setting.name}`", setting.default and f"`{setting.default}`", escape(setting.meaning)) for setting in settings]
+        blocks += [f"## {section}", table(["Key", "Default", "Meaning"], rows)]
+    options = [option_row(*item) for item in make.Help(parsed.options).lists["Options"] if not item[0].startswith("-h,")]
+    exit_codes = (line.split("|") for line in gateway_help.EXIT_CODES.strip().splitlines())
+    blocks += ["## Command line", table(["Argument", "Meaning"], options), table(["Exit code", "Meaning"], exit_codes)]
+    return page("Gateway settings", *blocks)
+
+
+def scrape(url: str) -> str:
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=TIMEOUT_S) as response:
+        return response.read().decode()
+
+
 @dataclasses.dataclass
 class Node:
     """A running node, and the CLI with the options that reach it."""
@@ -116,14 +140,12 @@ class Node:
     process: subprocess.Popen[bytes]
     cli: list[str]
     metrics_url: str
+    address: str
+    certificates: str  # the folder
 
     def run(self, command: str, stdin: str = "") -> str:
         return subprocess.run([*self.cli, *command.split()], env=ENVIRONMENT, input=stdin, check=True, stdout=subprocess.PIPE,
                               text=True).stdout
-
-    def scrape(self) -> str:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(self.metrics_url, timeout=TIMEOUT_S) as response:
-            return response.read().decode()
 
     def wait_until_ready(self) -> None:
         deadline = time.monotonic() + TIMEOUT_S
@@ -163,7 +185,7 @@ def running_node(flotillad: str, flotilla: str) -> Iterator[Node]:
         stack.callback(process.kill)
         cli = [flotilla, "-b", client, "--ca", f"{folder}/ca.crt", "--cert", f"{folder}/admin.crt", "--key", f"{folder}/admin.key",
                "--timeout", f"{TIMEOUT_S}s", "--quiet"]
-        node = Node(process, cli, f"http://{http}/metrics")
+        node = Node(process, cli, f"http://{http}/metrics", client, folder)
         node.wait_until_ready()
         yield node
 
@@ -203,15 +225,27 @@ def parse_metrics(text: str) -> dict[str, Metric]:
     return metrics
 
 
-def metrics_in_source() -> dict[str, Metric]:
-    """Every metric that the server's code can write, without labels."""
-    source = "".join(path.read_text() for path in sorted((ROOT / "server").rglob("*.cc")))
+def metrics_in_source(folder: str) -> dict[str, Metric]:
+    """Every metric that the folder's code can write, without labels."""
+    source = "".join(path.read_text() for path in sorted((ROOT / folder).rglob("*.cc")))
     calls = re.findall(r'\.(Counter|Gauge|Histogram)\(\s*"(flotilla_\w+)",((?:\s*"[^"]*")*)', source)
     return {name: Metric(kind.lower(), set(), "".join(re.findall(r'"([^"]*)"', literals))) for kind, name, literals in calls}
 
 
-def collect_metrics(node: Node) -> dict[str, Metric]:
-    """Uses each feature that has metrics of its own, and waits until a scrape has all that the source names."""
+def wait_for_metrics(url: str, folder: str) -> dict[str, Metric]:
+    """Waits until a scrape has all metrics that the folder's code names."""
+    declared = metrics_in_source(folder)
+    rare = {name: dataclasses.replace(declared[name], labels=labels) for name, labels in RARE_METRICS.items() if name in declared}
+    deadline = time.monotonic() + TIMEOUT_S
+    while missing := declared.keys() - (metrics := rare | parse_metrics(scrape(url))).keys():
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"{folder} never exported {sorted(missing)}: provoke them in this script, or list them in RARE_METRICS")
+        time.sleep(0.5)
+    return metrics
+
+
+def node_metrics(node: Node) -> dict[str, Metric]:
+    """Uses each feature that has metrics of its own."""
     node.run("user create admin --admin")
     node.run("quota set --default --calls 100000")
     node.run("topic create events -p 1 --retention 7d")
@@ -219,40 +253,62 @@ def collect_metrics(node: Node) -> dict[str, Metric]:
     for topic in ("events", "prices"):
         node.run(f"produce {topic} -K =", stdin="apple=3\n")
     node.run("consume events --group readers --until-end")
-    declared = metrics_in_source()
-    rare = {name: dataclasses.replace(declared[name], labels=labels) for name, labels in RARE_METRICS.items()}
-    deadline = time.monotonic() + TIMEOUT_S
-    while missing := declared.keys() - (metrics := rare | parse_metrics(node.scrape())).keys():
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"the node never exported {sorted(missing)}: provoke them in collect_metrics, or list them in RARE_METRICS")
-        time.sleep(0.5)
+    return wait_for_metrics(node.metrics_url, "server")
+
+
+def gateway_metrics(gateway: str, node: Node) -> dict[str, Metric]:
+    """Runs a gateway with TLS, and sends it one request."""
+    folder = node.certificates
+    settings = [f"cluster.ca={folder}/ca.crt", f"cluster.cert={folder}/admin.crt", f"cluster.key={folder}/admin.key",
+                f"tls.ca={folder}/ca.crt", f"tls.cert={folder}/node.crt", f"tls.key={folder}/node.key"]
+    with contextlib.ExitStack() as stack:
+        command = [gateway, "--brokers", node.address, "--kafka", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--set", *settings]
+        process = stack.enter_context(subprocess.Popen(command, env=ENVIRONMENT | {"GLOG_minloglevel": "2"}, stdout=subprocess.PIPE))
+        stack.callback(process.kill)
+        assert process.stdout is not None
+        ready = re.search(r" kafka=\S+:(\d+) .* metrics=(\S+)", process.stdout.readline().decode())
+        if ready is None:
+            raise RuntimeError("the gateway did not become ready")
+        tls = ssl.create_default_context(cafile=f"{folder}/ca.crt")
+        plain = socket.create_connection(("127.0.0.1", int(ready[1])), TIMEOUT_S)
+        connection = stack.enter_context(tls.wrap_socket(plain, server_hostname="flotilla.internal"))
+        connection.sendall(API_VERSIONS_REQUEST)
+        metrics = wait_for_metrics(f"http://{ready[2]}/metrics", "client/gateway")
     return metrics
 
 
-def metrics_page(node: Node) -> str:
+def metrics_table(metrics: dict[str, Metric]) -> str:
     rows = [(f"`{name}`", metric.kind, ", ".join(sorted(metric.labels)), escape(metric.description))
-            for name, metric in sorted(collect_metrics(node).items())]
+            for name, metric in sorted(metrics.items())]
+    return table(["Metric", "Type", "Labels", "Meaning"], rows)
+
+
+def metrics_page(node: Node, gateway: str) -> str:
     return page(
         "Metrics",
         paragraph("Each node serves `/metrics` for Prometheus, `/healthz` and `/readyz` at `listen.http`. `/usr/share/flotilla` has a "
                   "scrape configuration, [alerts](runbook.md) and a Grafana dashboard."),
         paragraph("A partition is reported by its leader. A consumer group is reported by its coordinator, which measures the lag every "
                   "10 seconds. A node reports its first 100 users. The standby of an election counts as a lock waiter."),
-        table(["Metric", "Type", "Labels", "Meaning"], rows))
+        metrics_table(node_metrics(node)),
+        "## Gateway",
+        "A [Kafka gateway](gateway.md) serves the same three pages at `metrics.listen`.",
+        metrics_table(gateway_metrics(gateway, node)))
 
 
-def pages(flotillad: str, flotilla: str) -> dict[pathlib.Path, str]:
+def pages(flotillad: str, flotilla: str, gateway: str) -> dict[pathlib.Path, str]:
     with running_node(flotillad, flotilla) as node:
         return {
             ROOT / "client/docs/cli-reference.md": cli_page(flotillad, flotilla),
             ROOT / "deploy/docs/node-settings.md": node_settings_page(flotillad),
             ROOT / "deploy/docs/topic-settings.md": topic_settings_page(node),
-            ROOT / "deploy/docs/metrics.md": metrics_page(node),
+            ROOT / "deploy/docs/gateway-settings.md": gateway_settings_page(gateway),
+            ROOT / "deploy/docs/metrics.md": metrics_page(node, gateway),
         }
 
 
 def main() -> None:
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 4:
         sys.exit(__doc__)
     for path, text in pages(*sys.argv[1:]).items():
         path.write_text(text)

@@ -177,3 +177,24 @@ groups:
         annotations:
           summary: "nodes run {{ $value }} different versions: an upgrade was not finished"
           runbook: deploy/docs/runbook.md#flotillaversionsdiffer
+      - alert: FlotillaGatewayDown
+        expr: up{job="flotilla-gateway"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the Kafka gateway {{ $labels.instance }} is down"
+          runbook: deploy/docs/runbook.md#flotillagatewaydown
+      - alert: FlotillaGatewayRejectsConnections
+        expr: increase(flotilla_gateway_connections_rejected_total[5m]) > 0
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "the Kafka gateway {{ $labels.instance }} has reached limits.max_connections"
+          runbook: deploy/docs/runbook.md#flotillagatewayrejectsconnections
+      - alert: FlotillaGatewayCertificateExpires
+        expr: flotilla_gateway_certificate_expiry_seconds - time() < 30 * 86400
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "the certificate of the Kafka gateway {{ $labels.instance }} expires in less than 30 days"
+          runbook: deploy/docs/runbook.md#flotillagatewaycertificateexpires

@@ -242,6 +242,37 @@ tests:
               summary: the certificate of the client port of a expires in less than 30 days
               runbook: "deploy/docs/runbook.md#flotillacertificateends"
 
+  - name: one gateway is down, one rejects connections, and its certificate expires
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla-gateway", instance="g"}', values: "1 0x9"}
+      - {series: 'flotilla_gateway_connections_rejected_total{instance="h"}', values: "0 0 0 7x7"}
+      - {series: 'flotilla_gateway_certificate_expiry_seconds{instance="h"}', values: "2592150x10"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: FlotillaGatewayDown}
+      - {eval_time: 2m, alertname: FlotillaGatewayRejectsConnections}
+      - {eval_time: 2m, alertname: FlotillaGatewayCertificateExpires}
+      - {eval_time: 4m, alertname: FlotillaNodeDown}
+      - eval_time: 4m
+        alertname: FlotillaGatewayDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla-gateway, instance: g}
+            exp_annotations: {summary: the Kafka gateway g is down, runbook: "deploy/docs/runbook.md#flotillagatewaydown"}
+      - eval_time: 4m
+        alertname: FlotillaGatewayRejectsConnections
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: h}
+            exp_annotations:
+              summary: the Kafka gateway h has reached limits.max_connections
+              runbook: "deploy/docs/runbook.md#flotillagatewayrejectsconnections"
+      - eval_time: 4m
+        alertname: FlotillaGatewayCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: h}
+            exp_annotations:
+              summary: the certificate of the Kafka gateway h expires in less than 30 days
+              runbook: "deploy/docs/runbook.md#flotillagatewaycertificateexpires"
+
   - name: a healthy cluster is silent
     interval: 1m
     input_series:

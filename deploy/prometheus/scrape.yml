@@ -6,3 +6,8 @@ scrape_configs:
     scrape_interval: 15s
     static_configs:
       - targets: ["node1:9652", "node2:9652", "node3:9652"]
+  # Only with Kafka gateways. The address is their metrics.listen.
+  - job_name: flotilla-gateway
+    scrape_interval: 15s
+    static_configs:
+      - targets: ["gateway1:9653", "gateway2:9653"]

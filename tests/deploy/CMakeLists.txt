@@ -8,6 +8,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
     LABEL cluster
     KIND scene
     ENVIRONMENT ${programs} FLOTILLA_SLOW_DISK_LIBRARY=$<TARGET_FILE:flotilla_slow_disk>)
+  flotilla_python_test(deploy_gateway_test SCRIPT gateway_test.py LABEL cluster KIND scene TIMEOUT 180 ENVIRONMENT ${programs})
   flotilla_python_test(deploy_manual_test SCRIPT manual_test.py LABEL cluster KIND scene TIMEOUT 120 ENVIRONMENT ${programs})
   flotilla_python_test(deploy_reference_test SCRIPT reference_test.py LABEL cluster KIND scene TIMEOUT 240 ENVIRONMENT ${programs})
   flotilla_python_test(deploy_package_test SCRIPT package_test.py LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})

@@ -14,6 +14,7 @@ from ports import free_ports
 
 FLOTILLAD = os.environ["FLOTILLAD"]
 FLOTILLA = os.environ["FLOTILLA"]
+GATEWAY = str(pathlib.Path(FLOTILLAD).with_name("flotilla-gateway"))  # where --dev --gateway finds it
 PATIENCE_S = 30
 
 

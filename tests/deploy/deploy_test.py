@@ -232,6 +232,17 @@ class DeployTest(unittest.TestCase):
         self.assertLess(load.longest_gap_s, 10)
         self.settle(load)
 
+    def test_9bb_the_gateway_runs_under_its_unit(self):
+        machine = self.machines[0]
+        machine.write("/etc/flotilla/gateway.yaml", f"cluster: {{brokers: '{machine.ip}:9650'}}\n"
+                      f"kafka: {{listen: '{machine.ip}:9092'}}\ntls: {{insecure: true}}\n")
+        self.addCleanup(machine.run, "sh", "-c", "systemctl stop flotilla-gateway && rm /etc/flotilla/gateway.yaml")
+        machine.run("systemctl", "start", "flotilla-gateway")
+        self.assertIn("broker_id=1", machine.run("systemctl", "show", "-P", "StatusText", "flotilla-gateway"))
+        self.create_topic()
+        machines.call("kcat", "-b", f"{machine.ip}:9092", "-P", "-t", self.topic, input="from kcat\n", timeout=60)
+        self.assertIn("from kcat", flotilla(self.nodes[1], "consume", self.topic, "--until-end")[1])
+
     def test_9c_removal_keeps_data_and_configuration(self):
         machine = self.machines[2]
         self.assertIn("flotilla: draining node 3", machine.run("dpkg", "-r", "flotilla"))

@@ -14,7 +14,8 @@ import unittest
 from daemon import Daemon, FLOTILLA, FLOTILLAD, PATIENCE_S
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
-UNITS = ("flotilla.service", "flotilla@.service")
+NODE_UNITS = ("flotilla.service", "flotilla@.service")
+UNITS = (*NODE_UNITS, "flotilla-gateway.service")
 
 
 def output(*command, check=True, **options):
@@ -45,7 +46,7 @@ class UnitsTest(unittest.TestCase):
         for unit in UNITS:
             said = output("systemd-analyze", "verify", "--man=no", DEPLOY / "systemd" / unit, check=False)
             # it is not installed here, which is all that may be wrong
-            rest = [line for line in said.splitlines() if "/usr/bin/flotillad is not executable" not in line and unit.replace("@", "@i") in line]
+            rest = [line for line in said.splitlines() if not re.search(r"/usr/bin/flotilla(d|-gateway) is not executable", line) and unit.replace("@", "@i") in line]
             self.assertEqual(rest, [], unit)
 
     @needs("systemd-analyze")
@@ -55,7 +56,7 @@ class UnitsTest(unittest.TestCase):
             self.assertIn("Overall exposure level", said)
 
     def test_both_units_are_the_same_but_for_their_paths(self):
-        one, many = ((DEPLOY / "systemd" / unit).read_text().split("[Unit]")[1] for unit in UNITS)
+        one, many = ((DEPLOY / "systemd" / unit).read_text().split("[Unit]")[1] for unit in NODE_UNITS)
         many = many.replace(" (node %i)", "").replace("/etc/flotilla/%i.yaml", "/etc/flotilla/flotilla.yaml").replace("flotilla-%i", "flotilla")
         self.assertEqual(one, many)
 
@@ -116,6 +117,8 @@ class MonitoringTest(unittest.TestCase):
             while "flotilla_consumer_group_lag_seconds{" not in daemon.metrics() and time.monotonic() < deadline:
                 time.sleep(0.1)
             cls.families = set(re.findall(r"^# TYPE (\w+) ", daemon.metrics(), re.M))
+        # reference_test.py compares this page with a running gateway.
+        cls.families |= set(re.findall(r"`(flotilla_gateway_\w+)`", (DEPLOY / "docs/metrics.md").read_text()))
 
     def test_alerts_name_metrics_that_exist(self):
         self.assertTrue(self.families)
@@ -176,7 +179,7 @@ class InstallTest(unittest.TestCase):
 
     @needs("man")
     def test_the_manual_can_be_read(self):
-        for name in ("flotilla.1", "flotillad.8", "flotilla.yaml.5"):
+        for name in ("flotilla.1", "flotillad.8", "flotilla.yaml.5", "flotilla-gateway.8"):
             file = self.stage / "usr/share/man" / f"man{name[-1]}" / name
             said = subprocess.run(["man", "--warnings", "-l", file], capture_output=True, text=True, env={**os.environ, "MANWIDTH": "80"})
             self.assertEqual((said.returncode, said.stderr), (0, ""), name)

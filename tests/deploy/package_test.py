@@ -137,6 +137,16 @@ class ImageTest(unittest.TestCase):
         self.stop(first)
         self.assertIn("kept", self.flotilla(self.start_and_wait(*arguments), "consume", "hello", "--until-end"))
 
+    def test_kafka_clients_reach_the_gateway(self):
+        container = self.start_and_wait("--dev", "--gateway")
+        output("nsenter", "--net", "--target", container.pid, "kcat", "-b", "127.0.0.2", "-P", "-t", "hello", input="from kcat\n")
+        self.assertIn("from kcat", self.flotilla(container, "consume", "hello", "--until-end"))
+        self.assertEqual(self.stop(container), 0)
+
+    def test_the_first_argument_selects_the_gateway(self):
+        printed, _ = self.start("flotilla-gateway", "--version").communicate(timeout=PATIENCE_S)
+        self.assertRegex(printed, r"^flotilla-gateway \d")
+
     def test_a_configuration_file_does_not_become_insecure(self):
         (self.root / "tmp/open.yaml").write_text("cluster: {name: a, bootstrap: single}\nlisten: {client: 0.0.0.0:9650}\n")
         said, _ = self.start("--config", "/tmp/open.yaml").communicate(timeout=PATIENCE_S)

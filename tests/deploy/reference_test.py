@@ -6,7 +6,7 @@ import re
 import sys
 import unittest
 
-from daemon import FLOTILLA, FLOTILLAD
+from daemon import FLOTILLA, FLOTILLAD, GATEWAY
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "deploy/man"))
@@ -79,9 +79,9 @@ class ReferenceTest(unittest.TestCase):
     maxDiff = None
 
     def test_generated_pages_are_up_to_date(self):
-        for path, text in reference.pages(FLOTILLAD, FLOTILLA).items():
+        for path, text in reference.pages(FLOTILLAD, FLOTILLA, GATEWAY).items():
             with self.subTest(path.name):
-                self.assertEqual(path.read_text(), text, f"run: deploy/man/reference.py {FLOTILLAD} {FLOTILLA}")
+                self.assertEqual(path.read_text(), text, f"run: deploy/man/reference.py {FLOTILLAD} {FLOTILLA} {GATEWAY}")
 
     def test_feature_levels_are_those_of_the_code(self):
         features = re.findall(r'constexpr Feature \w+\{\s*(\d+),\s*"(.*)"\}', (ROOT / "server/feature_levels.h").read_text())
