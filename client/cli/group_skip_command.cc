@@ -87,7 +87,9 @@ client::Error Save(const StuckRecord& stuck, const std::string& path) {
 client::Error Copy(Session& session, const StuckRecord& stuck, client::Producer& producer, const std::string& topic) {
   const v1::Record& record = stuck.record;
   std::vector<client::HeaderView> headers;
-  for (const v1::Header& header : record.headers()) headers.push_back({.key = header.key(), .value = header.value()});
+  for (const v1::Header& header : record.headers()) {
+    headers.push_back({.key = header.key(), .value = header.value(), .value_is_null = header.value_is_null()});
+  }
   client::RecordView copy{.headers = headers};
   if (record.has_key()) copy.key = record.key();
   if (record.has_value()) copy.value = record.value();

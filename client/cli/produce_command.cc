@@ -116,7 +116,9 @@ class LineSender {
     client::Result<OwnedRecord> record = RecordOf(line, form_);
     if (!record.ok()) return record.error();
     std::vector<client::HeaderView> headers = headers_;
-    for (const auto& [key, value] : record->headers) headers.push_back({key, value});
+    for (const auto& [key, value] : record->headers) {
+      headers.push_back({.key = key, .value = value ? std::string_view(*value) : std::string_view(), .value_is_null = !value});
+    }
     const client::RecordView view{.key = record->key, .value = record->value, .headers = headers, .timestamp_ms = record->timestamp_ms};
     if (record->partition && partition_ && record->partition != partition_ && !std::exchange(warned_of_partition_, true)) {
       session_.Say("warning: line " + std::to_string(tag.line) + " names partition " + std::to_string(*record->partition) +

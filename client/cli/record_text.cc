@@ -101,7 +101,7 @@ std::optional<int64_t> NumberFrom(std::string_view text, int64_t min, int64_t ma
 client::Error TakeHeader(std::string key, std::string_view value, OwnedRecord* record) {
   auto bytes = BytesFrom(value);
   if (!bytes.ok()) return bytes.error();
-  record->headers.emplace_back(std::move(key), bytes->value_or(""));
+  record->headers.emplace_back(std::move(key), *std::move(bytes));
   return {};
 }
 
@@ -116,7 +116,7 @@ client::Error TakeHeaders(std::string_view json, OwnedRecord* record) {
   }
   for (const std::string_view header : items) {
     std::optional<std::string> key;
-    std::string_view value = "null";
+    std::string_view value = R"("")";
     const auto fields = header.front() == '{' ? ItemsOf(header) : std::vector<std::string_view>();
     for (size_t i = 0; i < fields.size(); i += 2) {
       if (fields[i] == "\"key\"" && fields[i + 1].front() == '"') key = StringFrom(fields[i + 1]);
@@ -196,7 +196,8 @@ void RecordFormat::Print(std::ostream& out, std::string_view topic, int32_t part
       case 'h': {
         const char* comma = "";
         for (const client::HeaderView& header : record.Headers()) {
-          out << comma << header.key << "=" << header.value;
+          out << comma << header.key;
+          if (!header.value_is_null) out << "=" << header.value;
           comma = ",";
         }
         break;
@@ -212,7 +213,8 @@ std::string RecordJson(std::string_view topic, int32_t partition, const client::
   if (record.headers_count() > 0) {
     json["headers"] = Json::array();
     for (const client::HeaderView& header : record.Headers()) {
-      json["headers"].push_back({{"key", std::string(header.key)}, {"value", BytesJson(header.value)}});
+      json["headers"].push_back(
+          {{"key", std::string(header.key)}, {"value", header.value_is_null ? Json(nullptr) : BytesJson(header.value)}});
     }
   }
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);

@@ -22,8 +22,8 @@ namespace flotilla::cli {
 
 class RecordFormat {
  public:
-  // %t topic, %p partition, %o offset, %k key, %v value, %h headers (key=value,...), %d time, %s size of the value in bytes,
-  // %% a percent sign; escapes as in Unescape.
+  // %t topic, %p partition, %o offset, %k key, %v value, %h headers (key=value,...; only the key if the value is null), %d time,
+  // %s size of the value in bytes, %% a percent sign; escapes as in Unescape.
   static client::Result<RecordFormat> Parse(std::string_view format);
   void Print(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record) const;
 
@@ -42,7 +42,7 @@ std::string RecordJson(std::string_view topic, int32_t partition, const client::
 struct OwnedRecord {
   std::optional<std::string> key;
   std::optional<std::string> value;
-  std::vector<std::pair<std::string, std::string>> headers;
+  std::vector<std::pair<std::string, std::optional<std::string>>> headers;  // no value: null
   std::optional<int64_t> timestamp_ms;
   std::optional<int32_t> partition;
 };

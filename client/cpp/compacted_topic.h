@@ -31,7 +31,7 @@ inline constexpr std::string_view kKeyChanged = "KEY_CHANGED";
 struct KeyedRecord {
   std::string key;
   std::string value;
-  std::vector<std::pair<std::string, std::string>> headers = {};
+  std::vector<std::pair<std::string, std::string>> headers = {};  // a null value is empty here
   int64_t timestamp_ms = 0;
   int32_t partition = 0;
   int64_t offset = 0;

@@ -206,6 +206,7 @@ std::vector<HeaderView> RecordCursor::Headers() const {
     while (inner.Next()) {
       if (inner.field() == 1 && inner.is_bytes()) header.key = inner.bytes();
       if (inner.field() == 2 && inner.is_bytes()) header.value = inner.bytes();
+      if (inner.field() == 3 && inner.is_number()) header.value_is_null = inner.number() != 0;
     }
     headers.push_back(header);
   }

@@ -18,11 +18,14 @@ constexpr char kHeaderTag = 3 << 3 | 2;     // Record.headers
 constexpr char kTimestampTag = 4 << 3 | 0;  // Record.timestamp_ms
 constexpr char kHeaderKeyTag = 1 << 3 | 2;
 constexpr char kHeaderValueTag = 2 << 3 | 2;
+constexpr char kHeaderNullTag = 3 << 3 | 0;
 
 size_t SizeOfBytes(size_t length) { return 1 + Coded::VarintSize64(length) + length; }
 
 size_t SizeOfHeader(const HeaderView& header) {
-  return (header.key.empty() ? 0 : SizeOfBytes(header.key.size())) + (header.value.empty() ? 0 : SizeOfBytes(header.value.size()));
+  const size_t key_size = header.key.empty() ? 0 : SizeOfBytes(header.key.size());
+  if (header.value_is_null) return key_size + 2;  // its tag, and true
+  return key_size + (header.value.empty() ? 0 : SizeOfBytes(header.value.size()));
 }
 
 // Of the record alone, without the tag and length in front of it.
@@ -85,7 +88,12 @@ void RecordSetWriter::Append(const RecordView& record, size_t encoded_size) {
     *out++ = kHeaderTag;
     out = PutNumber(out, SizeOfHeader(header));
     if (!header.key.empty()) out = PutBytes(out, kHeaderKeyTag, header.key);
-    if (!header.value.empty()) out = PutBytes(out, kHeaderValueTag, header.value);
+    if (header.value_is_null) {
+      *out++ = kHeaderNullTag;
+      out = PutNumber(out, 1);
+    } else if (!header.value.empty()) {
+      out = PutBytes(out, kHeaderValueTag, header.value);
+    }
   }
   if (record.timestamp_ms) {
     *out++ = kTimestampTag;

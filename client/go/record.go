@@ -61,13 +61,19 @@ type RecordMetadata struct {
 type Header struct {
 	Key   string
 	Value []byte
+	// ValueIsNull marks a null value, which Kafka's clients distinguish from an empty one. Value is empty then.
+	ValueIsNull bool
 }
 
 // The caller may go on using its memory.
 func (r *Record) toProto() *flotillav1.Record {
 	record := &flotillav1.Record{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
 	for _, header := range r.Headers {
-		record.Headers = append(record.Headers, &flotillav1.Header{Key: header.Key, Value: bytes.Clone(header.Value)})
+		stored := &flotillav1.Header{Key: header.Key, ValueIsNull: header.ValueIsNull}
+		if !header.ValueIsNull {
+			stored.Value = bytes.Clone(header.Value)
+		}
+		record.Headers = append(record.Headers, stored)
 	}
 	if !r.Time.IsZero() {
 		happened := r.Time.UnixMilli()
@@ -126,7 +132,7 @@ func appendFetched(records []Record, from TopicPartition, fetched *flotillav1.Fe
 
 func fromHeaders(stored []*flotillav1.Header) (headers []Header) {
 	for _, header := range stored {
-		headers = append(headers, Header{Key: header.Key, Value: header.Value})
+		headers = append(headers, Header{Key: header.Key, Value: header.Value, ValueIsNull: header.ValueIsNull})
 	}
 	return headers
 }

@@ -69,6 +69,7 @@ export function serialize(record: RecordInput, key: Uint8Array | undefined): Uin
     if (trace && !list.some((header) => header?.key === "traceparent")) list.push(...trace);
     message["headers"] = list.map((header) => {
       if (typeof header?.key !== "string") throw invalid(`the name of a header is ${show(header?.key)}; it has to be a string`);
+      if (header.value === null || header.valueIsNull === true) return { key: header.key, valueIsNull: true };
       return { key: header.key, value: bytesOf(header.value, `the header ${header.key}`) };
     });
   }

@@ -37,8 +37,8 @@ export interface ProducerOptions {
 
 /** Headers in their order, or as an object. */
 export type HeadersInput =
-  | readonly { readonly key: string; readonly value: string | Uint8Array }[]
-  | { readonly [key: string]: string | Uint8Array };
+  | readonly { readonly key: string; readonly value: string | Uint8Array | null; readonly valueIsNull?: boolean }[]
+  | { readonly [key: string]: string | Uint8Array | null };
 
 /** What to write. Text becomes UTF-8. A record that was consumed can be sent as it is; its partition and offset are ignored. */
 export interface RecordInput {

@@ -13,7 +13,8 @@ export interface ConsumedRecord {
   key: Buffer | null;
   /** null: a tombstone. */
   value: Buffer | null;
-  headers: { key: string; value: Buffer }[];
+  /** `valueIsNull` is present only for a null value, which Kafka's clients distinguish from an empty one. */
+  headers: { key: string; value: Buffer; valueIsNull?: true }[];
   /** When it happened, if the producer said so, milliseconds since 1970. */
   timestampMs: bigint | null;
   /** When it was appended. */
@@ -42,7 +43,7 @@ export function consumed(record: WireRecord, from: TopicPartition, offset: bigin
     offset,
     key: record.key ?? null,
     value: record.value ?? null,
-    headers: record.headers,
+    headers: record.headers.map(({ key, value, valueIsNull }) => (valueIsNull ? { key, value, valueIsNull } : { key, value })),
     timestampMs: record.timestampMs ?? null,
     appendTimestampMs,
     lostDeliveries: lost,

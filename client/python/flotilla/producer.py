@@ -115,7 +115,7 @@ class Producer:
         record = alone.records.add(key=key_bytes, value=as_bytes(value, "value"), timestamp_ms=timestamp_ms)
         if headers:
             for name, content in headers.items() if isinstance(headers, Mapping) else headers:
-                record.headers.add(key=name, value=as_bytes(content, "header"))
+                record.headers.add(key=name, value=as_bytes(content, "header"), value_is_null=content is None)
         tracing.stamp(record)
         data = alone.SerializeToString()  # concatenated, these form one RecordSet
         size = len(data)

@@ -7,7 +7,7 @@ from typing import Any, Iterable, Mapping, NamedTuple, Tuple, Union
 
 from flotilla.v1 import common_pb2, consume_pb2
 
-Headers = Union[Mapping[str, Union[bytes, str]], Iterable[Tuple[str, Union[bytes, str]]]]
+Headers = Union[Mapping[str, Union[bytes, str, None]], Iterable[Tuple[str, Union[bytes, str, None]]]]
 
 _POINTS = {"earliest": common_pb2.START_POINT_EARLIEST, "latest": common_pb2.START_POINT_LATEST}
 
@@ -20,7 +20,7 @@ class Record(NamedTuple):
     offset: int
     key: bytes | None
     value: bytes | None  # None: a tombstone
-    headers: tuple[tuple[str, bytes], ...]
+    headers: tuple[tuple[str, bytes | None], ...]  # None: a null value, which Kafka's clients can write
     timestamp_ms: int  # when it happened, or was appended if the producer did not say, since 1970-01-01 UTC
     lost_deliveries: int  # how often members left or died while processing it: a poison record is found by that
 
@@ -46,7 +46,7 @@ def record_of(message: Any, topic: str, partition: int, offset: int, appended_ms
         offset,
         message.key if message.HasField("key") else None,
         message.value if message.HasField("value") else None,
-        tuple((header.key, header.value) for header in message.headers) if message.headers else (),
+        tuple((header.key, None if header.value_is_null else header.value) for header in message.headers) if message.headers else (),
         message.timestamp_ms if message.HasField("timestamp_ms") else appended_ms,
         lost_deliveries,
     )

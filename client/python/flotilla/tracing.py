@@ -32,10 +32,10 @@ class Scope:
         self._outer: Any = None
         self._inner: Any = None
 
-    def enter(self, headers: Iterable[tuple[str, bytes]]) -> None:
+    def enter(self, headers: Iterable[tuple[str, bytes | None]]) -> None:
         if _w3c is None or not headers:
             return
-        fields = {name: value.decode("latin-1") for name, value in headers if name in _w3c.fields}
+        fields = {name: value.decode("latin-1") for name, value in headers if name in _w3c.fields and value is not None}
         self._outer = _context.get_current()
         self._inner = _w3c.extract(fields, self._outer)
         _context.attach(self._inner)

@@ -259,3 +259,21 @@ func hangingHandler(t *testing.T) {
 		return
 	}
 }
+
+func TestANullHeaderValueDiffersFromAnEmptyOne(t *testing.T) {
+	client := connect(t)
+	topic := createTopic(t, client, map[string]string{"cleanup": "compact"})
+	producer, err := client.Producer(t.Context(), topic, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	headers := []flotilla.Header{{Key: "null", ValueIsNull: true}, {Key: "empty"}}
+	record := flotilla.Record{Key: []byte("k"), Value: []byte("v"), Headers: headers}
+	if err := errors.Join(producer.Deliver(t.Context(), record), producer.Close()); err != nil {
+		t.Fatal(err)
+	}
+	read, _, err := client.Compacted(topic).Get(t.Context(), record.Key)
+	if err != nil || len(read.Headers) != 2 || !read.Headers[0].ValueIsNull || read.Headers[1].ValueIsNull {
+		t.Errorf("the headers are %v, the error is %v", read.Headers, err)
+	}
+}

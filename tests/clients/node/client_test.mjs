@@ -223,3 +223,12 @@ test("TLS by files and by text, with the name that all nodes' certificates carry
   assert.throws(() => connect(node.address, { ca: ours.ca, cert: ours.cert }), /without key/);
   await secure.close();
 });
+
+test("a null header value differs from an empty one, also when the record is sent on", async () => {
+  await client.createTopic("nulls", { compacted: true });
+  const producer = client.producer("nulls");
+  await producer.send({ key: "first", value: "v", headers: { null: null, empty: "" } });
+  await producer.send({ ...(await client.compacted("nulls").get("first")), key: "second" });
+  const { headers } = await client.compacted("nulls").get("second");
+  assert.deepEqual(headers, [{ key: "null", value: Buffer.alloc(0), valueIsNull: true }, { key: "empty", value: Buffer.alloc(0) }]);
+});

@@ -133,6 +133,18 @@ class PackageTest(ClusterTest):
             (record.offset, record.key, record.headers, record.timestamp_ms), (8, None, (("number", b"8"),), 8)
         )
 
+    def test_a_null_header_value_differs_from_an_empty_one(self):
+        self.create_topic(config={"cleanup": "compact"})
+        with self.connected.producer(self.topic) as producer:
+            producer.send("v", key="k", headers={"null": None, "empty": ""})
+        self.assertEqual(self.connected.compacted(self.topic).get("k").headers, (("null", None), ("empty", b"")))
+
+    def test_reading_by_key_is_refused_where_a_key_may_be_in_any_partition(self):
+        self.create_topic(2, config={"cleanup": "compact", "key_placement": "free"})
+        topic = self.connected.compacted(self.topic)
+        for call in (lambda: topic.get("k"), lambda: list(topic.scan()), lambda: topic.put("k", "v", if_absent=True)):
+            self.assertRaisesRegex(flotilla.Error, "key_placement=free", call)
+
     def handle_slowly(self, topic, handled_by_others):
         """A record for longer than the session, while another member waits for work."""
         with self.connected.consume(topic, "slow", session=5) as slow:

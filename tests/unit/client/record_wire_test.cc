@@ -249,5 +249,11 @@ TEST_F(RecordCursorTest, CutBytesAreRefusedAtEveryLength) {
   }
 }
 
+TEST(HeaderViewTest, StillBindsToAKeyAndAValue) {
+  const auto [key, value] = HeaderView{.key = "k", .value = "v"};
+  EXPECT_EQ(key, "k");
+  EXPECT_EQ(value, "v");
+}
+
 }  // namespace
 }  // namespace flotilla::client
