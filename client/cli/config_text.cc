@@ -5,6 +5,7 @@
 #include "client/cli/retention_preview.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/table.h"
+#include "client/cli/text.h"
 
 namespace flotilla::cli {
 namespace {
@@ -51,7 +52,8 @@ client::Error PutSettings(const std::vector<std::string>& settings, google::prot
                            "'" + setting + "' is not a setting; write NAME=VALUE");
     }
     const std::string name = setting.substr(0, equals);
-    const std::string value = PlainValue(name, setting.substr(equals + 1));
+    const std::string text = setting.substr(equals + 1);
+    const std::string value = name.starts_with("kafka.") ? text : PlainValue(name, text);  // Kafka's configs are stored as typed
     if (out->contains(name) && out->at(name) != value) return ConflictingSetting(name, "set to both " + out->at(name) + " and " + value);
     (*out)[name] = value;
   }
@@ -63,8 +65,9 @@ void PrintConfig(Session& session, const google::protobuf::RepeatedPtrField<v1::
   if (session.wide()) header.insert(header.end(), {"DEFAULT", "RANGE", "MEANING"});
   Table table(header);
   for (const v1::ConfigEntry& entry : entries) {
-    std::vector<std::string> row = {entry.name(), ReadableValue(entry.name(), entry.value()),
-                                    ShortName(v1::ConfigSource_Name(entry.source()), "CONFIG_SOURCE_")};
+    const std::string source = ShortName(v1::ConfigSource_Name(entry.source()), "CONFIG_SOURCE_");
+    std::vector<std::string> row = {entry.name(), ReadableValue(entry.name(), entry.value()), source};
+    if (entry.without_effect()) row = {entry.name(), Excerpt(entry.value()), source + " (without effect)"};
     if (session.wide()) row.insert(row.end(), {entry.default_value(), entry.range(), entry.documentation()});
     table.Add(std::move(row));
   }
@@ -84,7 +87,8 @@ int AlterConfig(Session& session, const v1::ConfigResource& resource, const Conf
   }
   request.set_validate_only(change.dry_run);
   std::vector<std::string> deletions;
-  if (MayDeleteRecords(request)) {
+  const bool previewed = MayDeleteRecords(request);
+  if (previewed) {
     if (const int code = ConfirmConfigChange(session, request, &deletions); code != kExitOk) return code;
   }
   request.set_request_id(client::NewRequestId());
@@ -93,6 +97,9 @@ int AlterConfig(Session& session, const v1::ConfigResource& resource, const Conf
   if (!error.ok()) return session.Fail(error);
   for (const std::string& sentence : deletions) response.add_consequences(sentence);
   if (session.json()) return session.PrintJson(response), kExitOk;
+  if (!previewed) {
+    for (const std::string& sentence : response.consequences()) session.Say(sentence);
+  }
   session.Say(change.dry_run ? "nothing was changed; these would be the settings" : "changed");
   PrintConfig(session, response.entries());
   return kExitOk;

@@ -16,6 +16,7 @@ constexpr int32_t kScanPage = 10'000;
 
 struct KeyOptions {
   std::string topic;
+  std::optional<int32_t> partition;
   std::optional<std::string> after;
   std::string key;  // get: the key; scan: the key prefix
   std::optional<uint64_t> count;
@@ -39,12 +40,20 @@ void PrintStored(Session& session, const KeyOptions& options, const RecordFormat
   else format.Print(session.out(), options.topic, stored.partition(), cursor);
 }
 
+// A broker from before feature level 6 ignores the partition of a request, and returns records of the others.
+client::Error CheckStoredPartition(const KeyOptions& options, const v1::StoredRecord& stored) {
+  if (!options.partition || stored.partition() == *options.partition) return {};
+  return client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
+                       "--partition needs feature level 6; upgrade the brokers, or leave it out");
+}
+
 int GetKey(Session& session, const KeyOptions& options) {
   const auto format = RecordFormat::Parse(options.format);
   if (!format.ok()) return session.Fail(format.error());
   v1::LookupRequest request;
   request.mutable_topic()->set_name(options.topic);
   request.add_keys(options.key);
+  if (options.partition) request.set_partition(*options.partition);
   v1::LookupResponse response;
   if (client::Error error = session.Call("/flotilla.v1.ConsumeService/Lookup", request, &response); !error.ok()) return session.Fail(error);
   if (response.results().empty()) {
@@ -54,8 +63,10 @@ int GetKey(Session& session, const KeyOptions& options) {
   if (result.has_error()) return session.Fail(client::Error::From(result.error()));
   if (!result.has_record()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, "KEY_NOT_FOUND", client::Retry::kNever,
-                                      "topic '" + options.topic + "' has no record with the key '" + Excerpt(options.key) + "'"));
+                                      "topic '" + options.topic + "' has no record with the key '" + Excerpt(options.key) + "'" +
+                                          (options.partition ? " in partition " + std::to_string(*options.partition) : "")));
   }
+  if (const client::Error error = CheckStoredPartition(options, result.record()); !error.ok()) return session.Fail(error);
   PrintStored(session, options, *format, result.record());
   return kExitOk;
 }
@@ -67,12 +78,16 @@ int ScanKeys(Session& session, const KeyOptions& options) {
   v1::ScanRequest request;
   request.mutable_topic()->set_name(options.topic);
   request.set_key_prefix(options.key);
+  if (options.partition) request.set_partition(*options.partition);
   if (options.after) request.set_after_key(*options.after);
   while (left > 0 && !session.ShouldEnd()) {
     request.set_page_size(static_cast<int32_t>(std::min<uint64_t>(left, kScanPage)));
     v1::ScanResponse response;
     if (client::Error error = session.Call("/flotilla.v1.ConsumeService/Scan", request, &response); !error.ok()) return session.Fail(error);
-    for (const v1::StoredRecord& record : response.records()) PrintStored(session, options, *format, record);
+    for (const v1::StoredRecord& record : response.records()) {
+      if (const client::Error error = CheckStoredPartition(options, record); !error.ok()) return session.Fail(error);
+      PrintStored(session, options, *format, record);
+    }
     left -= std::min<uint64_t>(left, static_cast<uint64_t>(response.records_size()));
     if (response.next_page_token().empty()) return kExitOk;
     request.set_page_token(response.next_page_token());
@@ -95,6 +110,7 @@ void AddKeyCommands(Command app, Session& session) {
   wanted->format = "%v\\n";
   get.AddOption("TOPIC", wanted->topic, "Topic name").Required();
   get.AddOption("KEY", wanted->key, "Record key").Required();
+  get.AddOption("-p,--partition", wanted->partition, "Look only in this partition, as key_placement=free requires; default: the key's own");
   AddFormat(get, *wanted);
   get.OnParsed([&session, wanted] { session.action = [&session, wanted] { return GetKey(session, *wanted); }; });
 
@@ -102,6 +118,7 @@ void AddKeyCommands(Command app, Session& session) {
   auto all = std::make_shared<KeyOptions>();
   all->format = "%k\\t%v\\n";
   scan.AddOption("TOPIC", all->topic, "Topic name").Required();
+  scan.AddOption("-p,--partition", all->partition, "Scan only this partition, as key_placement=free requires; default: all");
   scan.AddOption("--prefix", all->key, "Only keys with this prefix; default: all keys");
   scan.AddOption("--after", all->after, "Only keys that sort after this one; default: from the first key");
   scan.AddOption("-n,--count", all->count, "Exit after this many records; default: no limit");

@@ -51,7 +51,7 @@ void PrintTopics(Session& session, const std::vector<const v1::Topic*>& topics, 
     if (session.wide()) {
       const std::map<std::string, std::string> sorted(topic->config().begin(), topic->config().end());
       std::string config;
-      for (const auto& [name, value] : sorted) config += (config.empty() ? "" : ",") + name + "=" + value;
+      for (const auto& [name, value] : sorted) config += (config.empty() ? "" : ",") + name + "=" + Excerpt(value);
       row.insert(row.end(), {TimeText(topic->create_time_ms()), topic->topic().topic_id(), config});
     }
     table.Add(std::move(row));

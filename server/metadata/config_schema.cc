@@ -6,12 +6,16 @@
 #include <limits>
 #include <vector>
 
+#include "server/feature_levels.h"
 #include "server/metadata/keyed_topics.h"
+#include "server/metadata/limits.h"
 
 namespace flotilla::metadata {
 namespace {
 
 constexpr std::string_view kTopicPrefix = "topic.";
+constexpr std::string_view kKafkaPrefix = "kafka.";
+constexpr std::string_view kNodeReplicasMax = "node_replicas_max";
 constexpr int64_t kNoEnd = std::numeric_limits<int64_t>::max();
 constexpr int64_t kMiB = 1024 * 1024;
 // What an entry leaves for the records of a batch: its header takes 40 bytes.
@@ -71,6 +75,14 @@ constexpr std::array kKeys = {
               .min = 1,
               .max = 100,
               .doc = "The disk usage, in percent, above which cluster health and metrics warn about a node."},
+    ConfigKey{.name = "key_placement",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kChoice,
+              .default_value = "hash",
+              .choices = "free|hash",
+              .doc = "Where a compacted topic accepts a key. hash: only in the partition that the partitioner chooses. free: in any "
+                     "partition, as in Kafka; partitions can be added, and reading by key needs a partition. The cluster setting applies "
+                     "only to new topics."},
     ConfigKey{.name = "move_rate_bytes",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
@@ -79,6 +91,14 @@ constexpr std::array kKeys = {
               .max = int64_t{1} << 40,
               .doc = "The maximum rate at which a node sends data to new replicas that are catching up, in bytes per second. A lower rate "
                      "leaves more bandwidth to clients and makes a reassignment take longer."},
+    ConfigKey{.name = kNodeReplicasMax,
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kInteger,
+              .default_value = "4000",
+              .min = 100,
+              .max = limits::kReplicasPerNodeMax,
+              .doc = "The maximum number of replicas on a node, including those of system topics and deleted topics. A lower value "
+                     "removes no replica. Below feature level 6 the limit is 1,000."},
     ConfigKey{.name = "record_bytes_max",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -204,7 +224,28 @@ bool Accepts(const ConfigKey& key, std::string_view value) {
   return number && ((key.min <= *number && *number <= key.max) || (key.unlimited && *number == -1));
 }
 
+Status CheckKafkaConfigName(std::string_view name) {
+  const bool valid = name.size() > kKafkaPrefix.size() && name.size() <= limits::kKafkaConfigNameBytesMax &&
+                     name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-") == std::string_view::npos;
+  if (valid) return {};
+  return Status(Reason::kInvalidArgument, Quoted(name) +
+                                              " is not the name of a Kafka config; write \"kafka.\" and a-z 0-9 . _ -, at most " +
+                                              std::to_string(limits::kKafkaConfigNameBytesMax) + " characters in all")
+      .With("field", "config");
+}
+
+Status CheckKafkaConfigValue(std::string_view name, std::string_view value) {
+  if (value.size() <= limits::kKafkaConfigValueBytesMax) return {};
+  return Status(Reason::kLimitExceeded, "the value of setting " + std::string(name) + " has " + std::to_string(value.size()) +
+                                            " bytes; the limit is " + std::to_string(limits::kKafkaConfigValueBytesMax))
+      .With("field", std::string(name))
+      .With("limit", limits::kKafkaConfigValueBytesMax)
+      .With("value", value.size());
+}
+
 }  // namespace
+
+bool IsKafkaConfig(std::string_view name) { return name.starts_with(kKafkaPrefix); }
 
 std::string ConfigKey::Range() const {
   if (!choices.empty()) return std::string(choices);
@@ -227,6 +268,7 @@ const ConfigKey* FindConfigKey(ConfigScope scope, std::string_view name) {
 }
 
 Status CheckConfigName(ConfigScope scope, std::string_view name) {
+  if (scope == ConfigScope::kTopic && IsKafkaConfig(name)) return CheckKafkaConfigName(name);
   if (FindConfigKey(scope, name) != nullptr) return {};
   return Refuse(Refusal::kUnknownConfig,
                 std::string(ScopeName(scope)) + " has no setting " + Quoted(name) + "; did you mean \"" + MostAlike(scope, name) + "\"?")
@@ -235,6 +277,7 @@ Status CheckConfigName(ConfigScope scope, std::string_view name) {
 
 Status CheckConfig(ConfigScope scope, std::string_view name, std::string_view value) {
   FLOTILLA_RETURN_IF_ERROR(CheckConfigName(scope, name));
+  if (IsKafkaConfig(name)) return CheckKafkaConfigValue(name, value);
   const ConfigKey& key = *FindConfigKey(scope, name);
   if (Accepts(key, value)) return {};
   const bool misspelled = key.type == ConfigType::kInteger && !ParseInteger(value);
@@ -255,6 +298,9 @@ Setting EffectiveSetting(const Image& image, const Topic& topic, std::string_vie
 Setting EffectiveSetting(const Image& image, std::string_view name) {
   const ConfigKey* key = FindConfigKey(ConfigScope::kCluster, name);
   CHECK(key != nullptr) << "no cluster setting " << name;
+  if (name == kNodeReplicasMax && image.feature_level() < feature::kKafkaTopics.level) {
+    return {std::to_string(limits::kReplicasPerNodeBeforeSetting), ConfigSource::kDefault};
+  }
   if (auto at = image.cluster_configs.find(name); at != image.cluster_configs.end()) {
     return {at->second, ConfigSource::kCluster};
   }
@@ -266,5 +312,7 @@ int64_t IntegerOf(const Setting& setting) {
   CHECK(number.has_value()) << setting.value;
   return *number;
 }
+
+uint64_t NodeReplicasMax(const Image& image) { return static_cast<uint64_t>(IntegerOf(EffectiveSetting(image, kNodeReplicasMax))); }
 
 }  // namespace flotilla::metadata

@@ -6,7 +6,8 @@
 //
 //   Setting s = EffectiveSetting(image, topic, "record_bytes_max");   // {"1048576", kDefault}
 //
-// Only settings that do something exist: a row comes with what acts on it.
+// Only settings that do something exist: a row comes with what acts on it. Kafka's topic configs that have no equivalent are not in
+// the table: a topic stores them as "kafka.NAME", without effect.
 #pragma once
 
 #include <cstdint>
@@ -45,7 +46,9 @@ std::span<const ConfigKey> ConfigKeys();
 // The key that `name` means in the scope: in kCluster also "topic.NAME". Null: there is none.
 const ConfigKey* FindConfigKey(ConfigScope scope, std::string_view name);
 
-// UNKNOWN_CONFIG, with the name that may have been meant; INVALID_ARGUMENT with value and range.
+bool IsKafkaConfig(std::string_view name);
+
+// UNKNOWN_CONFIG, with the name that may have been meant; INVALID_ARGUMENT with value and range; LIMIT_EXCEEDED.
 Status CheckConfigName(ConfigScope scope, std::string_view name);
 Status CheckConfig(ConfigScope scope, std::string_view name, std::string_view value);
 
@@ -60,5 +63,8 @@ Setting EffectiveSetting(const Image& image, const Topic& topic, std::string_vie
 Setting EffectiveSetting(const Image& image, std::string_view name);
 // A setting of type kInteger as a number; checked when it was set.
 int64_t IntegerOf(const Setting& setting);
+
+// No new replica is placed on a node that has this many. For decisions only: replay must not depend on it.
+uint64_t NodeReplicasMax(const Image& image);
 
 }  // namespace flotilla::metadata

@@ -1,7 +1,8 @@
 // The metadata rules of compacted topics.
 //
-// A key belongs to one partition, so that it has one newest record. Therefore a compacted topic cannot get more partitions. Older versions
-// cannot read compacted logs, so these need feature level 3.
+// With key_placement=hash a key belongs to one partition, so that it has one newest record, and the topic cannot get more partitions. With
+// key_placement=free producers choose, as in Kafka, and each partition has its own newest record of a key. Older versions cannot read
+// compacted logs, so these need feature level 3.
 #pragma once
 
 #include <map>
@@ -14,10 +15,15 @@
 
 namespace flotilla::metadata {
 
+// UNSUPPORTED: the cluster is below the feature level that `what` needs.
+Status CheckLevel(const std::string& what, uint32_t needed, const Image& image);
+
 bool IsCompacted(const Topic& topic);
+bool HasFreeKeyPlacement(const Topic& topic);
 // Whether the topic inherits the cluster's value of the setting `name` when it has no override.
 bool Inherits(const Topic& topic, std::string_view name, const Image& image);
-// Copies the cluster's `cleanup` into a new topic's settings, so that a later change of the cluster default does not affect the topic.
+// Copies the cluster's `cleanup` and `key_placement` into a new topic's settings, so that a later change of the cluster default does not
+// affect the topic.
 std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image);
 
 // UNSUPPORTED: settings that the cluster's feature level does not have.
@@ -27,10 +33,12 @@ Status CheckFitsCleanup(const std::map<std::string, std::string>& configs, const
 // The same for the settings after a change, and for the change itself.
 Status CheckCleanupChange(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset, const Topic& topic,
                           const Image& image);
-// Warnings about a change that enables or disables compaction. Empty for other changes.
+// Warnings about a change that enables or disables compaction, or frees the key placement for good. Empty for other changes.
 std::vector<std::string> CleanupConsequences(const std::map<std::string, std::string>& set, const std::vector<std::string>& reset,
                                              const Topic& topic, const Image& image);
 // INVALID_ARGUMENT.
 Status CheckMayGrow(const Topic& topic);
+// INVALID_ARGUMENT: a key may be in any of several partitions, so a call about a key must name the partition.
+Status CheckKeyDeterminesPartition(const Topic& topic);
 
 }  // namespace flotilla::metadata

@@ -14,8 +14,10 @@ namespace flotilla::limits {
 inline constexpr size_t kNodesMax = kReplicasPerGroupMax;
 // Members of group 0 that vote: two may fail, and a commit waits for three disks, not more.
 inline constexpr size_t kMetadataVotersMax = 5;
-// Replicas on one node to start with: what elections, timers and column families were measured for.
-inline constexpr uint64_t kReplicasPerNodeMax = 1000;
+// The highest value of the setting node_replicas_max. A node also needs groups for the metadata and for replicas that are being deleted.
+inline constexpr uint64_t kReplicasPerNodeMax = 50'000;
+// The limit below feature level 6: older nodes do not know the setting, and must decide alike.
+inline constexpr uint64_t kReplicasPerNodeBeforeSetting = 1000;
 // A majority is what is acknowledged: an even number adds a copy and no safety.
 inline constexpr std::array<uint32_t, 3> kReplicationFactors = {1, 3, 5};
 // Partitions of one topic: one decision has to fit into one entry, with room.
@@ -46,6 +48,10 @@ inline constexpr size_t kRaisedProducersMax = 64 * 1024;
 inline constexpr int64_t kRaisedProducerMillis = int64_t{7} * 24 * 60 * 60 * 1000;
 // Settings changed by one request, as the API says.
 inline constexpr size_t kConfigChangesMax = 100;
+// Kafka's topic configs that a topic stores without effect. Kafka has about 40.
+inline constexpr size_t kKafkaConfigsMax = 64;
+inline constexpr size_t kKafkaConfigNameBytesMax = 128;
+inline constexpr size_t kKafkaConfigValueBytesMax = kKiB;
 // Changes kept for watchers that are a little behind. One that is further behind gets the whole image.
 inline constexpr size_t kFeedChangesMax = 1024;
 // Decisions proposed and not yet applied: each waits for one sync of a majority, all of them share it.
@@ -55,6 +61,8 @@ inline constexpr size_t kPendingDecisionsMax = 4096;
 inline constexpr size_t kPartitionRecordBytesMax = 256;
 static_assert(kPartitionsPerTopicMax * kPartitionRecordBytesMax <= kEntryPayloadBytesMax, "the largest topic must fit into one entry");
 static_assert(kMetadataVotersMax <= kNodesMax);
-static_assert(kReplicasPerNodeMax <= kGroupsPerNodeMax);
+static_assert(2 * kReplicasPerNodeMax <= kGroupsPerNodeMax);
+static_assert(kKafkaConfigsMax * (kKafkaConfigNameBytesMax + kKafkaConfigValueBytesMax) <= kSnapshotChunkBytes / 2,
+              "a topic's record must fit into one chunk of a snapshot");
 
 }  // namespace flotilla::limits

@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "server/metadata/cluster_model.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/leader_spread.h"
-#include "server/metadata/limits.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -26,6 +26,7 @@ class Planner {
 
   Planner(const Image& image, const GroupSizes& sizes, const MovePlanOptions& options, bool settles_at_once)
       : image_(image),
+        replicas_max_(NodeReplicasMax(image)),
         options_(options),
         model_(image, sizes, {.replica_cost_bytes = options.replica_cost_bytes, .settles_at_once = settles_at_once}),
         fruitless_(model_.nodes().size() * model_.nodes().size()),
@@ -124,9 +125,7 @@ class Planner {
     model_.Move(move);
   }
 
-  bool HasRoom(const PartitionRow& row, size_t node) const {
-    return row.LeavesFrom(node) || nodes()[node].replicas < limits::kReplicasPerNodeMax;
-  }
+  bool HasRoom(const PartitionRow& row, size_t node) const { return row.LeavesFrom(node) || nodes()[node].replicas < replicas_max_; }
 
   // 0: the replica is there still, so that going back costs nothing. 2: somebody asked to have it off that
   // node.
@@ -187,7 +186,7 @@ class Planner {
       return node.node->takes_replicas() && !row.partition->WantedOn(node.node->id).valid();
     });
     if (full) {
-      return "no other node has capacity; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) + " replicas";
+      return "no other node has capacity; a node holds at most " + std::to_string(replicas_max_) + " replicas";
     }
     return "every other node is dead, is being decommissioned or has a replica of it; add or start one";
   }
@@ -294,6 +293,7 @@ class Planner {
   };
 
   const Image& image_;
+  const uint64_t replicas_max_;  // on a node
   const MovePlanOptions options_;
   ClusterModel model_;
   std::vector<Fruitless> fruitless_;  // by source and target

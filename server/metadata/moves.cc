@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "server/metadata/limits.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/placement.h"
 #include "server/metadata/replay.h"
@@ -84,12 +84,13 @@ Status CheckTarget(const PartitionChoice& choice, NodeId to, const Image& image)
         .With("replication_factor", choice.topic->replication_factor)
         .With("live_nodes", image.NodesForReplicas().size());
   }
+  const uint64_t replicas_max = NodeReplicasMax(image);
   const uint64_t replicas = image.LoadOf(to).replicas;
-  if (replicas < limits::kReplicasPerNodeMax) return {};
+  if (replicas < replicas_max) return {};
   return Status(Reason::kLimitExceeded, "node " + std::to_string(to.value()) + " has " + std::to_string(replicas) +
-                                            " replicas; the limit is " + std::to_string(limits::kReplicasPerNodeMax))
+                                            " replicas; the limit is " + std::to_string(replicas_max))
       .With("field", "to_node_id")
-      .With("limit", limits::kReplicasPerNodeMax)
+      .With("limit", replicas_max)
       .With("value", replicas + 1);
 }
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "server/metadata/limits.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/moves.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/replay.h"
@@ -103,17 +103,18 @@ Status CheckQuorums(const Node& node, const Image& image) {
 
 // LIMIT_EXCEEDED: the others have no room.
 Status CheckRoom(const Node& node, const Image& image) {
+  const uint64_t replicas_max = NodeReplicasMax(image);
   uint64_t room = 0;
   for (const Node* taker : image.NodesForReplicas()) {
     const uint64_t replicas = image.LoadOf(taker->id).replicas;
-    if (taker->id != node.id && replicas < limits::kReplicasPerNodeMax) room += limits::kReplicasPerNodeMax - replicas;
+    if (taker->id != node.id && replicas < replicas_max) room += replicas_max - replicas;
   }
   uint64_t replicas = 0;
   ForEachWantedOn(image, node.id, [&](const Topic&, const Partition&) { ++replicas; });
   if (replicas <= room) return {};
   return Status(Reason::kLimitExceeded, Describe(node) + " has " + std::to_string(replicas) +
                                             " replicas, and the others have capacity for " + std::to_string(room) +
-                                            "; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) + ". Add nodes first")
+                                            "; a node holds at most " + std::to_string(replicas_max) + ". Add nodes first")
       .With("field", "node_id")
       .With("limit", room)
       .With("value", replicas);

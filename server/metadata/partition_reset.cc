@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "server/feature_levels.h"
-#include "server/metadata/limits.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/placement.h"
 #include "server/metadata/request_memory.h"
 
@@ -38,9 +38,9 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
 // The topic's replication factor, or one replica if too few nodes are alive; the others are added later (replication.h).
 std::vector<NodeId> NodesForReset(const Topic& topic, const Image& image, uint64_t seed) {
   for (const uint32_t replicas : {topic.replication_factor, 1U}) {
-    const Placement placement = PlaceReplicas(
-        PlacementNodes(image, &topic),
-        {.partitions = 1, .replication_factor = replicas, .replicas_per_node_max = limits::kReplicasPerNodeMax, .seed = seed});
+    const Placement placement =
+        PlaceReplicas(PlacementNodes(image, &topic),
+                      {.partitions = 1, .replication_factor = replicas, .replicas_per_node_max = NodeReplicasMax(image), .seed = seed});
     if (!placement.partitions.empty()) return placement.partitions.front();
   }
   return {};

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "server/metadata/limits.h"
+#include "server/metadata/config_schema.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -120,7 +120,7 @@ NodeId PlaceInstead(const Image& image, const Topic& topic, const Partition& par
   std::vector<PlacementNode*> taken;
   for (PlacementNode& node : staying) taken.push_back(&node);
   Placer placer(std::move(nodes),
-                {.partitions = 1, .replication_factor = 1, .replicas_per_node_max = limits::kReplicasPerNodeMax, .seed = request.seed});
+                {.partitions = 1, .replication_factor = 1, .replicas_per_node_max = NodeReplicasMax(image), .seed = request.seed});
   const PlacementNode* best = placer.PlaceBeside(taken);
   return best == nullptr ? NodeId{} : best->id;
 }

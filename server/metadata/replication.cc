@@ -54,16 +54,17 @@ Status CheckSystemTopic(const Topic& topic, int64_t replication_factor, const Im
 Status CheckReplicaCapacity(const Topic& topic, size_t replicas, const Image& image) {
   uint64_t wanted = 0;
   for (const Shared<Partition>& partition : topic.partitions) wanted += replicas - std::min(replicas, partition->replicas.size());
+  const uint64_t replicas_max = NodeReplicasMax(image);
   uint64_t capacity = 0;
   for (const PlacementNode& node : PlacementNodes(image, &topic)) {
-    const uint64_t free = limits::kReplicasPerNodeMax - std::min<uint64_t>(limits::kReplicasPerNodeMax, node.load.replicas);
+    const uint64_t free = replicas_max - std::min<uint64_t>(replicas_max, node.load.replicas);
     capacity += std::min<uint64_t>(free, topic.partitions.size() - node.topic.replicas);
   }
   if (wanted <= capacity) return {};
   return Status(Reason::kLimitExceeded, std::to_string(replicas) + " replicas of each of " + std::to_string(topic.partitions.size()) +
                                             " partitions are " + std::to_string(wanted) + " more than now, and there is capacity for " +
-                                            std::to_string(capacity) + "; a node holds at most " +
-                                            std::to_string(limits::kReplicasPerNodeMax) + " replicas. Add nodes, or ask for fewer")
+                                            std::to_string(capacity) + "; a node holds at most " + std::to_string(replicas_max) +
+                                            " replicas. Add nodes, or ask for fewer")
       .With("field", "replication_factor")
       .With("limit", capacity)
       .With("value", wanted);

@@ -57,13 +57,14 @@ struct NewPartitions {
   uint32_t replication_factor = 0;
 };
 
-Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, bool shelved) {
+Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, const Image& image) {
+  const bool shelved = !SoftDeletedTopics(image).empty();
   const uint64_t replicas = uint64_t{wanted.count} * wanted.replication_factor;
   return Status(Reason::kLimitExceeded, std::to_string(wanted.count) + " partitions with " + std::to_string(wanted.replication_factor) +
                                             " replicas each do not fit on " + std::to_string(living) +
                                             " live nodes, which have capacity for " + std::to_string(placed) +
-                                            " of them; a node holds at most " + std::to_string(limits::kReplicasPerNodeMax) +
-                                            " replicas. Add nodes, or ask for fewer" +
+                                            " of them; a node holds at most " + std::to_string(NodeReplicasMax(image)) +
+                                            " replicas (node_replicas_max). Add nodes, or ask for fewer" +
                                             (shelved ? "; deleted topics count too, until `flotilla topic delete TOPIC --deleted`" : ""))
       .With("field", "partition_count")
       .With("limit", placed)
@@ -77,10 +78,9 @@ Status AppendPartitions(const NewPartitions& wanted, const Image& image, const C
   const size_t living = nodes.size();
   const Placement placement = PlaceReplicas(std::move(nodes), {.partitions = wanted.count,
                                                                .replication_factor = wanted.replication_factor,
-                                                               .replicas_per_node_max = limits::kReplicasPerNodeMax,
+                                                               .replicas_per_node_max = NodeReplicasMax(image),
                                                                .seed = context.seed});
-  if (placement.partitions.size() < wanted.count)
-    return NoRoom(wanted, placement.partitions.size(), living, !SoftDeletedTopics(image).empty());
+  if (placement.partitions.size() < wanted.count) return NoRoom(wanted, placement.partitions.size(), living, image);
   for (uint32_t i = 0; i < wanted.count; ++i) {
     Record out;
     record::PartitionCreated& record = *out.mutable_partition_created();
@@ -107,6 +107,20 @@ Status CheckConfigCount(size_t count) {
                 std::to_string(count) + " settings in one request; the limit is " + std::to_string(limits::kConfigChangesMax))
       .With("field", "config")
       .With("limit", limits::kConfigChangesMax)
+      .With("value", count);
+}
+
+// Counts the Kafka configs that a topic has after a change of its `current` settings.
+Status CheckKafkaConfigCount(Configs current, const std::map<std::string, std::string>& set, const std::vector<std::string>& reset) {
+  current.insert(set.begin(), set.end());
+  for (const std::string& name : reset) current.erase(name);
+  size_t count = 0;
+  for (const auto& [name, value] : current) count += IsKafkaConfig(name) ? 1 : 0;
+  if (count <= limits::kKafkaConfigsMax) return {};
+  return Status(Reason::kLimitExceeded, "the topic would have " + std::to_string(count) + " settings named kafka.*; the limit is " +
+                                            std::to_string(limits::kKafkaConfigsMax))
+      .With("field", "config")
+      .With("limit", limits::kKafkaConfigsMax)
       .With("value", count);
 }
 
@@ -138,6 +152,7 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
   for (const auto& [name, value] : request.configs) {
     FLOTILLA_RETURN_IF_ERROR(CheckConfig(ConfigScope::kTopic, name, value));
   }
+  FLOTILLA_RETURN_IF_ERROR(CheckKafkaConfigCount({}, request.configs, {}));
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.configs, image));
   const std::map<std::string, std::string> configs = request.system ? request.configs : WithClusterCleanup(request.configs, image);
   FLOTILLA_RETURN_IF_ERROR(CheckFitsCleanup(configs, image));
@@ -288,6 +303,7 @@ Result<Decision> Change(const ChangeConfig& request, const Image& image) {
   Result<ConfigTarget> target = TargetOf(request, image);
   if (!target.ok()) return target.status();
   FLOTILLA_RETURN_IF_ERROR(CheckChange(request, *target));
+  FLOTILLA_RETURN_IF_ERROR(CheckKafkaConfigCount(*target->configs, request.set, request.reset));
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.set, image));
   const Topic* topic = request.topic ? image.FindTopic(target->topic) : nullptr;
   if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckCleanupChange(request.set, request.reset, *topic, image));

@@ -36,6 +36,7 @@ flotilla_library(
     repeated_batch.cc
     retention.cc
     time_index.cc
+    time_search.cc
     unapplied_keys.cc
   PUBLIC flotilla_raft flotilla_refusal
   PRIVATE ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

@@ -35,6 +35,8 @@ struct ProducerBatch {
   uint32_t epoch = 0;
   uint64_t base_sequence = 0;  // of the first record
   SequenceScope scope = SequenceScope::kNone;
+  // `base_sequence` has only its low 31 bits. The leader widens it (producer_state.h), so this is never stored.
+  bool sequence_wraps = false;
   bool operator==(const ProducerBatch&) const = default;
 };
 

@@ -28,6 +28,8 @@ struct PartitionConfig {
   bool rows_stay = false;
   Codec compression = Codec::kNone;
   bool compacts_in_segments = false;
+  // A search by time also returns the timestamp that it found. Older nodes do not know that field.
+  bool returns_found_timestamps = true;
   // A deletion stays so long behind the clean point.
   int64_t tombstone_retention_ms = 24 * 60 * 60 * 1000;
   // Records go when they are so old, and the oldest ones while the log takes more than so much. Negative: for ever, without a limit.

@@ -65,54 +65,6 @@ bool CountsFromTheEnd(const StartPosition& start) {
   return !std::holds_alternative<Earliest>(start) && !std::holds_alternative<Offset>(start);
 }
 
-// The first record at or after a time, of a plain batch that has one.
-Offset FindInBatch(const FetchedBatch& batch, int64_t timestamp_ms) {
-  if (batch.header.timestamp_type == TimestampType::kAppendTime) return batch.base_offset;
-  const std::optional<uint32_t> record = FindRecordByTime(batch.records.view(), timestamp_ms, batch.header.append_timestamp_ms);
-  return batch.base_offset + record.value_or(0);
-}
-
-// Nothing: all records are older.
-Result<std::optional<Offset>> FindTime(const storage::LogReader& log, GroupId group, int64_t timestamp_ms) {
-  const Result<std::optional<storage::EntryHeader>> header = log.FindTimestamp(group, timestamp_ms);
-  if (!header.ok()) return header.status();
-  if (!header->has_value()) return std::optional<Offset>();
-  const LogIndex index = (*header)->index;
-  const Result<std::vector<storage::Entry>> entries = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
-  if (!entries.ok()) return entries.status();
-  Result<FetchedBatch> batch = BatchOf(entries->front());
-  if (!batch.ok()) return batch.status();
-  Decompressor decompressor;
-  FLOTILLA_RETURN_IF_ERROR(DecompressBatch(&*batch, decompressor));
-  return std::optional(FindInBatch(*batch, timestamp_ms));
-}
-
-// The same in a segment, whose entries stand before `last`.
-Result<std::optional<Offset>> FindTimeIn(const Segment& segment, const storage::LogReader& log, GroupId group, int64_t timestamp_ms,
-                                         LogIndex last) {
-  LogIndex at = segment.front + 1;
-  for (const Segment::Mark& mark : segment.marks) {
-    if (mark.before_ms < timestamp_ms) at = std::max(at, mark.index);  // everything before it is older
-  }
-  while (at < last) {
-    const Result<std::vector<storage::Entry>> entries = log.Read(group, at, last, {});
-    if (!entries.ok()) return entries.status();
-    for (const storage::Entry& entry : *entries) {
-      at = entry.index() + 1;
-      if (!IsCompactedEntry(entry.header)) continue;
-      const Result<CompactedBatch> compacted = DecodeCompacted(entry.payload);
-      if (!compacted.ok()) return BrokenKept(entry, compacted.status());
-      if (compacted->header.pass != segment.begin) continue;
-      for (const CompactedRun& run : compacted->runs) {
-        if (run.end_offset() <= segment.from || run.max_timestamp_ms < timestamp_ms) continue;
-        return std::optional(std::max(segment.from, FindInBatch(BatchOf(run), timestamp_ms)));
-      }
-      if (compacted->header.to == segment.end) return std::optional<Offset>();
-    }
-  }
-  return std::optional<Offset>();
-}
-
 }  // namespace
 
 Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor) {
@@ -233,9 +185,13 @@ bool FetchPath::Start(Row* row, uint64_t number) {
   const Offset end = context_.machine.high_watermark();
   const Offset came_to = row->offset;
   if (const auto* time = std::get_if<AtTime>(&row->call.start)) {
-    const CompactedSegments& compacted = context_.machine.compaction().compacted();
-    const KeptTime among_kept{.timestamp_ms = time->timestamp_ms, .compacted = compacted, .last = context_.machine.applied() + 1};
-    Ask(row, number, compacted.empty() ? Wanted(*time) : Wanted(among_kept));
+    row->offset = end;  // if all records are older; what is committed during the search is then read
+    Ask(row, number,
+        TimeSearch{.timestamp_ms = time->timestamp_ms,
+                   .from = log_start,
+                   .to = end,
+                   .compacted = context_.machine.compaction().compacted(),
+                   .last = context_.machine.applied() + 1});
     return false;
   }
   row->offset = log_start;
@@ -361,18 +317,6 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
   counters_.bytes += bytes;
   Answer(number, std::move(result));
   return true;
-}
-
-Result<std::optional<Offset>> FetchPath::FindKeptTime(const storage::LogReader& log, GroupId group, const KeptTime& wanted) {
-  for (const Segment& segment : wanted.compacted.all()) {
-    if (segment.max_timestamp_ms < wanted.timestamp_ms) continue;
-    Result<std::optional<Offset>> found = FindTimeIn(segment, log, group, wanted.timestamp_ms, wanted.last);
-    if (!found.ok() || found->has_value()) return found;
-  }
-  const Result<std::optional<Offset>> found = FindTime(log, group, wanted.timestamp_ms);
-  // Old entries may still be there whose records nobody is given any more.
-  if (!found.ok() || !found->has_value()) return found;
-  return std::optional(std::max(**found, wanted.compacted.end()));
 }
 
 // A leader that was deposed and has not heard of it would show the past: a process that was frozen, say.
@@ -524,8 +468,7 @@ void FetchPath::Ask(Row* row, uint64_t number, const Wanted& wanted) {
 }
 
 FetchPath::Found FetchPath::LookUp(const storage::LogReader& log, GroupId group, const Wanted& wanted) {
-  if (const auto* time = std::get_if<AtTime>(&wanted)) return FindTime(log, group, time->timestamp_ms);
-  if (const auto* time = std::get_if<KeptTime>(&wanted)) return FindKeptTime(log, group, *time);
+  if (const auto* search = std::get_if<TimeSearch>(&wanted)) return SearchByTime(*search, log, group);
   if (const auto* offset = std::get_if<Offset>(&wanted)) return log.FindOffset(group, *offset);
   const auto& entries = std::get<EntriesWanted>(wanted);
   return log.Read(group, entries.first, entries.last, {.bytes = entries.bytes});
@@ -535,23 +478,25 @@ void FetchPath::OnFound(uint64_t number, const Found& found) {
   const auto row = rows_.find(number);
   if (row == rows_.end()) return;
   row->second.stage = Stage::kReading;
-  if (const auto* time = std::get_if<Result<std::optional<Offset>>>(&found)) return OnTime(&row->second, number, *time);
+  if (const auto* time = std::get_if<Result<std::optional<OffsetAndTimestamp>>>(&found)) return OnTime(&row->second, number, *time);
   if (const auto* header = std::get_if<Result<storage::EntryHeader>>(&found)) return OnPlace(&row->second, number, *header);
   OnEntries(&row->second, number, std::get<Result<std::vector<storage::Entry>>>(found));
 }
 
-void FetchPath::OnTime(Row* row, uint64_t number, const Result<std::optional<Offset>>& offset) {
-  const Offset end = context_.machine.high_watermark();
-  const Offset log_start = std::min(context_.machine.log_start(), end);
-  if (offset.ok()) {
-    row->offset = std::clamp(offset->value_or(end), log_start, end);
-  } else if (offset.status().reason() == Reason::kTrimmed && !context_.machine.compaction().compacted().empty()) {
-    row->stage = Stage::kStarting;  // the records stand in another segment by now
+void FetchPath::OnTime(Row* row, uint64_t number, const Result<std::optional<OffsetAndTimestamp>>& found) {
+  const bool was_cut = found.status().reason() == Reason::kTrimmed || found.status().reason() == Reason::kOffsetOutOfRange;
+  if (!found.ok() && !was_cut) return Fail(number, found.status());
+  const std::optional<OffsetAndTimestamp> match = found.ok() ? *found : std::nullopt;
+  // A trim or a compaction overtook the search, so it starts again.
+  if (was_cut || (match && match->offset < context_.machine.log_start())) {
+    row->stage = Stage::kStarting;
     return Run(number);
-  } else if (offset.status().reason() == Reason::kTrimmed) {
-    row->offset = log_start;  // found, and cut off before it was read: what follows is younger
+  }
+  if (match) {
+    row->offset = match->offset;
+    if (context_.config.returns_found_timestamps) row->found_timestamp_ms = match->timestamp_ms;
   } else {
-    return Fail(number, offset.status());
+    row->offset = std::max(row->offset, context_.machine.log_start());
   }
   row->begin = row->offset;
   row->call.start = row->offset;
@@ -604,7 +549,8 @@ FetchResult FetchPath::Empty(const Row& row) const {
           .caught_up = false,
           .batches = {},
           .read_since_ms = row.since_ms,
-          .compaction_revision = context_.machine.compaction().compacted().revision()};
+          .compaction_revision = context_.machine.compaction().compacted().revision(),
+          .start_timestamp_ms = row.found_timestamp_ms};
 }
 
 void FetchPath::Fail(uint64_t number, const Status& status) {

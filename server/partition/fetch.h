@@ -21,14 +21,14 @@
 #include "raft/node/raft_host.h"
 #include "server/partition/batch.h"
 #include "server/partition/context.h"
+#include "server/partition/time_search.h"
 
 namespace flotilla::partition {
 
 // Where to begin.
 struct Earliest {};
 struct Latest {};
-// The first record at or after this time; the high watermark when all are older. In a compressed batch, the
-// batch's first record.
+// The first record at or after this time; the high watermark when all are older.
 struct AtTime {
   int64_t timestamp_ms = 0;
 };
@@ -82,6 +82,8 @@ struct FetchResult {
   int64_t read_since_ms = 0;
   // Changes whenever compaction removes records, and is the same on all replicas. 0: it never has, or the leader is too old to say.
   LogIndex compaction_revision = {};
+  // Of a start by time: the timestamp of the record at `start_offset`. Nothing: all records are older.
+  std::optional<int64_t> start_timestamp_ms = {};
 };
 
 class FetchSink {
@@ -149,6 +151,7 @@ class FetchPath final : public raft::ReadSink {
     // Where keys are kept: the revision of the segments under which `place` was looked up, and the log's time when the call came.
     LogIndex revision = {};
     int64_t since_ms = 0;
+    std::optional<int64_t> found_timestamp_ms = {};  // of a start by time
   };
   // What a reader is asked for, and what it answers.
   struct EntriesWanted {
@@ -156,14 +159,8 @@ class FetchPath final : public raft::ReadSink {
     LogIndex last;
     size_t bytes = 0;
   };
-  // A time among the records that a cleaning has kept, or behind them.
-  struct KeptTime {
-    int64_t timestamp_ms;
-    CompactedSegments compacted;
-    LogIndex last;
-  };
-  using Wanted = std::variant<AtTime, KeptTime, Offset, EntriesWanted>;
-  using Found = std::variant<Result<std::optional<Offset>>, Result<storage::EntryHeader>, Result<std::vector<storage::Entry>>>;
+  using Wanted = std::variant<TimeSearch, Offset, EntriesWanted>;
+  using Found = std::variant<Result<std::optional<OffsetAndTimestamp>>, Result<storage::EntryHeader>, Result<std::vector<storage::Entry>>>;
   struct ReaderAnswer;  // back on the executor
   struct ReaderJob;     // on a reader
   using Rows = std::map<uint64_t, Row>;
@@ -187,14 +184,13 @@ class FetchPath final : public raft::ReadSink {
   // False: there is none among these, and the row has moved on.
   bool TakeKept(Row* row, uint64_t number, const std::vector<storage::Entry>& entries);
   Status CheckMissed(const Row& row) const;
-  static Result<std::optional<Offset>> FindKeptTime(const storage::LogReader& log, GroupId group, const KeptTime& wanted);
   void Park(Row* row, uint64_t number, uint64_t wake_bytes);
   void Unpark(Row* row, uint64_t number);
 
   void Ask(Row* row, uint64_t number, const Wanted& wanted);
   static Found LookUp(const storage::LogReader& log, GroupId group, const Wanted& wanted);
   void OnFound(uint64_t number, const Found& found);
-  void OnTime(Row* row, uint64_t number, const Result<std::optional<Offset>>& offset);
+  void OnTime(Row* row, uint64_t number, const Result<std::optional<OffsetAndTimestamp>>& found);
   void OnPlace(Row* row, uint64_t number, const Result<storage::EntryHeader>& header);
   void OnEntries(Row* row, uint64_t number, const Result<std::vector<storage::Entry>>& entries);
 

@@ -28,6 +28,8 @@ inline constexpr int64_t kTimestampAheadMillisDefault = 60 * 60 * 1000;
 
 // --- Idempotent producers
 
+// Kafka's sequence numbers wrap to 0 here.
+inline constexpr uint64_t kSequenceWrap = uint64_t{1} << 31;
 // Producers that one partition remembers. At the limit the one that was silent longest is forgotten.
 inline constexpr size_t kProducersMax = 4096;
 // A producer that was silent for so long is forgotten, by the append times in the log: longer than anybody
@@ -63,7 +65,7 @@ inline constexpr size_t kCheckpointShare = 32;
 
 // A key is the name of a row, and many of them are in memory.
 inline constexpr size_t kKeyBytesMax = 16 * kKiB;
-// Rows of keys are written when so much of them is in memory. A node may have a thousand such partitions.
+// Rows of keys are written when so much of them is in memory. With 4,000 such partitions on a node that is 250 MiB.
 inline constexpr size_t kKeyRowsBytes = 64 * kKiB;
 // Of one time: what is applied at a time may have a million records.
 inline constexpr size_t kKeyRowsBytesMax = 2 * kMiB;

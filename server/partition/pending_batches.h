@@ -28,6 +28,10 @@ class PendingBatches {
   SequenceVerdict Judge(const ProducerState& applied, const SequencedBatch& batch) const {
     return ProducerHistory::Judge(Last(applied, batch.producer.producer_id), batch);
   }
+  // As ProducerHistory::Widen, as if everything pending were applied.
+  ProducerBatch Widen(const ProducerState& applied, const ProducerBatch& batch) const {
+    return ProducerHistory::Widen(Last(applied, batch.producer_id), batch);
+  }
   // The batch was judged new. Indexes grow.
   void Add(const ProducerState& applied, const SequencedBatch& batch, const Place& place);
   void AppliedTo(LogIndex index);

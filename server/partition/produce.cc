@@ -188,6 +188,7 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
   deadline_ = std::min(deadline_, call.deadline);
 
   const int64_t now_ms = context_.around.clock.WallMillis();
+  if (call.producer.sequence_wraps) call.producer = pending_.Widen(context_.machine.producers(), call.producer);
   const SequenceVerdict verdict = Decide(call, linked, now_ms);
   if (verdict.kind == SequenceVerdict::Kind::kRefused) {
     ++counters_.refused;

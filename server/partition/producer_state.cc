@@ -121,6 +121,15 @@ SequenceVerdict ProducerHistory::Judge(const ProducerHistory* last, const Sequen
   return {};
 }
 
+ProducerBatch ProducerHistory::Widen(const ProducerHistory* last, ProducerBatch batch) {
+  if (!std::exchange(batch.sequence_wraps, false)) return batch;
+  const uint64_t expected = last != nullptr && last->epoch() == batch.epoch ? last->next_sequence() : 0;
+  const uint64_t ahead = (batch.base_sequence - expected) % limits::kSequenceWrap;  // unsigned: also right across the wrap
+  const uint64_t behind = limits::kSequenceWrap - ahead;
+  batch.base_sequence = behind < ahead && behind <= expected ? expected - behind : expected + ahead;
+  return batch;
+}
+
 // --- All of them
 
 const ProducerHistory* ProducerState::Find(uint64_t producer_id) const {

@@ -6,8 +6,9 @@
 //   order of the log
 //
 // How sequences count stands in proto/flotilla/v1/produce.proto: 64 bits, the first record of a producer's
-// epoch is 0, and they never wrap. With SequenceScope::kPartition a batch has to begin where the one before
-// ended. With kTopic a partition sees a part of a producer's items: numbers grow, with gaps.
+// epoch is 0, and they never wrap; those of Kafka's producers do, and are widened first. With
+// SequenceScope::kPartition a batch has to begin where the one before ended. With kTopic a partition sees a
+// part of a producer's items: numbers grow, with gaps.
 //
 // Per producer the last runs are remembered. A run is batches that follow each other both in sequence and in
 // offset, so all of a producer that writes alone is one run, and the original offset of any of its batches is
@@ -94,6 +95,8 @@ class ProducerHistory {
   void Add(const SequencedBatch& batch, Offset base_offset, size_t runs_max);
   // `batch` against what was seen last (null: nothing of this producer). Of its epoch and scope or not.
   static SequenceVerdict Judge(const ProducerHistory* last, const SequencedBatch& batch);
+  // The same batch with a sequence that does not wrap: of all numbers with its low 31 bits, the nearest to the one that `last` expects.
+  static ProducerBatch Widen(const ProducerHistory* last, ProducerBatch batch);
 
  private:
   friend class ProducerState;

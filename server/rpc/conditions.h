@@ -17,7 +17,7 @@ namespace flotilla::rpc {
 enum class Unskippable : uint8_t { kCondition, kBatchAttribute };
 
 constexpr bool MustBeKnown(Unskippable kind, uint32_t field) {
-  return kind == Unskippable::kCondition ? field >= 32 && field <= 63 : field >= 17 && field <= 24;
+  return kind == Unskippable::kCondition ? field >= 32 && field <= 63 : field >= 18 && field <= 24;
 }
 
 // Sets `refusal` to UNSUPPORTED (message, field) if `field` is of this kind. The first refusal stays.

@@ -384,7 +384,7 @@ class Bench:
         with Nodes(self.options) as nodes:
             nodes.cli("topic", "create", "few", "-p", 10, "-r", 3)
             before = nodes.resident_mb()
-            nodes.cli("topic", "create", "many", "-p", 990, "-r", 3)  # a node holds 1,000 replicas
+            nodes.cli("topic", "create", "many", "-p", 990, "-r", 3)
             self.report("busy", "memory of a node per idle partition", (nodes.resident_mb() - before) * 1e3 / 990, "kB")
             rates = {topic: [] for topic in ("few", "many")}
             for topic in rates:
@@ -405,6 +405,36 @@ class Bench:
                 nodes.cli("cluster", "health", "--watch", "--exit-when-healthy")
             self.report("busy", "a third of 1,000 leaders killed, longest wait of any partition", gaps, "ms")
             self.report("busy", "a killed node is ready again after", restarts, "s")
+
+    # --- nodes at their replica limit
+
+    def part_full(self) -> None:
+        count = self.options.replicas
+
+        def seconds_until_healthy(began: float) -> float:
+            nodes.cli("cluster", "health", "--watch", "--exit-when-healthy")
+            return time.monotonic() - began
+
+        with Nodes(self.options) as nodes:
+            nodes.cli("cluster", "config", "--set", f"node_replicas_max={count + 100}")  # system topics count too
+            began = time.monotonic()
+            nodes.cli("topic", "create", "full", "-p", count, "-r", 3)
+            self.report("full", f"{count:,} partitions created and healthy after", seconds_until_healthy(began), "s")
+            nodes.perf("produce", "full", "--size", 100, "--key-size", 16, "--count", 20 * count, "--linger", "20ms")
+            time.sleep(5)
+            cpu = nodes.cpu_seconds()
+            time.sleep(10)
+            self.report("full", "CPU of a node at rest", (nodes.cpu_seconds() - cpu) / 10 / 3 * 100, "% of a core")
+            self.report("full", "resident memory of the largest node at rest", nodes.resident_mb(), "MB")
+            spread = ["--size", 1024, "--key-size", 16, "--batch-bytes", "256KiB", "--linger", "50ms", "--buffer", "64MiB"]
+            rates = self.rounds(lambda: nodes.perf("produce", "full", *spread, "--seconds", self.options.seconds)["mb_per_s"])
+            self.report("full", "1 KiB with keys, RF 3", rates, "MB/s")
+            self.report("full", "resident memory of the largest node after that", nodes.resident_mb(), "MB")
+            write = ["--size", 100, "--key-size", 16, "--rate", 5000, "--linger", "5ms", "--seconds", 8]
+            self.report("full", "a node killed, longest wait of any partition", self.gap(nodes, "full", write, lambda: nodes.kill(0)), "ms")
+            began = time.monotonic()
+            self.report("full", "it is ready again after", nodes.start(0), "s")
+            self.report("full", "and the cluster is healthy after", seconds_until_healthy(began), "s")
 
     def part_idle(self):
         with Nodes(self.options) as nodes:
@@ -446,7 +476,7 @@ class Bench:
             self.report("start", "the same, files not cached", self.rounds(lambda: restart(cold=True)), "s")
 
 
-PARTS = ["limits", "batched", "unbatched", "alone", "steady", "read", "failover", "many", "busy", "idle", "start"]
+PARTS = ["limits", "batched", "unbatched", "alone", "steady", "read", "failover", "many", "busy", "full", "idle", "start"]
 
 
 def main():
@@ -455,6 +485,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=5, help="of each round of writing")
     parser.add_argument("--kills", type=int, default=20, help="leaders killed")
+    parser.add_argument("--replicas", type=int, default=4000, help="on each node, in the part full")
     parser.add_argument("--start-gib", type=float, default=8, help="data of the node that is started, GiB; less when the disk is small")
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / "build/release")
     parser.add_argument("--directory", help="where nodes keep their data; default: the build directory")

@@ -193,7 +193,7 @@ class BadInputTest(ClusterTest):
         self.assert_error(failure.error, "LIMIT_EXCEEDED", text=["10001", "10000"], limit=10_000, value=10_001)
         with failing() as failure:
             self.client.create_topic(self.topic + ".x", partitions=5_000)
-        self.assert_error(failure.error, "LIMIT_EXCEEDED", text=["5000", "1000 replicas"], value=5_000)
+        self.assert_error(failure.error, "LIMIT_EXCEEDED", text=["5000", "4000 replicas"], value=5_000)
 
     def test_unknown_settings(self):
         with failing() as failure:

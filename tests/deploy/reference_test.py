@@ -19,7 +19,8 @@ UNITS = {"": 1, "bytes": 1, "KiB": 1 << 10, "MiB": 1 << 20, "s": 1000}  # the co
 LIMITS = {
     "storage/base": {"Nodes in a cluster": "kReplicasPerGroupMax"},
     "server/metadata": {
-        "Replicas on a node": "kReplicasPerNodeMax",
+        "Replicas on a node, if `node_replicas_max` is raised": "kReplicasPerNodeMax",
+        "`kafka.*` settings of a topic": "kKafkaConfigsMax",
         "Partitions of a topic": "kPartitionsPerTopicMax",
         "Name of a topic (`A-Z a-z 0-9 . _ -`)": "kTopicNameBytesMax",
     },

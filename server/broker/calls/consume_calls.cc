@@ -97,6 +97,7 @@ void ConsumeCalls::OnRead(uint64_t token, ReadAnswer answer) {
     if (answer.status.ok()) offsets.set_offset(static_cast<int64_t>(answer.result.start_offset.value()));
     offsets.set_log_start_offset(static_cast<int64_t>(answer.result.log_start_offset.value()));
     offsets.set_high_watermark(static_cast<int64_t>(answer.result.high_watermark.value()));
+    if (answer.status.ok() && answer.result.start_timestamp_ms) result.set_timestamp_ms(*answer.result.start_timestamp_ms);
     result.set_leader_epoch(static_cast<int64_t>(answer.epoch.value()));
   } else {
     result.clear_offsets();

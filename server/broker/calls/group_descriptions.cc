@@ -30,13 +30,18 @@ void GroupDescriptions::Describe(uint64_t id, const internal::v1::DescribeGroups
 void GroupDescriptions::Ask(const std::vector<GroupId>& groups, Then then) {
   const auto question = std::make_shared<Question>();
   question->then = std::move(then);
-  std::map<NodeId, internal::v1::DescribeGroupsRequest> requests;
+  std::multimap<NodeId, internal::v1::DescribeGroupsRequest> requests;
+  std::map<NodeId, internal::v1::DescribeGroupsRequest*> filling;  // a node may lead more groups than one request can name
   for (const GroupId group : groups) {
     const Leader leader = member_.leaders.Of(group);
     if (leader.node == member_.self) {
       if (auto described = DescribeGroup(member_, group)) question->found.emplace(group, *std::move(described));
     } else if (leader.node.value() != 0) {
-      requests[leader.node].add_groups(group.value());
+      internal::v1::DescribeGroupsRequest*& request = filling[leader.node];
+      if (request == nullptr || static_cast<size_t>(request->groups_size()) == limits::kRequestItemsMax) {
+        request = &requests.emplace(leader.node, internal::v1::DescribeGroupsRequest())->second;
+      }
+      request->add_groups(group.value());
     }
   }
   std::erase_if(requests, [this](const auto& entry) { return member_.image().FindNode(entry.first) == nullptr; });

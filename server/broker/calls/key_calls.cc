@@ -10,6 +10,7 @@
 #include "server/broker/routing/retry.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
+#include "server/feature_levels.h"
 #include "server/metadata/keyed_topics.h"
 
 namespace flotilla::broker {
@@ -21,6 +22,8 @@ constexpr std::string_view kScan = "/flotilla.v1.ConsumeService/Scan";
 constexpr size_t kLookupBytesMax = limits::kMiB;  // of keys
 constexpr int32_t kScanPageMax = 10'000;
 constexpr size_t kScanPageDefault = 100;
+// Each part is a call to its leader, and a node closes a connection that begins too many calls at once.
+constexpr uint32_t kScanPartsInFlightMax = 500;
 // gRPC clients accept 4 MiB by default; responses stay below 3 MiB.
 constexpr size_t kAnswerBytesMax = 3 * limits::kMiB - 64 * limits::kKiB;
 constexpr size_t kPartBytesMin = 64 * limits::kKiB;
@@ -85,8 +88,13 @@ v1::StoredRecord StoredOf(const partition::KeyedRecord& record, uint32_t partiti
   return stored;
 }
 
-// Before compaction was enabled, a key could be written to any partition. Scan, like Lookup, returns only the record in the key's own
-// partition.
+template <typename Request>
+std::optional<int32_t> NamedPartition(const Request& request) {
+  return request.has_partition() ? std::optional(request.partition()) : std::nullopt;
+}
+
+// Before compaction was enabled, a key could be written to any partition. Unless they name a partition, Scan and Lookup return only the
+// record in the key's own one.
 void DropStrays(const metadata::Topic& topic, std::vector<std::optional<v1::StoredRecord>>* records) {
   const auto partitions = static_cast<int32_t>(topic.partitions.size());
   std::erase_if(*records, [partitions](const std::optional<v1::StoredRecord>& stored) {
@@ -113,7 +121,7 @@ KeyCalls::~KeyCalls() {
 
 // --- Calls
 
-Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref) {
+Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref, std::optional<int32_t> partition) {
   const Result<const metadata::Topic*> topic = FindTopic(ref, member_.image());
   if (!topic.ok()) return topic.status();
   if (!metadata::IsCompacted(**topic)) {
@@ -124,6 +132,18 @@ Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref) {
   const Caller* caller = member_.board.CallerOf(id);
   if (caller == nullptr) return Status(Reason::kCancelled, "the call has ended");
   Call call{.caller = *caller, .topic = (*topic)->id, .one_partition = member_.board.Forwarded(id)};
+  if (partition) {
+    // The forwarding node has checked the level, and this node's metadata may be older.
+    if (!call.one_partition) {
+      FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("reading keys by partition", feature::kKafkaTopics.level, member_.image()));
+    }
+    const Result<metadata::PartitionKey> key = FindPartition(ref, *partition, member_.image());
+    if (!key.ok()) return key.status();
+    call.partition = key->partition;
+  } else if (metadata::HasFreeKeyPlacement(**topic)) {
+    FLOTILLA_RETURN_IF_ERROR(metadata::CheckKeyDeterminesPartition(**topic));
+    call.partition = 0;  // the only one, also if the topic grows during the call
+  }
   // The forwarding node waits a little longer than the leader.
   call.deadline = member_.time.At(caller->deadline - limits::kAnswerMargin);
   return call;
@@ -139,7 +159,7 @@ void KeyCalls::AddPart(uint64_t id, uint32_t partition, std::vector<int> keys) {
 }
 
 void KeyCalls::Lookup(uint64_t id, const v1::LookupRequest& request) {
-  Result<Call> call = NewCall(id, request.topic());
+  Result<Call> call = NewCall(id, request.topic(), NamedPartition(request));
   if (!call.ok()) return member_.board.Fail(id, call.status());
   const auto count = static_cast<size_t>(request.keys_size());
   size_t bytes = 0;
@@ -156,8 +176,9 @@ void KeyCalls::Lookup(uint64_t id, const v1::LookupRequest& request) {
   }
   const auto partitions = static_cast<int32_t>(member_.image().FindTopic(call->topic)->partitions.size());
   std::map<uint32_t, std::vector<int>> by_partition;
-  for (int i = 0; i < request.keys_size(); ++i)
-    by_partition[static_cast<uint32_t>(PartitionForKey(request.keys(i), partitions))].push_back(i);
+  for (int i = 0; i < request.keys_size(); ++i) {
+    by_partition[call->partition ? *call->partition : static_cast<uint32_t>(PartitionForKey(request.keys(i), partitions))].push_back(i);
+  }
   call->lookup = request;
   call->results.resize(count);
   calls_.insert_or_assign(id, *std::move(call));
@@ -167,7 +188,7 @@ void KeyCalls::Lookup(uint64_t id, const v1::LookupRequest& request) {
 }
 
 void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
-  Result<Call> call = NewCall(id, request.topic());
+  Result<Call> call = NewCall(id, request.topic(), NamedPartition(request));
   if (!call.ok()) return member_.board.Fail(id, call.status());
   if (request.page_size() < 0 || request.page_size() > kScanPageMax) {
     return member_.board.Fail(
@@ -193,13 +214,17 @@ void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
 }
 
 void KeyCalls::BeginScan(uint64_t id) {
-  const metadata::Topic* topic = member_.image().FindTopic(calls_.at(id).topic);
+  Call& call = calls_.at(id);
+  const metadata::Topic* topic = member_.image().FindTopic(call.topic);
+  if (topic == nullptr) {
+    calls_.erase(id);
+    return member_.board.Fail(id, Refuse(Refusal::kTopicNotFound, "the topic was deleted meanwhile"));
+  }
+  call.next_partition = call.partition.value_or(0);
+  call.end_partition = call.partition ? *call.partition + 1 : static_cast<uint32_t>(topic->partitions.size());
   const uint64_t first = next_token_;
-  for (uint32_t i = 0; topic != nullptr && i < topic->partitions.size(); ++i) AddPart(id, i, {});
+  while (call.next_partition < call.end_partition && call.open < kScanPartsInFlightMax) AddPart(id, call.next_partition++, {});
   for (uint64_t token = first, end = next_token_; token < end; ++token) Ask(token);
-  if (topic != nullptr) return;
-  calls_.erase(id);
-  member_.board.Fail(id, Refuse(Refusal::kTopicNotFound, "the topic was deleted meanwhile"));
 }
 
 // --- Partitions
@@ -235,7 +260,7 @@ void KeyCalls::AskHere(uint64_t token, partition::Partition& partition) {
     return partition.Lookup(std::move(lookup), token, *this);
   }
   const metadata::Topic* topic = member_.image().FindTopic(call.topic);
-  const size_t parts = topic == nullptr ? 1 : topic->partitions.size();
+  const size_t parts = topic == nullptr || call.partition ? 1 : topic->partitions.size();
   partition.Scan({.prefix = call.scan->key_prefix(),
                   .after = call.after,
                   .count = call.count,
@@ -253,12 +278,14 @@ void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
   if (call.lookup) {
     v1::LookupRequest lookup;
     lookup.mutable_topic()->set_topic_id(call.topic.ToString());
+    if (call.partition) lookup.set_partition(static_cast<int32_t>(*call.partition));
     for (const int i : part.keys) lookup.add_keys(call.lookup->keys(i));
     forwarded.request = lookup.SerializeAsString();
   } else {
     v1::ScanRequest scan = *call.scan;
     scan.mutable_topic()->Clear();
     scan.mutable_topic()->set_topic_id(call.topic.ToString());
+    if (call.partition) scan.set_partition(static_cast<int32_t>(*call.partition));
     scan.set_page_size(static_cast<int32_t>(call.count));
     scan.set_page_token(std::string(kOfPartition) + std::to_string(part.partition) + (call.after ? "/" + TokenAfterKey(*call.after) : ""));
     forwarded.request = scan.SerializeAsString();
@@ -294,7 +321,7 @@ void KeyCalls::OnKeys(uint64_t token, partition::KeyAnswer answer) {
       out.records.push_back(record ? std::optional(StoredOf(*record, part->second.partition)) : std::nullopt);
     }
     const Call& call = calls_.at(part->second.call);
-    if (const metadata::Topic* topic = member_.image().FindTopic(call.topic); topic != nullptr && call.scan)
+    if (const metadata::Topic* topic = member_.image().FindTopic(call.topic); topic != nullptr && call.scan && !call.partition)
       DropStrays(*topic, &out.records);
     OnAnswer(token, std::move(out));
   });
@@ -338,6 +365,10 @@ void KeyCalls::OnAnswer(uint64_t token, Answer answer) {
     call.results[static_cast<size_t>(part.keys[i])] = std::move(result);
   }
   const uint64_t id = part.call;
+  if (answer.status.ok() && call.next_partition < call.end_partition) {
+    member_.executor.Post([this, next = next_token_] { Ask(next); });
+    AddPart(id, call.next_partition++, {});
+  }
   if (!call.lookup || call.one_partition) call.answers.emplace(part.partition, std::move(answer));
   parts_.erase(found);
   if (--call.open == 0) End(id);

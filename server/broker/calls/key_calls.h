@@ -47,11 +47,14 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
     Caller caller;
     raft::Tick deadline = raft::kNever;
     Uuid topic;
-    bool one_partition = false;  // on behalf of another node: served here or refused
+    bool one_partition = false;              // on behalf of another node: served here or refused
+    std::optional<uint32_t> partition = {};  // the only one to read; nothing: each key's own
     std::optional<v1::LookupRequest> lookup = {};
     std::optional<v1::ScanRequest> scan = {};
     size_t count = 0;                       // of a scan
     std::optional<std::string> after = {};  // of a scan
+    uint32_t next_partition = 0;            // of a scan: [next_partition, end_partition) have no part yet
+    uint32_t end_partition = 0;
     size_t open = 0;
     std::map<uint32_t, Answer> answers = {};
     std::vector<std::optional<v1::LookupResult>> results = {};
@@ -59,7 +62,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
 
   void Lookup(uint64_t id, const v1::LookupRequest& request);
   void Scan(uint64_t id, const v1::ScanRequest& request);
-  Result<Call> NewCall(uint64_t id, const v1::TopicRef& ref);
+  Result<Call> NewCall(uint64_t id, const v1::TopicRef& ref, std::optional<int32_t> partition);
   void AddPart(uint64_t id, uint32_t partition, std::vector<int> keys);
   void BeginScan(uint64_t id);
 

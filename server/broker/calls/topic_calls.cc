@@ -50,6 +50,19 @@ void AddEntry(const metadata::ConfigKey& key, const std::string& name, const met
   entry.set_documentation(std::string(key.doc));
 }
 
+void AddKafkaEntries(const metadata::Topic& topic, google::protobuf::RepeatedPtrField<v1::ConfigEntry>* entries) {
+  for (const auto& [name, value] : topic.configs) {
+    if (!metadata::IsKafkaConfig(name)) continue;
+    v1::ConfigEntry& entry = *entries->Add();
+    entry.set_name(name);
+    entry.set_value(value);
+    entry.set_source(v1::CONFIG_SOURCE_TOPIC);
+    entry.set_type(v1::CONFIG_TYPE_STRING);
+    entry.set_documentation("A Kafka topic config that has no equivalent here. It is stored and returned, without effect.");
+    entry.set_without_effect(true);
+  }
+}
+
 // All entries of a topic, or (null) of the cluster.
 void AddEntries(const metadata::Image& image, const metadata::Topic* topic, google::protobuf::RepeatedPtrField<v1::ConfigEntry>* entries) {
   for (const metadata::ConfigKey& key : metadata::ConfigKeys()) {
@@ -62,6 +75,7 @@ void AddEntries(const metadata::Image& image, const metadata::Topic* topic, goog
     const std::string cluster_name = of_topic ? "topic." + name : name;
     AddEntry(key, cluster_name, EffectiveSetting(image, cluster_name), entries);
   }
+  if (topic != nullptr) AddKafkaEntries(*topic, entries);
   std::sort(entries->begin(), entries->end(), [](const v1::ConfigEntry& a, const v1::ConfigEntry& b) { return a.name() < b.name(); });
 }
 

@@ -22,9 +22,8 @@ constexpr raft::Tick kSizesTicks = 200;
 constexpr raft::Tick kLookTicks = 60;
 // A burst of elections is told in one report.
 constexpr raft::Tick kSoonTicks = 2;
-constexpr size_t kLeadersPerAnswerMax = 2000;
-// As many replicas as a node may have.
-constexpr size_t kDamagedMax = flotilla::limits::kReplicasPerNodeMax;
+// About 100 KB. The others follow in the next responses.
+constexpr size_t kLeadersPerAnswerMax = 8000;
 
 // Two seconds are more than a report takes, and what records and the settings of topics can live with.
 constexpr int64_t kClockSkewMillisMax = 2000;
@@ -260,7 +259,6 @@ internal::v1::ReportRequest MembershipCalls::MakeReport(bool full) {
   for (const std::string& warning : own_.warnings()) report.add_warnings(warning);
   for (const std::string& stopped : member_.replicas.Stopped()) report.add_warnings("REPLICA_STOPPED: " + stopped);
   for (const metadata::DamagedReplica& damaged : member_.replicas.Damaged()) {
-    if (static_cast<size_t>(report.damaged_size()) == kDamagedMax) break;
     internal::v1::DamagedReplica& out = *report.add_damaged();
     out.set_group(damaged.group.value());
     out.set_incarnation(damaged.replica.incarnation);

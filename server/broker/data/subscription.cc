@@ -172,8 +172,10 @@ void Subscription::OnMetadata() {
     const Result<const metadata::Topic*> topic = FindTopic(wanted.topic(), image);
     if (!topic.ok()) continue;  // its cursors find out
     for (const auto& partition : (*topic)->partitions) {
-      if (until_end_ || by_partition_.contains({(*topic)->id, partition->number}) || cursors_.size() == limits::kRequestItemsMax) continue;
-      if (!AddCursors({static_cast<int32_t>(partition->number)}, **topic, partition::Earliest{}).ok()) continue;
+      if (until_end_ || by_partition_.contains({(*topic)->id, partition->number})) continue;
+      // A topic that outgrows the limit of a subscription ends it: the reader must not miss the new partitions silently.
+      const Status added = AddCursors({static_cast<int32_t>(partition->number)}, **topic, partition::Earliest{});
+      if (!added.ok()) return End(added);
       Locate(cursors_.size() - 1);
     }
   }

@@ -54,6 +54,7 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.keeps_keys = metadata::IsCompacted(topic);
   config.key_epoch = topic.key_epoch;
   config.rows_stay = config.compacts_in_segments = image.feature_level() >= feature::kSegmentedCompaction.level;
+  config.returns_found_timestamps = image.feature_level() >= feature::kKafkaTopics.level;
   config.compression = partition::CodecNamed(EffectiveSetting(image, topic, "compression").value);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.shelved = topic.shelved.has_value();

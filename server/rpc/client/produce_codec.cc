@@ -172,6 +172,7 @@ void ReadBatch(MessageReader& in, BatchTarget* to) {
       case 13: batch.base_sequence = in.Int64(); break;
       case 15: ReadContent(in, false, to); break;
       case 16: ReadContent(in, true, to); break;
+      case 17: batch.sequence_wraps = in.Int64() != 0; break;
       default:  // unknown, or written by brokers only
         RefuseUnknown(Unskippable::kBatchAttribute, in.field(), "RecordBatch", to->refusal);
         in.Skip();

@@ -31,6 +31,7 @@ struct RawBatch {
   int64_t producer_id = 0;
   int32_t producer_epoch = 0;
   int64_t base_sequence = 0;
+  bool sequence_wraps = false;
   // Of `records`, or of `compressed_records`.
   std::optional<partition::RecordBuffer> content;
   bool compressed = false;

@@ -11,6 +11,7 @@
 #include "proto/partitioner.h"
 #include "server/coordinator/locks/checks.h"
 #include "server/errors/refusal.h"
+#include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/keyed_topics.h"
 #include "server/metadata/topic_rules.h"
@@ -76,6 +77,18 @@ Status CheckNumbers(const RawItem& item) {
   return {};
 }
 
+Status CheckWrappingSequence(const RawItem& item, const metadata::Image& image) {
+  const RawBatch& batch = *item.batch;
+  if (!batch.sequence_wraps) return {};
+  FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("sequence_wraps", feature::kWrappingSequences.level, image));
+  if (batch.producer_id == 0 || !item.partition) {
+    return Invalid("batch.sequence_wraps", "sequence_wraps needs a producer_id and a partition; set both, or leave it out");
+  }
+  if (static_cast<uint64_t>(batch.base_sequence) < partition::limits::kSequenceWrap) return {};
+  return Invalid("batch.base_sequence", "base_sequence is " + std::to_string(batch.base_sequence) + "; with sequence_wraps it is 0 to " +
+                                            std::to_string(partition::limits::kSequenceWrap - 1));
+}
+
 Result<partition::Codec> CodecOfContent(const RawBatch& batch) {
   if (batch.codec == v1::CODEC_UNSPECIFIED) {
     if (!batch.compressed) return partition::Codec::kNone;
@@ -94,7 +107,8 @@ partition::ProducerBatch ProducerOf(const RawItem& item) {
   return {.producer_id = static_cast<uint64_t>(batch.producer_id),
           .epoch = static_cast<uint32_t>(batch.producer_epoch),
           .base_sequence = static_cast<uint64_t>(batch.base_sequence),
-          .scope = item.partition ? partition::SequenceScope::kPartition : partition::SequenceScope::kTopic};
+          .scope = item.partition ? partition::SequenceScope::kPartition : partition::SequenceScope::kTopic,
+          .sequence_wraps = batch.sequence_wraps};
 }
 
 // What a topic wants done to batches that come plain.
@@ -128,9 +142,10 @@ Result<PreparedBatch> WithoutCodec(PreparedBatch batch, partition::Decompressor&
   return partition::PrepareBatch(std::move(plain), {}, decompressor);
 }
 
-// Each record has a key, which belongs into this partition: there is one newest record of a key.
+// Each record has a key. Unless key placement is free, the key must hash to this partition, so that it has one newest record.
 Status CheckKeys(const PreparedBatch& batch, int32_t partition, const metadata::Topic& topic) {
   const auto partitions = static_cast<int32_t>(topic.partitions.size());
+  const bool free_placement = metadata::HasFreeKeyPlacement(topic);
   uint32_t number = 0;
   for (partition::RecordWalk walk(batch.records.view()); walk.Next(); ++number) {
     const std::optional<std::string_view>& key = walk.record().key;
@@ -147,14 +162,35 @@ Status CheckKeys(const PreparedBatch& batch, int32_t partition, const metadata::
           .With("value", key->size())
           .With("limit", partition::limits::kKeyBytesMax);
     }
+    if (free_placement) continue;
     const int32_t its = PartitionForKey(*key, partitions);
     if (its == partition) continue;
     return Invalid("partition", "the key of " + which + " belongs into partition " + std::to_string(its) + " of topic " +
                                     Quoted(topic.name) + ", not " + std::to_string(partition) +
-                                    "; leave the partition out, or choose it by the key as others do")
+                                    "; leave the partition out, choose it by the key as others do, or set key_placement=free")
         .With("record", number);
   }
   return {};
+}
+
+std::optional<partition::KeyCondition> KeyConditionOf(const RawItem& item) {
+  if (item.expected_key_offset) return partition::KeyCondition{.offset = Offset{static_cast<uint64_t>(*item.expected_key_offset)}};
+  if (item.expected_key_absent) return partition::KeyCondition{};
+  return std::nullopt;
+}
+
+Status CheckKeyCondition(const RawItem& item, uint32_t records, const metadata::Topic& topic) {
+  if (records != 1) {
+    return Invalid("batch.records", "a condition on a key with " + std::to_string(records) +
+                                        " records; it applies to a single record, so send the others as separate items");
+  }
+  if (!metadata::IsCompacted(topic)) {
+    return Refuse(Refusal::kUnsupported, "topic " + Quoted(topic.name) +
+                                             " is not compacted, so it supports no condition on a key; use "
+                                             "expected_next_offset, or a topic with cleanup compact")
+        .With("topic", topic.name);
+  }
+  return item.partition ? Status() : metadata::CheckKeyDeterminesPartition(topic);
 }
 
 }  // namespace
@@ -168,6 +204,7 @@ bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image
 }
 
 struct ProduceSplitter::Target {
+  const metadata::Image& image;
   const metadata::Topic& topic;
   int32_t spread_over;
   bool spread_was_said;
@@ -185,7 +222,8 @@ Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const 
   const Result<int32_t> spread = SpreadOver(request.partition_count, **topic);
   if (!spread.ok()) return spread.status();
 
-  const Target target{.topic = **topic,
+  const Target target{.image = image,
+                      .topic = **topic,
                       .spread_over = *spread,
                       .spread_was_said = request.partition_count != 0,
                       .compression = CompressionOf(**topic, image)};
@@ -222,6 +260,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
   if (!item.refusal.ok()) return item.refusal;
   if (!item.batch || !item.batch->content) return Invalid("batch.records", "an item without records; send at least one");
   FLOTILLA_RETURN_IF_ERROR(CheckNumbers(item));
+  FLOTILLA_RETURN_IF_ERROR(CheckWrappingSequence(item, target.image));
   const auto there = static_cast<int64_t>(target.topic.partitions.size());
   if (item.partition && (*item.partition < 0 || *item.partition >= there)) {
     return Refuse(Refusal::kPartitionNotFound, "topic " + Quoted(target.topic.name) + " has no partition " +
@@ -247,20 +286,9 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
                                       .uncompressed_bytes = static_cast<uint32_t>(item.batch->uncompressed_bytes)};
   Result<PreparedBatch> batch = partition::PrepareBatch(*std::move(item.batch->content), claims, decompressor_);
   if (!batch.ok()) return batch.status();
-  std::optional<partition::KeyCondition> condition;
-  if (item.expected_key_offset) condition = partition::KeyCondition{.offset = Offset{static_cast<uint64_t>(*item.expected_key_offset)}};
-  if (item.expected_key_absent) condition.emplace();
-  if (condition && batch->summary.records != 1) {
-    return Invalid("batch.records", "a condition on a key with " + std::to_string(batch->summary.records) +
-                                        " records; it applies to a single record, so send the others as separate items");
-  }
+  const std::optional<partition::KeyCondition> condition = KeyConditionOf(item);
+  if (condition) FLOTILLA_RETURN_IF_ERROR(CheckKeyCondition(item, batch->summary.records, target.topic));
   const bool keyed = metadata::IsCompacted(target.topic);
-  if (condition && !keyed) {
-    return Refuse(Refusal::kUnsupported, "topic " + Quoted(target.topic.name) +
-                                             " is not compacted, so it supports no condition on a key; use "
-                                             "expected_next_offset, or a topic with cleanup compact")
-        .With("topic", target.topic.name);
-  }
   if (keyed) {
     batch = WithoutCodec(*std::move(batch), decompressor_);
     if (!batch.ok()) return batch.status();

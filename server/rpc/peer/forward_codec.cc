@@ -216,6 +216,7 @@ void PutFields(Out& out, const OutgoingBatch& outgoing) {
   out.AlwaysFixed32(10, batch.crc32c);
   PutProducer(out, outgoing.append.producer);
   PutRecords(out, batch.codec, batch.records.AsBytes());
+  out.Varint(17, outgoing.append.producer.sequence_wraps ? 1 : 0);
 }
 struct IncomingBatch {
   Status refusal;  // it says something that this version does not know and must not skip
@@ -235,6 +236,7 @@ void ReadFields(WireReader& in, IncomingBatch* batch) {
       case 10: batch->claims.crc32c = in.Fixed32(); break;
       case 15:
       case 16: in.CopyTo(partition::kBatchRecordsBytesMax, allocate); break;
+      case 17: batch->producer.sequence_wraps = in.Bool(); break;
       default:
         if (ReadProducerField(in, &batch->producer, &scope)) break;
         RefuseUnknown(Unskippable::kBatchAttribute, in.field(), "RecordBatch", &batch->refusal);
@@ -534,24 +536,28 @@ void ReadFields(WireReader& in, FoundOffsets* found) {
 struct Lookup {
   FoundOffsets offsets;
   Term leader_epoch;
+  std::optional<int64_t> timestamp_ms;
 };
 template <typename Out>
 void PutFields(Out& out, const Lookup& lookup) {
   PutMessage(out, 2, lookup.offsets);
   out.Varint(3, lookup.leader_epoch.value());
+  if (lookup.timestamp_ms) out.AlwaysVarint(4, static_cast<uint64_t>(*lookup.timestamp_ms));
 }
 void ReadFields(WireReader& in, Lookup* lookup) {
   while (in.Next()) {
     switch (in.field()) {
       case 2: ReadMessage(in, &lookup->offsets); break;
       case 3: lookup->leader_epoch = Term{in.Varint()}; break;
+      case 4: lookup->timestamp_ms = in.Signed(); break;
       default: in.Skip();
     }
   }
 }
 Lookup LookupOf(const FetchResult& result) {
   return {.offsets = {.offset = result.start_offset, .log_start_offset = result.log_start_offset, .high_watermark = result.high_watermark},
-          .leader_epoch = result.leader_epoch};
+          .leader_epoch = result.leader_epoch,
+          .timestamp_ms = result.start_timestamp_ms};
 }
 FetchResult ResultOf(const Lookup& lookup) {
   FetchResult result;
@@ -560,6 +566,7 @@ FetchResult ResultOf(const Lookup& lookup) {
   result.log_start_offset = lookup.offsets.log_start_offset;
   result.high_watermark = lookup.offsets.high_watermark;
   result.leader_epoch = lookup.leader_epoch;
+  result.start_timestamp_ms = lookup.timestamp_ms;
   return result;
 }
 

@@ -132,7 +132,7 @@ TEST(ProduceCodecTest, UnknownConditionsAreRefusedWithWhatTheyStandIn) {
 }
 
 TEST(ProduceCodecTest, UnknownAttributesOfABatchAreRefusedWithTheirItem) {
-  for (const uint32_t field : {17U, 24U, 25U}) {
+  for (const uint32_t field : {18U, 24U, 25U}) {
     const Result<RawProduce> read = Read(MessageField(2, MessageField(2, NumberField(field))));
     ASSERT_TRUE(read.ok()) << read.status();
     EXPECT_EQ(RefusalOf(read->items[0].refusal), field <= 24 ? Refusal::kUnsupported : Refusal::kNone) << field;

@@ -278,5 +278,41 @@ TEST_F(ProduceSplitTest, OtherTopicsKnowNoConditionOnAKey) {
   EXPECT_EQ(ReasonOfItem(SplitItem(item)), "UNSUPPORTED");
 }
 
+// --- Sequences that wrap
+
+class WrappingSplitTest : public ProduceSplitTest {
+ protected:
+  WrappingSplitTest() {
+    item_.set_partition(0);
+    item_.mutable_batch()->set_producer_id(5);
+    item_.mutable_batch()->set_base_sequence((int64_t{1} << 31) - 1);
+    item_.mutable_batch()->set_sequence_wraps(true);
+    SetLevel(6);
+  }
+  void SetLevel(uint32_t level) {
+    auto image = std::make_shared<metadata::Image>(*image_);
+    image->cluster.emplace().feature_level = level;
+    image_ = image;
+  }
+
+  v1::ProduceItem item_ = Item({"a"});
+};
+
+TEST_F(WrappingSplitTest, TheFlagReachesThePartitionFromLevel6On) {
+  EXPECT_TRUE(SplitItem(item_).parts.at(0).producer.sequence_wraps);
+  SetLevel(5);
+  EXPECT_EQ(ReasonOfItem(SplitItem(item_)), "UNSUPPORTED");
+}
+
+TEST_F(WrappingSplitTest, ItNeedsAProducerAPartitionAndASequenceOf31Bits) {
+  std::vector<v1::ProduceItem> items(3, item_);
+  items[0].mutable_batch()->clear_producer_id();
+  items[1].clear_partition();
+  items[2].mutable_batch()->set_base_sequence(int64_t{1} << 31);
+  EXPECT_EQ(SplitItem(items[0]).refusal.Detail("field"), "batch.sequence_wraps");
+  EXPECT_EQ(SplitItem(items[1]).refusal.Detail("field"), "batch.sequence_wraps");
+  EXPECT_EQ(SplitItem(items[2]).refusal.Detail("field"), "batch.base_sequence");
+}
+
 }  // namespace
 }  // namespace flotilla::rpc::client

@@ -6,6 +6,7 @@ flotilla_test(
           controller_test.cc
           deleted_topics_test.cc
           image_test.cc
+          kafka_topics_test.cc
           leader_balance_test.cc
           machine_test.cc
           mending_test.cc

@@ -159,6 +159,7 @@ TEST_F(EvacuationTest, WhileItMovesTheReplicasFromBeforeHaveToBeAMajorityToo) {
 }
 
 TEST_F(EvacuationTest, FullNodesAreNotOverfilled) {
+  scene_.LimitReplicas(1000);
   scene_.Create("many", {.partitions = 994, .replication_factor = 1});
   for (uint32_t i = 0; i < 994; ++i) scene_.Place("many", i, {4});
   scene_.Create("more", {.partitions = 2, .replication_factor = 1});

@@ -132,10 +132,11 @@ TEST_F(MovesTest, ANodeThatIsDeadOrGoesTakesNone) {
 }
 
 TEST_F(MovesTest, AFullNodeTakesNone) {
+  scene_.LimitReplicas(1000);
   scene_.Create("many", {.partitions = 999, .replication_factor = 5});
   scene_.Create("more", {.partitions = 2, .replication_factor = 1});
   for (uint32_t i = 0; i < 2; ++i) scene_.Place("more", i, {4 + i});
-  ASSERT_EQ(scene_.image().LoadOf(NodeId{4}).replicas, limits::kReplicasPerNodeMax);
+  ASSERT_EQ(scene_.image().LoadOf(NodeId{4}).replicas, 1000u);
   EXPECT_EQ(ReasonOf(Move(3, 4)), "LIMIT_EXCEEDED");
   EXPECT_EQ(Move(3, 4).status().Detail("limit"), "1000");
   EXPECT_EQ(Move(3, 4).status().Detail("field"), "to_node_id");

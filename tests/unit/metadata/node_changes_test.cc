@@ -177,6 +177,7 @@ TEST_F(NodeChangesTest, TenNamesAreEnough) {
 }
 
 TEST_F(NodeChangesTest, TheOthersNeedRoom) {
+  scene_.LimitReplicas(1000);
   scene_.Create("many", {.partitions = 990, .replication_factor = 3});
   for (uint32_t i = 0; i < 990; ++i) scene_.Place("many", i, {1, 2, 4});
   scene_.Create("rest", {.partitions = 20, .replication_factor = 1});

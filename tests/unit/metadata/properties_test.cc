@@ -3,6 +3,7 @@
 #include <set>
 
 #include "server/metadata/balance.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/deleted_topics.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/liveness.h"
@@ -58,7 +59,7 @@ void CheckPromises(const Image& image, std::set<GroupId>* groups_ever, std::set<
   image.nodes.ForEach([&](NodeId id, const Shared<Node>&) {
     ASSERT_LT(id, image.next_node);
     ASSERT_EQ(image.LoadOf(id), loads[id]);
-    ASSERT_LE(image.LoadOf(id).replicas, limits::kReplicasPerNodeMax);
+    ASSERT_LE(image.LoadOf(id).replicas, NodeReplicasMax(image));
   });
   for (const GroupId group : groups) {
     if (groups_before->contains(group)) continue;

@@ -77,6 +77,7 @@ TEST_F(ReplicationTest, InvalidFactorsAreRejected) {
 }
 
 TEST_F(ReplicationTest, TheReplicaLimitOfNodesIsEnforced) {
+  scene_.LimitReplicas(1000);
   scene_.Create("many", {.partitions = 1000, .replication_factor = 3});
   scene_.Create("more", {.partitions = 1000, .replication_factor = 1});
   const Result<Decision> refused = Set(3, "more");

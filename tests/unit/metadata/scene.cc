@@ -72,6 +72,11 @@ void Scene::Delete(const std::string& name) {
   CHECK(decided.ok()) << decided.status();
 }
 
+void Scene::LimitReplicas(uint64_t per_node) {
+  const Result<Decision> decided = Do(DecideConfigChange({.set = {{"node_replicas_max", std::to_string(per_node)}}}, *image_, Draw()));
+  CHECK(decided.ok()) << decided.status();
+}
+
 void Scene::Shelve(const std::string& name) {
   const Result<Decision> decided = Do(DecideTopicDeletion({.topic = {.name = name}}, *image_, Draw()));
   CHECK(decided.ok()) << decided.status();

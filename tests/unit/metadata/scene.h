@@ -60,6 +60,7 @@ class Scene {
   void Create(const std::string& name, const CreateOptions& options = {});
   void Delete(const std::string& name);  // for good
   void Shelve(const std::string& name);  // deleted, and kept for a day
+  void LimitReplicas(uint64_t per_node);
   void SetAlive(uint64_t node, bool alive);
   void SetMode(uint64_t node, NodeMode mode);
   void SetUnfit(uint64_t node, bool unfit);

@@ -89,7 +89,8 @@ TEST_F(TopicsTest, PartitionsAreCountedAndLimited) {
   EXPECT_EQ(refused.status().Detail("value"), "10001");
 }
 
-TEST_F(TopicsTest, ANodeHoldsAThousandReplicasAndTheErrorSaysHowManyFit) {
+TEST_F(TopicsTest, ANodeHoldsNoMoreThanItsLimitAndTheErrorSaysHowManyFit) {
+  scene_.LimitReplicas(1000);
   scene_.Create("a", {.partitions = 600, .replication_factor = 3});
   const Result<Decision> refused = scene_.TryCreate("b", {.partitions = 500, .replication_factor = 3});
   EXPECT_EQ(ReasonOf(refused), "LIMIT_EXCEEDED");

@@ -21,4 +21,6 @@ flotilla_test(
           retention_test.cc
           segments_test.cc
           time_index_test.cc
+          time_search_test.cc
+          wrapping_sequences_test.cc
   LIBRARIES flotilla_partition_cluster)

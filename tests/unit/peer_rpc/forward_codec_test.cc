@@ -211,8 +211,19 @@ TEST(ForwardRequestCodec, ADamagedBatchIsRefusedWithItsId) {
   EXPECT_EQ(RefusalOf(Decode(twin.SerializeAsString())->refusal), Refusal::kUnknownCodec);
 }
 
+TEST(ForwardRequestCodec, AWrappingSequenceTravelsAsItCame) {
+  ForwardRequest request = Append(SetOf("x"));
+  std::get<ForwardAppend>(request.operation).producer.sequence_wraps = true;
+  wire::ForwardStreamRequest twin = GeneratedAppend(SetOf("x"));
+  twin.mutable_append()->mutable_batch()->set_sequence_wraps(true);
+  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  const Result<DecodedForward> got = Decode(twin.SerializeAsString());
+  ASSERT_TRUE(got.ok()) << got.status();
+  EXPECT_EQ(std::get<ForwardAppend>(got->request.operation).producer, std::get<ForwardAppend>(request.operation).producer);
+}
+
 // As generated code of a newer version would write them, each with the number 1.
-const std::string kField17("\x88\x01\x01");
+const std::string kField18("\x90\x01\x01");
 const std::string kField40("\xC0\x02\x01");
 const std::string kField100("\xA0\x06\x01");
 
@@ -221,7 +232,7 @@ TEST(ForwardRequestCodec, UnknownConditionsAndAttributesAreRefused) {
   wire::ForwardStreamRequest condition = GeneratedAppend(SetOf("x"));
   EXPECT_TRUE(condition.mutable_append()->MergeFromString(kField40));
   wire::ForwardStreamRequest attribute = GeneratedAppend(SetOf("x"));
-  EXPECT_TRUE(attribute.mutable_append()->mutable_batch()->MergeFromString(kField17));
+  EXPECT_TRUE(attribute.mutable_append()->mutable_batch()->MergeFromString(kField18));
   for (const auto& part : {condition, attribute}) {
     const Result<DecodedForward> got = Decode(part.SerializeAsString());
     ASSERT_TRUE(got.ok()) << got.status();
@@ -376,6 +387,7 @@ TEST(ForwardAnswerCodec, ALookupHasItsPlaceAndBothEnds) {
   FetchResult place = Fetched("");
   place.batches.clear();
   place.leader_epoch = Term{6};
+  place.start_timestamp_ms = 0;
   const Result<ForwardAnswer> got = DecodeForwardAnswer(Received({.id = 7, .result = place}, Asked::kLocate));
   ASSERT_TRUE(got.ok()) << got.status();
   const auto& result = std::get<FetchResult>(got->result);
@@ -383,6 +395,7 @@ TEST(ForwardAnswerCodec, ALookupHasItsPlaceAndBothEnds) {
   EXPECT_EQ(result.log_start_offset, Offset{1});
   EXPECT_EQ(result.high_watermark, Offset{11});
   EXPECT_EQ(result.leader_epoch, Term{6});
+  EXPECT_EQ(result.start_timestamp_ms, 0);
 }
 
 TEST(ForwardAnswerCodec, ErrorsKeepReasonDetailsAndLeader) {

@@ -1,0 +1,99 @@
+#include "server/partition/time_search.h"
+
+#include <algorithm>
+#include <string_view>
+#include <vector>
+
+#include "server/partition/compacted_records.h"
+#include "server/partition/record_set.h"
+#include "server/partition/record_walk.h"
+
+namespace flotilla::partition {
+namespace {
+
+using TimeMatch = std::optional<OffsetAndTimestamp>;
+
+TimeMatch SearchRun(const CompactedRun& run, int64_t timestamp_ms, Offset from) {
+  if (run.end_offset() <= from) return std::nullopt;
+  const Offset first = std::max(run.base_offset, from);
+  const int64_t appended_ms = run.header.append_timestamp_ms;
+  if (run.header.timestamp_type == TimestampType::kAppendTime) {
+    if (appended_ms < timestamp_ms) return std::nullopt;
+    return OffsetAndTimestamp{.offset = first, .timestamp_ms = appended_ms};
+  }
+  std::string_view set = run.records.view();
+  set.remove_prefix(FindRecord(set, static_cast<uint32_t>(first - run.base_offset)));
+  const std::optional<uint32_t> number = FindRecordByTime(set, timestamp_ms, appended_ms);
+  if (!number) return std::nullopt;
+  RecordWalk walk(set.substr(FindRecord(set, *number)));
+  walk.Next();
+  const int64_t own_ms = walk.record().timestamp_ms;
+  return OffsetAndTimestamp{.offset = first + *number, .timestamp_ms = own_ms == kNoTimestamp ? appended_ms : own_ms};
+}
+
+Result<TimeMatch> SearchSegment(const Segment& segment, const TimeSearch& search, const storage::LogReader& log, GroupId group) {
+  const Offset from = std::max(segment.from, search.from);
+  LogIndex at = segment.front + 1;
+  for (const Segment::Mark& mark : segment.marks) {
+    if (mark.before_ms < search.timestamp_ms || mark.from <= from) at = std::max(at, mark.index);  // nothing before it can match
+  }
+  while (at < search.last) {
+    const Result<std::vector<storage::Entry>> entries = log.Read(group, at, search.last, {});
+    if (!entries.ok()) return entries.status();
+    for (const storage::Entry& entry : *entries) {
+      at = entry.index() + 1;
+      if (!IsCompactedEntry(entry.header)) continue;
+      const Result<CompactedBatch> batch = OpenEntry(entry);
+      if (!batch.ok()) return batch.status();
+      if (batch->header.pass != segment.begin) continue;
+      for (const CompactedRun& run : batch->runs) {
+        if (run.max_timestamp_ms < search.timestamp_ms) continue;
+        if (const TimeMatch match = SearchRun(run, search.timestamp_ms, from)) return match;
+      }
+      if (batch->header.to == segment.end) return TimeMatch();
+    }
+  }
+  return TimeMatch();
+}
+
+// The log's time index names the first entry that can match. That entry matches, unless its match was trimmed or compacted: then the
+// entries after it are read in turn.
+Result<TimeMatch> SearchUncompacted(const TimeSearch& search, const storage::LogReader& log, GroupId group) {
+  const Offset from = std::max(search.from, search.compacted.end());
+  if (from >= search.to) return TimeMatch();
+  const Result<std::optional<storage::EntryHeader>> indexed = log.FindTimestamp(group, search.timestamp_ms);
+  if (!indexed.ok()) return indexed.status();
+  const std::optional<storage::EntryHeader>& candidate = *indexed;
+  if (!candidate) return TimeMatch();
+  LogIndex at = candidate->index;
+  if (candidate->end_offset() <= from) {
+    const Result<storage::EntryHeader> first = log.FindOffset(group, from);
+    if (!first.ok()) return first.status();
+    at = first->index;
+  }
+  for (storage::ReadLimits step{.bytes = 1, .entries = 1}; at < search.last; step = {}) {
+    const Result<std::vector<storage::Entry>> entries = log.Read(group, at, search.last, step);
+    if (!entries.ok()) return entries.status();
+    for (const storage::Entry& entry : *entries) {
+      at = entry.index() + 1;
+      if (entry.header.record_count == 0 || entry.header.max_timestamp_ms < search.timestamp_ms) continue;
+      const Result<CompactedBatch> batch = OpenEntry(entry);
+      if (!batch.ok()) return batch.status();
+      if (const TimeMatch match = SearchRun(batch->runs.front(), search.timestamp_ms, from)) return match;
+    }
+  }
+  return TimeMatch();
+}
+
+}  // namespace
+
+Result<std::optional<OffsetAndTimestamp>> SearchByTime(const TimeSearch& search, const storage::LogReader& log, GroupId group) {
+  for (const Segment& segment : search.compacted.all()) {
+    if (segment.end <= search.from || segment.max_timestamp_ms < search.timestamp_ms) continue;
+    Result<TimeMatch> match = SearchSegment(segment, search, log, group);
+    if (!match.ok() || match->has_value()) return match;
+  }
+  return SearchUncompacted(search, log, group);
+}
+
+}  // namespace flotilla::partition
