@@ -8,3 +8,5 @@ flotilla_test(
   SOURCES config_test.cc kafka_mapping_test.cc session_test.cc task_test.cc
   HEADERS message_tests
   LIBRARIES flotilla_gateway_program)
+
+flotilla_test(kafka_topic_configs_test SOURCES topic_configs_test.cc LIBRARIES flotilla_gateway_kafka)
