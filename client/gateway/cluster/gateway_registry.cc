@@ -39,6 +39,13 @@ uint64_t Mix(uint64_t value) {
 
 }  // namespace
 
+std::optional<GatewayInfo> ParseRegistration(int32_t broker_id, const std::string& value) {
+  const size_t space = std::min(value.find(' '), value.size());
+  const Result<config::Address> address = config::ParseAddress(value.substr(0, space));
+  if (!address.ok()) return std::nullopt;
+  return GatewayInfo{.broker_id = broker_id, .address = *address, .rack = value.substr(std::min(space + 1, value.size()))};
+}
+
 GatewayRegistry::GatewayRegistry(EventLoop& loop, Cluster& cluster, GatewayInfo self)
     : loop_(loop),
       cluster_(cluster),
@@ -179,17 +186,17 @@ Task<void> GatewayRegistry::Deregister() {
 void GatewayRegistry::SetLive(const Entries& entries) {
   std::vector<GatewayInfo> gateways(1, self_);
   for (const auto& [id, value] : entries) {
-    const size_t space = std::min(value.find(' '), value.size());
-    const Result<config::Address> address = config::ParseAddress(value.substr(0, space));
-    if (!address.ok()) continue;
+    const std::optional<GatewayInfo> other = ParseRegistration(id, value);
+    if (!other.has_value()) continue;
     if (id == self_.broker_id) {
-      LOG_IF(ERROR, registered_ && *address != self_.address && log_limiter_.Allow("duplicate id"))
-          << "another gateway has this broker id; change kafka.broker_id: broker_id=" << id << " other=" << config::ToString(*address);
+      LOG_IF(ERROR, registered_ && other->address != self_.address && log_limiter_.Allow("duplicate id"))
+          << "another gateway has this broker id; change kafka.broker_id: broker_id=" << id
+          << " other=" << config::ToString(other->address);
       continue;
     }
     // Remote clients cannot reach a gateway that somebody runs on loopback against the same cluster.
-    if (config::IsLoopback(address->host) && !config::IsLoopback(self_.address.host)) continue;
-    gateways.push_back({.broker_id = id, .address = *address, .rack = value.substr(std::min(space + 1, value.size()))});
+    if (config::IsLoopback(other->address.host) && !config::IsLoopback(self_.address.host)) continue;
+    gateways.push_back(*other);
   }
   std::sort(gateways.begin(), gateways.end(), [](const GatewayInfo& a, const GatewayInfo& b) { return a.broker_id < b.broker_id; });
   LOG_IF(INFO, gateways != live_) << "the live gateways changed: count=" << gateways.size();

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -25,6 +26,9 @@ struct GatewayInfo {
 
   bool operator==(const GatewayInfo&) const = default;
 };
+
+// Parses the value of a live key. Nothing: it does not begin with an address.
+std::optional<GatewayInfo> ParseRegistration(int32_t broker_id, const std::string& value);
 
 class GatewayRegistry {
  public:

@@ -12,6 +12,8 @@ namespace {
 constexpr size_t kHttpHeaderBytesMax = size_t{8} << 10;
 constexpr Duration kHttpTimeout = std::chrono::seconds(10);
 
+}  // namespace
+
 std::string HttpResponseTo(const std::string& request, const http::Pages& pages) {
   std::string method;
   std::string target;
@@ -27,8 +29,6 @@ std::string HttpResponseTo(const std::string& request, const http::Pages& pages)
   if (method != "HEAD") response << page.body;
   return response.str();
 }
-
-}  // namespace
 
 Task<void> StatusServer::Serve(Socket& socket, std::stop_token stop) {
   const MonotonicTime deadline = loop_.Now() + kHttpTimeout;

@@ -2,11 +2,15 @@
 #pragma once
 
 #include <stop_token>
+#include <string>
 
 #include "client/gateway/net/listener.h"
 #include "storage/service/pages.h"
 
 namespace flotilla::gateway {
+
+// The whole HTTP response to any bytes.
+std::string HttpResponseTo(const std::string& request, const http::Pages& pages);
 
 class StatusServer final : public Protocol {
  public:
