@@ -1,11 +1,13 @@
-// The nodes' limits for one call, as the protos state them.
+// The limits of calls to the nodes.
 #pragma once
 
 #include <cstddef>
 
 namespace flotilla::gateway {
 
-// Partitions of a Fetch or ListOffsets call, batches of a ProduceRequest, topics of a GetMetadata call.
+// The concurrent calls into which one step of a request is split. A request can name a hundred thousand topics.
+inline constexpr size_t kConcurrentCallsMax = 32;
+// The nodes' limit for partitions of a Fetch or ListOffsets call, batches of a ProduceRequest, topics of a GetMetadata call.
 inline constexpr size_t kCallItemsMax = 1'000;
 // The batches of one ProduceRequest. The request may have 8 MiB; the rest is for the topic's name and the fields around a batch.
 inline constexpr size_t kProduceCallBytesMax = (size_t{8} << 20) - 512;

@@ -102,7 +102,7 @@ class ConcurrentFetchCalls {
     std::vector<Task<void>> tasks;
     tasks.reserve(calls.size());
     for (FetchCall& call : calls) tasks.push_back(RunOne(std::move(call)));
-    const Task<void> all = WhenAll(std::move(tasks));
+    const Task<void> all = WhenAll(std::move(tasks), kConcurrentCallsMax);
     co_await all;
   }
   // For partitions that a node had to forward.

@@ -113,6 +113,8 @@ class Context {
   // other clients: a handler sizes its response by free_response_bytes().
   void HoldResponseMemory(size_t bytes) { reply_.memory = listener_.response_memory.Take(bytes); }
   size_t free_response_bytes() const { return listener_.response_memory.free_bytes(); }
+  // Accounts for what a request has grown by, as after decompression. It never waits; new requests wait while the budget is exceeded.
+  MemoryBudget::Reservation TakeRequestMemory(size_t bytes) { return listener_.request_memory.Take(bytes); }
 
   // The handler's response is not sent, as for acks=0.
   void SuppressResponse() { reply_.suppressed = true; }

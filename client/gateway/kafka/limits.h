@@ -17,6 +17,8 @@ inline constexpr size_t kUnbudgetedRequestBytesMax = size_t{4} << 10;
 // A connection is not read further while this many requests, or this many bytes of requests, are in flight.
 inline constexpr size_t kInFlightRequestsMax = 16;
 inline constexpr size_t kInFlightBytesMax = size_t{16} << 20;
+// A Produce request whose batches grow by more than this when they are transcoded is not overlapped with the next one.
+inline constexpr size_t kPipelinedGrowthBytesMax = size_t{4} << 20;
 static_assert(kInFlightRequestsMax >= 5, "an idempotent producer keeps five requests in flight");
 
 // The records of one Fetch response, however many the client asks for. It is also at most this fraction of the free response memory.

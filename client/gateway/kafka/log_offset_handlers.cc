@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/gateway/cluster/limits.h"
 #include "client/gateway/kafka/data_handlers.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/offset_lookup.h"
@@ -15,7 +16,6 @@ namespace {
 
 // In DeleteRecords: delete up to the high watermark.
 constexpr int64_t kDeleteAllRecords = -1;
-constexpr size_t kConcurrentTrimsMax = 64;
 
 // `topic` and `result` outlive the task.
 Task<void> DeleteRecordsBefore(Context& context, const std::string& topic, int64_t offset, wire::DeleteRecordsResponsePartition& result) {
@@ -109,7 +109,7 @@ Task<wire::DeleteRecordsResponse> HandleDeleteRecords(Context& context, const wi
       result.partition_index = partition.partition_index;
       result.low_watermark = -1;
       trims.Spawn(DeleteRecordsBefore(context, topic.name, partition.offset, result));
-      if (trims.size() == kConcurrentTrimsMax) {
+      if (trims.size() == kConcurrentCallsMax) {
         co_await trims.Join();
       }
     }

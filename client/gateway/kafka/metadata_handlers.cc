@@ -83,9 +83,14 @@ class MetadataOperation {
       const std::span<const v1::TopicRef> part = std::span(topics).subspan(first, std::min(kCallItemsMax, topics.size() - first));
       co_await DescribeOrSplit(part);
     }
+    TaskGroup creations(context_.loop());
     for (const v1::TopicRef* topic : missing_) {
-      co_await CreateMissingTopic(topic);
+      creations.Spawn(CreateMissingTopic(topic));
+      if (creations.size() == kConcurrentCallsMax) {
+        co_await creations.Join();
+      }
     }
+    co_await creations.Join();
   }
 
   // Without duplicates.

@@ -53,7 +53,7 @@ Task<void> CallListOffsets(Context& context, std::vector<OffsetLookup*> lookups)
     std::vector<Task<void>> calls;
     calls.reserve(by_topic.size());
     for (auto& topic : by_topic) calls.push_back(CallListOffsets(context, std::move(topic.second)));
-    const Task<void> all = WhenAll(std::move(calls));
+    const Task<void> all = WhenAll(std::move(calls), kConcurrentCallsMax);
     co_await all;
   } else if (error.ok() && std::cmp_equal(response.results_size(), lookups.size())) {
     for (size_t i = 0; i < lookups.size(); ++i) SetLookupResult(response.results(static_cast<int>(i)), *lookups[i]);

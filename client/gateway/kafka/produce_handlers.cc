@@ -57,6 +57,7 @@ class ProduceOperation {
 
   Task<wire::ProduceResponse> Run() {
     co_await Transcode();
+    const MemoryBudget::Reservation growth = context_.TakeRequestMemory(grown_bytes_);
     ProduceStreams& streams = context_.connection().produce_streams;
     const auto has_moved = [&streams](const Batch& batch) { return streams.HasMoved(*batch.topic, batch.item.partition); };
     if (std::any_of(batches_.begin(), batches_.end(), has_moved)) {
@@ -66,7 +67,7 @@ class ProduceOperation {
     for (NodeCall& call : GroupIntoCalls()) calls.push_back(Send(std::move(call)));
     const Task<void> all = WhenAll(std::move(calls));
     all.Start();
-    context_.AllowNextProduce();
+    if (grown_bytes_ <= kPipelinedGrowthBytesMax) context_.AllowNextProduce();
     co_await all;
     co_return std::move(response_);
   }
@@ -117,6 +118,7 @@ class ProduceOperation {
       const std::string message = "the batch has more than " + std::to_string(kProduceCallBytesMax) + " bytes; send smaller batches";
       return SetBatchError({.code = wire::ErrorCode::kMessageTooLarge, .message = message}, result);
     }
+    grown_bytes_ += batch.content.size() - std::min(batch.content.size(), partition.records.size());
     batches_.push_back({.topic = &topic, .item = ToProduceItem(partition.index, std::move(batch)), .result = &result});
   }
 
@@ -227,6 +229,7 @@ class ProduceOperation {
   wire::ProduceResponse response_;
   wire::DecompressionBudget decompression_;
   std::vector<Batch> batches_;
+  size_t grown_bytes_ = 0;  // by transcoding, mostly from a better codec than LZ4
 };
 
 // With acks=0 there is no response. A closed connection makes the client refresh its metadata.

@@ -13,6 +13,8 @@
 #include <glog/logging.h>
 
 #include <coroutine>
+#include <cstddef>
+#include <cstdint>
 #include <exception>
 #include <optional>
 #include <utility>
@@ -112,10 +114,13 @@ Task<std::vector<T>> WhenAll(std::vector<Task<T>> tasks) {
   co_return std::move(results);
 }
 
-inline Task<void> WhenAll(std::vector<Task<void>> tasks) {
-  for (const Task<void>& task : tasks) task.Start();
-  for (const Task<void>& task : tasks) {
-    co_await task;
+// At most `concurrency_max` tasks run at a time; it is not 0.
+inline Task<void> WhenAll(std::vector<Task<void>> tasks, size_t concurrency_max = SIZE_MAX) {
+  size_t started = 0;
+  for (size_t ended = 0; ended < tasks.size(); ++ended) {
+    for (; started < tasks.size() && started - ended < concurrency_max; ++started) tasks[started].Start();
+    const Task<void>& oldest = tasks[ended];
+    co_await oldest;
   }
 }
 

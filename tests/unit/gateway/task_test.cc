@@ -64,6 +64,23 @@ TEST_F(TaskTest, WhenAllRunsTasksConcurrentlyAndKeepsTheirOrder) {
   EXPECT_THAT(ended, ElementsAre(0, 4, 9));
 }
 
+TEST_F(TaskTest, WhenAllLimitsHowManyTasksRunAtATime) {
+  std::vector<int> ended;
+  std::vector<std::optional<int>> results(3);
+  std::vector<Task<void>> tasks;
+  for (const int yields : {9, 4, 0}) tasks.push_back(StoreResult(EndAfterYields(loop_, yields, &ended), &results[tasks.size()]));
+  RunUntilDone(loop_, WhenAll(std::move(tasks), 2));
+  EXPECT_THAT(ended, ElementsAre(4, 9, 0));
+}
+
+TEST_F(TaskTest, TakenMemoryMayExceedTheBudget) {
+  MemoryBudget budget(loop_, 100);
+  MemoryBudget::Reservation taken = budget.Take(130);
+  EXPECT_EQ(budget.free_bytes(), 0U);
+  taken.ShrinkTo(30);
+  EXPECT_EQ(budget.free_bytes(), 70U);
+}
+
 TEST_F(TaskTest, CancellationEndsASleep) {
   Task<bool> sleeping = Sleep(loop_, std::chrono::hours(1), stop_.get_token());
   sleeping.Start();
