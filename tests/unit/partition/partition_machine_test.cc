@@ -17,7 +17,7 @@ using storage::Entry;
 using storage::EntryKind;
 using testing::HasSubstr;
 
-constexpr GroupId kGroup{7};
+constexpr GroupId kMachineGroup{7};
 
 class Quiet final : public PartitionMachine::Observer {
  public:
@@ -52,7 +52,7 @@ class PartitionMachineTest : public testing::Test {
   void Open(PartitionOptions options = {}) {
     machine_ = std::make_unique<PartitionMachine>(options, quiet_);
     storage::GroupState state;
-    state.group = kGroup;
+    state.group = kMachineGroup;
     state.bounds.start = start_;
     opened_at_ = machine_->AppliedOnOpen(state, RowsOnly(rows_));
     if (opened_at_ == start_.last.index && opened_at_ != LogIndex{0}) Restore();
@@ -121,7 +121,7 @@ class PartitionMachineTest : public testing::Test {
     const std::map<std::string, Bytes>& rows_;
   };
 
-  storage::EntryMaker make_{kGroup};
+  storage::EntryMaker make_{kMachineGroup};
   std::vector<Entry> log_;
   storage::LogAnchor start_;
   std::vector<Bytes> snapshot_;  // that stands before start_
