@@ -47,7 +47,7 @@ flotilla_library(
           kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_configs.cc kafka/topic_creation.cc kafka/topic_handlers.cc
           kafka/topic_settings.cc
 
-          kafka/sasl_handlers.cc
+          kafka/acl_handlers.cc kafka/acl_mapping.cc kafka/sasl_handlers.cc kafka/sasl_messages.cc
 
   HEADERS messages
   PUBLIC flotilla_gateway_cluster flotilla_kafka_wire)

@@ -9,6 +9,7 @@ void RegisterDataHandlers(DispatchTable& table);   // data_handlers.cc
 void RegisterGroupHandlers(DispatchTable& table);  // group_handlers.cc
 void RegisterAdminHandlers(DispatchTable& table);  // admin_handlers.cc
 void RegisterSaslHandlers(DispatchTable& table);   // sasl_handlers.cc
+void RegisterAclHandlers(DispatchTable& table);    // acl_handlers.cc
 
 void RegisterCommittedOffsetHandlers(DispatchTable& table);  // committed_offset_handlers.cc
 void RegisterGroupAdminHandlers(DispatchTable& table);       // group_admin_handlers.cc
@@ -21,6 +22,7 @@ inline DispatchTable AllHandlers() {
   RegisterGroupAdminHandlers(table);
   RegisterAdminHandlers(table);
   RegisterSaslHandlers(table);
+  RegisterAclHandlers(table);
   return table;
 }
 

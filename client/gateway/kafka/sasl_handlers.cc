@@ -1,8 +1,134 @@
-// SASL authentication. A handler authenticates the connection by setting ConnectionState::principal.
+// SASL authentication with PLAIN and SCRAM-SHA-256. The nodes verify the credentials, and apply their login limits to the client's address.
+// A connection authenticates at most once, and every failure closes it.
+#include <string>
+#include <string_view>
+#include <utility>
+
 #include "client/gateway/kafka/handlers.h"
+#include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/sasl_messages.h"
+#include "client/gateway/kafka/wire/cluster_messages.h"
+#include "flotilla/v1/security.pb.h"
 
 namespace flotilla::gateway::kafka {
+namespace {
 
-void RegisterSaslHandlers(DispatchTable& /*table*/) {}
+constexpr std::string_view kPlainMechanism = "PLAIN";
+constexpr std::string_view kScramMechanism = "SCRAM-SHA-256";
+
+wire::SaslHandshakeResponse Handshake(Context& context, const std::string& mechanism) {
+  SaslState& sasl = context.connection().sasl;
+  wire::SaslHandshakeResponse response;
+  if (!context.settings().cluster_uses_tls) {
+    response.error_code = wire::ErrorCode::kUnsupportedSaslMechanism;
+    context.CloseConnection("the client uses SASL, but the nodes authenticate users only over TLS; set cluster.ca");
+    return response;
+  }
+  response.mechanisms = {std::string(kPlainMechanism), std::string(kScramMechanism)};
+  if (sasl.next != SaslStep::kHandshake) {
+    response.error_code = wire::ErrorCode::kIllegalSaslState;
+    context.CloseConnection("SaslHandshake follows other requests; re-authentication is not supported");
+  } else if (mechanism != kPlainMechanism && mechanism != kScramMechanism) {
+    response.error_code = wire::ErrorCode::kUnsupportedSaslMechanism;
+    context.CloseConnection("the SASL mechanism " + Escaped(mechanism) + " is not supported; use PLAIN or SCRAM-SHA-256");
+  } else {
+    sasl.next = mechanism == kPlainMechanism ? SaslStep::kPlain : SaslStep::kScramFirst;
+    sasl.bare_tokens = context.version() == 0;
+  }
+  return response;
+}
+
+Task<wire::SaslHandshakeResponse> HandleSaslHandshake(Context& context, const wire::SaslHandshakeRequest& request) {
+  co_return Handshake(context, request.mechanism);
+}
+
+wire::SaslAuthenticateResponse RejectLogin(Context& context, wire::ErrorCode code, const std::string& message) {
+  context.CloseConnection("SASL authentication failed: " + message);
+  wire::SaslAuthenticateResponse response;
+  response.error_code = code;
+  response.error_message = "Authentication failed: " + message;
+  return response;
+}
+
+wire::SaslAuthenticateResponse LoginFailed(Context& context, const client::Error& error) {
+  const bool malformed = error.code() == client::ErrorCode::kInvalidArgument;
+  const bool denied = error.code() == client::ErrorCode::kPermissionDenied;
+  wire::SaslAuthenticateResponse response = RejectLogin(context, wire::ErrorCode::kSaslAuthenticationFailed,
+                                                        malformed ? std::string(error.message()) : "invalid user name or password");
+  // Only the log has the real cause. A denial quotes the user name, which may be a password typed into the wrong field.
+  context.CloseConnection("SASL authentication failed: " +
+                          (denied ? "the gateway's user may not impersonate the client" : error.ToString()));
+  // Clients treat SASL_AUTHENTICATION_FAILED as fatal, but reconnect when the connection just closes.
+  if (!malformed && !denied && error.code() != client::ErrorCode::kUnauthenticated) context.SuppressResponse();
+  return response;
+}
+
+void CompleteLogin(ConnectionState& connection, const std::string& user, const std::string& credential_id) {
+  connection.principal = Principal{.user = user, .credential_id = credential_id};
+  connection.sasl = SaslState();
+  connection.sasl.next = SaslStep::kNone;
+}
+
+Task<wire::SaslAuthenticateResponse> AuthenticatePlain(Context& context, std::string_view message) {
+  const Result<PlainCredentials> credentials = ParsePlainMessage(message);
+  if (!credentials.ok()) {
+    co_return RejectLogin(context, wire::ErrorCode::kSaslAuthenticationFailed, std::string(credentials.status().message()));
+  }
+  v1::AuthenticateRequest request;
+  request.set_user(credentials->user);
+  request.set_secret(credentials->secret);
+  v1::AuthenticateResponse login;
+  Caller caller = context.caller().ForLogin();
+  Cluster& cluster = context.cluster();
+  const client::Error error = co_await cluster.Call(caller, request, login);
+  if (!error.ok()) co_return LoginFailed(context, error);
+  CompleteLogin(context.connection(), login.user(), login.credential_id());
+  wire::SaslAuthenticateResponse response;
+  co_return response;
+}
+
+// The second round uses the challenge that this connection got, so a recorded exchange cannot be replayed.
+Task<wire::SaslAuthenticateResponse> AuthenticateScram(Context& context, std::string_view message) {
+  SaslState& sasl = context.connection().sasl;
+  const bool first_round = sasl.next == SaslStep::kScramFirst;
+  v1::LoginScramRequest request;
+  if (first_round) sasl.client_first = message;
+  else request.set_client_final(std::string(message));
+  request.set_client_first(sasl.client_first);
+  request.set_server_first(sasl.server_first);
+  v1::LoginScramResponse login;
+  Caller caller = context.caller().ForLogin();
+  Cluster& cluster = context.cluster();
+  const client::Error error = co_await cluster.Call(caller, request, login);
+  if (!error.ok()) co_return LoginFailed(context, error);
+  if (first_round) {
+    sasl.server_first = login.server_message();
+    sasl.next = SaslStep::kScramFinal;
+  } else {
+    CompleteLogin(context.connection(), login.user(), login.credential_id());
+  }
+  wire::SaslAuthenticateResponse response;
+  response.auth_bytes = Bytes::Copy(login.server_message());
+  co_return response;
+}
+
+Task<wire::SaslAuthenticateResponse> HandleSaslAuthenticate(Context& context, const wire::SaslAuthenticateRequest& request) {
+  const SaslState& sasl = context.connection().sasl;
+  const std::string_view message = request.auth_bytes.view();
+  if (!sasl.in_progress()) co_return RejectLogin(context, wire::ErrorCode::kIllegalSaslState, "no SASL exchange is in progress");
+  // Where anonymous clients are allowed, the session applies its larger limit.
+  if (message.size() > kUnauthenticatedRequestBytesMax) {
+    co_return RejectLogin(context, wire::ErrorCode::kSaslAuthenticationFailed, "the SASL message is too long");
+  }
+  if (sasl.next == SaslStep::kPlain) co_return co_await AuthenticatePlain(context, message);
+  co_return co_await AuthenticateScram(context, message);
+}
+
+}  // namespace
+
+void RegisterSaslHandlers(DispatchTable& table) {
+  table.Add(&HandleSaslHandshake);
+  table.Add(&HandleSaslAuthenticate);
+}
 
 }  // namespace flotilla::gateway::kafka

@@ -1,13 +1,28 @@
 // What a connection remembers between SASL requests.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 namespace flotilla::gateway::kafka {
 
+// The message that the client has to send next.
+enum class SaslStep : uint8_t {
+  kHandshake,  // or any other request, if the client does not use SASL
+  kPlain,
+  kScramFirst,
+  kScramFinal,
+  // SASL has succeeded, or the client has sent other requests instead. The connection's user no longer changes.
+  kNone,
+};
+
 struct SaslState {
-  // From SaslHandshake. "": there was none.
-  std::string mechanism;
+  // Whether a handshake has begun an exchange that is not complete.
+  bool in_progress() const { return next != SaslStep::kHandshake && next != SaslStep::kNone; }
+
+  SaslStep next = SaslStep::kHandshake;
+  // After SaslHandshake v0, the exchange consists of bare tokens instead of SaslAuthenticate requests.
+  bool bare_tokens = false;
   // The first round of SCRAM, which the second round repeats to the cluster.
   std::string client_first;
   std::string server_first;

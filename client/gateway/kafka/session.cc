@@ -9,6 +9,7 @@
 
 #include "client/cpp/utf8.h"
 #include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/sasl_messages.h"
 #include "flotilla/v1/security.pb.h"
 
 namespace flotilla::gateway::kafka {
@@ -28,6 +29,11 @@ std::string ProtocolHint(size_t size) {
   if (size >> 16 == kTlsHandshakeRecord) return "the client uses TLS, and this listener does not";
   if (size == kHttpGet || size == kHttp2Preface) return "the client uses HTTP or gRPC, and this is the Kafka listener";
   return "";
+}
+
+Result<wire::RequestFrame> DecodeFrame(const Bytes& bytes, bool bare_token) {
+  if (bare_token) return BareTokenToRequest(bytes);
+  return wire::DecodeRequestFrame(bytes);
 }
 
 size_t SizeOf(const wire::Buffers& buffers) {
@@ -161,7 +167,8 @@ Task<void> Session::Process(Frame frame) {
   Condition& turn = slot->turn;
   in_flight_bytes_ += size;
 
-  Result<wire::RequestFrame> request = wire::DecodeRequestFrame(frame.bytes);
+  const bool bare_token = connection_.sasl.bare_tokens;
+  Result<wire::RequestFrame> request = DecodeFrame(frame.bytes, bare_token);
   const wire::Api* api = request.ok() ? wire::FindApi(request->header.api_key) : nullptr;
   while (!MayStart(slot, api != nullptr && api->key == wire::ApiKey::kProduce)) {
     co_await turn.Wait();
@@ -171,6 +178,7 @@ Task<void> Session::Process(Frame frame) {
     wire::RequestFrame& decoded = *request;
     co_await Handle(decoded, slot, reply);
     decoded.body = Bytes();
+    if (bare_token) reply.frame = ResponseToBareToken(reply.frame);
   } else {
     reply.close_reason = "malformed request header: " + std::string(request.status().message());
   }
@@ -225,11 +233,15 @@ Task<void> Session::Respond(Reply& reply) {
   Abort();
 }
 
-Status Session::Admit(wire::ApiKey key) const {
+Status Session::Admit(wire::ApiKey key) {
   FLOTILLA_RETURN_IF_ERROR(socket_.CheckPeerCertificate());
   const bool is_login = key == wire::ApiKey::kApiVersions || key == wire::ApiKey::kSaslHandshake || key == wire::ApiKey::kSaslAuthenticate;
-  if (is_login || !MustAuthenticate()) return {};
-  return Status(Reason::kInvalidArgument, "the client is not authenticated; use SASL, or the certificate of a user");
+  if (is_login) return {};
+  if (MustAuthenticate() || connection_.sasl.in_progress()) {
+    return Status(Reason::kInvalidArgument, "the client is not authenticated; use SASL, or the certificate of a user");
+  }
+  connection_.sasl.next = SaslStep::kNone;
+  return {};
 }
 
 bool Session::MayStart(Slot slot, bool is_produce) { return slot == in_flight_.begin() || (is_produce && std::prev(slot)->allows_next); }

@@ -56,7 +56,7 @@ class Session {
   Task<void> Process(Frame frame);
   Task<void> Handle(const wire::RequestFrame& request, Slot slot, Reply& reply);
   Task<void> Respond(Reply& reply);
-  Status Admit(wire::ApiKey key) const;
+  Status Admit(wire::ApiKey key);
   bool MayStart(Slot slot, bool is_produce);
   std::function<void()> AllowNextCallback(Slot slot, bool is_produce);
 
