@@ -1,4 +1,4 @@
-// `cert`: a private CA, and certificates for nodes and clients. Contacts no broker.
+// `cert`: a private CA, and certificates for nodes, gateways and clients. Contacts no broker.
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
@@ -20,6 +20,19 @@ namespace flotilla::cli {
 namespace {
 
 constexpr char kAuthorityName[] = "ca";
+
+enum class CertHolder : uint8_t { kNode, kGateway, kClient };
+
+struct IssueVerb {
+  CertHolder holder;
+  const char* name;
+  const char* help;
+};
+constexpr IssueVerb kIssueVerbs[] = {
+    {CertHolder::kNode, "node", "Issue a node certificate"},
+    {CertHolder::kGateway, "gateway", "Issue a certificate for a gateway's listener; it cannot act as a node or a user"},
+    {CertHolder::kClient, "client", "Issue a client certificate"},
+};
 
 struct CertOptions {
   std::string directory = ".";
@@ -153,6 +166,11 @@ std::string NextForClient(const CertPaths& authority, const CertPaths& paths) {
          " -b HOST cluster health\nFLOTILLA_CA, FLOTILLA_CERT and FLOTILLA_KEY do the same, and flotilla profile add keeps them.";
 }
 
+std::string NextForGateway(const CertPaths& authority, const CertPaths& paths) {
+  return "Copy them to the gateway, with the CA certificate, and name the copies in its configuration:\n  tls: {ca: " +
+         authority.certificate + ", cert: " + paths.certificate + ", key: " + paths.key + "}";
+}
+
 std::optional<tls::Certificate> CertificateAt(const std::string& path) {
   const client::Result<std::string> text = ReadCertFile(path);
   if (!text.ok()) return std::nullopt;
@@ -160,7 +178,7 @@ std::optional<tls::Certificate> CertificateAt(const std::string& path) {
   return found.ok() ? std::optional(found->front()) : std::nullopt;
 }
 
-int IssueCertificate(Session& session, const CertOptions& options, bool is_node) {
+int IssueCertificate(Session& session, const CertOptions& options, CertHolder holder) {
   const CertPaths authority_paths(options.directory, kAuthorityName);
   const CertPaths paths(options.directory, options.name);
   if (const flotilla::Status name = tls::CheckName(options.name); !name.ok())
@@ -171,13 +189,16 @@ int IssueCertificate(Session& session, const CertOptions& options, bool is_node)
   if (CertExists(paths) && !options.replace) return session.Fail(CertExistsError(paths.certificate, "add --replace to overwrite it"));
   const std::optional<tls::Certificate> replaced = CertificateAt(paths.certificate);
   const std::vector<std::string>& hosts = replaced && options.hosts.empty() ? replaced->hosts : options.hosts;
-  const Result<tls::Issued> issued = tls::MakeCertificate(*authority, {.name = options.name, .is_node = is_node, .hosts = hosts},
-                                                          {.now_s = SystemClock().WallMillis() / 1000, .days = options.days});
+  const bool is_node = holder == CertHolder::kNode;
+  const tls::Subject subject{.name = options.name, .is_node = is_node, .hosts = hosts, .is_server = holder == CertHolder::kGateway};
+  const Result<tls::Issued> issued =
+      tls::MakeCertificate(*authority, subject, {.now_s = SystemClock().WallMillis() / 1000, .days = options.days});
   if (!issued.ok()) return session.Fail(CertUsageError(std::string(issued.status().message())));
   if (const client::Error error = AddRevocations(options.directory, *authority, {}); !error.ok()) return session.Fail(error);
   if (const client::Error error = WriteIssued(paths, *issued); !error.ok()) return session.Fail(error);
   const std::string host = options.hosts.empty() ? options.name : options.hosts.front();
   std::string next = is_node ? NextForNode(options.directory, paths, host) : NextForClient(authority_paths, paths);
+  if (subject.is_server) next = NextForGateway(authority_paths, paths);
   if (replaced)
     next += "\nThe old certificate stays valid until it expires; to revoke it: flotilla cert revoke --serial " + replaced->serial;
   return ShowIssued(session, paths, *issued, next);
@@ -323,13 +344,13 @@ void AddCertCommands(Command app, Session& session) {
   AddDaysOption(init, *authority, "10 years");
   init.OnParsed([&session, authority] { session.action = [&session, authority] { return InitAuthority(session, *authority); }; });
 
-  for (const bool is_node : {true, false}) {
-    const Command issue = cert.AddCommand(is_node ? "node" : "client", is_node ? "Issue a node certificate" : "Issue a client certificate");
+  for (const IssueVerb& verb : kIssueVerbs) {
+    const Command issue = cert.AddCommand(verb.name, verb.help);
     auto options = std::make_shared<CertOptions>();
     AddIssueOptions(issue, *options);
     AddDaysOption(issue, *options, "2 years");
-    issue.OnParsed([&session, options, is_node] {
-      session.action = [&session, options, is_node] { return IssueCertificate(session, *options, is_node); };
+    issue.OnParsed([&session, options, holder = verb.holder] {
+      session.action = [&session, options, holder] { return IssueCertificate(session, *options, holder); };
     });
   }
 

@@ -103,6 +103,11 @@ void AddHosts(const Subject& subject, X509* certificate) {
   CHECK_EQ(X509_add1_ext_i2d(certificate, NID_subject_alt_name, names.get(), 0, 0), 1);
 }
 
+const char* ExtendedKeyUsageOf(const Subject& subject) {
+  if (subject.is_node) return "serverAuth,clientAuth";
+  return subject.is_server ? "serverAuth" : "clientAuth";
+}
+
 }  // namespace
 
 Status CheckName(const std::string& name) {
@@ -161,7 +166,7 @@ Result<Issued> MakeCertificate(const Issued& authority, const Subject& subject, 
   CHECK_EQ(X509_set_issuer_name(certificate.get(), X509_get_subject_name(signer)), 1);
   Extend(certificate.get(), signer, NID_basic_constraints, "critical,CA:FALSE");
   Extend(certificate.get(), signer, NID_key_usage, "critical,digitalSignature");
-  Extend(certificate.get(), signer, NID_ext_key_usage, subject.is_node ? "serverAuth,clientAuth" : "clientAuth");
+  Extend(certificate.get(), signer, NID_ext_key_usage, ExtendedKeyUsageOf(subject));
   Extend(certificate.get(), signer, NID_subject_key_identifier, "hash");
   Extend(certificate.get(), signer, NID_authority_key_identifier, "keyid");
   AddHosts(subject, certificate.get());

@@ -30,6 +30,8 @@ struct Subject {
   bool is_node = false;
   // Further names and addresses of its machine.
   std::vector<std::string> hosts = {};
+  // For a listener that is no node, such as a gateway's. It cannot authenticate a client.
+  bool is_server = false;
 };
 
 struct Validity {
