@@ -143,11 +143,11 @@ class Reader:
 
 
 class KafkaConnection:
-    """One TCP connection. `tls` is an ssl.SSLContext. Responses are read in the order of their requests."""
+    """One TCP connection. `tls` is an ssl.SSLContext, `source` a local IP address. Responses are read in the order of their requests."""
 
-    def __init__(self, address, tls=None, client_id="raw"):
+    def __init__(self, address, tls=None, client_id="raw", source=None):
         host, port = address.rsplit(":", 1)
-        self.socket = socket.create_connection((host, int(port)), timeout=PATIENCE_S)
+        self.socket = socket.create_connection((host, int(port)), timeout=PATIENCE_S, source_address=source and (source, 0))
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self._client_id = client_id
@@ -177,12 +177,15 @@ class KafkaConnection:
     def receive(self):
         """A Reader at the body of the next response. ConnectionError: the gateway closed the connection."""
         correlation_id, api, flexible = self._in_flight.pop(0)
-        response = Reader(self._read(Reader(self._read(4)).int32()), flexible)
+        response = Reader(self.read_frame(), flexible)
         received_id = response.int32()
         assert received_id == correlation_id, f"expected the response to request {correlation_id}, not to {received_id}"
         if api != Api.ApiVersions:  # its response header is never flexible
             response.tags()
         return response
+
+    def read_frame(self):
+        return self._read(Reader(self._read(4)).int32())
 
     def is_closed_by_peer(self):
         """Waits for the next byte or the end of the connection."""
