@@ -43,6 +43,7 @@ flotilla_library(
           kafka/offset_lookup.cc kafka/produce_handlers.cc
 
           kafka/committed_offset_handlers.cc kafka/group_admin_handlers.cc kafka/group_fields.cc kafka/group_handlers.cc
+          kafka/consumer_group_handlers.cc
 
           kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_configs.cc kafka/topic_creation.cc kafka/topic_handlers.cc
           kafka/topic_settings.cc

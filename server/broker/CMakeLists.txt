@@ -1,4 +1,5 @@
 # The broker: no gRPC, no RocksDB. Messages of the protos, but no services.
+find_library(FLOTILLA_RE2 re2 REQUIRED) # libre2-dev
 flotilla_library(
   flotilla_broker
   SOURCES
@@ -51,6 +52,7 @@ flotilla_library(
     groups/backlogs.cc
     groups/classic_calls.cc
     groups/classic_waits.cc
+    groups/consumer_heartbeat.cc
     groups/describe_group.cc
     groups/group_access.cc
     groups/group_calls.cc
@@ -65,6 +67,7 @@ flotilla_library(
     groups/polled_records.cc
     groups/polls.cc
     groups/subscriptions.cc
+    groups/topic_regex.cc
     locks/fence_calls.cc
     locks/key_watches.cc
     locks/local_copies.cc
@@ -87,4 +90,4 @@ flotilla_library(
     wiring/member.cc
   HEADERS messages
   PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_errors flotilla_messages
-  PRIVATE flotilla_partitioner flotilla_security)
+  PRIVATE flotilla_partitioner flotilla_security ${FLOTILLA_RE2})

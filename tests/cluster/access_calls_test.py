@@ -76,10 +76,6 @@ CALLS = {
     "Watch": ("read path:/p/*", {"prefix": "/p/", "with_state": True}),
     "Transact": ("read path:/p/a, write path:/p/b", {"conditions": [{"key": "/p/a"}], "writes": [{"key": "/p/b"}]}),
 }
-# Calls that have an access rule and no handler. They must fail with UNSUPPORTED once they are allowed.
-WITHOUT_HANDLER = {
-    "ConsumerHeartbeat",
-}
 
 
 def all_methods():
@@ -151,9 +147,6 @@ class AccessCallsTest(AccessScene):
                         if not missing.startswith("describe"):
                             too_few.append("describe " + missing.split()[1])
                         self.assertEqual(self.call(name, fields, self.key_with(too_few)), "PERMISSION_DENIED", missing)
-                    if name in WITHOUT_HANDLER:
-                        self.assertEqual(self.call(name, fields, self.key_with(grants)), "UNSUPPORTED")
-                        continue
                     not_served = ("UNAUTHENTICATED", "PERMISSION_DENIED", "UNSUPPORTED", "UNSPECIFIED")
                     self.assertNotIn(self.call(name, fields, self.key_with(grants)), not_served)
 

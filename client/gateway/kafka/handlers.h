@@ -12,6 +12,7 @@ void RegisterSaslHandlers(DispatchTable& table);   // sasl_handlers.cc
 void RegisterAclHandlers(DispatchTable& table);    // acl_handlers.cc
 
 void RegisterCommittedOffsetHandlers(DispatchTable& table);  // committed_offset_handlers.cc
+void RegisterConsumerGroupHandlers(DispatchTable& table);    // consumer_group_handlers.cc
 void RegisterGroupAdminHandlers(DispatchTable& table);       // group_admin_handlers.cc
 
 inline DispatchTable AllHandlers() {
@@ -19,6 +20,7 @@ inline DispatchTable AllHandlers() {
   RegisterDataHandlers(table);
   RegisterGroupHandlers(table);
   RegisterCommittedOffsetHandlers(table);
+  RegisterConsumerGroupHandlers(table);
   RegisterGroupAdminHandlers(table);
   RegisterAdminHandlers(table);
   RegisterSaslHandlers(table);

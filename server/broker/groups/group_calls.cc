@@ -83,6 +83,7 @@ GroupCalls::GroupCalls(const MemberContext& member, raft::Executor& workers, Ran
   Register("Poll", &GroupCalls::Poll, {.wait = LongestWaitOf<v1::PollRequest>});
   Register("JoinGroup", &GroupCalls::JoinGroup,
            {.wait = LongestWaitOf<v1::JoinGroupRequest>, .level = Needs(feature::kSelfFetchingMembers)});
+  Register("ConsumerHeartbeat", &GroupCalls::ConsumerHeartbeat, {.level = Needs(feature::kKafkaGroups)});
   Register("JoinClassic", &GroupCalls::JoinClassic,
            {.wait = RequestedWaitOf<v1::JoinClassicRequest>, .level = Needs(feature::kKafkaGroups)});
   Register("SyncClassic", &GroupCalls::SyncClassic,

@@ -14,6 +14,7 @@
 #include "server/broker/groups/group_maintenance.h"
 #include "server/broker/groups/joins.h"
 #include "server/broker/groups/polls.h"
+#include "server/broker/groups/topic_regex.h"
 #include "server/broker/routing/coordinator_router.h"
 
 namespace flotilla::broker {
@@ -51,6 +52,12 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   void Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& coordinator);
   void Reset(uint64_t id, const v1::ResetOffsetsRequest& request);
   void Delete(uint64_t id, const v1::DeleteGroupRequest& request);
+
+  // In consumer_heartbeat.cc.
+  void ConsumerHeartbeat(uint64_t id, const v1::ConsumerHeartbeatRequest& request);
+  void ServeConsumerHeartbeat(uint64_t id, const v1::ConsumerHeartbeatRequest& request, Coordinator& coordinator);
+  Result<v1::ConsumerHeartbeatResponse> ApplyConsumerHeartbeat(const v1::ConsumerHeartbeatRequest& request, const Caller& caller,
+                                                               Coordinator& coordinator);
 
   // In classic_calls.cc.
   void JoinClassic(uint64_t id, const v1::JoinClassicRequest& request);
@@ -117,6 +124,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   Polls polls_;
   Joins joins_;
   ClassicWaits classic_waits_;
+  TopicRegexCache topic_regexes_;
   GroupMaintenance maintenance_;
   GroupLagWatch lag_watch_;
   uint64_t next_token_ = 1;

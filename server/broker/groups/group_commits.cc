@@ -4,6 +4,7 @@
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/messages/describe.h"
 #include "server/coordinator/groups/classic_group.h"
+#include "server/coordinator/groups/consumer_group.h"
 #include "server/coordinator/groups/group_errors.h"
 
 namespace flotilla::broker {
@@ -52,7 +53,9 @@ void GroupCalls::CommitWithGeneration(uint64_t id, const v1::CommitOffsetsReques
                                       Coordinator& coordinator) {
   groups::Group* group = Current(coordinator, request.group());
   if (group == nullptr) return FailWhenConfirmed(coordinator, id, groups::UnknownMember(request.group(), request.member()));
-  Status status = groups::ClassicGroup(*group).AcceptCommit(IdentityOf(request), request.generation(), coordinator.now());
+  Status status = group->HasClassicMembers()
+                      ? groups::ClassicGroup(*group).AcceptCommit(IdentityOf(request), request.generation(), coordinator.now())
+                      : groups::ConsumerGroup(*group).AcceptCommit(IdentityOf(request), request.generation(), offsets, coordinator.now());
   if (status.ok()) status = group->CheckCommitLimits(offsets);
   if (!status.ok()) return FailWhenConfirmed(coordinator, id, status);
   group->Overwrite(offsets, coordinator.now());

@@ -139,6 +139,29 @@ Status CheckJoin(const v1::JoinGroupRequest& request) {
   return {};
 }
 
+Status CheckConsumerHeartbeat(const v1::ConsumerHeartbeatRequest& request) {
+  FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
+  FLOTILLA_RETURN_IF_ERROR(CheckInstanceId(request.instance()));
+  if (request.leave() || request.leave_temporarily()) return {};
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("member_epoch", request.member_epoch()));
+  FLOTILLA_RETURN_IF_ERROR(CheckRack(request.rack()));
+  FLOTILLA_RETURN_IF_ERROR(CheckSessionTimeout(request.session_ms()));
+  FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("rebalance_timeout_ms", request.rebalance_timeout_ms()));
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("client_id", request.client_id().size(), groups::limits::kLabelBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("topic_regex", request.topic_regex().size(), groups::limits::kTopicRegexBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("topics", static_cast<size_t>(request.topics().names_size()), groups::limits::kPartitionsMax));
+  for (const std::string& topic : request.topics().names()) FLOTILLA_RETURN_IF_ERROR(CheckSubscribedName(topic));
+  size_t owned = 0;
+  for (const v1::TopicPartitions& topic : request.owned().topics()) {
+    // Ignoring the entry would release its partitions.
+    if (!Uuid::FromText(topic.topic().topic_id())) {
+      return Wrong("owned", "owned has the topic id " + Quoted(topic.topic().topic_id()) + "; pass the id of the assignment");
+    }
+    owned += static_cast<size_t>(topic.partitions_size());
+  }
+  return CheckAtMost("owned", owned, groups::limits::kPartitionsMax);
+}
+
 Status CheckJoinClassic(const v1::JoinClassicRequest& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
   FLOTILLA_RETURN_IF_ERROR(CheckInstanceId(request.instance()));

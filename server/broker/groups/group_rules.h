@@ -25,6 +25,7 @@ Status CheckInstanceId(std::string_view id);
 Status CheckSessionTimeout(int32_t session_ms);
 Status CheckPoll(const v1::PollRequest& request);
 Status CheckJoin(const v1::JoinGroupRequest& request);
+Status CheckConsumerHeartbeat(const v1::ConsumerHeartbeatRequest& request);
 Status CheckJoinClassic(const v1::JoinClassicRequest& request);
 Status CheckSyncClassic(const v1::SyncClassicRequest& request);
 // Checks how a member of Kafka's protocols names itself, and its generation.

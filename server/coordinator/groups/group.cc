@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/coordinator/groups/classic_group.h"
+#include "server/coordinator/groups/consumer_group.h"
 #include "server/coordinator/groups/group_errors.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/feature_levels.h"
@@ -50,7 +51,11 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
     const bool is_new = partitions_at_first_.emplace(shape.id, shape.partitions).second;
     if (is_new) changed_topics_.insert(shape.id);
     // Producers may have found the topic before the group did. A group that starts at the end would skip their records.
-    const bool awaited = is_new && (SubscriberOf(name) != nullptr || SubscribesTo(row_.last_asked(), name));
+    // Kafka's clients choose their own start.
+    const auto awaits = [&topic = name](const auto& entry) {
+      return !entry.second.row.has_consumer() && SubscribesTo(entry.second.row.topics(), topic);
+    };
+    const bool awaited = is_new && (std::any_of(members_.begin(), members_.end(), awaits) || SubscribesTo(row_.last_asked(), name));
     for (uint32_t i = 0; i < shape.partitions; ++i) {
       const PartitionId id{shape.id, i};
       const auto [at, added] = partitions_.try_emplace(id);
@@ -117,6 +122,8 @@ const Group::Member* Group::HolderOf(const std::string& instance, const std::str
 }
 
 Status Group::CheckNotDeparted(const std::string& member) const {
+  const auto current = members_.find(member);
+  if (current != members_.end() && current->second.row.has_consumer()) return Replaced(member, member);
   const auto gone = departed_.find(member);
   return gone == departed_.end() ? Status() : Replaced(member, gone->second.replaced_by);
 }
@@ -336,6 +343,7 @@ void Group::Remove(const std::string& id, const std::string& by, const std::stri
   for (auto& [partition_id, partition] : partitions_) {
     if (partition.target == id) partition.target = by;
     if (partition.holder != id) continue;
+    partition.revoked = false;
     if (!by.empty()) {
       Give(partition_id, &partition, by, now);
       continue;
@@ -522,6 +530,7 @@ void Group::Expire(Now now) {
   }
   for (const std::string& id : late) Remove(id, "", "the session of member " + Quoted(id) + " timed out", now);
   ClassicGroup(*this).Advance(now);
+  ConsumerGroup(*this).Advance(now);
   for (auto at = departed_.begin(); at != departed_.end();) {
     if (at->second.until_ms > now.wall_ms) {
       ++at;

@@ -7,7 +7,8 @@
 //   GroupChange change = group.TakeChange(false);     // must be durable before the response is sent
 //
 // Self-fetching members call Join instead. Join updates their assignment, and they report the partitions that they have released.
-// Classic members use classic_group.h, and share a group with no other kind of member.
+// Members of Kafka's consumer protocol use consumer_group.h. Classic members use classic_group.h, and share a group with no other kind of
+// member.
 //
 // The group records its decisions as rows (group_state.proto). Response numbers and heartbeat times are only in memory, so a new
 // coordinator restarts every session timeout. README.md has the rules of Poll and the reason for each.
@@ -143,6 +144,9 @@ class Group {
     // Classic members only: whether it has joined the rebalance in progress, and until when its call waits.
     bool rejoined = false;
     MonotonicTime waits_until;
+    // Members of ConsumerHeartbeat only: since when it has revoked partitions to release, and how many partitions its epoch started with.
+    std::optional<MonotonicTime> revoking_since;
+    std::optional<size_t> assignment_size;
 
     // The time from which the session timeout counts. A waiting call renews the session.
     MonotonicTime SessionStart(Now now) const { return std::max(last_heartbeat, std::min(waits_until, now.monotonic)); }
@@ -150,6 +154,8 @@ class Group {
   struct Partition {
     std::string holder;
     std::string target;  // the owner once the rebalance is done
+    // The owner is a member of ConsumerHeartbeat, and a response has revoked the partition.
+    bool revoked = false;
     std::optional<Offset> next;
     std::string metadata;  // of the committed offset
     int64_t committed_at_ms = 0;
@@ -182,7 +188,7 @@ class Group {
   // The member's assignment, sorted by partition id.
   std::vector<HeldPartition> HeldBy(const std::string& member) const;
   void NoteRevocationsSent(const std::string& member, std::set<PartitionId> partitions);
-  // MEMBER_REPLACED: the member has left, or another member with its instance id has replaced it.
+  // MEMBER_REPLACED: the member has left, another member with its instance id has replaced it, or a member of ConsumerHeartbeat has its id.
   Status CheckNotDeparted(const std::string& member) const;
   // Whether the member should call again instead of waiting: it must release a partition, or can take a free one.
   bool NeedsRebalance(const std::string& member) const;
@@ -227,7 +233,7 @@ class Group {
   void NoteNotReceivable(const PartitionId& id, size_t bytes, Now now);
 
   // --- time
-  // Removes the members whose session timeout has passed, and applies the timeouts of a classic rebalance.
+  // Removes the members whose session timeout has passed, and applies the rebalance timeouts of Kafka's protocols.
   void Expire(Now now);
   // Whether the group has no member and no reserved member id.
   bool IsIdle() const { return members_.empty() && classic_.reserved_until.empty(); }
@@ -261,6 +267,7 @@ class Group {
 
  private:
   friend class ClassicGroup;
+  friend class ConsumerGroup;
 
   // The last answer to a member.
   struct Answered {

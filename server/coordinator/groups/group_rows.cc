@@ -57,6 +57,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     internal::v1::GroupPartitionRow& row = *change.add_partitions();
     *row.mutable_key() = KeyOf(id);
     row.set_holder(partition.holder);
+    row.set_revoked(partition.revoked);
     if (partition.next) row.set_next_offset(partition.next->value());
     row.set_metadata(partition.metadata);
     row.set_committed_at_ms(partition.committed_at_ms);
@@ -104,6 +105,7 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
     if (!id.ok()) return id.status();
     Partition& partition = partitions_[*id];
     partition.holder = row.holder();
+    partition.revoked = row.revoked();
     partition.next = row.has_next_offset() ? std::optional(Offset{row.next_offset()}) : std::nullopt;
     partition.metadata = row.metadata();
     partition.committed_at_ms = row.committed_at_ms();

@@ -22,6 +22,9 @@ inline constexpr size_t kProtocolsPerMemberMax = 32;
 // Each partition has one owner, so more members than this would mostly be idle.
 inline constexpr size_t kMembersMax = 1000;
 inline constexpr size_t kTopicsPerMemberMax = 100;
+// A subscription's regular expression, and the memory of its compiled form. The coordinator matches it with every topic name.
+inline constexpr size_t kTopicRegexBytesMax = 4096;
+inline constexpr int64_t kTopicRegexMemoryBytesMax = int64_t{256} << 10;
 
 // A group is written as one record of the coordinators' topic. The limits below keep all its rows within that.
 inline constexpr size_t kRecordBytesMax = size_t{8} << 20;
@@ -43,6 +46,8 @@ inline constexpr std::chrono::milliseconds kSessionTimeoutDefault{60'000};
 // Twice the duration of an election, so a deposed coordinator steps down before it expires a session.
 inline constexpr std::chrono::milliseconds kSessionTimeoutMin{5'000};
 inline constexpr std::chrono::milliseconds kSessionTimeoutMax{3'600'000};
+// The default of Kafka's max.poll.interval.ms, which its clients send as their rebalance timeout.
+inline constexpr std::chrono::milliseconds kRebalanceTimeoutDefault{300'000};
 // A member that left or was replaced cannot rejoin for this long, which is longer than a call can be delayed.
 inline constexpr std::chrono::milliseconds kDepartedRetention{120'000};
 // Offsets are kept for 30 days after the last member or the last commit.

@@ -1,0 +1,499 @@
+// The rules of Kafka's consumer protocol (KIP-848), as scenes between a coordinator and its members.
+#include "server/coordinator/groups/consumer_group.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+
+#include "server/coordinator/groups/classic_group.h"
+#include "server/coordinator/groups/limits.h"
+#include "server/feature_levels.h"
+
+namespace flotilla::groups {
+namespace {
+
+using PartitionIds = std::set<PartitionId>;
+
+constexpr Duration kConsumerSession = std::chrono::seconds(45);
+constexpr Duration kConsumerRebalanceTimeout = std::chrono::seconds(20);
+
+// A client that behaves as Kafka's Java consumer: it sends a field only when that has changed, and all fields after an error.
+struct KafkaConsumer {
+  std::string id;
+  std::string instance = {};
+  std::set<std::string> topics = {"orders"};
+  std::string regex = {};
+  int32_t epoch = 0;
+  // Of the last response, and what the client uses. It uses a revoked partition until FinishRevocation.
+  PartitionIds assignment = {};
+  PartitionIds owned = {};
+  bool sends_all = true;
+  bool acknowledges = false;
+
+  ConsumerHeartbeat NextCall() {
+    ConsumerHeartbeat call{.from = {.member = id, .instance = instance}, .member_epoch = epoch, .session = kConsumerSession};
+    if (std::exchange(acknowledges, false) || sends_all) call.owned = owned;
+    if (!std::exchange(sends_all, false)) return call;
+    call.topics = topics;
+    call.topic_regex = regex;
+    call.rebalance_timeout = kConsumerRebalanceTimeout;
+    return call;
+  }
+  void Receive(const Result<ConsumerAssignment>& response) {
+    if (!response.ok()) return Reset();
+    epoch = response->member_epoch;
+    if (!response->partitions) return;
+    assignment = {response->partitions->begin(), response->partitions->end()};
+    for (const PartitionId& partition : assignment) acknowledges |= owned.insert(partition).second;
+  }
+  void FinishRevocation() { acknowledges |= std::exchange(owned, assignment) != assignment; }
+  void Reset() { *this = {.id = id, .instance = instance, .topics = topics, .regex = regex}; }
+};
+
+// A coordinator whose log is kept, so that another one can take over.
+class ConsumerCoordinator {
+ public:
+  ConsumerCoordinator() {
+    CreateTopic("orders", 4);
+    FailOver();
+  }
+
+  Group& group() { return *group_; }
+  Now now() const { return now_; }
+  PartitionId Partition(uint32_t number, const std::string& topic = "orders") const { return {topics_.at(topic).id, number}; }
+  const TopicShapes& topics() const { return topics_; }
+
+  void CreateTopic(const std::string& name, uint32_t partitions) {
+    topics_[name] = {.id = Uuid::Random(random_), .partitions = partitions};
+  }
+  void AddPartition(const std::string& name) { ++topics_.at(name).partitions; }
+  void DeleteTopic(const std::string& name) {
+    group_->ForgetTopic(topics_.at(name).id);
+    topics_.erase(name);
+  }
+  void Wait(Duration duration) {
+    now_.monotonic += duration;
+    now_.wall_ms += duration / std::chrono::milliseconds(1);
+    group_->Expire(now_);
+  }
+  void FailOver() {
+    if (group_ != nullptr) Write();
+    group_ = std::make_unique<Group>("billing", random_.Fork());
+    for (const internal::v1::GroupChange& change : log_) EXPECT_TRUE(group_->Apply(change).ok());
+    group_->BeginSessions(now_);
+    group_->SetClusterView({.feature_level = feature::kKafkaGroups.level});
+  }
+
+  // The "regular expression" is a prefix here.
+  Result<ConsumerAssignment> Heartbeat(const ConsumerHeartbeat& call) {
+    const auto matching = [this](const std::string& prefix) -> Result<std::vector<std::string>> {
+      if (prefix == "(") return Status(Reason::kInvalidArgument, "invalid expression");
+      std::vector<std::string> names;
+      for (const auto& [name, shape] : ShapesOf({prefix + "*"})) names.push_back(name);
+      return names;
+    };
+    group_->Expire(now_);
+    const TopicCatalog catalog{.matching = matching, .shapes = [this](const std::set<std::string>& wanted) { return ShapesOf(wanted); }};
+    Result<ConsumerAssignment> response = ConsumerGroup(*group_).Heartbeat(call, catalog, now_);
+    Write();
+    return response;
+  }
+  Status Leave(const KafkaConsumer& consumer, bool temporarily) {
+    return ConsumerGroup(*group_).Leave({.member = consumer.id, .instance = consumer.instance}, temporarily, now_);
+  }
+  // JoinGroup as a member of Flotilla's own protocol, which uses `reads`. Returns what it may use.
+  Result<PartitionIds> JoinGroup(const std::string& member, const PartitionIds& reads) {
+    std::set<std::string> wanted = group_->Subscriptions();
+    wanted.insert("orders");
+    FLOTILLA_RETURN_IF_ERROR(group_->Follow(ShapesOf(wanted), now_));
+    JoinCall call{.from = {.member = member, .topics = {"orders"}, .session = kConsumerSession}};
+    for (const PartitionId& id : reads) call.reads[id] = 1;
+    FLOTILLA_RETURN_IF_ERROR(group_->Join(call, now_));
+    PartitionIds usable;
+    for (const HeldPartition& held : group_->HeldBy(member)) {
+      if (!held.revoked) usable.insert(held.id);
+    }
+    return usable;
+  }
+
+ private:
+  TopicShapes ShapesOf(const std::set<std::string>& wanted) const {
+    TopicShapes shapes = topics_;
+    std::erase_if(shapes, [&wanted](const auto& topic) {
+      return std::none_of(wanted.begin(), wanted.end(), [&topic](const std::string& one) { return MatchesTopic(one, topic.first); });
+    });
+    return shapes;
+  }
+  void Write() {
+    if (group_->changed()) log_.push_back(group_->TakeChange(false));
+  }
+
+  Random random_{848};
+  Now now_{.monotonic = MonotonicTime() + std::chrono::hours(1), .wall_ms = 1'000'000};
+  TopicShapes topics_;
+  std::vector<internal::v1::GroupChange> log_;
+  std::unique_ptr<Group> group_;
+};
+
+class ConsumerGroupTest : public testing::Test, protected ConsumerCoordinator {
+ protected:
+  // One heartbeat whose response arrives.
+  Status Beat(KafkaConsumer& consumer) {
+    const Result<ConsumerAssignment> response = Heartbeat(consumer.NextCall());
+    consumer.Receive(response);
+    return response.status();
+  }
+  void BeatAndLoseResponse(KafkaConsumer& consumer) {
+    EXPECT_TRUE(Heartbeat(consumer.NextCall()).ok());
+    consumer.sends_all = true;
+  }
+  void Settle(const std::vector<KafkaConsumer*>& consumers) {
+    for (int round = 0; round < 4; ++round) {
+      for (KafkaConsumer* consumer : consumers) {
+        EXPECT_EQ(Beat(*consumer).ToString(), Status().ToString());
+        consumer->FinishRevocation();
+      }
+    }
+  }
+  // `a_` owns all four partitions, and has been told to release two for `b_`.
+  void StartRevocation() {
+    Settle({&a_});
+    EXPECT_TRUE(Beat(b_).ok());
+    EXPECT_TRUE(Beat(a_).ok());
+    EXPECT_EQ(a_.assignment.size(), 2U);
+  }
+  Status CommitAs(const KafkaConsumer& consumer, int32_t epoch, const PartitionId& partition) {
+    return ConsumerGroup(group()).AcceptCommit({.member = consumer.id}, epoch, {{partition, {.next = Offset{7}}}}, now());
+  }
+  size_t CommittedOffsets() {
+    const auto& partitions = group().partitions();
+    return static_cast<size_t>(
+        std::count_if(partitions.begin(), partitions.end(), [](const auto& p) { return p.second.next.has_value(); }));
+  }
+
+  KafkaConsumer a_{.id = "a"};
+  KafkaConsumer b_{.id = "b"};
+};
+
+TEST_F(ConsumerGroupTest, TheFirstMemberGetsAllPartitionsAndNoCommittedOffset) {
+  ASSERT_TRUE(Beat(a_).ok());
+  EXPECT_EQ(a_.epoch, 1);
+  EXPECT_EQ(a_.assignment.size(), 4U);
+  EXPECT_EQ(CommittedOffsets(), 0U);
+}
+
+TEST_F(ConsumerGroupTest, AStableHeartbeatWritesNothingAndRepeatsNoAssignment) {
+  Settle({&a_});
+  const TopicCatalog catalog{.matching = {}, .shapes = [this](const std::set<std::string>&) { return topics(); }};
+  const Result<ConsumerAssignment> response = ConsumerGroup(group()).Heartbeat(a_.NextCall(), catalog, now());
+  ASSERT_TRUE(response.ok());
+  EXPECT_EQ(response->member_epoch, 1);
+  EXPECT_FALSE(response->partitions);
+  EXPECT_FALSE(response->rebalancing);
+  EXPECT_FALSE(group().changed());
+}
+
+TEST_F(ConsumerGroupTest, APartitionIsAssignedOnlyAfterItsOwnerHasReleasedIt) {
+  StartRevocation();
+  a_.sends_all = true;  // it reports all four partitions
+  ASSERT_TRUE(Beat(a_).ok());
+  ASSERT_TRUE(Beat(b_).ok());
+  EXPECT_EQ(a_.epoch, 1);
+  EXPECT_THAT(b_.assignment, testing::IsEmpty());
+
+  a_.FinishRevocation();
+  ASSERT_TRUE(Beat(a_).ok());
+  ASSERT_TRUE(Beat(b_).ok());
+  EXPECT_GT(a_.epoch, 1);
+  EXPECT_EQ(b_.assignment.size(), 2U);
+}
+
+TEST_F(ConsumerGroupTest, OwnedReleasesNothingThatWasNotRevokedBefore) {
+  Settle({&a_});
+  ASSERT_TRUE(Beat(b_).ok());
+  ConsumerHeartbeat slow = a_.NextCall();
+  slow.owned.emplace();  // the client is still taking up its assignment
+  ASSERT_TRUE(Heartbeat(slow).ok());
+  ASSERT_TRUE(Beat(b_).ok());
+  EXPECT_THAT(b_.assignment, testing::IsEmpty());
+}
+
+TEST_F(ConsumerGroupTest, TheNextCoordinatorAcceptsTheRelease) {
+  StartRevocation();
+  FailOver();
+  a_.FinishRevocation();
+  ASSERT_TRUE(Beat(a_).ok());
+  ASSERT_TRUE(Beat(b_).ok());
+  EXPECT_EQ(b_.assignment.size(), 2U);
+}
+
+TEST_F(ConsumerGroupTest, ARevokedPartitionComesBackWhenItsTargetLeaves) {
+  StartRevocation();
+  ASSERT_TRUE(Leave(b_, false).ok());
+  Settle({&a_});
+  EXPECT_EQ(a_.owned.size(), 4U);
+}
+
+TEST_F(ConsumerGroupTest, ALostResponseIsRepeatedBeforeAnyRevocation) {
+  Settle({&a_, &b_});
+  ASSERT_TRUE(Leave(b_, false).ok());
+  BeatAndLoseResponse(a_);
+  KafkaConsumer c{.id = "c"};
+  ASSERT_TRUE(Beat(c).ok());
+  // Without the repetition the client would see no change, and would never report a release.
+  ASSERT_TRUE(Beat(a_).ok());
+  EXPECT_EQ(a_.assignment.size(), 4U);
+  Settle({&a_, &c});
+  EXPECT_EQ(c.owned.size(), 2U);
+}
+
+TEST_F(ConsumerGroupTest, AnOlderOrUnknownEpochIsFenced) {
+  Settle({&a_, &b_});
+  ASSERT_TRUE(Leave(b_, false).ok());
+  Settle({&a_});
+  for (const int32_t epoch : {1, a_.epoch + 1}) {
+    ConsumerHeartbeat call = a_.NextCall();
+    call.member_epoch = epoch;
+    EXPECT_EQ(RefusalOf(Heartbeat(call).status()), Refusal::kStaleMemberEpoch) << epoch;
+  }
+  EXPECT_TRUE(Beat(a_).ok());
+}
+
+TEST_F(ConsumerGroupTest, ADelayedJoinFencesItsMemberAndFreesNothingInUse) {
+  const ConsumerHeartbeat join = KafkaConsumer(a_).NextCall();
+  StartRevocation();
+  ASSERT_TRUE(Heartbeat(join).ok());
+  ASSERT_TRUE(Beat(b_).ok());
+  EXPECT_THAT(b_.assignment, testing::IsEmpty());
+  EXPECT_EQ(RefusalOf(Beat(a_)), Refusal::kStaleMemberEpoch);
+  Settle({&a_, &b_});
+  EXPECT_EQ(a_.owned.size(), 2U);
+  EXPECT_EQ(b_.owned.size(), 2U);
+}
+
+TEST_F(ConsumerGroupTest, AMemberWhoseSessionTimedOutMayJoinAgainWithItsId) {
+  Settle({&a_});
+  Wait(kConsumerSession + std::chrono::seconds(1));
+  EXPECT_EQ(RefusalOf(Beat(a_)), Refusal::kUnknownMember);
+  ASSERT_TRUE(Beat(a_).ok());
+  EXPECT_EQ(a_.epoch, 2);
+  EXPECT_EQ(a_.assignment.size(), 4U);
+}
+
+TEST_F(ConsumerGroupTest, AMemberThatDoesNotReleaseIsRemovedAtItsRebalanceTimeout) {
+  StartRevocation();
+  Wait(kConsumerRebalanceTimeout);
+  ASSERT_TRUE(Beat(a_).ok());
+  Wait(std::chrono::seconds(1));
+  ASSERT_TRUE(Beat(b_).ok());
+  EXPECT_EQ(b_.assignment.size(), 4U);
+  EXPECT_EQ(RefusalOf(Beat(a_)), Refusal::kUnknownMember);
+}
+
+TEST_F(ConsumerGroupTest, AStaticMemberKeepsItsPartitionsOverARestart) {
+  a_.instance = "pod-0";
+  Settle({&a_, &b_});
+  KafkaConsumer successor{.id = "a2", .instance = "pod-0"};
+  EXPECT_EQ(RefusalOf(Beat(successor)), Refusal::kUnreleasedInstance);
+  const int32_t epoch_of_b = b_.epoch;
+
+  ASSERT_TRUE(Leave(a_, true).ok());
+  EXPECT_EQ(RefusalOf(CommitAs(a_, a_.epoch, *a_.owned.begin())), Refusal::kStaleMemberEpoch);
+  FailOver();
+  Wait(std::chrono::seconds(1));
+  Settle({&b_, &successor});
+  EXPECT_EQ(successor.owned, a_.owned);
+  EXPECT_EQ(b_.epoch, epoch_of_b);
+  EXPECT_EQ(RefusalOf(Beat(a_)), Refusal::kUnknownMember);
+}
+
+TEST_F(ConsumerGroupTest, AnAbsentStaticMemberDoesNotDelayARebalanceAndExpires) {
+  a_.instance = "pod-0";
+  Settle({&a_});
+  ASSERT_TRUE(Leave(a_, true).ok());
+  Settle({&b_});
+  EXPECT_EQ(b_.owned.size(), 2U);
+  for (int i = 0; i < 2; ++i) {
+    Wait(kConsumerSession * 2 / 3);
+    Settle({&b_});
+  }
+  EXPECT_EQ(b_.owned.size(), 4U);
+}
+
+TEST_F(ConsumerGroupTest, ARegexAddsNewTopicsWithoutCommittingOffsets) {
+  a_.topics = {"payments"};
+  a_.regex = "order";
+  Settle({&a_});
+  EXPECT_EQ(a_.owned.size(), 4U);
+  FailOver();
+  CreateTopic("orders-eu", 2);
+  CreateTopic("payments", 1);
+  CreateTopic("refunds", 8);
+  Settle({&a_});
+  EXPECT_EQ(a_.owned.size(), 7U);
+  EXPECT_THAT(NamedTopics(group().members().at("a").row), testing::ElementsAre("payments"));
+  EXPECT_EQ(CommittedOffsets(), 0U);
+
+  a_.regex = "";
+  a_.sends_all = true;
+  Settle({&a_});
+  EXPECT_THAT(a_.owned, testing::ElementsAre(Partition(0, "payments")));
+}
+
+TEST_F(ConsumerGroupTest, ARefusedJoinChangesNothing) {
+  a_.regex = "(";
+  EXPECT_EQ(Beat(a_).reason(), Reason::kInvalidArgument);
+  CreateTopic("huge", limits::kPartitionsMax + 1);
+  b_.topics = {"huge"};
+  EXPECT_EQ(Beat(b_).reason(), Reason::kLimitExceeded);
+  EXPECT_FALSE(group().IsVisible());
+}
+
+TEST_F(ConsumerGroupTest, ADeletedTopicLeavesTheAssignmentEvenIfTheResponseIsLost) {
+  Settle({&a_});
+  DeleteTopic("orders");
+  const ConsumerHeartbeat call = a_.NextCall();
+  ASSERT_TRUE(Heartbeat(call).ok());
+  a_.Receive(Heartbeat(call));  // a gateway repeats the call unchanged
+  EXPECT_THAT(a_.assignment, testing::IsEmpty());
+}
+
+TEST_F(ConsumerGroupTest, CommitsAreFencedByEpochAndOwner) {
+  StartRevocation();
+  EXPECT_TRUE(CommitAs(a_, a_.epoch, Partition(0)).ok());
+  EXPECT_TRUE(CommitAs(a_, a_.epoch, Partition(3)).ok());
+  Settle({&a_, &b_});
+  const PartitionId kept = *a_.owned.begin();
+  EXPECT_TRUE(CommitAs(a_, 1, kept).ok());
+  EXPECT_EQ(RefusalOf(CommitAs(a_, 0, kept)), Refusal::kStaleMemberEpoch);
+  EXPECT_EQ(RefusalOf(CommitAs(a_, b_.epoch, kept)), Refusal::kStaleMemberEpoch);
+  EXPECT_EQ(RefusalOf(CommitAs(a_, a_.epoch, *b_.owned.begin())), Refusal::kStaleMemberEpoch);
+  ASSERT_TRUE(Leave(a_, false).ok());
+  EXPECT_EQ(RefusalOf(CommitAs(a_, a_.epoch, kept)), Refusal::kUnknownMember);
+}
+
+TEST_F(ConsumerGroupTest, MembersOfBothProtocolsShareAGroupButNoMemberId) {
+  Settle({&a_});
+  EXPECT_EQ(RefusalOf(JoinGroup("a", {}).status()), Refusal::kMemberReplaced);
+  EXPECT_THAT(*JoinGroup("b", {}), testing::IsEmpty());
+  EXPECT_EQ(RefusalOf(Beat(b_)), Refusal::kMemberReplaced);
+  Settle({&a_});
+  EXPECT_EQ(a_.owned.size(), 2U);
+  EXPECT_EQ(JoinGroup("b", {})->size(), 2U);
+}
+
+TEST_F(ConsumerGroupTest, AClassicGroupRefusesTheJoin) {
+  ClassicJoin join{.member = {}, .protocol_type = "consumer", .new_member = true};
+  join.member.set_member("classic");
+  join.member.set_session_ms(60'000);
+  join.member.set_rebalance_timeout_ms(60'000);
+  join.member.mutable_classic()->add_protocols()->set_name("range");
+  ASSERT_TRUE(ClassicGroup(group()).Join(join, now()).ok());
+  EXPECT_EQ(RefusalOf(Beat(a_)), Refusal::kInconsistentGroupProtocol);
+}
+
+// Four Kafka consumers and one member of JoinGroup, with lost requests and responses, delayed duplicates, restarts and failovers.
+class RandomConsumerGroup : public ConsumerCoordinator {
+ public:
+  explicit RandomConsumerGroup(uint64_t seed) : chance_(seed) { CreateTopic("refunds", 3); }
+
+  void Step() {
+    KafkaConsumer& consumer = consumers_[chance_.Below(consumers_.size())];
+    switch (chance_.Below(24)) {
+      case 0: return FailOver();
+      case 1: return Restart(consumer);
+      case 2: return Resubscribe(consumer);
+      case 3: return AddPartition("orders");
+      case 4: return consumer.Reset();  // the client gives up its partitions without leaving
+      case 5:
+      case 6: return DeliverDuplicate();
+      case 7:
+      case 8: return JoinOwnMember();
+      case 9:
+      case 10:
+      case 11: return consumer.FinishRevocation();
+      default: return Send(consumer, chance_.OneIn(8), chance_.OneIn(6));
+    }
+  }
+  void RoundWithoutFaults() {
+    JoinOwnMember();
+    for (KafkaConsumer& consumer : consumers_) {
+      Send(consumer, false, false);
+      consumer.FinishRevocation();
+    }
+  }
+  // Repairs what a delayed duplicate did to the subscriptions.
+  void SubscribeAllToEverything() {
+    for (KafkaConsumer& consumer : consumers_) {
+      consumer.regex = "re";
+      consumer.topics = {"orders"};
+      consumer.sends_all = true;
+    }
+  }
+  std::map<PartitionId, int> Owners() const {
+    std::map<PartitionId, int> owners;
+    for (const PartitionId& id : own_reads_) ++owners[id];
+    for (const KafkaConsumer& consumer : consumers_) {
+      for (const PartitionId& id : consumer.owned) ++owners[id];
+    }
+    return owners;
+  }
+
+ private:
+  void Send(KafkaConsumer& consumer, bool request_lost, bool response_lost) {
+    const ConsumerHeartbeat call = consumer.NextCall();
+    if (chance_.OneIn(6)) duplicates_.push_back(call);
+    if (request_lost || response_lost) consumer.sends_all = true;
+    if (request_lost) return;
+    const Result<ConsumerAssignment> response = Heartbeat(call);
+    if (!response_lost) consumer.Receive(response);
+  }
+  void DeliverDuplicate() {
+    if (duplicates_.empty()) return;
+    const auto chosen = duplicates_.begin() + static_cast<ptrdiff_t>(chance_.Below(duplicates_.size()));
+    (void)Heartbeat(*chosen);
+    duplicates_.erase(chosen);
+  }
+  // A delayed join of the old process would be a member until its session timeout, so those are dropped.
+  void Restart(KafkaConsumer& consumer) {
+    consumer.Reset();
+    EXPECT_TRUE(Leave(consumer, true).ok());
+    std::erase_if(duplicates_, [&consumer](const ConsumerHeartbeat& call) { return call.from.member == consumer.id; });
+    if (chance_.OneIn(2)) consumer.id += "'";
+  }
+  void Resubscribe(KafkaConsumer& consumer) {
+    consumer.regex = chance_.OneIn(2) ? "re" : "";
+    consumer.topics = chance_.OneIn(3) ? std::set<std::string>() : std::set<std::string>{"orders"};
+    consumer.sends_all = true;
+  }
+  void JoinOwnMember() { own_reads_ = *JoinGroup("own", own_reads_); }
+
+  Random chance_;
+  std::vector<KafkaConsumer> consumers_ = {{.id = "a"}, {.id = "b"}, {.id = "c", .instance = "pod-0"}, {.id = "d", .instance = "pod-1"}};
+  PartitionIds own_reads_;
+  std::vector<ConsumerHeartbeat> duplicates_;
+};
+
+// No time passes, so no timeout hides a rebalance that is stuck.
+TEST(RandomConsumerGroupTest, NoPartitionHasTwoOwnersAndEveryRebalanceEnds) {
+  const auto has_one_owner = testing::Each(testing::Pair(testing::_, 1));
+  for (uint64_t seed = 1; seed <= 40; ++seed) {
+    RandomConsumerGroup scene(seed);
+    for (int step = 0; step < 300; ++step) {
+      scene.Step();
+      ASSERT_THAT(scene.Owners(), has_one_owner) << "seed " << seed << ", step " << step;
+    }
+    scene.SubscribeAllToEverything();
+    for (int round = 0; round < 10; ++round) {
+      scene.RoundWithoutFaults();
+      ASSERT_THAT(scene.Owners(), has_one_owner) << "seed " << seed << ", round " << round;
+    }
+    ASSERT_EQ(scene.Owners().size(), scene.topics().at("orders").partitions + 3) << "seed " << seed;
+    ASSERT_EQ(scene.group().PartitionsRebalancing(), 0U) << "seed " << seed;
+    ASSERT_EQ(scene.group().members().size(), 5U) << "seed " << seed;
+  }
+}
+
+}  // namespace
+}  // namespace flotilla::groups
