@@ -40,12 +40,6 @@ Status AnonymousClient() {
   return Refuse(Refusal::kUnauthenticated, "the gateway's client is anonymous; it has to use a password, an API key or a certificate");
 }
 
-// A user at an address, as quotas and the audit log see it.
-struct Principal {
-  std::string user;
-  std::string address;
-};
-
 }  // namespace
 
 class Gate::OpenCall final : public CallContext {
@@ -199,6 +193,11 @@ class Gate::OpenCall final : public CallContext {
   }
 
  private:
+  // A user at an address, as quotas and the audit log see it.
+  struct Principal {
+    std::string user;
+    std::string address;
+  };
   struct Change {
     std::string text;
     bool audited = false;  // when it began
