@@ -1,0 +1,105 @@
+"""Gateways and nodes fail under an idempotent producer and a consumer. Every record is written once and read once, in order."""
+from confluent_kafka import TopicPartition
+
+from gateway_scene import GatewayScene, consume, produce
+from nodes import PATIENCE_S, wait_until
+from scene import long_scene, main
+
+PARTITIONS = 6
+
+
+class FailoverScene(GatewayScene):
+    GATEWAYS = 2
+
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(self.cluster.heal)
+        self.create_topic(PARTITIONS)
+        self.sent = 0
+        self.reports = []
+        quiet = {"log_level": 2, "topic.metadata.refresh.interval.ms": 1000}
+        self.writer = self.producer({"enable.idempotence": True, "batch.num.messages": 5, "message.timeout.ms": 0, **quiet})
+        self.reader = self.consumer({"auto.offset.reset": "error", **quiet})
+        self.reader.assign([TopicPartition(self.topic, partition, 0) for partition in range(PARTITIONS)])
+
+    def send(self, count):
+        for number in range(self.sent, self.sent + count):
+            self.writer.produce(self.topic, b"%d" % number, partition=number % PARTITIONS, on_delivery=self.note)
+        self.sent += count
+
+    def note(self, error, message):
+        self.reports.append((error, int(message.value()), message.offset()))
+
+    def fail_while_producing(self, fault):
+        """Calls `fault` while requests are in flight, and waits until all records are acknowledged."""
+        acknowledged = len(self.reports)
+        self.send(600)
+        wait_until("some records are acknowledged", lambda: self.writer.poll(0.001) >= 0 and len(self.reports) > acknowledged + 30)
+        fault()
+        self.send(60)
+        self.assertEqual(self.writer.flush(3 * PATIENCE_S), 0)
+
+    def assert_exactly_once(self):
+        self.assertEqual(sorted(self.reports, key=lambda report: report[1]), [(None, n, n // PARTITIONS) for n in range(self.sent)])
+        messages = consume(self.reader, self.sent)
+        for partition in range(PARTITIONS):
+            expected = [b"%d" % number for number in range(partition, self.sent, PARTITIONS)]
+            self.assertEqual([message.value() for message in messages if message.partition() == partition], expected)
+            self.assertEqual(self.client.values(self.topic, partition), expected)
+
+
+class GatewayRestartTest(FailoverScene):
+    def test_a_killed_gateway_costs_a_reconnect(self):
+        def restart():
+            self.gateway.kill()
+            self.gateway.start()
+
+        self.fail_while_producing(restart)
+        self.assert_exactly_once()
+
+
+@long_scene
+class ClusterFailoverTest(FailoverScene):
+    NODES = 3
+
+    def test_the_other_gateway_takes_over(self):
+        self.fail_while_producing(self.gateway.kill)
+        self.assert_exactly_once()
+
+    def test_a_leader_is_killed(self):
+        self.fail_while_producing(self.cluster.leader_of(self.topic).kill)
+        self.cluster.heal()
+        self.assert_exactly_once()
+
+    def test_a_leader_freezes(self):
+        leader = self.cluster.leader_of(self.topic)
+        try:
+            self.fail_while_producing(leader.pause)
+        finally:
+            leader.resume()
+        self.assert_exactly_once()
+
+
+@long_scene
+class LeaderlessPartitionTest(GatewayScene):
+    NODES = 3
+
+    def test_a_partition_without_a_leader_stops_no_other_partition(self):
+        self.create_topic(partitions=3, replication_factor=1)
+        producer, consumer = self.producer({"enable.idempotence": True}), self.consumer({"auto.offset.reset": "error"})
+        consumer.assign([TopicPartition(self.topic, partition, 0) for partition in range(3)])
+        for partition in range(3):
+            produce(producer, self.topic, b"before", partition=partition)
+        consume(consumer, 3)
+        lost = self.cluster.leader_of(self.topic, 0)
+        healthy = next(partition for partition in (1, 2) if self.cluster.leader_of(self.topic, partition) is not lost)
+        lost.kill()
+        produce(producer, self.topic, b"during", partition=healthy)
+        self.assertEqual([(message.partition(), message.value()) for message in consume(consumer, 1)], [(healthy, b"during")])
+        self.cluster.heal()
+        produce(producer, self.topic, b"after", partition=0)
+        self.assertEqual([(message.partition(), message.offset()) for message in consume(consumer, 1)], [(0, 1)])
+
+
+if __name__ == "__main__":
+    main()

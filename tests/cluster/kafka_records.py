@@ -1,0 +1,89 @@
+"""Raw Produce and Fetch requests, with record batches that a test controls field by field."""
+import collections
+
+from kafka_wire import Api, Reader, array, byte_string, int8, int16, int32, int64, string, unsigned_varint
+
+Produced = collections.namedtuple("Produced", "error base_offset log_append_time log_start_offset")
+Fetched = collections.namedtuple("Fetched", "error high_watermark log_start_offset records")
+Batch = collections.namedtuple("Batch", "base_offset last_offset count is_control")
+
+TIMESTAMP_MS = 1_700_000_000_000
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF
+
+
+def varint(value):
+    return unsigned_varint(value << 1 if value >= 0 else ~(value << 1))
+
+
+def record_batch(*values, producer_id=-1, epoch=-1, sequence=-1):
+    """Uncompressed, without keys and headers."""
+    records = (b"\0\0" + varint(delta) + varint(-1) + varint(len(value)) + value + b"\0" for delta, value in enumerate(values))
+    checked = int16(0) + int32(len(values) - 1) + int64(TIMESTAMP_MS) * 2 + int64(producer_id) + int16(epoch) + int32(sequence)
+    checked += array([varint(len(record)) + record for record in records])
+    return int64(0) + byte_string(int32(-1) + int8(2) + crc32c(checked).to_bytes(4, "big") + checked)
+
+
+def batches_in(records):
+    reader, batches, position = Reader(records), [], 0
+    while position < len(records):
+        base_offset, body = reader.int64(), reader.byte_string()
+        position += 12 + len(body)
+        last_offset_delta, count = Reader(body[11:]).int32(), Reader(body[45:]).int32()
+        batches.append(Batch(base_offset, base_offset + last_offset_delta, count, bool(body[10] & 0x20)))
+    return batches
+
+
+def init_producer_id(connection):
+    response = connection.call(Api.InitProducerId, 0, string(None) + int32(0))
+    _, error, producer_id = response.int32(), response.int16(), response.int64()
+    assert error == 0, f"InitProducerId failed with {error}"
+    return producer_id
+
+
+def send_produce(connection, topic, batch, partition=0, acks=-1):
+    body = string(None) + int16(acks) + int32(30_000) + array([string(topic) + array([int32(partition) + byte_string(batch)])])
+    connection.send(Api.Produce, 7, body, expects_response=acks != 0)
+
+
+def receive_produce(connection):
+    response = connection.receive()
+    response.int32(), response.string(), response.int32(), response.int32()  # one topic, one partition
+    return Produced(response.int16(), response.int64(), response.int64(), response.int64())
+
+
+def raw_produce(connection, topic, batch, **options):
+    send_produce(connection, topic, batch, **options)
+    return receive_produce(connection)
+
+
+def send_fetch(connection, offsets, max_wait_ms=0, min_bytes=1, max_bytes=50 << 20):
+    """`offsets` is a list of (topic, partition, offset). Each partition may take `max_bytes`."""
+    topics = [string(topic) + array([int32(number) + int64(offset) + int64(-1) + int32(max_bytes)]) for topic, number, offset in offsets]
+    connection.send(Api.Fetch, 5, int32(-1) + int32(max_wait_ms) + int32(min_bytes) + int32(max_bytes) + int8(0) + array(topics))
+
+
+def receive_fetch(connection):
+    """One Fetched for each requested offset."""
+    response = connection.receive()
+
+    def topic():
+        response.string(), response.int32(), response.int32()  # one partition
+        error, high_watermark, _, log_start_offset = response.int16(), response.int64(), response.int64(), response.int64()
+        response.array(lambda: response.take(16))  # aborted transactions
+        return Fetched(error, high_watermark, log_start_offset, response.byte_string())
+
+    response.int32()  # throttle time
+    return response.array(topic)
+
+
+def raw_fetch(connection, offsets, **options):
+    send_fetch(connection, offsets, **options)
+    return receive_fetch(connection)
