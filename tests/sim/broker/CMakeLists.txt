@@ -2,6 +2,7 @@
 flotilla_library(flotilla_broker_sim
   SOURCES
     batches.cc
+    classic_members.cc
     connections.cc
     end_check.cc
     access_clients.cc
@@ -51,6 +52,7 @@ flotilla_background_test(sim.BrokerTables flotilla-broker-sim --seeds 20000001..
 flotilla_background_test(sim.BrokerRetention flotilla-broker-sim --seeds 30000001..30000100 --jobs 1)
 flotilla_background_test(sim.BrokerPaths flotilla-broker-sim --seeds 40000001..40000060 --jobs 1)
 flotilla_background_test(sim.BrokerPermissions flotilla-broker-sim --seeds 50000001..50000050 --jobs 1)
+flotilla_background_test(sim.BrokerClassicGroups flotilla-broker-sim --seeds 60000001..60000050 --jobs 1)
 add_test(NAME sim.BrokerPathsLong COMMAND flotilla-broker-sim --seeds 40000061..40003000 --jobs 2)
 set_tests_properties(sim.BrokerPathsLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerLong COMMAND flotilla-broker-sim --from ${FLOTILLA_SIM_FROM} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2 --coverage)

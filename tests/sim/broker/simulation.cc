@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "tests/sim/broker/access_clients.h"
+#include "tests/sim/broker/classic_members.h"
 #include "tests/sim/broker/compacted_topic_client.h"
 #include "tests/sim/broker/end_check.h"
 #include "tests/sim/broker/group_workers.h"
@@ -71,6 +72,7 @@ class Simulation {
         default: return std::make_unique<GroupWorker>(world_, group_);
       }
     });
+    add(swarm.lost_disks != 0 ? 0 : swarm.classic_members, [this] { return std::make_unique<ClassicConsumer>(world_, classic_); });
     const uint32_t path_clients = swarm.lost_disks != 0 ? 0 : swarm.path_clients;
     add(path_clients, [this] { return std::make_unique<Locker>(world_, lock_); });
     add(path_clients, [this] { return std::make_unique<KeyUser>(world_, keys_); });
@@ -286,6 +288,7 @@ class Simulation {
 
   World world_;
   GroupFacts group_;
+  ClassicFacts classic_;
   LockFacts lock_;
   KeyFacts keys_;
   Nemesis nemesis_;

@@ -195,6 +195,12 @@ Swarm MakeSwarm(uint64_t seed) {
     MakePaths(random, &swarm);
     return swarm;
   }
+  if (seed >= Swarm::kSeedsWithClassicGroups && seed < Swarm::kSeedsWithClassicGroupsEnd) {
+    swarm.group_workers = 0;
+    swarm.classic_members = static_cast<uint32_t>(random.Between(2, 5));
+    swarm.lock_log.bytes = OneOf<size_t>(random, {500, 5000, swarm.lock_log.bytes});
+    return swarm;
+  }
   if (seed >= Swarm::kSeedsWithRetention) MakeRetention(random, &swarm);
   swarm.permissions = seed >= Swarm::kSeedsWithPermissions && swarm.lost_disks == 0 && !swarm.upgrades;
   return swarm;

@@ -116,6 +116,10 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithPathsEnd = 50'000'000;
   uint32_t path_clients = 0;  // of each kind
   coordinator::Slack lock_log = locks::limits::kLogSlack;
+  // These seeds have members of a classic group.
+  static constexpr uint64_t kSeedsWithClassicGroups = 60'000'000;
+  static constexpr uint64_t kSeedsWithClassicGroupsEnd = 70'000'000;
+  uint32_t classic_members = 0;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
   bool single_replicas = true;  // topics without redundancy, too
