@@ -40,8 +40,9 @@ class ClassicGroupsTest(ClusterTest):
         return response
 
     def sync(self, member, generation, **owned):
+        topic = {"name": self.topic}
         assignments = [
-            {"member": owner, "assignment": bytes(numbers), "partitions": {"topics": [{"topic": {"name": self.topic}, "partitions": numbers}]}}
+            {"member": owner, "assignment": bytes(numbers), "partitions": {"topics": [{"topic": topic, "partitions": numbers}]}}
             for owner, numbers in owned.items()
         ]
         return self.call("SyncClassic", member=member, generation=generation, assignments=assignments)
@@ -90,6 +91,16 @@ class ClassicGroupsTest(ClusterTest):
         self.call("JoinGroup", member="native", topics=[self.topic], max_wait_ms=0)
         self.assertEqual(self.call("GetGroup").type, group_pb2.GROUP_TYPE_CONSUMER)
         self.assert_error(self.error(self.join, "c", new_member=True), "INCONSISTENT_GROUP_PROTOCOL")
+
+    def test_other_commits_have_metadata_too(self):
+        self.create_topic()
+        self.commit(5, b"without a member")
+        self.assertEqual(self.committed(), [(5, b"without a member")])
+        (row,) = self.call("JoinGroup", member="native", topics=[self.topic]).partitions
+        for offset, metadata in ((5, b"the same offset"), (4, b"a delayed commit")):
+            offsets = [{"topic": row.topic, "epoch": row.epoch, "offset": offset, "metadata": metadata}]
+            self.call("CommitOffsets", member="native", offsets=offsets)
+            self.assertEqual(self.committed(), [(5, b"the same offset")])
 
     def test_errors_name_their_field(self):
         self.create_topic()

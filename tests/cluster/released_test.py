@@ -8,8 +8,11 @@ import tarfile
 import unittest
 
 import private
+from calls import TIMEOUT_S, reason_name
+from flotilla.v1 import group_pb2, group_pb2_grpc
 from looks import flotilla
 from nodes import Cluster, Node, Place, wait_until
+from operations import refused
 from scene import main
 
 FIXTURE = pathlib.Path(__file__).with_name("released-0.1.0.tar.gz")
@@ -44,10 +47,27 @@ class ReleasedTest(unittest.TestCase):
     def formats(self):
         return {path.read_text(encoding="utf-8").splitlines()[1] for path in self.cluster.directory.glob("n?/IDENTITY")}
 
+    def assert_kafka_groups_are_refused(self):
+        stub = group_pb2_grpc.GroupServiceStub(self.cluster.nodes[0].client.channel)
+        offset = {"topic": {"name": "plain"}, "offset": 1}
+        for method, fields in (
+            ("JoinClassic", {"member": "a", "new_member": True, "protocol_type": "consumer", "protocols": [{"name": "range"}]}),
+            ("SyncClassic", {"member": "a"}),
+            ("Heartbeat", {"member": "a", "generation": 0}),
+            ("LeaveGroup", {"members": [{"member": "a"}]}),
+            ("CommitOffsets", {"offsets": [{**offset, "metadata": b"m"}]}),
+            ("CommitOffsets", {"offsets": [offset], "member": "a", "generation": 0}),
+            ("CommitOffsets", {"offsets": [offset], "group": "a wide name"}),
+            ("Poll", {"member": "a", "topics": ["plain"], "instance": "i" * 65}),
+        ):
+            error = refused(getattr(stub, method), getattr(group_pb2, method + "Request")(**{"group": "g", **fields}), timeout=TIMEOUT_S)
+            self.assertEqual((reason_name(error), error.metadata.get("needed")), ("UNSUPPORTED", "6"), (method, fields))
+
     def test_it_opens_and_takes_new_settings_after_the_upgrade(self):
         self.assert_whole()
         compress = ("topic", "alter", "trimmed", "--set", "compression=zstd")
         self.assertIn("cluster upgrade", flotilla(self.cluster, *compress, fails=True))
+        self.assert_kafka_groups_are_refused()
         # Nodes serve before they have told the cluster of their new version.
         wait_until("all nodes have told their version", lambda: "would go" in flotilla(self.cluster, "cluster", "upgrade", "--dry-run"))
         self.assertEqual(self.formats(), {"format: 1"})
