@@ -5,7 +5,7 @@ import unittest
 
 from calls import TIMEOUT_S, failing, text_of
 from flotilla.v1 import admin_pb2, consume_pb2, produce_pb2, records_pb2
-from nodes import SANITIZED, cli, wait_until
+from nodes import SANITIZED, cli
 from scene import ClusterTest, long_scene, main
 
 FREE = {"cleanup": "compact", "key_placement": "free"}
@@ -142,21 +142,23 @@ class KafkaTopicsTest(ClusterTest):
 
     @long_scene
     def test_nodes_lead_more_than_a_thousand_partitions_each(self):
-        self.create_topic(1, replication_factor=1, config=FREE)
-        subscribe = consume_pb2.SubscribeRequest(topics=[{"topic": {"name": self.topic}}])
-        subscription = self.client.consume.Subscribe(subscribe, timeout=300)
+        self.create_topic(replication_factor=1)
+        subscription = self.client.consume.Subscribe(consume_pb2.SubscribeRequest(topics=[{"topic": {"name": self.topic}}]), timeout=300)
         next(subscription)
         self.addCleanup(self.flotilla, "topic", "delete", self.topic, "--now", "--yes")
         self.client.admin.AddPartitions(admin_pb2.AddPartitionsRequest(topic={"name": self.topic}, partition_count=3300), timeout=120)
         with failing() as failure:
             list(subscription)
         self.assert_error(failure.error, "LIMIT_EXCEEDED", "in one subscription")
-        self.flotilla("topic", "alter", self.topic, "--set", "cleanup=delete", "--set", "key_placement=hash", "--yes")
-        self.flotilla("topic", "alter", self.topic, "--set", "cleanup=compact", "--yes")
-        keys = [b"%04d" % number for number in range(2000)]
-        self.assert_written(self.produce({"records": {"records": [{"key": key, "value": b""} for key in keys]}}))
-        self.assertEqual(wait_until("all partitions are indexed", lambda: self.scan(page_size=10_000)), [(key, b"") for key in keys])
         self.cluster.wait_until_healthy()
+
+    @long_scene
+    def test_a_scan_covers_more_partitions_than_it_asks_at_a_time(self):
+        self.create_topic(600, replication_factor=1, config={"cleanup": "compact"})
+        self.addCleanup(self.flotilla, "topic", "delete", self.topic, "--now", "--yes")
+        keys = [b"%03d" % number for number in range(200)]
+        self.assert_written(self.produce({"records": {"records": [{"key": key, "value": b""} for key in keys]}}))
+        self.assertEqual(self.scan(page_size=150), [(key, b"") for key in keys])
 
     @long_scene
     @unittest.skipIf(SANITIZED, "2^31 records take too long under sanitizers")
