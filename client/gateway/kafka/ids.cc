@@ -1,7 +1,10 @@
 #include "client/gateway/kafka/ids.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+
+#include "storage/base/base64.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -34,15 +37,11 @@ std::string FromKafkaUuid(const wire::Uuid& uuid) {
 }
 
 std::string ToKafkaClusterId(std::string_view cluster_id) {
-  constexpr std::string_view kBase64Url = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  std::string text;
-  uint32_t bits = 0;
-  int bit_count = 0;
-  for (const uint8_t byte : ToKafkaUuid(cluster_id)) {
-    bits = bits << 8 | byte;
-    for (bit_count += 8; bit_count >= 6; bit_count -= 6) text += kBase64Url[bits >> (bit_count - 6) & 63];
-  }
-  text += kBase64Url[bits << (6 - bit_count) & 63];
+  const wire::Uuid uuid = ToKafkaUuid(cluster_id);
+  std::string text = ToBase64(std::string(uuid.begin(), uuid.end()));
+  std::replace(text.begin(), text.end(), '+', '-');
+  std::replace(text.begin(), text.end(), '/', '_');
+  std::erase(text, '=');
   return text;
 }
 
