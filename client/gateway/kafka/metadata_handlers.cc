@@ -81,7 +81,7 @@ class MetadataOperation {
     const std::vector<v1::TopicRef> topics = ValidReferences();
     for (size_t first = 0; first < topics.size(); first += kCallItemsMax) {
       const std::span<const v1::TopicRef> part = std::span(topics).subspan(first, std::min(kCallItemsMax, topics.size() - first));
-      co_await DescribeOrSplit(part);
+      co_await DescribeByBisection(part);
     }
     TaskGroup creations(context_.loop());
     for (const v1::TopicRef* topic : missing_) {
@@ -113,18 +113,29 @@ class MetadataOperation {
     return topics;
   }
 
-  // One missing or denied topic fails a call. Bisection finds it with few calls.
-  Task<void> DescribeOrSplit(std::span<const v1::TopicRef> topics) {
+  // One missing or denied topic fails a call. Bisection finds it with few calls. Each round has a bounded number of calls in flight.
+  Task<void> DescribeByBisection(std::span<const v1::TopicRef> topics) {
+    std::vector<std::span<const v1::TopicRef>> parts(1, topics);
+    while (!parts.empty()) {
+      std::vector<std::span<const v1::TopicRef>> halves;
+      std::vector<Task<void>> calls;
+      calls.reserve(parts.size());
+      for (const std::span<const v1::TopicRef> part : parts) calls.push_back(DescribeOrSplit(part, halves));
+      const Task<void> all = WhenAll(std::move(calls), kConcurrentCallsMax);
+      co_await all;
+      parts = std::move(halves);
+    }
+  }
+
+  // Appends to `halves` what has to be described again. `halves` outlives the task.
+  Task<void> DescribeOrSplit(std::span<const v1::TopicRef> topics, std::vector<std::span<const v1::TopicRef>>& halves) {
     const Task<client::Error> describe = Describe(topics);
     const client::Error error = co_await describe;
     if (error.ok()) co_return;
     const bool missing = error.reason() == client::reasons::kTopicNotFound;
     if (topics.size() > 1 && (missing || error.code() == client::ErrorCode::kPermissionDenied)) {
-      std::vector<Task<void>> halves;
-      halves.push_back(DescribeOrSplit(topics.first(topics.size() / 2)));
-      halves.push_back(DescribeOrSplit(topics.subspan(topics.size() / 2)));
-      const Task<void> both = WhenAll(std::move(halves));
-      co_await both;
+      halves.push_back(topics.first(topics.size() / 2));
+      halves.push_back(topics.subspan(topics.size() / 2));
     } else if (missing && creates_topics_ && !topics.front().name().empty()) {
       missing_.push_back(&topics.front());
     } else {
