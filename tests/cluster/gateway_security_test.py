@@ -214,6 +214,13 @@ class GatewaySecurityTest(SecuredGatewayScene):
         self.assertEqual(self.attempt("acl check ivy read topic:news").returncode, 6)
         self.do(f"acl check ivy read topic:{self.topic}")
 
+        # A response lists a bounded number of matches.
+        call(root, Api.CreateAcls, array([acl("news", "User:ivy")]))
+        deleted = call(root, Api.DeleteAcls, array(20_001 * [news]))
+        self.assertEqual(deleted.int32(), 20_001)
+        match = no_error + array([no_error + acl("news", "User:ivy")])
+        self.assertTrue(deleted.rest().startswith(20_000 * match + INVALID_REQUEST.to_bytes(2, "big")))
+
     # --- The manual
 
     def test_the_manuals_setup_works(self):

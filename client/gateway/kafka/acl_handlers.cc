@@ -72,13 +72,15 @@ Task<std::map<size_t, client::Error>> ChangeGrantsOfSubjects(Context& context, c
     const std::string& subject = entry.first;
     const GrantsByIndex& grants = entry.second;
     if (!FailsAllAclCalls(error)) {
-      error = co_await ChangeGrants<Request, Response>(context, subject, grants);
+      const client::Error changed = co_await ChangeGrants<Request, Response>(context, subject, grants);
+      error = changed;
     }
     const bool one_by_one = !error.ok() && grants.size() > 1;
     for (const auto& indexed : grants) {
       if (one_by_one && !FailsAllAclCalls(error)) {
         const GrantsByIndex single = {indexed};
-        error = co_await ChangeGrants<Request, Response>(context, subject, single);
+        const client::Error changed = co_await ChangeGrants<Request, Response>(context, subject, single);
+        error = changed;
       }
       // A concurrent request has already removed the grant.
       if (error.reason() == "GRANT_NOT_FOUND") error = client::Error();
@@ -153,6 +155,14 @@ Task<wire::CreateAclsResponse> HandleCreateAcls(Context& context, const wire::Cr
 
 // ---- DeleteAcls
 
+// Each filter lists its matches in the response, also those of other filters. The filters after this many matches are refused.
+constexpr size_t kDeletedAclsMax = 20'000;
+
+Status TooManyDeletedAcls() {
+  return Status(Reason::kLimitExceeded,
+                "the earlier filters match " + std::to_string(kDeletedAclsMax) + " ACLs or more; send this filter in another request");
+}
+
 // The ACLs that a filter matches, by their index in `grants`.
 std::map<size_t, Acl> MatchingAcls(const AclFilter& filter, const std::vector<SubjectGrant>& grants) {
   std::map<size_t, Acl> matches;
@@ -189,10 +199,12 @@ Task<wire::DeleteAclsResponse> HandleDeleteAcls(Context& context, const wire::De
   std::vector<std::map<size_t, Acl>> matches(request.filters.size());
   std::map<std::string, GrantsByIndex> removals;
   EventLoop& loop = context.loop();
-  for (size_t i = 0; i < request.filters.size(); ++i) {
-    const Status valid = CheckAclFilter(request.filters[i]);
+  size_t matched = 0;
+  for (size_t i = 0; i < request.filters.size() && !context.caller().stop.stop_requested(); ++i) {
+    const Status valid = matched < kDeletedAclsMax ? CheckAclFilter(request.filters[i]) : TooManyDeletedAcls();
     if (valid.ok()) matches[i] = MatchingAcls(request.filters[i], grants);
     else RejectAcl(context, valid, &response.filter_results[i]);
+    matched += matches[i].size();
     for (const auto& match : matches[i]) removals[grants[match.first].subject][match.first] = grants[match.first].grant;
     co_await Yield(loop);
   }
