@@ -1,4 +1,4 @@
-// The settings of the Kafka listener. ../config.cc has their names, ranges and descriptions.
+// The settings of the Kafka listener. ../config_schema.cc has their names, ranges and descriptions.
 #pragma once
 
 #include <cstddef>

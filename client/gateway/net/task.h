@@ -2,7 +2,8 @@
 //
 //   Task<int> Sum(Cluster& cluster) {
 //     std::vector<Task<int>> tasks = ...;
-//     const std::vector<int> counts = co_await WhenAll(std::move(tasks));
+//     const Task<std::vector<int>> all = WhenAll(std::move(tasks));
+//     const std::vector<int> counts = co_await all;
 //     co_return std::accumulate(counts.begin(), counts.end(), 0);
 //   }
 //
