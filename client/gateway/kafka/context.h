@@ -54,7 +54,6 @@ struct Principal {
 // Shared by the requests of one connection.
 struct ConnectionState {
   config::Address peer;
-  bool encrypted = false;
   // Set by a client certificate or a SASL handler. It applies from the next request on.
   std::optional<Principal> principal;
   SaslState sasl;

@@ -39,6 +39,8 @@ inline constexpr size_t kTranscodedBytesPerYield = size_t{1} << 20;
 inline constexpr Duration kAuthenticationTimeout = std::chrono::seconds(30);
 // For one whole request, which holds its memory meanwhile. Clients give up on a request after 30 seconds by default.
 inline constexpr Duration kRequestReadTimeout = std::chrono::seconds(60);
+// While other requests wait for memory, a client that holds some and sends no byte for this long is disconnected.
+inline constexpr Duration kRequestStallTimeout = std::chrono::seconds(5);
 // A client that accepts no byte of a response for this long is disconnected. A consumer reads only while its application polls.
 inline constexpr Duration kWriteStallTimeout = std::chrono::seconds(60);
 // How long Produce requests may go on after the client has closed its side or the gateway has begun to stop.

@@ -50,9 +50,7 @@ Session::Session(ListenerState& listener, const DispatchTable& table, RequestMet
       table_(table),
       metrics_(metrics),
       socket_(socket),
-      connection_{.peer = socket.peer(),
-                  .encrypted = socket.encrypted(),
-                  .produce_streams = ProduceStreams(loop_, listener.services.cluster.nodes())},
+      connection_{.peer = socket.peer(), .produce_streams = ProduceStreams(loop_, listener.services.cluster.nodes())},
       authentication_deadline_(loop_.Now() + kAuthenticationTimeout),
       last_active_(loop_.Now()),
       request_ended_(loop_) {}
@@ -109,7 +107,8 @@ Task<std::optional<Session::Frame>> Session::ReadFrame() {
   const size_t size = *prefix;
 
   Frame frame;
-  if (size > kUnbudgetedRequestBytesMax && !MustAuthenticate()) {
+  const bool budgeted = size > kUnbudgetedRequestBytesMax && !MustAuthenticate();
+  if (budgeted) {
     MemoryBudget& budget = listener_.request_memory;
     std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(size, stop);
     if (!reservation.has_value()) co_return std::nullopt;
@@ -117,8 +116,7 @@ Task<std::optional<Session::Frame>> Session::ReadFrame() {
   }
   const std::shared_ptr<char[]> memory(new char[size]);
   const std::span<char> buffer(memory.get(), size);
-  const MonotonicTime deadline = MustAuthenticate() ? authentication_deadline_ : loop_.Now() + kRequestReadTimeout;
-  const IoStatus status = co_await socket_.Read(buffer, stop, deadline);
+  const IoStatus status = co_await ReadBody(buffer, budgeted);
   if (status == IoStatus::kTimedOut) ReportError("", "timed out reading a request");
   if (status != IoStatus::kOk) co_return std::nullopt;
   metrics_.received_bytes += sizeof(int32_t) + size;
@@ -158,6 +156,23 @@ bool Session::AcceptSize(size_t size) {
   }
   ReportError("", reason);
   return false;
+}
+
+Task<IoStatus> Session::ReadBody(std::span<char> unfilled, bool budgeted) {
+  const std::stop_token stop = reading_.get_token();
+  const MonotonicTime deadline = MustAuthenticate() ? authentication_deadline_ : loop_.Now() + kRequestReadTimeout;
+  bool stalled = false;
+  while (!unfilled.empty()) {
+    const MonotonicTime now = loop_.Now();
+    // The last attempt does not wait. It finds the bytes that arrived while the event loop was busy.
+    const bool last_attempt = now >= deadline || (stalled && budgeted && listener_.request_memory.has_waiters());
+    const MonotonicTime wait_end = last_attempt ? now : std::min(deadline, now + kRequestStallTimeout);
+    const ReadResult result = co_await socket_.ReadSome(unfilled, stop, wait_end);
+    stalled = result.status == IoStatus::kTimedOut && !last_attempt;
+    if (result.status != IoStatus::kOk && !stalled) co_return result.status;
+    unfilled = unfilled.subspan(result.bytes);
+  }
+  co_return IoStatus::kOk;
 }
 
 Task<void> Session::Process(Frame frame) {

@@ -11,6 +11,7 @@
 #include <functional>
 #include <list>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -52,6 +53,7 @@ class Session {
   Task<std::optional<Frame>> ReadFrame();
   Task<std::optional<size_t>> ReadSize();
   bool AcceptSize(size_t size);
+  Task<IoStatus> ReadBody(std::span<char> unfilled, bool budgeted);
 
   Task<void> Process(Frame frame);
   Task<void> Handle(const wire::RequestFrame& request, Slot slot, Reply& reply);

@@ -42,6 +42,7 @@ class MemoryBudget {
   Reservation Take(size_t bytes);
   size_t free_bytes() const { return capacity_bytes_ - std::min(used_bytes_, capacity_bytes_); }
   size_t used_bytes() const { return used_bytes_; }
+  bool has_waiters() const { return !waiters_.empty(); }
 
  private:
   void NotifyFirst();

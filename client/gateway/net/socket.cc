@@ -70,15 +70,6 @@ Task<ReadResult> Socket::ReadSome(std::span<char> buffer, std::stop_token stop, 
   co_return result;
 }
 
-Task<IoStatus> Socket::Read(std::span<char> buffer, std::stop_token stop, MonotonicTime deadline) {
-  while (!buffer.empty()) {
-    const ReadResult result = co_await ReadSome(buffer, stop, deadline);
-    if (result.status != IoStatus::kOk) co_return result.status;
-    buffer = buffer.subspan(result.bytes);
-  }
-  co_return IoStatus::kOk;
-}
-
 Task<IoStatus> Socket::Write(std::vector<Bytes> pieces, std::stop_token stop, Duration stall_timeout) {
   std::span<Bytes> unwritten = DropBytes(pieces, 0);
   MonotonicTime deadline = loop_.Now() + stall_timeout;

@@ -40,13 +40,10 @@ class Socket {
 
   // Reads at least one byte. `buffer` is not empty.
   Task<ReadResult> ReadSome(std::span<char> buffer, std::stop_token stop, MonotonicTime deadline);
-  // Fills `buffer`.
-  Task<IoStatus> Read(std::span<char> buffer, std::stop_token stop, MonotonicTime deadline);
   // Writes all `pieces`, and releases each one when it is written. Times out when the peer accepts nothing for `stall_timeout`.
   Task<IoStatus> Write(std::vector<Bytes> pieces, std::stop_token stop, Duration stall_timeout);
 
   const config::Address& peer() const { return peer_; }
-  bool encrypted() const { return ssl_ != nullptr; }
   // The names in the verified client certificate, as the cluster's certificate rules match them: "cn:app", "dns:app.example.org".
   // Empty: the client presented no certificate.
   const std::vector<std::string>& peer_names() const { return peer_names_; }

@@ -42,10 +42,19 @@ Task<void> FollowScript(Context& context) {
   const std::stop_token stop = context.caller().stop;
   script.started.push_back(id);
   script.last_user = context.caller().user;
+  script.changed.NotifyAll();
   while (!script.may_end.contains(id) && !stop.stop_requested()) {
     co_await script.changed.Wait(stop, kNoDeadline);
   }
   if (stop.stop_requested()) script.cancelled.push_back(id);
+}
+
+Task<void> AwaitFirstStart(HandlerScript& script, MonotonicTime deadline) {
+  const std::stop_token never;
+  while (script.started.empty()) {
+    const bool in_time = co_await script.changed.Wait(never, deadline);
+    if (!in_time) co_return;
+  }
 }
 
 Task<wire::ProduceResponse> ScriptedProduce(Context& context, const wire::ProduceRequest& request) {
@@ -247,6 +256,23 @@ TEST_F(SessionTest, OversizedRequestClosesTheConnection) {
   Connect();
   SendBytes("\x7f\xff\xff\xff");
   EXPECT_TRUE(Closed());
+}
+
+TEST_F(SessionTest, StalledRequestGivesItsMemoryToAWaitingOne) {
+  Connect();
+  const int stalled = fd_;
+  SendBytes(std::string_view("\2\0\0\0", 4));  // 32 MiB, which is half of the request memory
+  Connect();
+  const int also_stalled = fd_;
+  SendBytes(std::string_view("\2\0\0\0", 4));
+  Connect();
+  End({1});
+  SendBytes(FrameOf(1, wire::HeartbeatRequest{.group_id = std::string(2 * kUnbudgetedRequestBytesMax, 'g')}));
+  const MonotonicTime deadline = loop_.Now() + kRequestReadTimeout / 2;
+  RunUntilDone(loop_, AwaitFirstStart(script_, deadline));
+  EXPECT_THAT(script_.started, ElementsAre(1));
+  ::close(stalled);
+  ::close(also_stalled);
 }
 
 TEST_F(SessionTest, MalformedRequestClosesTheConnectionAfterEarlierResponses) {
