@@ -5,13 +5,14 @@ import confluent_kafka
 from confluent_kafka.admin import ConfigResource, NewPartitions, NewTopic
 from flotilla.v1.cluster_pb2 import GetMetadataRequest
 
-from gateway_scene import GatewayScene
+from gateway_scene import GatewayScene, SecuredGatewayScene
 from kafka_wire import NO_TAGS, Api, array, compact_array, compact_string, int8, int16, int32, string
 from nodes import PATIENCE_S
-from scene import main
+from scene import long_scene, main
 
 UNKNOWN_TOPIC, INVALID_TOPIC, TOPIC_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR = 3, 17, 36, 37, 38
 INVALID_ASSIGNMENT, INVALID_CONFIG, INVALID_REQUEST, UNKNOWN_TOPIC_ID = 39, 40, 42, 100
+TOPIC_DENIED, CLUSTER_DENIED = 29, 31
 TOPIC, BROKER, GROUP = 2, 4, 32
 SET, DELETE, APPEND = 0, 1, 2
 TOPIC_SOURCE = 1
@@ -215,6 +216,24 @@ class GatewayTopicsOnOneNodeTest(GatewayScene):
         configs = result_of(kafka.describe_configs([ConfigResource("broker", str(self.gateway.broker_id))]))
         self.assertEqual(configs["default.replication.factor"].value, "1")
         self.assertEqual(code_of(kafka.create_topics([NewTopic(self.topic, 1, 2)])), INVALID_REPLICATION_FACTOR)
+
+
+@long_scene
+class GatewayTopicGrantsTest(SecuredGatewayScene):
+    def test_each_request_needs_the_clients_own_grant(self):
+        self.create_topic()
+        self.make_user("viewer", f"describe topic:{self.topic}")
+        self.make_user("owner", "create,alter,delete topic:*")
+        resource = ConfigResource("topic", self.topic, set_config={"retention.ms": "5000"})
+        for user, expected in (("viewer", TOPIC_DENIED), ("owner", 0)):
+            kafka = self.admin(self.certificate(user))
+            self.assertEqual(code_of(kafka.describe_configs([resource])), 0)
+            self.assertEqual(code_of(kafka.describe_configs([ConfigResource("broker", str(self.gateway.broker_id))])), CLUSTER_DENIED)
+            self.assertEqual(code_of(kafka.create_topics([NewTopic("another", 1, 1)])), expected)
+            self.assertEqual(code_of(kafka.describe_configs([ConfigResource("topic", "another")])), expected)
+            self.assertEqual(code_of(kafka.alter_configs([resource])), expected)
+            self.assertEqual(code_of(kafka.create_partitions([NewPartitions(self.topic, 2)])), expected)
+            self.assertEqual(code_of(kafka.delete_topics([self.topic])), expected)
 
 
 if __name__ == "__main__":
