@@ -1,0 +1,20 @@
+// Arbitrary bytes as a SASL PLAIN message, and as a bare token after SaslHandshake v0. The nodes parse SCRAM: see credentials_fuzzer.cc.
+#include "client/cpp/utf8.h"
+#include "client/gateway/kafka/sasl_messages.h"
+#include "client/gateway/kafka/wire/cluster_messages.h"
+#include "tests/fuzz/fuzz.h"
+
+using namespace flotilla;
+using namespace flotilla::gateway;
+
+FLOTILLA_FUZZ(input) {
+  if (const Result<kafka::PlainCredentials> credentials = kafka::ParsePlainMessage(input); credentials.ok()) {
+    CHECK(!credentials->user.empty());
+    CHECK(client::IsUtf8(credentials->user));
+    CHECK(input.ends_with(credentials->user + '\0' + credentials->secret));
+  }
+  const wire::RequestFrame frame = kafka::BareTokenToRequest(Bytes(nullptr, input));
+  const Result<wire::SaslAuthenticateRequest> request = wire::Decode<wire::SaslAuthenticateRequest>(frame.body, frame.header.api_version);
+  CHECK(request.ok()) << request.status();
+  CHECK(request->auth_bytes.view() == input);
+}
