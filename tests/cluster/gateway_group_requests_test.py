@@ -3,7 +3,7 @@ import copy
 import time
 
 import scene
-from gateway_scene import GatewayScene
+from gateway_scene import GatewayScene, SecuredGatewayScene
 from kafka_groups import Member, assignment, delete_groups, delete_offsets, describe_groups, fetch_offsets, list_groups, subscription
 from nodes import wait_until
 
@@ -15,6 +15,8 @@ INVALID_GROUP_ID = 24
 UNKNOWN_MEMBER_ID = 25
 INVALID_SESSION_TIMEOUT = 26
 REBALANCE_IN_PROGRESS = 27
+TOPIC_AUTHORIZATION_FAILED = 29
+GROUP_AUTHORIZATION_FAILED = 30
 NON_EMPTY_GROUP = 68
 GROUP_ID_NOT_FOUND = 69
 MEMBER_ID_REQUIRED = 79
@@ -192,6 +194,26 @@ class GroupRequestsTest(GatewayScene):
         missing = [f"missing-{number}" for number in range(20)]
         described = [(group.name, group.error, group.state) for group in describe_groups(self.connection, *missing, self.group, "")]
         self.assertEqual(described, [*((name, 0, "Dead") for name in missing), (self.group, 0, "Empty"), ("", INVALID_GROUP_ID, "")])
+
+
+@scene.long_scene
+class GroupAccessTest(SecuredGatewayScene):
+    def test_a_denied_topic_fails_alone_and_a_denied_group_fails_the_request(self):
+        for topic in ("orders", "payroll"):
+            self.client.create_topic(topic, 1, 1)
+        self.make_user("ann", "read group:billing", "read topic:orders")
+        connection = self.raw_connection(certificate="ann")
+        allowed, denied = ("orders", 0), ("payroll", 0)
+        self.assertEqual(Member(connection, "billing").commit({denied: 1, allowed: 2}), {denied: TOPIC_AUTHORIZATION_FAILED, allowed: 0})
+        self.assertEqual(fetch_offsets(connection, "billing"), {allowed: (2, "")})
+
+        Member(self.raw_connection(certificate="root"), "audit").commit({allowed: 1})
+        self.assertEqual([row[0] for row in list_groups(connection)], ["billing"])
+        self.assertEqual(Member(connection, "audit").join().error, GROUP_AUTHORIZATION_FAILED)
+        self.assertEqual(Member(connection, "audit").commit({allowed: 2}), {allowed: GROUP_AUTHORIZATION_FAILED})
+        self.assertEqual(describe_groups(connection, "audit")[0].error, GROUP_AUTHORIZATION_FAILED)
+        self.assertEqual(delete_offsets(connection, "billing", [allowed]), (GROUP_AUTHORIZATION_FAILED, {}))
+        self.assertEqual(delete_groups(connection, "billing"), {"billing": GROUP_AUTHORIZATION_FAILED})
 
 
 if __name__ == "__main__":
