@@ -206,7 +206,7 @@ def topic_settings_page(node: Node) -> str:
         "    flotilla topic alter orders --set record_bytes_max=4MiB\n"
         "    flotilla cluster config --set topic.record_bytes_max=4MiB     # for topics without a value of their own",
         settings(of_topics=True),
-        "A topic also stores settings named `kafka.NAME`: Kafka's topic configs that have no equivalent here. They have no "
+        "A topic also stores settings named `kafka.NAME`: Kafka's topic configs that have no equivalent here. They have no\n"
         "effect, and `topic describe` marks them so.",
         "## Cluster settings",
         "    flotilla cluster config --set move_rate_bytes=20MiB",
