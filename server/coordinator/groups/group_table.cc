@@ -87,8 +87,8 @@ bool GroupTable::changed() const {
 }
 
 void GroupTable::TakeRecords(coordinator::RecordWriter& out) {
+  // A group that was created again needs the tombstone too, because it may have no rows to write yet.
   for (const std::string& name : std::exchange(deleted_, {})) {
-    if (groups_.contains(name)) continue;  // created again; its snapshot follows below
     internal::v1::GroupChange tombstone;
     tombstone.set_group(name);
     tombstone.set_deleted(true);

@@ -75,6 +75,22 @@ TEST_F(GroupTableTest, ADeletedGroupStaysDeletedAndItsNameCanBeUsedAgain) {
   EXPECT_EQ(other.Find("a")->partitions().begin()->second.next, Offset{3});
 }
 
+TEST_F(GroupTableTest, ADeletionIsWrittenEvenIfTheGroupIsRecreatedBeforeTheWrite) {
+  Commit("older", 1);  // keeps the log from being trimmed past the deletions
+  Commit("reserved", 7);
+  Commit("committed", 7);
+  Write();
+  table_.Delete("reserved");
+  table_.Make("reserved");  // as a call that only reserves a member id, which changes no row
+  table_.Delete("committed");
+  Commit("committed", 3);
+  Write();
+  GroupTable other = Reread();
+  EXPECT_EQ(other.Find("reserved"), nullptr);
+  ASSERT_NE(other.Find("committed"), nullptr);
+  EXPECT_EQ(other.Find("committed")->partitions().begin()->second.next, Offset{3});
+}
+
 TEST_F(GroupTableTest, TheLogCanBeTrimmedAsItGrows) {
   for (int i = 0; i < 200; ++i) Commit("idle-" + std::to_string(i), 1);
   for (uint64_t i = 0; i < 40'000; ++i) {
