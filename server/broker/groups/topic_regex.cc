@@ -3,6 +3,7 @@
 #include <re2/re2.h>
 
 #include "server/coordinator/groups/limits.h"
+#include "server/errors/refusal.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
