@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Shows Flotilla at work on this machine: three nodes, one killed while lines of real files are written; then everything
-# is read back and compared byte for byte. Exit status 0: nothing was lost, nothing is there twice.
+# is read back and compared byte for byte, and kcat reads it through the Kafka gateway. Exit status 0: nothing was lost,
+# nothing is there twice.
 set -euo pipefail
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 readonly ROOT
 readonly DAEMON=$ROOT/build/release/server/flotillad
 readonly CLI=$ROOT/build/release/client/cli/flotilla
+readonly GATEWAY=$ROOT/build/release/client/gateway/flotilla-gateway
 readonly EXAMPLES=$ROOT/client/examples/python
 readonly PYTHON=/usr/bin/python3 # another python3 on the PATH may not see Debian's gRPC
 readonly RECORDS_MIN=10000 RECORDS_ENOUGH=20000 SHIP_SECONDS=8
@@ -14,8 +16,8 @@ readonly RECORDS_MIN=10000 RECORDS_ENOUGH=20000 SHIP_SECONDS=8
 
 usage() {
   cat <<'TXT'
-usage: deploy/demo.sh          three nodes on free ports of this machine; all is gone afterwards
-       KEEP=1 deploy/demo.sh   leaves the nodes running, and says how to stop them
+usage: deploy/demo.sh          three nodes and a Kafka gateway on free ports of this machine; all is gone afterwards
+       KEEP=1 deploy/demo.sh   leaves them running, and says how to stop them
 
 Installs missing Debian packages and builds first (some minutes, once); the demonstration takes half a minute.
 TXT
@@ -60,7 +62,7 @@ import random, socket
 # Below those that the kernel gives to whoever asks for any; all at once, so that none comes twice.
 first_of_kernel = int(open("/proc/sys/net/ipv4/ip_local_port_range").read().split()[0])
 sockets = []
-while len(sockets) < 9:
+while len(sockets) < 10:
     try:
         sockets.append(socket.create_server(("127.0.0.1", random.randrange(10_000, first_of_kernel) if first_of_kernel > 20_000 else 0)))
     except OSError:
@@ -96,6 +98,7 @@ make_certificates() {
   local node
   "$CLI" --quiet cert init "$work/certs" || return
   for node in 1 2 3; do "$CLI" --quiet cert node "node$node" --address 127.0.0.1 --dir "$work/certs" || return; done
+  "$CLI" --quiet cert gateway gateway --address 127.0.0.1 --dir "$work/certs" || return
   "$CLI" --quiet cert client demo --dir "$work/certs"
 } >/dev/null
 
@@ -119,6 +122,41 @@ wait_until_it_listens() {
     "If another program took the port in this moment, run the demonstration again."
 }
 
+# ---- The Kafka gateway -----------------------------------------------------------------------------------------------
+
+kafka_address() { echo "127.0.0.1:${ports[9]}"; }
+
+# Kafka clients authenticate with the certificate of the user demo. kcat finds its settings through KCAT_CONFIG.
+start_gateway() {
+  local certs=$work/certs attempt
+  "$CLI" -b "$brokers" --quiet user create demo >/dev/null
+  setsid "$GATEWAY" --brokers "$brokers" --kafka "$(kafka_address)" \
+    --set "cluster.ca=$certs/ca.crt" "cluster.cert=$certs/demo.crt" "cluster.key=$certs/demo.key" \
+    --set "tls.ca=$certs/ca.crt" "tls.cert=$certs/gateway.crt" "tls.key=$certs/gateway.key" >"$work/gateway.log" 2>&1 </dev/null &
+  pids[gateway]=$!
+  echo "${pids[*]}" >"$work/pids"
+  export KCAT_CONFIG=$work/kcat.conf
+  printf '%s\n' "bootstrap.servers=$(kafka_address)" security.protocol=SSL "ssl.ca.location=$certs/ca.crt" \
+    "ssl.certificate.location=$certs/demo.crt" "ssl.key.location=$certs/demo.key" >"$KCAT_CONFIG"
+  for ((attempt = 0; attempt < 300; ++attempt)); do
+    if grep -qs '^flotilla-gateway is ready' "$work/gateway.log"; then return; fi
+    kill -0 "${pids[gateway]}" 2>/dev/null || break
+    sleep 0.1
+  done
+  fail "the gateway did not become ready"
+}
+
+# show_gateway RECORDS: the number of records in the topic logs.
+show_gateway() {
+  local count greeting='hello from kcat'
+  count=$(timeout 60 kcat -C -t logs -e -q -f '\n' 2>>"$work/kcat.log" | wc -l) || fail "kcat could not read the topic logs"
+  say "kcat -C -t logs: $count records"
+  ((count == $1)) || fail "kcat should have read $1 records"
+  timeout 60 kcat -P -t greetings <<<"$greeting" 2>>"$work/kcat.log" || fail "kcat could not write to the topic greetings"
+  [ "$("$CLI" -b "$brokers" --quiet consume greetings --until-end)" = "$greeting" ] || fail "kcat's record is not in the topic greetings"
+  say "kcat -P -t greetings, then flotilla consume greetings: $greeting"
+}
+
 # ---- The way out -----------------------------------------------------------------------------------------------------
 
 stop_all() {
@@ -139,7 +177,7 @@ leave() {
   local status=$?
   trap - EXIT INT TERM
   if ((status == 0)) && [ -n "${KEEP:-}" ]; then
-    say "the nodes go on; stop them with: kill ${pids[*]}; rm -rf $work"
+    say "the nodes and the gateway go on; stop them with: kill ${pids[*]}; rm -rf $work"
     exit 0
   fi
   if ((status != 0)) && [ -n "$work" ]; then
@@ -163,7 +201,7 @@ look_for_leftovers() {
     alive=() known=()
     read -r -a known 2>/dev/null <"$old/pids" || true
     for pid in "${known[@]}"; do
-      if [ "$(cat "/proc/$pid/comm" 2>/dev/null)" = flotillad ]; then alive+=("$pid"); fi
+      if [[ $(cat "/proc/$pid/comm" 2>/dev/null) == flotilla@(d|-gate*) ]]; then alive+=("$pid"); fi
     done
     if ((${#alive[@]} > 0)); then
       say "an earlier demonstration still runs; it does not disturb. To stop it: kill ${alive[*]}; rm -rf $old"
@@ -214,7 +252,7 @@ trap leave EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}"
+ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" kcat
 "$PYTHON" -c 'import grpc, google.protobuf' 2>/dev/null ||
   fail "$PYTHON has no gRPC; install it with: apt-get install ${PYTHON_PACKAGES[*]}"
 cd "$ROOT"
@@ -222,7 +260,7 @@ mkdir -p build
 say "build (the first time takes minutes)"
 cmake --preset release >build/release.configure.log 2>&1 ||
   { cat build/release.configure.log >&2; fail "cmake failed; what it said is above"; }
-cmake --build --preset release --target flotillad flotilla >build/demo.build.log 2>&1 ||
+cmake --build --preset release --target flotillad flotilla flotilla_gateway >build/demo.build.log 2>&1 ||
   { tail -n 30 build/demo.build.log >&2; fail "the build failed; all it said is in build/demo.build.log"; }
 
 started_at=${EPOCHREALTIME/[.,]/} # what follows is the demonstration
@@ -231,7 +269,7 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-demo.XXXXXX")
 step "generate Python clients from the protos" "$EXAMPLES/generate.sh" "$work/stubs"
 export PYTHONPATH=$work/stubs PYTHONDONTWRITEBYTECODE=1
 
-step "make an authority, and certificates for three nodes and a client: flotilla cert" make_certificates
+step "make an authority, and certificates for three nodes, a gateway and a client: flotilla cert" make_certificates
 unset FLOTILLA_API_KEY FLOTILLA_USER FLOTILLA_PASSWORD FLOTILLA_TLS_NAME FLOTILLA_PROFILE # those of another cluster
 export FLOTILLA_CA=$work/certs/ca.crt FLOTILLA_CERT=$work/certs/demo.crt FLOTILLA_KEY=$work/certs/demo.key
 
@@ -289,6 +327,10 @@ $(field duplicated "$work/rebuild.json") duplicated, $(field out_of_order "$work
 $(field files_different "$work/rebuild.json") of ${#files[@]} files different"
 ((status == 0)) || fail "that should be 0 everywhere: $(cat "$work/rebuild.json")"
 
+say "start a gateway for Kafka clients at $(kafka_address), with TLS"
+start_gateway
+show_gateway "$(field records "$work/rebuild.json")"
+
 if [ -z "${KEEP:-}" ]; then
   say "done; KEEP=1 deploy/demo.sh leaves the nodes running, for you to try things"
   exit 0
@@ -300,6 +342,7 @@ Next things to try:
   $CLI -b $(address 1) cluster health
   $CLI -b $(address 1) partition list logs
   kill -9 ${pids[3]}; $DAEMON --config $work/node3.yaml     # node 3 dies and comes back
+  KCAT_CONFIG=$KCAT_CONFIG kcat -L
   export PYTHONPATH=$PYTHONPATH
   $EXAMPLES/hello.py $(address 1) logs
 TXT
