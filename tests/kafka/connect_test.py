@@ -64,7 +64,8 @@ class ConnectTest(ConnectScene):
         source.touch()
         worker = self.start_worker("org.apache.kafka.connect.storage.StringConverter", {"producer.enable.idempotence": "true"})
         worker.create_connector("source", {"connector.class": "FileStreamSource", "file": str(source), "topic": self.topic})
-        worker.create_connector("sink", {"connector.class": "FileStreamSink", "file": str(sink), "topics": self.topic})
+        # The manual's sink has the group connect-sink, where a killed member would delay the rebalance.
+        worker.create_connector("other-sink", {"connector.class": "FileStreamSink", "file": str(sink), "topics": self.topic})
         copy("healthy")
         self.gateways[0].kill()
         copy("without a gateway")
