@@ -2,10 +2,10 @@
 // The application's thread reads (ConsumerCore) and runs the rebalance callbacks. One mutex guards the shared state; it is not held over
 // calls or callbacks.
 //
-//   JoinGroup says      the keeper                            the program's thread, in Next
-//   a new partition     reads it ahead                        on_assigned, then its records
-//   revoked             reads it no more                      on_revoked, then lets go; the keeper commits, and asks without it
-//   not there any more  reads it no more                      on_lost
+//   Partition in JoinGroup  Heartbeat thread    Application's thread, in Next
+//   assigned                starts prefetching  on_assigned, then its records
+//   revoked                 stops fetching      on_revoked, then releases it; the heartbeat thread commits, and rejoins without it
+//   missing                 stops fetching      on_lost
 #pragma once
 
 #include <condition_variable>

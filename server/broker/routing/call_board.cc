@@ -32,7 +32,7 @@ NodeResponse Unwrap(NodeId from, const Result<std::string>& answer) {
 Status MissingOrUnsure(const Status& missing, const Status& synced) {
   if (synced.ok() || !IsMissing(missing)) return missing;
   return Status(Reason::kNoLeader, "this node does not know it, and cannot ask the leader of the metadata whether it exists by now (" +
-                                       std::string(synced.message()) + "); ask again shortly");
+                                       std::string(synced.message()) + "); retry shortly");
 }
 
 // What a look at the metadata is told by a replica that takes no part any more. Others know what this node does not.
@@ -365,7 +365,7 @@ void CallBoard::Tick() {
   for (const uint64_t id : late) {
     if (!calls_.contains(id)) continue;
     Finish(id, Refuse(Refusal::kDeadlineExceeded,
-                      "the call's deadline passed before there was an answer; what was on its way may still be done"));
+                      "the call's deadline passed without a response; a request in flight may still be applied"));
   }
 }
 
