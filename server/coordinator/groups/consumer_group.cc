@@ -113,6 +113,13 @@ Result<ConsumerAssignment> ConsumerGroup::Heartbeat(const ConsumerHeartbeat& cal
   FLOTILLA_RETURN_IF_ERROR(group_.CheckLimits(*row, *before));
   std::set<std::string> subscriptions = group_.Subscriptions();
   subscriptions.insert(row->topics().begin(), row->topics().end());
+  // The subscription of former members of Flotilla's own protocol must not commit offset 0 on a new topic: Kafka's clients apply
+  // auto.offset.reset.
+  const auto is_kafka_consumer = [](const auto& entry) { return entry.second.row.has_consumer(); };
+  if (!group_.row_.last_asked().empty() && std::all_of(group_.members_.begin(), group_.members_.end(), is_kafka_consumer)) {
+    group_.row_.clear_last_asked();
+    group_.row_changed_ = true;
+  }
   FLOTILLA_RETURN_IF_ERROR(group_.Follow(catalog.shapes(subscriptions), now));
 
   Member& member = Store(*row, *before, now);

@@ -84,6 +84,16 @@ void Group::ForgetTopic(const Uuid& topic) {
 
 void Group::DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now) {
   for (const PartitionId& id : ids) {
+    const auto at = partitions_.find(id);
+    const auto owner = at == partitions_.end() ? members_.end() : members_.find(at->second.holder);
+    if (owner != members_.end() && owner->second.row.has_consumer()) {
+      // A KIP-848 member has unsubscribed, but owns the partition until it releases it. Only the committed offset is deleted.
+      at->second.next.reset();
+      at->second.metadata.clear();
+      at->second.mark = random_.Next();
+      changed_partitions_.insert(id);
+      continue;
+    }
     if (partitions_.erase(id) != 0) changed_partitions_.insert(id);
     const auto left = partitions_.lower_bound({id.topic, 0});
     if (left == partitions_.end() || left->first.topic != id.topic) ForgetTopic(id.topic);

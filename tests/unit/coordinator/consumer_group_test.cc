@@ -383,6 +383,34 @@ TEST_F(ConsumerGroupTest, MembersOfBothProtocolsShareAGroupButNoMemberId) {
   EXPECT_EQ(JoinGroup("b", {})->size(), 2U);
 }
 
+TEST_F(ConsumerGroupTest, TheSubscriptionOfAFormerMemberCommitsNoOffsetOnANewTopic) {
+  const JoinCall join{.from = {.member = "own", .topics = {"refunds"}, .session = kConsumerSession}};
+  ASSERT_TRUE(group().Join(join, now()).ok());
+  group().Leave("own", {}, now());
+  CreateTopic("refunds", 2);
+  a_.topics = {"refunds"};
+  Settle({&a_});
+  EXPECT_EQ(a_.owned.size(), 2U);
+  EXPECT_EQ(CommittedOffsets(), 0U);
+}
+
+TEST_F(ConsumerGroupTest, DeletingOffsetsKeepsAPartitionWithItsOwnerUntilTheRelease) {
+  Settle({&a_});
+  group().Overwrite({{Partition(0), {.next = Offset{7}}}}, now());
+  a_.topics = {};
+  a_.sends_all = true;
+  ASSERT_TRUE(Beat(a_).ok());
+  group().DeleteOffsets("orders", {Partition(0), Partition(1), Partition(2), Partition(3)}, now());
+  FailOver();
+  EXPECT_EQ(CommittedOffsets(), 0U);
+  ASSERT_TRUE(Beat(b_).ok());
+  EXPECT_THAT(b_.assignment, testing::IsEmpty());
+
+  a_.FinishRevocation();
+  Settle({&a_, &b_});
+  EXPECT_EQ(b_.owned.size(), 4U);
+}
+
 TEST_F(ConsumerGroupTest, AClassicGroupRefusesTheJoin) {
   ClassicJoin join{.member = {}, .protocol_type = "consumer", .new_member = true};
   join.member.set_member("classic");
