@@ -223,9 +223,12 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
     LookUp(id, offsets, false, [this, id, request, &coordinator](const std::map<PartitionId, ReadAnswer>& found) {
       Group* now_there = coordinator.ready() ? coordinator.groups().Find(request.group()) : nullptr;
       if (now_there == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
+      std::map<PartitionId, groups::OffsetCommit> commits;
       for (const auto& [partition, state] : found) {
         if (!state.status.ok()) return member_.board.Fail(id, state.status);
+        commits[partition].next = state.result.start_offset;
       }
+      if (const Status status = now_there->CheckCommitLimits(commits); !status.ok()) return member_.board.Fail(id, status);
       v1::ResetOffsetsResponse response;
       for (const auto& [partition, state] : found) {
         v1::OffsetChange& change = *response.add_changes();
