@@ -43,6 +43,7 @@ constexpr Term kAllTopics = Topic(kDescribe, "");
 constexpr Term kSession = Path(kWrite, "path", Absent::kAll, Form::kRoot);
 constexpr Term kGateway = {Action::kImpersonate, Kind::kUser, "", Absent::kSome};
 
+// NOLINTBEGIN(bugprone-invalid-enum-default-initialization): omitted terms get the defaults of Term, which the check overlooks
 constexpr Rule kRules[] = {
     {"Health/Check", kOpen | kUnthrottled},
     {"Health/Watch", kOpen | kUnthrottled},
@@ -162,6 +163,7 @@ constexpr Rule kRules[] = {
     {"SecurityService/ListAuditEvents", kUnthrottled, {Cluster(kAdmin)}},
     {"SecurityService/GetTopicUsage", 0, {Topic(kDescribe)}},
 };
+// NOLINTEND(bugprone-invalid-enum-default-initialization)
 
 // Null: the bytes do not decode.
 std::unique_ptr<Message> Decode(const Rule& rule, std::string_view bytes) {

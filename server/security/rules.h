@@ -52,7 +52,7 @@ struct Rule {
   std::string_view call;  // "AdminService/DeleteTopic"
   unsigned traits = 0;
   // All terms are required. Without terms any user may call, and the response is filtered by the user's grants.
-  std::array<Term, 3> terms = {};
+  std::array<Term, 3> terms = {};  // NOLINT(bugprone-invalid-enum-default-initialization): Term has a default for each enum
   bool Has(Trait trait) const { return (traits & trait) != 0; }
 };
 

@@ -37,7 +37,7 @@ void Runtime::Tick() {
 }
 
 void Runtime::WhenConfirmed(Then then) {
-  Then confirmed = [this, generation = generation_, then](const Status& status) {
+  Then confirmed = [this, generation = generation_, then = std::move(then)](const Status& status) {
     then(status.ok() && generation != generation_ ? NotCoordinator() : status);
   };
   WhenWritten([this, confirmed = std::move(confirmed)](const Status& written) {
