@@ -18,11 +18,15 @@ Context::Context(ListenerState& listener, ConnectionState& connection, const wir
 
 void Context::LogUnsupported(std::string_view feature) { LogWarning("not supported: " + std::string(feature)); }
 
-void Context::LogWarning(const std::string& event) { LogClientEvent(listener_, connection_, client_id(), event); }
+void Context::LogWarning(const std::string& event, std::string_view cause) {
+  LogClientEvent(listener_, connection_, client_id(), event, cause);
+}
 
-void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event) {
+void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event,
+                    std::string_view cause) {
   if (!listener.log_limiter.Allow(connection.peer.host + Escaped(client_id) + event)) return;
-  LOG(WARNING) << event << "; client=" << config::ToString(connection.peer) << " client_id=" << Escaped(client_id)
+  LOG(WARNING) << event << (cause.empty() ? std::string() : " cause=" + Escaped(cause)) << "; client=" << config::ToString(connection.peer)
+               << " client_id=" << Escaped(client_id)
                << " software=" << (connection.client_software.empty() ? "unknown" : connection.client_software)
                << " user=" << (connection.principal ? Escaped(connection.principal->user) : std::string(kAnonymousUser));
 }

@@ -122,7 +122,8 @@ class Context {
   // Logs, at a limited rate and with the client's name, that it used something that the gateway does not support.
   void LogUnsupported(std::string_view feature);
   // The same for any event. `event` holds no unescaped text from the client.
-  void LogWarning(const std::string& event);
+  // `cause` is escaped and appended. Events that differ only in it count as repetitions.
+  void LogWarning(const std::string& event, std::string_view cause = {});
 
  private:
   ListenerState& listener_;
@@ -135,6 +136,7 @@ class Context {
 
 // Logs a warning that names the client, at most once a minute for the same event, host and client id. `event` holds no unescaped text
 // from the client.
-void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event);
+void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event,
+                    std::string_view cause = {});
 
 }  // namespace flotilla::gateway::kafka

@@ -232,6 +232,21 @@ class ProduceOperation {
   size_t grown_bytes_ = 0;  // by transcoding, mostly from a better codec than LZ4
 };
 
+// librdkafka does not show a response's error message, so its users find the cause only in the log.
+void LogRejectedBatches(Context& context, const wire::ProduceResponse& response) {
+  for (const wire::ProduceResponseTopic& topic : response.responses) {
+    for (const wire::ProduceResponsePartition& result : topic.partition_responses) {
+      const wire::ErrorCode code = result.error_code;
+      if (code != wire::ErrorCode::kInvalidRecord && code != wire::ErrorCode::kMessageTooLarge &&
+          code != wire::ErrorCode::kInvalidTimestamp) {
+        continue;
+      }
+      context.LogWarning("rejected a batch: topic=" + Escaped(topic.name) + " error=" + std::string(wire::ErrorName(code)),
+                         result.error_message.value_or(""));
+    }
+  }
+}
+
 // With acks=0 there is no response. A closed connection makes the client refresh its metadata.
 void CloseOnProduceError(Context& context, const wire::ProduceResponse& response) {
   for (const wire::ProduceResponseTopic& topic : response.responses) {
@@ -249,6 +264,7 @@ Task<wire::ProduceResponse> HandleProduce(Context& context, const wire::ProduceR
   if (!request.transactional_id.value_or("").empty()) context.LogUnsupported("transactions");
   ProduceOperation operation(context, request);
   wire::ProduceResponse response = co_await operation.Run();
+  LogRejectedBatches(context, response);
   if (request.acks == 0) {
     context.SuppressResponse();
     CloseOnProduceError(context, response);
