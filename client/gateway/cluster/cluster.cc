@@ -107,6 +107,7 @@ Task<client::Error> Cluster::CheckServerInfo(std::stop_token stop) {
   if (info.cluster_id().empty()) {
     co_return NotReady(client::reasons::kNotInitialized, "the cluster is not initialized; run `flotilla cluster init`");
   }
+  if (info.feature_level() == 0) co_return NotReady(client::reasons::kNoLeader, "the node has not loaded the cluster's metadata yet");
   if (info.feature_level() < kFeatureLevelMin) {
     co_return NotReady("UNSUPPORTED", "the cluster has feature level " + std::to_string(info.feature_level()) + " and the gateway needs " +
                                           std::to_string(kFeatureLevelMin) + "; upgrade all nodes, then run `flotilla cluster upgrade`");
