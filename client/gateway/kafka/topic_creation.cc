@@ -14,6 +14,7 @@ constexpr std::string_view kInvalidTopicName = "INVALID_TOPIC_NAME";
 client::Error CheckNewTopicName(const std::string& name) {
   std::string problem;
   if (!IsLegalTopicName(name)) problem = "is not legal; use 1 to 249 letters, digits, '.', '_', '-'";
+  if (name == "." || name == "..") problem = "is not legal; a name cannot be '.' or '..'";
   // Tools would take such a topic for Kafka's own, and find no committed offsets or transactions in it.
   if (name == "__consumer_offsets" || name == "__transaction_state") problem = "is reserved for an internal topic of Kafka";
   if (problem.empty()) return {};
