@@ -115,6 +115,8 @@ class RecordsTest(GatewayScene):
             with self.assertRaises(KafkaException) as raised:
                 produce(producer, self.topic, value, **fields)
             self.assertEqual(raised.exception.args[0].code(), code)
+        # librdkafka drops the response's message, so the log has the cause.
+        self.assertRegex(self.gateway.log(), rf"rejected a batch: topic=\S*{self.topic}\S* error=INVALID_RECORD cause=.*key")
         self.assertEqual(produce(producer, self.topic, TEXTS[0], key=b"k")[0].offset(), 0)
 
     def test_an_idempotent_producer_continues_in_a_recreated_topic(self):
