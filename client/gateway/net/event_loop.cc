@@ -72,8 +72,7 @@ struct Descriptor::State {
 Descriptor::Descriptor(EventLoop& loop, int fd, std::function<void()> on_ready)
     : fd_(fd), state_(std::make_shared<State>(loop.state_->io, std::move(on_ready))) {
   boost::system::error_code error;
-  state_->descriptor.assign(fd, error);
-  if (error) ::close(std::exchange(fd_, -1));
+  if (state_->descriptor.assign(fd, error).failed()) ::close(std::exchange(fd_, -1));
 }
 
 bool Descriptor::Arm(Direction direction) {
