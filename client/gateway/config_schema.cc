@@ -42,13 +42,13 @@ SettingField BrokersField(std::string* field) {
 
 // `Field` is `Value` or an optional `Value`.
 template <typename Field, typename Value>
-SettingField ParsedField(Field* field, std::string shown, Result<Value> (*parse)(std::string_view)) {
+SettingField ParsedField(Field* field, const std::string& shown, Result<Value> (*parse)(std::string_view)) {
   const auto set = [field, parse](std::string_view text) -> Status {
     const Result<Value> value = parse(text);
     if (value.ok()) *field = *value;
     return value.status();
   };
-  return {.text = std::move(shown), .set = set};
+  return {.text = shown, .set = set};
 }
 
 SettingField BoolField(bool* field) { return ParsedField(field, *field ? "true" : "false", &config::ParseBool); }

@@ -364,8 +364,8 @@ void CallBoard::Tick() {
   FinishReady(ready);
   for (const uint64_t id : late) {
     if (!calls_.contains(id)) continue;
-    Finish(id, Refuse(Refusal::kDeadlineExceeded,
-                      "the call's deadline passed without a response; a request in flight may still be applied"));
+    Finish(id,
+           Refuse(Refusal::kDeadlineExceeded, "the call's deadline passed without a response; a request in flight may still be applied"));
   }
 }
 

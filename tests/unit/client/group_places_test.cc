@@ -1,6 +1,6 @@
-#include <gmock/gmock.h>
-
 #include "client/cpp/group_places.h"
+
+#include <gmock/gmock.h>
 
 namespace flotilla::client {
 namespace {
