@@ -52,7 +52,7 @@ void FreeMemory::Look(MonotonicTime now) {
   if (!IsWorthIt(before)) return;
   GiveBack();
   low_ = Read();
-  LOG(INFO) << "memory_given_back resident_bytes=" << low_.resident << " before=" << before.resident;
+  LOG(INFO) << "memory_released resident_bytes=" << low_.resident << " before=" << before.resident;
 }
 
 FreeMemory::Reading FreeMemory::Read() { return {.resident = ResidentBytes(), .free = FreeBytes()}; }

@@ -27,7 +27,7 @@ flotilla_library(
           founding.cc
           image.cc
           image_codec.cc
-          keyed_topics.cc
+          compacted_topics.cc
           leader_balance.cc
           leader_spread.cc
           liveness.cc

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/feature_levels.h"
-#include "server/metadata/keyed_topics.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/limits.h"
 
 namespace flotilla::metadata {

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/deleted_topics.h"
-#include "server/metadata/keyed_topics.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/placement.h"
 #include "server/metadata/request_memory.h"

@@ -74,7 +74,7 @@ Status Trust::ReadRevocations() {
   if (*text == revocations_) return {};
   const Result<std::vector<Revoked>> revoked = ParseRevocations(*text);
   if (!revoked.ok()) return revoked.status();
-  LOG(INFO) << "revocations_taken file=" << revocations_file_ << " certificates=" << revoked->size();
+  LOG(INFO) << "revocation_list_loaded file=" << revocations_file_ << " certificates=" << revoked->size();
   revocations_ = *std::move(text);
   return {};
 }

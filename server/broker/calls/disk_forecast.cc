@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/metadata/keyed_topics.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {

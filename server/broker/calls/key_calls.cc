@@ -11,7 +11,7 @@
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
-#include "server/metadata/keyed_topics.h"
+#include "server/metadata/compacted_topics.h"
 
 namespace flotilla::broker {
 namespace {

@@ -10,8 +10,8 @@
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
-#include "server/metadata/keyed_topics.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {

@@ -7,8 +7,8 @@
 #include <variant>
 
 #include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
-#include "server/metadata/keyed_topics.h"
 
 namespace flotilla::broker {
 namespace {

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
-#include "server/metadata/keyed_topics.h"
 #include "server/metadata/limits.h"
 #include "tests/unit/metadata/scene.h"
 

@@ -1,8 +1,8 @@
 // Topics and settings: what is decided, and what is refused with which words.
 #include "server/metadata/topics.h"
 
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
-#include "server/metadata/keyed_topics.h"
 #include "server/metadata/limits.h"
 #include "tests/unit/metadata/scene.h"
 

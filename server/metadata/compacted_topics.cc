@@ -1,4 +1,4 @@
-#include "server/metadata/keyed_topics.h"
+#include "server/metadata/compacted_topics.h"
 
 #include <utility>
 
