@@ -1,6 +1,10 @@
 cmake_minimum_required(VERSION 3.25)
 project(flotilla VERSION 0.1.0 LANGUAGES CXX DESCRIPTION "A message broker with its own Raft on RocksDB")
 
+if(POLICY CMP0174)
+  cmake_policy(SET CMP0174 NEW) # our functions pass on keywords that have no value
+endif()
+
 # Build through the presets (`cmake --workflow --preset release`, or tests/run.sh, which also installs what is missing):
 # they choose the compiler, the build type and the sanitizers, and keep every tree in build/<preset>.
 set(FLOTILLA_SANITIZE "" CACHE STRING "Value of -fsanitize= for everything of ours, e.g. address,undefined or thread")
