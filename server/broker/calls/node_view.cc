@@ -64,7 +64,7 @@ class EvacuationReport {
     std::set<std::string> names;
     for (const PartitionPlace& place : PlacesOn(node_.id, view_.image)) {
       names.insert(NameOf(place));
-      if (view_.leaders.Of(place.partition->group).node == node_.id) CountLeader(place);
+      if (Leads(*place.partition)) CountLeader(place);
       if (decommissioning()) CountReplica(place);
     }
     for (const std::string& obstacle : obstacles) {
@@ -79,6 +79,11 @@ class EvacuationReport {
 
  private:
   bool decommissioning() const { return node_.mode == metadata::NodeMode::kDecommissioning; }
+
+  // Known leaders are hints, and lag behind an election. Only this node can lead a partition that has no other replica.
+  bool Leads(const metadata::Partition& partition) const {
+    return view_.leaders.Of(partition.group).node == node_.id || (node_.alive && partition.Existing().size() == 1);
+  }
 
   void Obstacle(const std::string& text) {
     if (static_cast<size_t>(out_.obstacles_size()) < kObstaclesShownMax) out_.add_obstacles(text);

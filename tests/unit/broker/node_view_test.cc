@@ -173,6 +173,15 @@ TEST_F(NodeViewTest, ASingleReplicaDoesNotHoldADrainUp) {
   EXPECT_THAT(evacuation.obstacles(), ElementsAre(HasSubstr("no other replica")));
 }
 
+TEST_F(NodeViewTest, ASingleReplicaIsReportedBeforeItsElectionIsKnown) {
+  for (const char* topic : {"a", "b", "c"}) scene.Create(topic, {.partitions = 1, .replication_factor = 1});
+  SetMode(kNode, metadata::NodeMode::kDraining);
+  const v1::Evacuation evacuation = Evacuate();
+  EXPECT_EQ(evacuation.leaders_left(), 1);
+  EXPECT_EQ(evacuation.leaders_stuck(), 1);
+  EXPECT_THAT(evacuation.obstacles(), ElementsAre(HasSubstr("no other replica")));
+}
+
 class DecommissionViewTest : public NodeViewTest {
  protected:
   void SetUp() override {
