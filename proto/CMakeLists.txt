@@ -28,6 +28,7 @@ set(with_messages
     flotilla/internal/v1/path_state
     flotilla/internal/v1/raft
     flotilla/internal/v1/raw
+    flotilla/internal/v1/transaction_state
     google/rpc/error_details
     google/rpc/status)
 set(with_services
@@ -38,6 +39,7 @@ set(with_services
     flotilla/v1/group
     flotilla/v1/produce
     flotilla/v1/security
+    flotilla/v1/transaction
     flotilla/internal/v1/forward
     flotilla/internal/v1/peer)
 # These are generated as with `optimize_for = CODE_SIZE`: they parse by reflection, and compile in half the time. The option is given to

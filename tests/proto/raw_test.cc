@@ -8,6 +8,7 @@
 #include "flotilla/internal/v1/raw.pb.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/produce.pb.h"
+#include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::proto_test {
 namespace {
@@ -70,8 +71,8 @@ bool HoldsRecords(const Descriptor* message, std::set<const Descriptor*>* seen) 
 
 // Whoever adds a message that holds records adds its twin.
 TEST(Raw, EveryPublicMessageWithRecordsHasATwin) {
-  for (const FileDescriptor* file :
-       {v1::ProduceRequest::descriptor()->file(), v1::FetchRequest::descriptor()->file(), v1::RecordBatch::descriptor()->file()}) {
+  for (const FileDescriptor* file : {v1::ProduceRequest::descriptor()->file(), v1::FetchRequest::descriptor()->file(),
+                                     v1::RecordBatch::descriptor()->file(), v1::CommitRequest::descriptor()->file()}) {
     for (int i = 0; i < file->message_type_count(); ++i) {
       std::set<const Descriptor*> seen;
       const Descriptor* message = file->message_type(i);
