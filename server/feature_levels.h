@@ -42,6 +42,7 @@ inline constexpr Feature kKafkaGroups{6, "Classic groups, ConsumerHeartbeat, off
 inline constexpr Feature kKafkaTopics{6, "The settings key_placement, node_replicas_max and kafka.*, and reading keys by partition."};
 inline constexpr Feature kWrappingSequences{6, "Producer sequences that wrap at 2^31."};
 inline constexpr Feature kImpersonation{6, "Gateways authenticate their clients and call on their behalf."};
+inline constexpr Feature kTransactions{6, "Transactions, their settings, and grants on transactional ids."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -63,7 +64,8 @@ inline constexpr std::array kAll = {kBase,
                                     kKafkaGroups,
                                     kKafkaTopics,
                                     kWrappingSequences,
-                                    kImpersonation};
+                                    kImpersonation,
+                                    kTransactions};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -53,6 +53,9 @@ struct ProduceCommand {
   std::vector<ProduceItem> items;
   bool alone = false;  // the only one of its session
   std::optional<Fence> fence = {};
+  TransactionId transaction = {};  // 0: none
+  // The transaction coordinator sends the batches itself, for a Commit. So their leaders do not enlist. Never set for a client.
+  bool from_coordinator = false;
 };
 
 class ProduceSink {
@@ -83,7 +86,8 @@ struct FetchedPartition {
   bool caught_up = false;
   std::vector<partition::FetchedBatch> batches;  // as stored: the edge decompresses for clients that cannot
   int64_t read_since_ms = 0;
-  bool brief_batches = false;  // set by the edge, for a client that asked for them
+  bool brief_batches = false;                     // set by the edge, for a client that asked for them
+  std::optional<Offset> last_stable_offset = {};  // nothing: no transaction is open
 };
 struct FetchAnswer {
   std::vector<FetchedPartition> partitions;

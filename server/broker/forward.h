@@ -27,6 +27,9 @@ struct ForwardAppend {
   std::optional<Offset> expected_next_offset;
   std::optional<partition::KeyCondition> key_condition = {};
   std::optional<Fence> fence = {};
+  // As in ProduceCommand.
+  TransactionId transaction = {};
+  bool from_coordinator = false;
 };
 struct ForwardFetch {
   partition::StartPosition start;
@@ -34,9 +37,11 @@ struct ForwardFetch {
   Duration max_wait{};
   size_t max_bytes = 0;
   int64_t read_since_ms = 0;
+  IsolationLevel isolation = IsolationLevel::kReadCommitted;
 };
 struct ForwardLocate {
   partition::StartPosition position;
+  IsolationLevel isolation = IsolationLevel::kReadCommitted;
 };
 struct ForwardCancel {};
 

@@ -56,6 +56,13 @@ inline constexpr Duration kSubscribeWaitMax = std::chrono::seconds(10);
 // How long one read of a subscription waits before it asks anew: what ends unnoticed is noticed then.
 inline constexpr Duration kSubscribePoll = std::chrono::seconds(10);
 
+// --- Transactions
+// A participant reports a transaction that stays open for this long, and again at this interval. That bounds how long a transaction
+// without a coordinator holds back readers.
+inline constexpr Duration kOpenTransactionReportInterval = std::chrono::seconds(2);
+// Begin waits this long for the markers of the previous transaction, which is less than one attempt of the router.
+inline constexpr Duration kBeginWaitMax = std::chrono::seconds(2);
+
 // --- Lists
 inline constexpr int32_t kPageSizeDefault = 100;
 inline constexpr int32_t kPageSizeMax = 1000;
@@ -83,6 +90,7 @@ inline constexpr Duration kDescribeTimeout = std::chrono::seconds(1);
 
 static_assert(kStreamMessageBytes <= kStreamBufferBytes);
 static_assert(100 * kStreamBufferBytes <= kStreamsBufferBytes, "a hundred streams at least are never in need");
+static_assert(kBeginWaitMax < kRepeatAfter);
 static_assert(kFetchBytesDefault <= kFetchBytesMax);
 
 }  // namespace flotilla::broker::limits

@@ -95,6 +95,10 @@ constexpr std::array kRefusals = {
     RefusalRow{Refusal::kInconsistentGroupProtocol, "INCONSISTENT_GROUP_PROTOCOL", kFailedPrecondition},
     RefusalRow{Refusal::kStaleMemberEpoch, "STALE_MEMBER_EPOCH", kFailedPrecondition},
     RefusalRow{Refusal::kUnreleasedInstance, "UNRELEASED_INSTANCE", kFailedPrecondition},
+    RefusalRow{Refusal::kTransactionEnded, "TRANSACTION_ENDED", kFailedPrecondition},
+    RefusalRow{Refusal::kTransactionNotFound, "TRANSACTION_NOT_FOUND", kNotFound},
+    RefusalRow{Refusal::kTransactionsDisabled, "TRANSACTIONS_DISABLED", kFailedPrecondition},
+    RefusalRow{Refusal::kConcurrentTransactions, "CONCURRENT_TRANSACTIONS", kFailedPrecondition},
 };
 
 constexpr bool RowsStandAtTheirRefusal() {

@@ -95,8 +95,13 @@ enum class Refusal : uint8_t {
   kInconsistentGroupProtocol,  // consumer_group
   kStaleMemberEpoch,           // consumer_group, expected, actual
   kUnreleasedInstance,         // consumer_group, instance
+  // Transactions.
+  kTransactionEnded,        // transaction_id, outcome, abort_reason
+  kTransactionNotFound,     // transaction_id or transactional_id
+  kTransactionsDisabled,    // topic
+  kConcurrentTransactions,  // transactional_id, transaction_id
 };
-inline constexpr Refusal kLastRefusal = Refusal::kUnreleasedInstance;
+inline constexpr Refusal kLastRefusal = Refusal::kConcurrentTransactions;
 
 std::string_view RefusalName(Refusal refusal);
 // The number of google.rpc.Code, some of which flotilla::Code does not have. `refusal` is not kNone.

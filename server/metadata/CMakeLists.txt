@@ -53,6 +53,7 @@ flotilla_library(
           survivors.cc
           topic_rules.cc
           topics.cc
+          transactional_topics.cc
           uuid.cc
           voters.cc
   PUBLIC flotilla_raft flotilla_refusal flotilla_metadata_record_proto)

@@ -4,6 +4,7 @@
 
 #include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/transactional_topics.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -24,6 +25,7 @@ std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, k
 
 uint32_t LevelOf(std::string_view name, std::string_view value) {
   if (IsKafkaConfig(name) || name.ends_with(kKeyPlacement) || name == "node_replicas_max") return feature::kKafkaTopics.level;
+  if (name.ends_with(kTransactionsSetting) || name.starts_with("transaction_")) return feature::kTransactions.level;
   if (name == kCleanup) return value == kCompact || value == kDelete ? feature::kCompactedTopics.level : feature::kStorageSettings.level;
   if (name == "topic.cleanup" || name == "disk_warn_percent" || name.ends_with("compression")) return feature::kStorageSettings.level;
   return name.ends_with("tombstone_retention_ms") ? feature::kCompactedTopics.level : 0;
@@ -82,7 +84,7 @@ bool HasFreeKeyPlacement(const Topic& topic) { return ValueIn(topic.configs, kKe
 bool Inherits(const Topic& topic, std::string_view name, const Image& image) {
   if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
   if (name == "compression") return !IsCompacted(topic) || image.feature_level() >= feature::kSegmentedCompaction.level;
-  return name != kCleanup && name != kKeyPlacement;
+  return name != kCleanup && name != kKeyPlacement && name != kTransactionsSetting;
 }
 
 std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image) {
@@ -90,6 +92,7 @@ std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std:
   if (cleanup != kDelete) configs.emplace(kCleanup, cleanup);
   const std::string_view placement = ValueIn(image.cluster_configs, "topic.key_placement", kHashPlacement);
   if (placement != kHashPlacement) configs.emplace(kKeyPlacement, placement);
+  if (ValueIn(image.cluster_configs, "topic.transactions", "false") == "true") configs.emplace(kTransactionsSetting, "true");
   return configs;
 }
 

@@ -22,8 +22,8 @@ bool IsCompacted(const Topic& topic);
 bool HasFreeKeyPlacement(const Topic& topic);
 // Whether the topic inherits the cluster's value of the setting `name` when it has no override.
 bool Inherits(const Topic& topic, std::string_view name, const Image& image);
-// Copies the cluster's `cleanup` and `key_placement` into a new topic's settings, so that a later change of the cluster default does not
-// affect the topic.
+// Copies the cluster's `cleanup`, `key_placement` and `transactions` into a new topic's settings, so that a later change of the cluster
+// default does not affect the topic.
 std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image);
 
 // UNSUPPORTED: settings that the cluster's feature level does not have.

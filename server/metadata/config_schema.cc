@@ -147,6 +147,27 @@ constexpr std::array kKeys = {
               .max = int64_t{1} << 50,
               .doc = "How long a compacted topic retains a tombstone after compaction has removed the older records of its key, in "
                      "milliseconds."},
+    ConfigKey{.name = "transaction_timeout_ms_max",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kInteger,
+              .default_value = "3600000",
+              .min = 1000,
+              .max = int64_t{7} * 24 * 60 * 60 * 1000,
+              .doc = "The largest transaction timeout that a producer may request, in milliseconds. An open transaction can hold back "
+                     "readers for this long."},
+    ConfigKey{.name = "transaction_warn_ms",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kInteger,
+              .default_value = "300000",
+              .min = 1000,
+              .max = int64_t{7} * 24 * 60 * 60 * 1000,
+              .doc = "The age of an unfinished transaction above which cluster health warns about it, in milliseconds."},
+    ConfigKey{.name = "transactions",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kBoolean,
+              .default_value = "false",
+              .doc = "Whether transactions may write to the topic. Readers then wait for open transactions and see offset gaps, and "
+                     "conditions on keys are refused. It cannot be turned off again. The cluster setting applies only to new topics."},
 };
 
 constexpr bool Sorted() {

@@ -11,6 +11,7 @@
 #include "server/metadata/limits.h"
 #include "server/metadata/placement.h"
 #include "server/metadata/request_memory.h"
+#include "server/metadata/transactional_topics.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -307,6 +308,7 @@ Result<Decision> Change(const ChangeConfig& request, const Image& image) {
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.set, image));
   const Topic* topic = request.topic ? image.FindTopic(target->topic) : nullptr;
   if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckCleanupChange(request.set, request.reset, *topic, image));
+  if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckTransactionsChange(request.set, request.reset, *topic));
   Decision decision{.records = {}, .outcome = {.topic = target->topic, .config_version = target->version}};
   record::ConfigChanged change = NewsIn(request, *target);
   if (change.set().empty() && change.reset().empty()) {

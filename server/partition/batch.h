@@ -19,6 +19,7 @@
 
 #include "server/partition/codec.h"
 #include "server/partition/record_set.h"
+#include "server/transaction_types.h"
 #include "storage/base/bytes.h"
 #include "storage/base/ids.h"
 #include "storage/base/status.h"
@@ -50,6 +51,8 @@ struct BatchHeader {
   uint32_t crc32c = 0;
   // Of the RecordSet before compression; 0 when it is not compressed.
   uint32_t uncompressed_bytes = 0;
+  // 0: none. A header with a transaction has version 2.
+  TransactionId transaction = {};
   bool operator==(const BatchHeader&) const = default;
 };
 

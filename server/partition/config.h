@@ -35,6 +35,8 @@ struct PartitionConfig {
   // Records go when they are so old, and the oldest ones while the log takes more than so much. Negative: for ever, without a limit.
   int64_t retention_ms = -1;
   int64_t retention_bytes = -1;
+  // The topic accepts transactions, and refuses conditions on keys. It never changes back. Markers are written regardless.
+  bool transactions = false;
   // The topic was deleted and may come back: nobody reads, writes or trims meanwhile.
   bool shelved = false;
   // A topic of the cluster itself. Readers in groups depend on it, so it may use the disk's reserve.

@@ -22,6 +22,7 @@
 #include "server/partition/batch.h"
 #include "server/partition/context.h"
 #include "server/partition/time_search.h"
+#include "server/partition/transaction_index.h"
 
 namespace flotilla::partition {
 
@@ -47,6 +48,8 @@ struct FetchCall {
   raft::Tick deadline = 0;
   // FetchResult::read_since_ms of the answer before: READ_TOO_LONG for who may have missed deletions. 0: not told.
   int64_t read_since_ms = 0;
+  // Read committed stops at the last stable offset and skips aborted batches. Latest, AtTime and LastRecords then end there too.
+  IsolationLevel isolation = IsolationLevel::kReadCommitted;
 };
 
 struct FetchedBatch {
@@ -84,6 +87,10 @@ struct FetchResult {
   LogIndex compaction_revision = {};
   // Of a start by time: the timestamp of the record at `start_offset`. Nothing: all records are older.
   std::optional<int64_t> start_timestamp_ms = {};
+  // At either isolation level. Nothing: no transaction is open.
+  std::optional<OpenTransaction> oldest_open = {};
+
+  Offset last_stable_offset() const { return oldest_open ? oldest_open->first_offset : high_watermark; }
 };
 
 class FetchSink {

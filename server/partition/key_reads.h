@@ -44,12 +44,18 @@ struct KeyLookup {
   LogIndex applied = {};                          // the read waits until this entry is applied
   // For a single key: the answer is this record although the key has a newer one, unless compaction may have removed it.
   std::optional<CheckedRecord> checked = {};
+  // With transactions the read waits until the key index has reached the high watermark of its arrival: NOT_CAUGHT_UP at `deadline`.
+  bool stale_ok = false;  // it does not wait
+  raft::Tick deadline = raft::kNever;
 };
 struct KeyScan {
   std::string prefix;
   std::optional<std::string> after = {};
   size_t count = 100;
   size_t bytes_max = limits::kKeyAnswerBytesMax;
+  // As in KeyLookup.
+  bool stale_ok = false;
+  raft::Tick deadline = raft::kNever;
 };
 
 struct KeyAnswer {

@@ -42,6 +42,13 @@ inline constexpr size_t kProducersKept = 256;
 // another's between them; so this many batches at the least, and any number when a producer is alone.
 inline constexpr size_t kRunsPerProducerMax = 16;
 
+// --- Transactions
+
+// Open in one partition. Each is in every checkpoint, and keeps its producer from being forgotten.
+inline constexpr size_t kOpenTransactionsMax = 1000;
+// Markers that share one control entry.
+inline constexpr size_t kMarkersPerEntryMax = 1000;
+
 // --- Batches without a producer id
 
 // Chains of them that are remembered, see append_chains.h: up to twice so many, 1.6 MB when as many streams write to one partition. One
@@ -98,6 +105,7 @@ inline constexpr size_t kFetchBytesMax = 8 * kMiB;
 inline constexpr size_t kReaderPlacesMax = 256;
 
 static_assert(kRunsPerProducerMax >= 5, "five batches in flight are promised");
+static_assert(kOpenTransactionsMax < kProducersMax, "some producer can always be forgotten");
 static_assert(kRecordBytesDefault <= kEntryPayloadBytesMax);
 static_assert(kKeyRowsBytesMax + kEntryPayloadBytesMax < flotilla::limits::kStateWriteBytesMax, "rows of one time go into one write");
 static_assert(kRecordBytesMax <= kUncompressedBytesMax);

@@ -17,6 +17,7 @@
 #include <map>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "server/partition/compactor.h"
 #include "server/partition/context.h"
@@ -35,6 +36,13 @@ class TrimSink {
   // OK: records before `log_start_offset` are gone, on a majority for good. Refusals and outcomes as those of
   // a produce call; trimming twice does no harm.
   virtual void OnTrimmed(uint64_t token, const Status& status, Offset log_start_offset) = 0;
+};
+
+struct ActiveProducer {
+  uint64_t producer_id = 0;
+  uint32_t epoch = 0;
+  uint64_t last_sequence = 0;
+  int64_t last_append_ms = 0;
 };
 
 struct PartitionStatus {
@@ -74,6 +82,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   Status Produce(ProduceCall call, uint64_t token, ProduceSink& sink);
   Result<uint64_t> Fetch(const FetchCall& call, uint64_t token, FetchSink& sink) { return fetch_.Fetch(call, token, sink); }
   Result<uint64_t> Locate(const StartPosition& start, uint64_t token, FetchSink& sink) { return fetch_.Locate(start, token, sink); }
+  Result<uint64_t> Locate(const StartPosition& start, IsolationLevel isolation, uint64_t token, FetchSink& sink);
   void CancelFetch(uint64_t ticket) { fetch_.Cancel(ticket); }
   // See key_reads.h.
   void Lookup(KeyLookup call, uint64_t token, KeySink& sink) { key_reads_.Lookup(std::move(call), token, sink); }
@@ -85,6 +94,20 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   void Forget(FetchSink& sink) { fetch_.Forget(sink); }
   void Forget(TrimSink& sink);
   void Forget(KeySink& sink) { key_reads_.Forget(sink); }
+
+  // --- transactions
+  // Whether this replica leads, and its log has a batch of the transaction and no marker after that batch. Proposals count, so a proposed
+  // marker ends the transaction at once. If not, the next batch needs an enlistment.
+  bool IsTransactionOpen(TransactionId id) const;
+  // Appends one control entry with 1 to limits::kMarkersPerEntryMax markers, even if none of their transactions is open: a deposed leader
+  // cannot know that. Responds as Produce with Acks::kQuorum, without an offset. Works in a deleted topic that can be undeleted, and uses
+  // the disk's reserve. Safe to repeat.
+  Status WriteMarkers(std::vector<TransactionMarker> markers, raft::Tick deadline, uint64_t token, ProduceSink& sink);
+  // Of applied entries.
+  const TransactionIndex& transactions() const { return machine_.transactions(); }
+  Offset last_stable_offset() const { return machine_.last_stable_offset(); }
+  // Sorted by producer id.
+  std::vector<ActiveProducer> ActiveProducers() const;
 
   // --- time and the disk
   void Tick(raft::Tick now);

@@ -25,6 +25,7 @@
 #include "server/partition/key_index.h"
 #include "server/partition/key_mode.h"
 #include "server/partition/producer_state.h"
+#include "server/partition/transaction_index.h"
 #include "storage/base/ids.h"
 #include "storage/base/status.h"
 
@@ -55,7 +56,7 @@ class PartitionMachine final : public raft::StateMachine {
   class Observer {
    public:
     virtual ~Observer() = default;
-    // The high watermark or the log's start may have moved.
+    // The high watermark, the last stable offset or the log's start may have moved.
     virtual void OnAdvanced() = 0;
     virtual void OnLeadership() = 0;
     virtual void OnFault() = 0;
@@ -72,6 +73,11 @@ class PartitionMachine final : public raft::StateMachine {
   // The oldest record that may be read.
   Offset log_start() const { return state_.log_start; }
   const ProducerState& producers() const { return state_.producers; }
+  // The open and aborted transactions among the entries up to applied().
+  const TransactionIndex& transactions() const;
+  // The first offset of the oldest open transaction, or else the high watermark. It never decreases, and is a batch boundary. The outcome
+  // of every record before it is known to transactions().
+  Offset last_stable_offset() const;
   // With a fault it leads nothing, and knows nobody who does.
   const Leadership& leadership() const { return leadership_; }
   // Bytes of payloads applied since the start; grows with the high watermark.

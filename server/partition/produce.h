@@ -60,6 +60,9 @@ struct ProduceCall {
   std::function<Status()> fence = {};
   // OUTCOME_UNKNOWN at this tick if nothing is known by then.
   raft::Tick deadline = raft::kNever;
+  // 0: none. The batch opens the transaction unless it is open, so the caller has enlisted it (Partition::IsTransactionOpen). Needs
+  // Acks::kQuorum. TRANSACTIONS_DISABLED; OVERLOADED: too many are open; SEQUENCE_REUSED: the sequence belongs to another transaction.
+  TransactionId transaction = {};
 };
 
 // Of an answer: nothing was appended, because no surely leading replica took the batch. Whoever passes it on sends it again.

@@ -6,6 +6,8 @@
 #include <vector>
 
 #include "server/errors/refusal.h"
+#include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/request_memory.h"
 #include "server/metadata/topic_rules.h"
@@ -47,6 +49,12 @@ Status CheckImpersonationGrant(const v1::Grant& grant, const Image& image) {
   if (grant.action() != v1::ACTION_IMPERSONATE) return {};
   if (grant.kind() != v1::RESOURCE_KIND_USER) return Invalid("kind", "only a user can be impersonated; grant it on user:NAME");
   return CheckImpersonationSupported(image);
+}
+
+// The same for the resource kind.
+Status CheckTransactionalIdGrant(const v1::Grant& grant, const Image& image) {
+  if (grant.kind() != v1::RESOURCE_KIND_TRANSACTIONAL_ID) return {};
+  return metadata::CheckLevel("a grant on a transactional id", feature::kTransactions.level, image);
 }
 
 template <typename Request>
@@ -249,6 +257,7 @@ ChangeAccess ChangeOf(const v1::AddGrantsRequest& request) {
       const Result<SubjectGrant> grant = GrantOf(wanted);
       if (!grant.ok()) return grant.status();
       FLOTILLA_RETURN_IF_ERROR(CheckImpersonationGrant(wanted, image));
+      FLOTILLA_RETURN_IF_ERROR(CheckTransactionalIdGrant(wanted, image));
       if (FindGrant(*subject, *grant) == subject->grants().end()) *subject->add_grants() = *grant;
     }
     return CheckGrantCount(subject->grants_size());
@@ -364,7 +373,8 @@ Status NoSuchUser(std::string_view name) {
   return Refuse(Refusal::kUserNotFound, "there is no user " + Quoted(name) + "; `flotilla user list` lists the users");
 }
 
-static_assert(static_cast<int>(Action::kImpersonate) == v1::ACTION_IMPERSONATE && static_cast<int>(Kind::kPath) == v1::RESOURCE_KIND_PATH &&
+static_assert(static_cast<int>(Action::kImpersonate) == v1::ACTION_IMPERSONATE &&
+              static_cast<int>(Kind::kTransactionalId) == v1::RESOURCE_KIND_TRANSACTIONAL_ID &&
               static_cast<int>(Mode::kOn) == v1::AUTH_MODE_ON);
 
 }  // namespace flotilla::security

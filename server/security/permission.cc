@@ -16,7 +16,7 @@ using metadata::Image;
 
 constexpr std::array<std::string_view, 9> kActionNames = {"",       "read",  "write", "describe",   "create",
                                                           "delete", "alter", "admin", "impersonate"};
-constexpr std::array<std::string_view, 6> kKindNames = {"", "topic", "group", "cluster", "user", "path"};
+constexpr std::array<std::string_view, 7> kKindNames = {"", "topic", "group", "cluster", "user", "path", "transactional_id"};
 
 std::string NameOf(Action action) { return std::string(kActionNames.at(static_cast<size_t>(action))); }
 std::string NameOf(Kind kind) { return std::string(kKindNames.at(static_cast<size_t>(kind))); }

@@ -32,7 +32,12 @@ constexpr Term Topic(Action action, std::string_view field = "topic", Absent abs
 }
 constexpr Term TopicsOfMember(std::string_view field) { return {kRead, Kind::kTopic, field, kIfAny, Form::kPattern}; }
 constexpr Term DeletedTopic(Action action) { return {action, Kind::kTopic, "topic", Absent::kAll, Form::kDeleted}; }
-constexpr Term Group(Action action, std::string_view field = "group") { return {action, Kind::kGroup, field}; }
+constexpr Term Group(Action action, std::string_view field = "group", Absent absent = Absent::kAll) {
+  return {action, Kind::kGroup, field, absent};
+}
+constexpr Term TransactionalId(Action action, Absent absent = Absent::kAll) {
+  return {action, Kind::kTransactionalId, "transactional_id", absent};
+}
 constexpr Term User(Action action) { return {action, Kind::kUser, "user"}; }
 constexpr Term Path(Action action, std::string_view field, Absent absent = Absent::kAll, Form form = Form::kName) {
   return {action, Kind::kPath, field, absent, form};
@@ -80,6 +85,19 @@ constexpr Rule kRules[] = {
     {"GroupService/DeleteOffsets", kChange, {Group(kAlter), Topic(kDescribe)}},
     {"GroupService/ResetOffsets", kChange, {Group(kAlter), Topic(kDescribe, "topic", kIfAny)}},
     {"GroupService/DeleteGroup", kChange, {Group(kDelete)}},
+
+    {"TransactionService/Commit",
+     kIn,
+     {Topic(kWrite, "writes.topic", kIfAny), Group(kRead, "group", kIfAny), TransactionalId(kWrite, kIfAny)}},
+    {"TransactionService/InitTransactions", 0, {TransactionalId(kWrite)}},
+    // A throttled call would keep its transaction open, and so hold back the readers of other users.
+    {"TransactionService/Begin", kUnthrottled, {TransactionalId(kWrite)}},
+    {"TransactionService/End", kUnthrottled, {TransactionalId(kWrite)}},
+    // The coordinator checks a transaction that is named only by its id.
+    {"TransactionService/GetTransaction", kUnthrottled, {TransactionalId(kDescribe, kIfAny)}},
+    {"TransactionService/ListTransactions", 0, {Topic(kDescribe, "topic", kIfAny)}},
+    {"TransactionService/AbortTransaction", kChange, {TransactionalId(kAlter, Absent::kCluster)}},
+    {"TransactionService/DescribeProducers", 0, {Topic(kDescribe, "partition.topic")}},
 
     {"AdminService/CreateTopic", kChange, {Topic(kCreate)}},
     {"AdminService/GetTopic", kUnthrottled, {Topic(kDescribe)}},

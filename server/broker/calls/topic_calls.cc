@@ -12,6 +12,7 @@
 #include "server/broker/messages/paging.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/transactional_topics.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -273,6 +274,7 @@ void TopicCalls::UpdateConfig(uint64_t id, const v1::UpdateConfigRequest& reques
   std::vector<std::string> consequences;
   if (const Result<const metadata::Topic*> topic = FindTopic(request.resource().topic(), member_.image()); topic.ok()) {
     consequences = metadata::CleanupConsequences(change.set, change.reset, **topic, member_.image());
+    for (std::string& sentence : metadata::TransactionsConsequences(change.set, **topic)) consequences.push_back(std::move(sentence));
   }
   decisions_.Submit(change, [this, id, change, resource = request.resource(), consequences](const metadata::Answer& answer) {
     if (!answer.status.ok()) return member_.board.Fail(id, answer.status);

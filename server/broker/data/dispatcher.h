@@ -18,6 +18,7 @@
 #include "server/broker/caller.h"
 #include "server/broker/data/fence_gate.h"
 #include "server/broker/data/stage_times.h"
+#include "server/broker/data/transaction_coordinators.h"
 #include "server/broker/forward.h"
 #include "server/broker/peer_network.h"
 #include "server/broker/replicas/leader_table.h"
@@ -97,6 +98,10 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   size_t size() const { return rows_.size(); }
   const DispatchCounters& counters() const { return counters_; }
   FenceGate& fences() { return fences_; }
+  // Call before the first attempt and the first tick. `coordinators` lives while this is in use.
+  void set_transaction_coordinators(TransactionCoordinators& coordinators) { transaction_coordinators_ = &coordinators; }
+  // Null until it is set.
+  TransactionCoordinators* transaction_coordinators() const { return transaction_coordinators_; }
   StageTimes& stage_times() { return stage_times_; }
   const StageTimes& stage_times() const { return stage_times_; }
 
@@ -136,6 +141,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   const Surroundings around_;
   uint64_t next_chain_;
   FenceGate fences_;
+  TransactionCoordinators* transaction_coordinators_ = nullptr;
   uint64_t next_ticket_ = 1;
   Rows rows_;
   std::deque<std::pair<uint64_t, AttemptAnswer>> answers_;

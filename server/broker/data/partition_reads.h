@@ -27,6 +27,7 @@ struct ReadCall {
   raft::Tick deadline = raft::kNever;
   // NOT_LEADER (with the leader's address) rather than forwarding or waiting.
   bool require_leader = false;
+  IsolationLevel isolation = IsolationLevel::kReadCommitted;
 };
 
 struct ReadAnswer {

@@ -12,6 +12,7 @@
 #include "server/broker/groups/classic_waits.h"
 #include "server/broker/groups/group_lag.h"
 #include "server/broker/groups/group_maintenance.h"
+#include "server/broker/groups/group_transactions.h"
 #include "server/broker/groups/joins.h"
 #include "server/broker/groups/polls.h"
 #include "server/broker/groups/topic_regex.h"
@@ -28,6 +29,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   size_t polls() const { return polls_.size() + joins_.size() + classic_waits_.size(); }
   const std::shared_ptr<const GroupLags>& lags() const { return lag_watch_.lags(); }
   CoordinatorRegistry& coordinators() { return coordinators_; }
+  GroupTransactions& transactions();
 
  private:
   // Registers a call that the group's coordinator serves.

@@ -9,6 +9,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/transactional_topics.h"
 
 namespace flotilla::broker {
 namespace {
@@ -57,6 +58,7 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.returns_found_timestamps = image.feature_level() >= feature::kKafkaTopics.level;
   config.compression = partition::CodecNamed(EffectiveSetting(image, topic, "compression").value);
   config.tombstone_retention_ms = number("tombstone_retention_ms");
+  config.transactions = metadata::AcceptsTransactions(topic);
   config.shelved = topic.shelved.has_value();
   if (topic.topic_namespace == metadata::kSystemNamespace && topic.name == metadata::kAuditTopic) {
     config.retention_ms = number("retention_ms");

@@ -40,6 +40,7 @@
 #include "server/broker/routing/call_board.h"
 #include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
+#include "server/broker/transactions/transaction_counters.h"
 #include "server/broker/wiring/options.h"
 #include "server/metadata/leader_balance.h"
 
@@ -84,6 +85,7 @@ struct MemberCounters {
   // How far the consumer groups are that this node keeps. Never null.
   std::shared_ptr<const GroupLags> group_lags;
   LockCounters locks;
+  TransactionCounters transactions;
 };
 
 class Member final : private metadata::MetadataListener, private LeaderListener, private raft::GroupSink {

@@ -28,6 +28,7 @@
 #include "flotilla/internal/v1/group_state.pb.h"
 #include "server/coordinator/groups/poll_token.h"
 #include "server/errors/refusal.h"
+#include "server/transaction_types.h"
 #include "storage/base/clock.h"
 #include "storage/base/random.h"
 
@@ -83,6 +84,8 @@ struct PollCall {
     Offset offset;
   };
   std::optional<Skip> skip = {};
+  // The response gets a transactional token.
+  bool transactional = false;
 };
 
 struct JoinCall {
@@ -127,6 +130,18 @@ struct PollGrant {
   std::vector<HeldPartition> partitions;  // by id
   // Static membership: the member that has the caller's instance id. The caller replaces that member when it returns with this token.
   std::string taken_by;
+};
+
+// Whether a transactional token can be committed.
+struct TokenVerdict {
+  enum class Kind : uint8_t {
+    kValid,      // the member owns each partition, and each has the token's mark and first offset, and no pending offset
+    kCommitted,  // it is the member's last committed token
+    kOutdated,
+  };
+  Kind kind = Kind::kOutdated;
+  TransactionId transaction = {};  // of kCommitted
+  std::string why = {};            // of kOutdated, human-readable
 };
 
 class Group {
@@ -231,6 +246,18 @@ class Group {
   void DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now);
   // Notes that the partition's next record, of `bytes` bytes, is too large for its member.
   void NoteNotReceivable(const PartitionId& id, size_t bytes, Now now);
+
+  // --- transactions
+  TokenVerdict CheckToken(const std::string& member, const PollToken& token) const;
+  // Commits the offsets, and remembers the token in the member's row. Requires that CheckToken returned kValid.
+  void CommitToken(const std::string& member, const PollToken& token, TransactionId transaction, Now now);
+  // Whether the transaction has added offsets and its marker has not come. If not, its next offsets need an enlistment.
+  bool IsTransactionOpen(TransactionId transaction) const;
+  // Adds pending offsets, which the caller has fenced. A transaction's pending offset only moves forward. LIMIT_EXCEEDED.
+  Status AddPendingOffsets(TransactionId transaction, const std::map<PartitionId, OffsetCommit>& offsets, Now now);
+  // Commits the transaction's pending offsets, forward only, or drops them. Always changes a row, even if there are none.
+  void ApplyMarker(const TransactionMarker& marker, Now now);
+  bool HasPendingOffset(const PartitionId& id) const;
 
   // --- time
   // Removes the members whose session timeout has passed, and applies the rebalance timeouts of Kafka's protocols.

@@ -34,6 +34,8 @@ inline constexpr size_t kMemberDataBytesMax = size_t{2} << 20;
 // The metadata of one committed offset, as Kafka's offset.metadata.max.bytes, and of all committed offsets of a group.
 inline constexpr size_t kOffsetMetadataBytesMax = 4096;
 inline constexpr size_t kGroupOffsetMetadataBytesMax = size_t{512} << 10;
+// The pending offsets of all open transactions of a group, as rows with their metadata.
+inline constexpr size_t kPendingOffsetsBytesMax = size_t{1} << 20;
 // Further departed members are not written. After a failover, a delayed call of such a member costs one session timeout.
 inline constexpr size_t kDepartedWrittenMax = 5000;
 // Includes the row of the partition's topic, and excludes the offset metadata.
@@ -62,5 +64,6 @@ static_assert(kPartitionsMax * kPartitionRowBytesMax + kMembersMax * kMemberRowB
                       kGroupOffsetMetadataBytesMax + kDepartedWrittenMax * kDepartedRowBytesMax <
                   kRecordBytesMax * 3 / 4,
               "other groups are written in the same batch");
+static_assert(kPendingOffsetsBytesMax <= kRecordBytesMax / 8, "they use half of what the other rows leave");
 
 }  // namespace flotilla::groups::limits

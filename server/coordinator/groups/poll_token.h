@@ -26,6 +26,8 @@ struct PollToken {
   struct Position {
     Offset next;
     Mark mark = 0;
+    // In a transactional token: the committed offset at which the response started.
+    Offset first = {};
     bool operator==(const Position&) const = default;
   };
   // One more than the number of the request's token. 0: the member has had no response yet.
@@ -35,6 +37,8 @@ struct PollToken {
   std::map<PartitionId, Position> offsets = {};
   // Static membership: the member that the token's bearer replaces.
   std::string claims = {};
+  // Only Group::CommitToken commits the offsets.
+  bool transactional = false;
   bool operator==(const PollToken&) const = default;
 };
 
