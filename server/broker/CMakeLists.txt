@@ -60,6 +60,7 @@ flotilla_library(
     groups/group_lag.cc
     groups/group_maintenance.cc
     groups/group_offsets.cc
+    groups/group_participant.cc
     groups/group_rules.cc
     groups/group_stream.cc
     groups/joins.cc

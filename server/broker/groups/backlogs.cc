@@ -11,6 +11,9 @@ namespace {
 // A leader counts a batch with its header, which is smaller than this.
 constexpr size_t kBatchHeaderBytes = 128;
 
+// Polls read up to the last stable offset.
+Offset PollableEnd(const FetchedPartition& fetched) { return fetched.last_stable_offset.value_or(fetched.high_watermark); }
+
 size_t RecordsIn(const FetchedPartition& fetched) {
   size_t records = 0;
   for (const partition::FetchedBatch& batch : fetched.batches) {
@@ -51,7 +54,7 @@ void Backlogs::Learn(const FetchAnswer& answer, size_t records) {
     const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
     if (!topic) continue;
     Known& known = known_[{.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)}];
-    known.end = fetched.status.ok() ? fetched.high_watermark : Offset{};
+    known.end = fetched.status.ok() ? PollableEnd(fetched) : Offset{};
     if (fetched.batches.empty()) continue;
     size_t bytes = 0;
     size_t count = 0;
@@ -82,7 +85,7 @@ bool Suffices(const std::vector<PollRead>& reads, const FetchAnswer& answer, siz
     there += RecordsIn(fetched);
     if (there >= records) return true;
     // The partition has more records. Either the estimate was too small, or no fetch returns more.
-    if (fetched.next_offset < fetched.high_watermark) return reads[i].bytes_max == 0 && there != 0;
+    if (fetched.next_offset < PollableEnd(fetched)) return reads[i].bytes_max == 0 && there != 0;
   }
   return false;
 }

@@ -1,5 +1,5 @@
-// What polls have learned about partitions: their end offsets and record sizes. A member with 60 full partitions that asks for 100 records
-// is served from a batch or two of one partition, instead of a mebibyte of each.
+// What polls have learned about partitions: their last stable offsets and record sizes. A member with 60 full partitions that asks for 100
+// records is served from a batch or two of one partition, instead of a mebibyte of each.
 //
 //   std::vector<PollRead> few = backlogs.Narrow(all, 100);    // empty: fetch all
 //   ... fetch them ...

@@ -24,7 +24,7 @@ v1::GroupState GroupStateOf(const groups::Group& group) {
   return group.PartitionsRebalancing() == 0 ? v1::GROUP_STATE_STABLE : v1::GROUP_STATE_RECONCILING;
 }
 
-// The partitions that have a committed offset or an owner, without their names.
+// The partitions that have a committed offset, a pending offset or an owner, without their names.
 std::map<groups::PartitionId, v1::GroupPartition> PartitionRowsOf(const groups::Group& group) {
   std::map<groups::PartitionId, v1::GroupPartition> rows;
   for (const auto& [id, partition] : group.partitions()) {
@@ -38,6 +38,10 @@ std::map<groups::PartitionId, v1::GroupPartition> PartitionRowsOf(const groups::
   }
   for (const auto& [name, member] : group.members()) {
     for (const groups::PartitionId& id : groups::AssignedPartitions(member.row.classic())) rows[id].set_member(name);
+  }
+  for (const auto& [id, pending] : group.pending().ByPartition()) {
+    rows[id].set_pending_offset(static_cast<int64_t>(pending.next.value()));
+    rows[id].set_pending_transaction_id(static_cast<int64_t>(pending.transaction.value()));
   }
   return rows;
 }

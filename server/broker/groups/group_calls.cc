@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "server/broker/calls/transaction_owners.h"
 #include "server/broker/groups/describe_group.h"
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
@@ -35,6 +36,37 @@ PartitionId PartitionIdOf(const v1::GroupPartition& row) {
   return {.topic = *Uuid::FromText(row.topic().topic_id()), .partition = static_cast<uint32_t>(row.partition())};
 }
 
+// `answer` is that of a fetch at the row's committed offset.
+void FillLag(const ReadAnswer& answer, int64_t wall_ms, v1::GroupPartition* row) {
+  if (!answer.status.ok()) {
+    *row->mutable_lag_error() = ToError(answer.status);
+    return;
+  }
+  const partition::FetchResult& read = answer.result;
+  if (read.oldest_open) *row->mutable_oldest_open_transaction() = DescribeOpenTransaction(*read.oldest_open);
+  const Offset committed{static_cast<uint64_t>(row->offset())};
+  const uint64_t lag = FoundOnlyGap(read) ? 0 : LagRecords(committed, read.log_start_offset, read.last_stable_offset());
+  row->set_lag_records(static_cast<int64_t>(lag));
+  if (lag == 0) {
+    row->set_lag_ms(0);
+  } else if (!read.batches.empty()) {
+    row->set_lag_ms(std::max<int64_t>(0, wall_ms - read.batches.front().header.append_timestamp_ms));
+  }
+  if (row->has_lag_ms()) row->set_standstill_ms(std::clamp<int64_t>(wall_ms - row->commit_time_ms(), 0, row->lag_ms()));
+}
+
+// The partitions that have a committed or a pending offset.
+std::set<PartitionId> PartitionsWithOffsets(const Group& group) {
+  std::set<PartitionId> ids;
+  for (const auto& [id, partition] : group.partitions()) {
+    if (partition.next) ids.insert(id);
+  }
+  for (const auto& [id, pending] : group.pending().ByPartition()) ids.insert(id);
+  return ids;
+}
+
+uint32_t LevelOfPoll(const v1::PollRequest& request) { return request.transactional() ? feature::kTransactions.level : 0; }
+
 uint32_t KafkaLevelIf(bool needed) { return needed ? feature::kKafkaGroups.level : 0; }
 
 uint32_t LevelOfHeartbeat(const v1::HeartbeatRequest& request) {
@@ -44,6 +76,7 @@ uint32_t LevelOfHeartbeat(const v1::HeartbeatRequest& request) {
 uint32_t LevelOfLeave(const v1::LeaveGroupRequest& request) { return KafkaLevelIf(!request.members().empty()); }
 
 uint32_t LevelOfCommit(const v1::CommitOffsetsRequest& request) {
+  if (request.transaction_id() != 0) return feature::kTransactions.level;
   const auto has_metadata = [](const v1::GroupOffset& offset) { return !offset.metadata().empty(); };
   const bool with_metadata = std::any_of(request.offsets().begin(), request.offsets().end(), has_metadata);
   if (with_metadata || request.has_generation() || !request.instance().empty()) return feature::kKafkaGroups.level;
@@ -79,8 +112,9 @@ GroupCalls::GroupCalls(const MemberContext& member, raft::Executor& workers, Ran
       joins_(member_, coordinators_, resolver_),
       classic_waits_(member_, coordinators_),
       maintenance_(member_, coordinators_),
-      lag_watch_(member_, coordinators_) {
-  Register("Poll", &GroupCalls::Poll, {.wait = LongestWaitOf<v1::PollRequest>});
+      lag_watch_(member_, coordinators_),
+      participant_(member_, router_, coordinators_) {
+  Register("Poll", &GroupCalls::Poll, {.wait = LongestWaitOf<v1::PollRequest>, .level = LevelOfPoll});
   Register("JoinGroup", &GroupCalls::JoinGroup,
            {.wait = LongestWaitOf<v1::JoinGroupRequest>, .level = Needs(feature::kSelfFetchingMembers)});
   Register("ConsumerHeartbeat", &GroupCalls::ConsumerHeartbeat, {.level = Needs(feature::kKafkaGroups)});
@@ -112,6 +146,7 @@ void GroupCalls::Tick() {
   joins_.Tick();
   classic_waits_.Tick();
   lag_watch_.Tick();
+  participant_.Tick();
   router_.Tick();
 }
 
@@ -124,17 +159,6 @@ void GroupCalls::WithGroups(uint64_t id, const std::string& group, std::function
     if (!status.ok()) return member_.board.Fail(id, status);
     then(coordinator);
   });
-}
-
-Group* GroupCalls::Current(Coordinator& coordinator, const std::string& name) {
-  Group* group = coordinator.groups().Find(name);
-  if (group == nullptr) return nullptr;
-  group->Expire(coordinator.now());
-  if (group->changed()) {
-    coordinator.WriteSoon();
-    OnGroupChanged(*coordinators_.GroupFor(name), name);
-  }
-  return group;
 }
 
 void GroupCalls::WhenLeaderConfirmed(uint64_t id, Coordinator& coordinator, std::function<void()> then) {
@@ -214,10 +238,10 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
     if (topic) {
       for (const uint32_t number : numbers) offsets.push_back({.partition = {*topic, number}, .start = start});
     } else {
-      for (const auto& [partition, state] : group->partitions()) {
+      for (const PartitionId& partition : PartitionsWithOffsets(*group)) {
         const metadata::Topic* in_use = member_.image().FindTopic(partition.topic);
         const bool seen = in_use != nullptr && security::Sees(member_.image(), member_.board.PrincipalOf(id), *in_use);
-        if (state.next && seen && !in_use->shelved) offsets.push_back({.partition = partition, .start = start});
+        if (seen && !in_use->shelved) offsets.push_back({.partition = partition, .start = start});
       }
     }
     LookUp(id, offsets, false, [this, id, request, &coordinator](const std::map<PartitionId, ReadAnswer>& found) {
@@ -344,27 +368,21 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coord
   // The group may have changed since leadership was confirmed. A reported offset must survive the loss of this leader.
   coordinator.WhenWritten([this, id, offsets, response, now](const Status& written) {
     if (!written.ok()) return member_.board.Fail(id, written);
-    LookUpWaiting(id, offsets, [this, id, response, now](const std::map<PartitionId, ReadAnswer>& found) mutable {
-      for (v1::GroupPartition& row : *response.mutable_partitions()) {
-        const auto at = found.find(PartitionIdOf(row));
-        if (at == found.end()) continue;
-        const partition::FetchResult& read = at->second.result;
-        if (!at->second.status.ok()) {
-          *row.mutable_lag_error() = ToError(at->second.status);
-          continue;
-        }
-        const Offset committed{static_cast<uint64_t>(row.offset())};
-        row.set_lag_records(static_cast<int64_t>(LagRecords(committed, read.log_start_offset, read.high_watermark)));
-        if (row.lag_records() == 0) {
-          row.set_lag_ms(0);
-        } else if (!read.batches.empty()) {
-          row.set_lag_ms(std::max<int64_t>(0, now.wall_ms - read.batches.front().header.append_timestamp_ms));
-        }
-        if (row.has_lag_ms()) row.set_standstill_ms(std::clamp<int64_t>(now.wall_ms - row.commit_time_ms(), 0, row.lag_ms()));
-      }
-      member_.board.Answer(id, response);
-    });
+    LookUpWaiting(id, offsets, std::bind_front(&GroupCalls::AnswerWithLag, this, id, response, now.wall_ms));
   });
+}
+
+void GroupCalls::AnswerWithLag(uint64_t id, const v1::GetGroupResponse& description, int64_t wall_ms,
+                               const std::map<PartitionId, ReadAnswer>& found) {
+  const Caller* caller = member_.board.CallerOf(id);
+  if (caller == nullptr) return;
+  const auto response = std::make_shared<v1::GetGroupResponse>(description);
+  std::vector<v1::OpenTransaction*> open;
+  for (v1::GroupPartition& row : *response->mutable_partitions()) {
+    if (const auto at = found.find(PartitionIdOf(row)); at != found.end()) FillLag(at->second, wall_ms, &row);
+    if (row.has_oldest_open_transaction()) open.push_back(row.mutable_oldest_open_transaction());
+  }
+  AddTransactionOwners(member_, Caller(*caller), std::move(open), [this, id, response] { member_.board.Answer(id, *response); });
 }
 
 void GroupCalls::ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request) {

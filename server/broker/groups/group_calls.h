@@ -12,7 +12,7 @@
 #include "server/broker/groups/classic_waits.h"
 #include "server/broker/groups/group_lag.h"
 #include "server/broker/groups/group_maintenance.h"
-#include "server/broker/groups/group_transactions.h"
+#include "server/broker/groups/group_participant.h"
 #include "server/broker/groups/joins.h"
 #include "server/broker/groups/polls.h"
 #include "server/broker/groups/topic_regex.h"
@@ -29,7 +29,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   size_t polls() const { return polls_.size() + joins_.size() + classic_waits_.size(); }
   const std::shared_ptr<const GroupLags>& lags() const { return lag_watch_.lags(); }
   CoordinatorRegistry& coordinators() { return coordinators_; }
-  GroupTransactions& transactions();
+  GroupTransactions& transactions() { return participant_; }
 
  private:
   // Registers a call that the group's coordinator serves.
@@ -39,8 +39,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   void WhenLeaderConfirmed(uint64_t id, Coordinator& coordinator, std::function<void()> then);
   // Calls `then` with the group's coordinator once that is ready. Otherwise fails the call.
   void WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then);
-  // Returns the group after removing expired members, and notifies its pending calls of that. Null: no such group.
-  groups::Group* Current(Coordinator& coordinator, const std::string& name);
+  groups::Group* Current(Coordinator& coordinator, const std::string& name) { return FindCurrentGroup(coordinators_, coordinator, name); }
   template <typename Response>
   void AnswerWhenWritten(Coordinator& coordinator, uint64_t id, const Response& response);
   // For errors that make a member rejoin: a deposed coordinator must not cause a rebalance.
@@ -52,6 +51,9 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   void JoinGroup(uint64_t id, const v1::JoinGroupRequest& request) { joins_.Begin(id, request); }
   void Get(uint64_t id, const v1::GetGroupRequest& request);
   void Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& coordinator);
+  // Adds the lag and the open transactions that the lookups have found, and responds.
+  void AnswerWithLag(uint64_t id, const v1::GetGroupResponse& description, int64_t wall_ms,
+                     const std::map<groups::PartitionId, ReadAnswer>& found);
   void Reset(uint64_t id, const v1::ResetOffsetsRequest& request);
   void Delete(uint64_t id, const v1::DeleteGroupRequest& request);
 
@@ -74,9 +76,12 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   using OffsetCommits = std::map<groups::PartitionId, groups::OffsetCommit>;
   void Commit(uint64_t id, const v1::CommitOffsetsRequest& request);
   void ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced);
+  void EnlistAndCommit(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
+  void FenceAndCommit(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
   void CommitWithGeneration(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
   void CommitWithEpochs(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
   void CommitWithoutMember(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
+  void AddPendingOffsets(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets, Coordinator& coordinator);
 
   // In group_offsets.cc.
   void GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request);
@@ -129,6 +134,7 @@ class GroupCalls final : public CallService, private CoordinatorRegistry::Listen
   TopicRegexCache topic_regexes_;
   GroupMaintenance maintenance_;
   GroupLagWatch lag_watch_;
+  GroupParticipant participant_;
   uint64_t next_token_ = 1;
   std::map<uint64_t, Lookups> lookups_;                                          // by call
   std::map<uint64_t, std::pair<uint64_t, groups::PartitionId>> lookup_targets_;  // by token

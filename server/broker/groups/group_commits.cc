@@ -1,5 +1,5 @@
 // GroupService.CommitOffsets, on the group's coordinator. A commit is fenced by the member's generation, by the epochs of its partitions,
-// or by the absence of members.
+// or by the absence of members. A commit in a transaction adds pending offsets instead of committed ones.
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/messages/describe.h"
@@ -9,6 +9,20 @@
 
 namespace flotilla::broker {
 namespace {
+
+TransactionId TransactionOfCommit(const v1::CommitOffsetsRequest& request) {
+  return TransactionId{static_cast<uint64_t>(request.transaction_id())};
+}
+
+// Returns the error with which Kafka's protocols fence the commit.
+Status AcceptKafkaCommit(groups::Group& group, const v1::CommitOffsetsRequest& request,
+                         const std::map<groups::PartitionId, groups::OffsetCommit>& offsets, groups::Now now) {
+  if (!group.HasClassicMembers()) return groups::ConsumerGroup(group).AcceptCommit(IdentityOf(request), request.generation(), offsets, now);
+  Status status = groups::ClassicGroup(group).AcceptCommit(IdentityOf(request), request.generation(), now);
+  // As in Kafka, the current generation may add pending offsets while the leader assigns. The next owner waits for them.
+  if (request.transaction_id() != 0 && RefusalOf(status) == Refusal::kRebalanceInProgress) return {};
+  return status;
+}
 
 Status Fenced(const v1::CommitOffsetsRequest& request, const groups::PartitionId& partition, const metadata::Image& image) {
   const metadata::Topic* topic = TopicInUse(image, partition.topic);
@@ -43,19 +57,33 @@ void GroupCalls::ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& requ
         .metadata = commit.metadata()};
   }
   WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
-    if (request.has_generation()) return CommitWithGeneration(id, request, offsets, coordinator);
-    if (IsFencedByEpoch(request)) return CommitWithEpochs(id, request, offsets, coordinator);
-    CommitWithoutMember(id, request, offsets, coordinator);
+    request.transaction_id() == 0 ? FenceAndCommit(id, request, offsets, coordinator) : EnlistAndCommit(id, request, offsets, coordinator);
   });
+}
+
+// The member is fenced after the enlistment, during which a rebalance may give its partitions to a member that reads the committed offsets.
+void GroupCalls::EnlistAndCommit(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
+                                 Coordinator& coordinator) {
+  participant_.WhenEnlisted(coordinator, request.group(), TransactionOfCommit(request),
+                            [this, id, request, offsets, &coordinator](const Status& enlisted) {
+                              enlisted.ok() ? FenceAndCommit(id, request, offsets, coordinator) : member_.board.Fail(id, enlisted);
+                            });
+}
+
+void GroupCalls::FenceAndCommit(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
+                                Coordinator& coordinator) {
+  if (request.has_generation()) return CommitWithGeneration(id, request, offsets, coordinator);
+  if (IsFencedByEpoch(request)) return CommitWithEpochs(id, request, offsets, coordinator);
+  if (request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);
+  CommitWithoutMember(id, request, offsets, coordinator);
 }
 
 void GroupCalls::CommitWithGeneration(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
                                       Coordinator& coordinator) {
   groups::Group* group = Current(coordinator, request.group());
   if (group == nullptr) return FailWhenConfirmed(coordinator, id, groups::UnknownMember(request.group(), request.member()));
-  Status status = group->HasClassicMembers()
-                      ? groups::ClassicGroup(*group).AcceptCommit(IdentityOf(request), request.generation(), coordinator.now())
-                      : groups::ConsumerGroup(*group).AcceptCommit(IdentityOf(request), request.generation(), offsets, coordinator.now());
+  Status status = AcceptKafkaCommit(*group, request, offsets, coordinator.now());
+  if (status.ok() && request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);
   if (status.ok()) status = group->CheckCommitLimits(offsets);
   if (!status.ok()) return FailWhenConfirmed(coordinator, id, status);
   group->Overwrite(offsets, coordinator.now());
@@ -70,6 +98,7 @@ void GroupCalls::CommitWithEpochs(uint64_t id, const v1::CommitOffsetsRequest& r
   if (const groups::PartitionId* fenced = group->FirstFenced(request.member(), offsets)) {
     return FailWhenConfirmed(coordinator, id, Fenced(request, *fenced, member_.image()));
   }
+  if (request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);
   if (Status status = group->CheckCommitLimits(offsets); !status.ok()) return member_.board.Fail(id, status);
   group->Commit(offsets, coordinator.now());
   AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
@@ -83,6 +112,13 @@ void GroupCalls::CommitWithoutMember(uint64_t id, const v1::CommitOffsetsRequest
   if (Status status = group.CheckCommitLimits(offsets); !status.ok()) return member_.board.Fail(id, status);
   group.Reset(offsets, coordinator.now());
   AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
+}
+
+void GroupCalls::AddPendingOffsets(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
+                                   Coordinator& coordinator) {
+  groups::Group& group = coordinator.groups().Make(request.group());
+  const Status status = group.AddPendingOffsets(TransactionOfCommit(request), offsets, coordinator.now());
+  status.ok() ? AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse()) : member_.board.Fail(id, status);
 }
 
 }  // namespace flotilla::broker

@@ -151,10 +151,11 @@ void GroupLagWatch::OnRead(uint64_t token, ReadAnswer answer) {
   LogBounds& seen = seen_.at(request.partition);
   const partition::FetchResult& read = answer.result;
   // A shorter log has other records at these offsets.
-  if (read.high_watermark < seen.end) seen.appended_at_ms.clear();
+  if (read.last_stable_offset() < seen.end) seen.appended_at_ms.clear();
   seen.known = true;
   seen.log_start = read.log_start_offset;
-  seen.end = read.high_watermark;
+  seen.end = read.last_stable_offset();
+  if (request.record && !trimmed && FoundOnlyGap(read)) seen.in_last_gap.insert(*request.record);
   if (request.record && !read.batches.empty()) seen.appended_at_ms[*request.record] = read.batches.front().header.append_timestamp_ms;
 }
 
@@ -170,8 +171,8 @@ void GroupLagWatch::Publish() {
     lag.group = committed.group;
     lag.topic = topic->name;
     lag.partition = committed.partition.partition;
-    lag.records = LagRecords(committed.next, seen.log_start, seen.end);
     const std::optional<Offset> next = seen.NextOf(committed.next);
+    lag.records = next ? seen.end - *next : 0;
     if (!next) {
       lag.waiting_ms = lag.standing_ms = 0;
     } else if (const auto appended = seen.appended_at_ms.find(*next); appended != seen.appended_at_ms.end()) {

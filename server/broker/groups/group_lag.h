@@ -13,6 +13,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,10 +24,15 @@ namespace flotilla::broker {
 // The most (group, partition) pairs that one node reports. Each pair is three metric series.
 inline constexpr size_t kGroupLagsMax = 1000;
 
-// The lag in records at the `committed` offset. Trimmed records do not count.
+// The lag in records at the `committed` offset. `end` is the last stable offset. Trimmed records do not count.
 inline uint64_t LagRecords(Offset committed, Offset log_start, Offset end) {
   const Offset next = std::max(committed, log_start);
   return next < end ? end - next : 0;
+}
+
+// Whether a fetch found only aborted or compacted records up to the last stable offset. A reader has nothing left to read then.
+inline bool FoundOnlyGap(const partition::FetchResult& read) {
+  return read.batches.empty() && read.start_offset < read.next_offset && read.last_stable_offset() <= read.next_offset;
 }
 
 // NO_LEADER if this node knows of no leader of the partition. A read of its offsets would then only wait for its timeout.
@@ -68,13 +74,14 @@ class GroupLagWatch final : private ReadSink {
   struct LogBounds {
     bool known = false;
     Offset log_start;
-    Offset end;
+    Offset end;                                // the last stable offset
     std::map<Offset, int64_t> appended_at_ms;  // of the records at committed offsets
+    std::set<Offset> in_last_gap;              // the committed offsets from which this scan found no record to read
 
     // The offset of a group's next record; nothing if no lag is known.
     std::optional<Offset> NextOf(Offset committed) const {
       const Offset next = std::max(committed, log_start);
-      return known && next < end ? std::optional(next) : std::nullopt;
+      return known && next < end && !in_last_gap.contains(next) ? std::optional(next) : std::nullopt;
     }
   };
   struct OffsetRequest {

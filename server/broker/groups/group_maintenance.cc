@@ -27,6 +27,17 @@ std::set<std::pair<std::string, Uuid>> MissingTopicsOf(const groups::GroupTable&
 
 }  // namespace
 
+groups::Group* FindCurrentGroup(CoordinatorRegistry& coordinators, Coordinator& coordinator, const std::string& name) {
+  groups::Group* group = coordinator.groups().Find(name);
+  if (group == nullptr) return nullptr;
+  group->Expire(coordinator.now());
+  if (group->changed()) {
+    coordinator.WriteSoon();
+    coordinators.NoteChange(coordinator.group(), name);
+  }
+  return group;
+}
+
 void GroupMaintenance::Tick() {
   if (check_at_ > member_.time.now()) return;
   check_at_ = member_.time.In(kGroupCheckInterval);

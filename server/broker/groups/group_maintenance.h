@@ -1,9 +1,15 @@
 // The periodic work on the groups that this node coordinates: timeouts, new and deleted topics, and offset retention. Executor only.
 #pragma once
 
+#include <string>
+
 #include "server/broker/coordinators/coordinator_registry.h"
 
 namespace flotilla::broker {
+
+// Returns the group after removing expired members, and notifies its pending calls of that. Null: no such group. Requires
+// coordinator.ready().
+groups::Group* FindCurrentGroup(CoordinatorRegistry& coordinators, Coordinator& coordinator, const std::string& name);
 
 class GroupMaintenance {
  public:

@@ -22,6 +22,14 @@ v1::GroupOffset OffsetOf(const metadata::Topic& topic, uint32_t partition, const
   return offset;
 }
 
+// The partitions of one topic are added in a row.
+void AddPendingPartition(const metadata::Topic& topic, uint32_t partition, v1::GetOffsetsResponse* response) {
+  if (response->pending().empty() || response->pending().rbegin()->topic().name() != topic.name) {
+    *response->add_pending()->mutable_topic() = RefOf(topic);
+  }
+  response->mutable_pending()->rbegin()->add_partitions(static_cast<int32_t>(partition));
+}
+
 Status StillSubscribed(const Group& group, const Group::Member& member, const std::string& topic) {
   return Refuse(Refusal::kConsumerGroupActive, "member " + Quoted(member.row.member()) + " of group " + Quoted(group.name()) +
                                                    " subscribes to topic " + Quoted(topic) +
@@ -57,14 +65,21 @@ void GroupCalls::AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& requ
   v1::GetOffsetsResponse response;
   const Group* group = coordinator.groups().Find(request.group());
   if (group == nullptr) return AnswerWhenWritten(coordinator, id, response);
-  for (const auto& [partition, state] : group->partitions()) {
+  const auto listed_topic = [&](const groups::PartitionId& partition) -> const metadata::Topic* {
     const metadata::Topic* topic = TopicInUse(member_.image(), partition.topic);
-    if (topic == nullptr || !state.next || (only && *only != topic->id)) continue;
-    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic)) continue;
-    *response.add_offsets() = OffsetOf(*topic, partition.partition, state);
+    if (topic == nullptr || (only && *only != topic->id)) return nullptr;
+    return security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic) ? topic : nullptr;
+  };
+  for (const auto& [partition, state] : group->partitions()) {
+    const metadata::Topic* topic = state.next ? listed_topic(partition) : nullptr;
+    if (topic != nullptr) *response.add_offsets() = OffsetOf(*topic, partition.partition, state);
   }
-  std::stable_sort(response.mutable_offsets()->begin(), response.mutable_offsets()->end(),
-                   [](const v1::GroupOffset& a, const v1::GroupOffset& b) { return a.topic().name() < b.topic().name(); });
+  for (const auto& [partition, pending] : group->pending().ByPartition()) {
+    if (const metadata::Topic* topic = listed_topic(partition)) AddPendingPartition(*topic, partition.partition, &response);
+  }
+  const auto by_topic = [](const auto& a, const auto& b) { return a.topic().name() < b.topic().name(); };
+  std::stable_sort(response.mutable_offsets()->begin(), response.mutable_offsets()->end(), by_topic);
+  std::sort(response.mutable_pending()->begin(), response.mutable_pending()->end(), by_topic);
   AnswerWhenWritten(coordinator, id, response);
 }
 
@@ -88,8 +103,14 @@ void GroupCalls::AnswerDeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest
     return member_.board.Fail(id, StillSubscribed(*group, *asker, topic.name));
   v1::DeleteOffsetsResponse response;
   std::vector<groups::PartitionId> ids;
+  const auto is_named = [&](const groups::PartitionId& partition) {
+    return partition.topic == topic.id && (only.empty() || only.contains(partition.partition));
+  };
+  for (const auto& [partition, pending] : group->pending().ByPartition()) {
+    if (is_named(partition) && !group->partitions().contains(partition)) ids.push_back(partition);
+  }
   for (const auto& [partition, state] : group->partitions()) {
-    if (partition.topic != topic.id || (!only.empty() && !only.contains(partition.partition))) continue;
+    if (!is_named(partition)) continue;
     ids.push_back(partition);
     if (state.next) *response.add_offsets() = OffsetOf(topic, partition.partition, state);
   }

@@ -212,6 +212,10 @@ Status CheckLeavingMembers(const v1::LeaveGroupRequest& request) {
 }
 
 Status CheckCommit(const v1::CommitOffsetsRequest& request) {
+  if (request.transaction_id() < 0) {
+    return Wrong("transaction_id",
+                 "transaction_id " + std::to_string(request.transaction_id()) + " is negative; use the id that Begin returned");
+  }
   if (request.has_generation()) FLOTILLA_RETURN_IF_ERROR(CheckFencedMember(IdentityOf(request), request.generation()));
   if (IsFencedByEpoch(request)) FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
   if (!request.offsets().empty() && static_cast<size_t>(request.offsets_size()) <= limits::kRequestItemsMax) return {};

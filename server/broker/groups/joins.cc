@@ -90,7 +90,12 @@ void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced)
   MaybeAnswer(id);
 }
 
-bool Joins::IsReadable(const HeldPartition& held) const { return held.next && TopicInUse(member_.image(), held.id.topic) != nullptr; }
+bool Joins::IsReadable(const Join& join, const HeldPartition& held) const {
+  if (!held.next || TopicInUse(member_.image(), held.id.topic) == nullptr) return false;
+  if (!held.has_pending_offset) return true;
+  const auto reads = join.call.reads.find(held.id);
+  return reads != join.call.reads.end() && reads->second == held.epoch;
+}
 
 void Joins::MaybeAnswer(uint64_t id) {
   const auto found = joins_.find(id);
@@ -104,7 +109,8 @@ void Joins::MaybeAnswer(uint64_t id) {
   group->Grant(member, coordinator.now());
   if (group->changed()) coordinator.WriteSoon();
   const std::vector<HeldPartition> held = group->HeldBy(member);
-  const bool lacks_offset = std::any_of(held.begin(), held.end(), [](const HeldPartition& partition) { return !partition.next; });
+  const bool lacks_offset = std::any_of(held.begin(), held.end(),
+                                        [](const HeldPartition& partition) { return !partition.next && !partition.has_pending_offset; });
   if (lacks_offset && join.search_at <= member_.time.now()) return Search(id, held);
   if (!lacks_offset) join.search_at = 0;
   const bool expired = !group->members().contains(member);
@@ -131,7 +137,7 @@ void Joins::Search(uint64_t id, const std::vector<HeldPartition>& held) {
 bool Joins::AssignmentChanged(const Join& join, const std::vector<HeldPartition>& held) const {
   size_t known = 0;
   for (const HeldPartition& partition : held) {
-    if (!IsReadable(partition)) continue;
+    if (!IsReadable(join, partition)) continue;
     const auto reads = join.call.reads.find(partition.id);
     if (reads == join.call.reads.end() || reads->second != partition.epoch) return true;
     if (partition.revoked != join.notified_revoked.contains(partition.id)) return true;
@@ -147,7 +153,7 @@ void Joins::End(uint64_t id, const std::vector<HeldPartition>& held, Group* grou
   join.caller.group = join.group;
   std::set<PartitionId> revoked;
   for (const HeldPartition& partition : held) {
-    if (!IsReadable(partition)) continue;
+    if (!IsReadable(join, partition)) continue;
     member_.authorizer.Use(join.caller, partition.id.topic);  // the member's fetches do not name the group
     v1::AssignedPartition& row = *response.add_partitions();
     *row.mutable_topic() = RefOf(*member_.image().FindTopic(partition.id.topic));

@@ -59,8 +59,9 @@ class Joins {
   void Reauthorize();
   // Returns the ids of the matching joins. Callers iterate over ids, because handling one join may end others.
   std::vector<uint64_t> Find(const std::function<bool(const Join&)>& which) const;
-  // Whether the client can read the partition: it has a committed offset, and this node knows the topic.
-  bool IsReadable(const groups::HeldPartition& held) const;
+  // Whether the client can read the partition: it has a committed offset, and this node knows the topic. A pending offset holds back a
+  // client that is not reading the partition yet.
+  bool IsReadable(const Join& join, const groups::HeldPartition& held) const;
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;

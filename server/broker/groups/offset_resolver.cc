@@ -58,8 +58,8 @@ void OffsetResolver::OnRead(uint64_t token, ReadAnswer answer) {
   Finding& finding = *lookup.finding;
   Coordinator& coordinator = coordinators_.CoordinatorOf(finding.coordinator);
   groups::Group* group = coordinator.ready() ? coordinator.groups().Find(finding.group) : nullptr;
-  // A partition without a leader is looked up again by the next call.
-  if (group != nullptr && answer.status.ok()) {
+  // A partition without a leader is looked up again by the next call. So is one with a pending offset, which may be below the start offset.
+  if (group != nullptr && answer.status.ok() && !group->HasPendingOffset(lookup.partition)) {
     group->Begin(lookup.partition, answer.result.start_offset, coordinator.now());
     coordinator.WriteSoon();
   }
@@ -74,6 +74,7 @@ void OffsetResolver::FollowRecoveries(const std::vector<HeldPartition>& partitio
     if (topic == nullptr || held.id.partition >= topic->partitions.size()) continue;
     const auto* survival = image.survivals.Find(topic->partitions[held.id.partition]->group);
     if (survival == nullptr || (*survival)->next_life.incarnation == held.recovery) continue;
+    if (held.has_pending_offset) continue;  // that offset may be beyond the surviving log too, so the check waits for the marker
     group->AcceptRecovery(held.id, (*survival)->next_life.incarnation);
     if (!held.next || *held.next <= (*survival)->end) continue;
     v1::PollNotice& notice = AddNotice(image, v1::POLL_NOTICE_KIND_LOG_CUT, held.id, notices);

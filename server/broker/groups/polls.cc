@@ -74,7 +74,8 @@ void Polls::Begin(uint64_t id, const v1::PollRequest& request) {
 }
 
 groups::PollCall Polls::CallOf(uint64_t id, const v1::PollRequest& request, const groups::PollToken& done) const {
-  groups::PollCall call{.from = MemberCallOf(request, member_.board.CallerOf(id)), .done = done, .skip = {}};
+  groups::PollCall call{
+      .from = MemberCallOf(request, member_.board.CallerOf(id)), .done = done, .skip = {}, .transactional = request.transactional()};
   if (request.has_skip()) {
     const metadata::Topic* topic = member_.image().FindTopic(metadata::kDefaultNamespace, request.skip().topic());
     if (topic != nullptr) {
@@ -210,6 +211,15 @@ std::vector<PollRead> Polls::ReadsOf(Poll* poll, const groups::Group& group) {
     const auto at = group.partitions().find(held.id);
     if (at == group.partitions().end() || TopicInUse(member_.image(), held.id.topic) == nullptr) continue;
     const groups::Group::Partition& state = at->second;
+    if (group.HasPendingOffset(held.id)) {
+      poll->held_back.push_back(held.id);
+      continue;
+    }
+    // A marker came after the grant. The next poll resolves the start offset or the unsafe recovery that had to wait for it.
+    if (held.has_pending_offset) {
+      poll->until = 0;
+      continue;
+    }
     if (!state.next || state.mark != held.mark) continue;
     if (state.not_receivable_bytes > AnswerBytes(poll->request) && now - state.not_receivable_at < kNotReceivableFor) {
       ReportNotReceivable(poll, held.id, {.offset = *state.next, .bytes = state.not_receivable_bytes});
@@ -258,7 +268,7 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
     failed |= !fetched.status.ok();
     FollowReadTime(&poll, group, fetched);
     if (fetched.status.reason() == Reason::kOffsetOutOfRange) ResetOutOfRange(&poll, group, fetched);
-    if (fetched.status.ok() && fetched.batches.empty()) SkipCompactedGap(poll, group, fetched);
+    if (fetched.status.ok() && fetched.batches.empty()) SkipGap(poll, group, fetched);
   }
   if (records) return Compose(id, *std::move(answer));
   if (!failed || !poll.response.notices().empty()) return End(id);
@@ -266,8 +276,9 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
   poll.until = member_.time.In(kAfterError);
 }
 
-// Compaction removes records. The committed offset skips the gap, so that the gap does not count as lag.
-void Polls::SkipCompactedGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched) {
+// The committed offset skips compacted and aborted records, so that they do not count as lag. It does so only if the fetch found no record.
+// Otherwise it would leave the first offset of a transactional token, whose commit would then fail.
+void Polls::SkipGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched) {
   const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
   if (!topic || fetched.next_offset == fetched.start_offset) return;
   const PartitionId id{.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)};
@@ -399,6 +410,12 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
     const auto read = composed.next.find(held.id);
     if (read != composed.next.end()) poll.grant.token.offsets[held.id] = {.next = read->second, .mark = held.mark};
   }
+  if (poll.grant.token.transactional) {
+    for (const PollRead& read : poll.reads) {
+      const auto position = poll.grant.token.offsets.find(read.partition);
+      if (position != poll.grant.token.offsets.end()) position->second.first = read.next;
+    }
+  }
   poll.records = composed.records;
   End(id);
 }
@@ -460,13 +477,18 @@ void Polls::OnDropped(GroupId group, const Status& why) {
   for (const uint64_t id : lost) Fail(id, why);
 }
 
+bool Polls::ShouldPollAgain(const Poll& poll, const groups::Group& group) {
+  const auto is_freed = [&group](const PartitionId& partition) { return !group.HasPendingOffset(partition); };
+  return group.NeedsRebalance(poll.request.member()) || std::any_of(poll.held_back.begin(), poll.held_back.end(), is_freed);
+}
+
 void Polls::OnGroupChanged(GroupId coordinator, const std::string& name) {
   std::vector<uint64_t> unsettled;
   for (auto& [id, poll] : polls_) {
     if (poll.coordinator != coordinator || poll.request.group() != name) continue;
     if (poll.stage != Stage::kReading && poll.stage != Stage::kWaiting) continue;
     const groups::Group* group = GroupOf(poll);
-    if (group == nullptr || group->NeedsRebalance(poll.request.member())) unsettled.push_back(id);
+    if (group == nullptr || ShouldPollAgain(poll, *group)) unsettled.push_back(id);
   }
   for (const uint64_t id : unsettled) End(id);
 }

@@ -3,8 +3,8 @@
 //
 //   polls.Begin(id, request);          // of the board; answered there
 //
-// A pending poll returns empty as soon as its member should call again: a newer poll of the member arrived, or a rebalance affects it.
-// Executor only.
+// A pending poll returns empty as soon as its member should call again: a newer poll of the member arrived, a rebalance affects it, or a
+// transaction marker has freed a partition that pending offsets held back. Executor only.
 #pragma once
 
 #include <cstdint>
@@ -50,7 +50,8 @@ class Polls final {
     v1::PollResponse response;  // without token and records
     std::string records;        // as fields of the response
     raft::Tick until = 0;
-    std::vector<PollRead> reads;  // in the order in which the answer is filled
+    std::vector<PollRead> reads;                 // in the order in which the answer is filled
+    std::vector<groups::PartitionId> held_back;  // by pending offsets
     // If not empty, only these are being fetched. All partitions are fetched if these have not answered by `narrow_until`.
     std::vector<PollRead> narrow;
     raft::Tick narrow_until = 0;
@@ -68,7 +69,7 @@ class Polls final {
   void OnFetched(uint64_t id, Result<FetchAnswer> answer);
   // Handles a committed offset that is outside the log.
   void ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
-  void SkipCompactedGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
+  void SkipGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
   // Compacted topics: records since when the group reads, and adds a notice if it may have missed tombstones.
   void FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void Compose(uint64_t id, FetchAnswer answer);
@@ -80,6 +81,7 @@ class Polls final {
   // Fails the pending polls whose caller has lost a permission.
   void Reauthorize();
   void EndOthersOf(uint64_t id, const Poll& poll);
+  static bool ShouldPollAgain(const Poll& poll, const groups::Group& group);
   groups::Group* GroupOf(const Poll& poll);
   v1::PollNotice& Notice(Poll* poll, v1::PollNoticeKind kind, const groups::PartitionId& partition);
   void ReportNotReceivable(Poll* poll, const groups::PartitionId& partition, const PolledRecords::TooLarge& record);

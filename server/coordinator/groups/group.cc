@@ -84,6 +84,7 @@ void Group::ForgetTopic(const Uuid& topic) {
 
 void Group::DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now) {
   for (const PartitionId& id : ids) {
+    pending_.Drop(id);
     const auto at = partitions_.find(id);
     const auto owner = at == partitions_.end() ? members_.end() : members_.find(at->second.holder);
     if (owner != members_.end() && owner->second.row.has_consumer()) {
@@ -154,7 +155,7 @@ Result<PollGrant> Group::Poll(const PollCall& call, Now now) {
       return Replaced(id, id);
     }
   }
-  PollToken token{.number = call.done.number + 1, .stamp = random_.Next()};
+  PollToken token{.number = call.done.number + 1, .stamp = random_.Next(), .transactional = call.transactional};
   if (!members_.contains(id)) {
     if (const Member* holder = HolderOf(call.from.instance, id); holder != nullptr && holder->row.member() != call.done.claims) {
       const std::string other = holder->row.member();
@@ -238,7 +239,8 @@ std::vector<HeldPartition> Group::HeldBy(const std::string& member) const {
                     .suspected_poison = partition.next && *partition.next < partition.poison_suspected_until,
                     .lost_deliveries = partition.lost_deliveries,
                     .epoch = partition.epoch,
-                    .revoked = partition.target != member});
+                    .revoked = partition.target != member,
+                    .has_pending_offset = HasPendingOffset(id)});
   }
   return held;
 }
@@ -419,7 +421,8 @@ void Group::Leave(const std::string& id, const PollToken& done, Now now) {
   const auto found = members_.find(id);
   if (found != members_.end()) {
     const auto last = answered_.find(id);
-    if (last != answered_.end() && last->second.number == done.number) found->second.uncommitted.clear();
+    // A transactional token does not show that its records were processed.
+    if (last != answered_.end() && last->second.number == done.number && !done.transactional) found->second.uncommitted.clear();
     Remove(id, "", "member " + Quoted(id) + " left", now);
   }
   NoteDeparted(id, "", now);
@@ -438,6 +441,7 @@ void Group::Move(const PartitionId& id, Partition* partition, Offset next, Now n
 }
 
 void Group::Commit(const PollToken& done, Now now) {
+  if (done.transactional) return;
   for (const auto& [id, commit] : done.offsets) {
     const auto at = partitions_.find(id);
     if (at == partitions_.end() || at->second.mark != commit.mark || !at->second.next || commit.next <= *at->second.next) continue;
@@ -482,11 +486,13 @@ Status Group::CheckCommitLimits(const std::map<PartitionId, OffsetCommit>& offse
     added_bytes += commit.metadata.size();
     freed_bytes += known ? at->second.metadata.size() : 0;
   }
-  if (fresh != 0 && partitions_.size() + fresh > limits::kPartitionsMax) {
-    return TooMany("partitions in group " + Quoted(name_), partitions_.size() + fresh, limits::kPartitionsMax).With("field", "offsets");
+  if (fresh == 0 && added_bytes <= freed_bytes) return {};
+  const Growth reserved = PendingGrowth();
+  if (const size_t count = partitions_.size() + reserved.partitions + fresh; fresh != 0 && count > limits::kPartitionsMax) {
+    return TooMany("partitions in group " + Quoted(name_), count, limits::kPartitionsMax).With("field", "offsets");
   }
   if (added_bytes <= freed_bytes) return {};
-  size_t bytes = added_bytes - freed_bytes;
+  size_t bytes = reserved.metadata_bytes + added_bytes - freed_bytes;
   for (const auto& [id, partition] : partitions_) bytes += partition.metadata.size();
   if (bytes <= limits::kGroupOffsetMetadataBytesMax) return {};
   return TooMany("bytes of offset metadata in group " + Quoted(name_), bytes, limits::kGroupOffsetMetadataBytesMax)
@@ -504,6 +510,7 @@ void Group::AdvanceTo(const PartitionId& id, Offset offset, Now now) {
 }
 
 void Group::ResetTo(const PartitionId& id, Offset offset, Now now) {
+  pending_.Drop(id);
   Partition& partition = partitions_[id];
   partition.mark = random_.Next();
   RaiseEpoch(&partition, now);
@@ -556,7 +563,7 @@ void Group::Expire(Now now) {
 }
 
 bool Group::IsExpired(int64_t wall_ms) const {
-  if (!IsIdle()) return false;
+  if (!IsIdle() || !pending_.empty()) return false;
   int64_t last = row_.empty_since_ms();
   if (row_.has_classic() && partitions_.empty()) return wall_ms - last > limits::kEmptyClassicRetentionMillis;
   for (const auto& [id, partition] : partitions_) last = std::max(last, partition.committed_at_ms);

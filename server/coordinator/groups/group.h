@@ -26,6 +26,7 @@
 #include <vector>
 
 #include "flotilla/internal/v1/group_state.pb.h"
+#include "server/coordinator/groups/pending_offsets.h"
 #include "server/coordinator/groups/poll_token.h"
 #include "server/errors/refusal.h"
 #include "server/transaction_types.h"
@@ -122,6 +123,8 @@ struct HeldPartition {
   Epoch epoch = 0;
   // A rebalance moves the partition to another member.
   bool revoked = false;
+  // An open transaction may move the committed offset, so no member may start to read there.
+  bool has_pending_offset = false;
 };
 
 struct PollGrant {
@@ -220,7 +223,8 @@ class Group {
   void RemoveAllKafkaMembers(const std::string& why, Now now);
 
   // --- committed offsets
-  // LIMIT_EXCEEDED: the group would have too many partitions or too much offset metadata. Call before Commit, Overwrite and Reset.
+  // LIMIT_EXCEEDED: the group would have too many partitions or too much offset metadata, counting its pending offsets. Call before
+  // Commit, Overwrite and Reset.
   Status CheckCommitLimits(const std::map<PartitionId, OffsetCommit>& offsets) const;
   // Returns the first partition that the member does not own at the given epoch; null if it owns them all.
   const PartitionId* FirstFenced(const std::string& member, const std::map<PartitionId, OffsetCommit>& offsets) const;
@@ -234,7 +238,7 @@ class Group {
   void Begin(const PartitionId& id, Offset offset, Now now);
   // Moves the committed offset forward, never back. Poll tokens stay valid.
   void AdvanceTo(const PartitionId& id, Offset offset, Now now);
-  // Resets the committed offset. Earlier poll tokens commit nothing afterwards. The partition may be new to the group.
+  // Resets the committed offset. Earlier poll tokens and pending offsets commit nothing afterwards. The partition may be new to the group.
   void ResetTo(const PartitionId& id, Offset offset, Now now);
   // Notes that the committed offset accounts for this unsafe recovery of the partition.
   void AcceptRecovery(const PartitionId& id, uint64_t recovery);
@@ -242,7 +246,7 @@ class Group {
   void NoteReadSince(const PartitionId& id, int64_t since_ms);
   // Drops the committed offsets of a deleted topic.
   void ForgetTopic(const Uuid& topic);
-  // Deletes the committed offsets of these partitions. No member may subscribe to the topic.
+  // Deletes the committed and pending offsets of these partitions. No member may subscribe to the topic.
   void DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now);
   // Notes that the partition's next record, of `bytes` bytes, is too large for its member.
   void NoteNotReceivable(const PartitionId& id, size_t bytes, Now now);
@@ -264,18 +268,19 @@ class Group {
   void Expire(Now now);
   // Whether the group has no member and no reserved member id.
   bool IsIdle() const { return members_.empty() && classic_.reserved_until.empty(); }
-  // Whether the group has had no member and no commit for the offset retention time.
+  // Whether the group has had no member and no commit for the offset retention time, and has no open transaction.
   bool IsExpired(int64_t wall_ms) const;
 
   // --- views
   const std::string& name() const { return name_; }
   const std::map<std::string, Member>& members() const { return members_; }
   const std::map<PartitionId, Partition>& partitions() const { return partitions_; }
+  const PendingOffsets& pending() const { return pending_; }
   // Holds the time and the reason of the last rebalance.
   const internal::v1::GroupRow& row() const { return row_; }
   bool HasClassicMembers() const { return row_.has_classic() && !members_.empty(); }
   // Whether clients are told of the group. A refused call can leave a group that has nothing to show.
-  bool IsVisible() const { return !members_.empty() || !partitions_.empty() || row_.has_classic(); }
+  bool IsVisible() const { return !members_.empty() || !partitions_.empty() || !pending_.empty() || row_.has_classic(); }
   // The union of all members' subscriptions.
   std::set<std::string> Subscriptions() const;
   // Returns a member that subscribes to the topic; null if there is none. An unknown subscription includes every topic.
@@ -313,6 +318,10 @@ class Group {
     std::optional<MonotonicTime> initial_delay_until;
     std::map<std::string, MonotonicTime> reserved_until;  // by member id
   };
+  struct Growth {
+    size_t partitions = 0;
+    size_t metadata_bytes = 0;
+  };
 
   Status Replaced(const std::string& member, const std::string& by) const;
   const Member* HolderOf(const std::string& instance, const std::string& but) const;
@@ -323,6 +332,8 @@ class Group {
   // How much of a row counts against limits::kMemberDataBytesMax, and whether all members together may have `bytes`.
   static size_t DataBytesOf(const internal::v1::MemberRow& row);
   Status CheckDataBytes(size_t bytes) const;
+  // The most that the pending offsets can add to the committed ones. A marker cannot be refused, so the limits reserve this much.
+  Growth PendingGrowth() const;
   Status CheckNotClassic() const;
   void Admit(const MemberCall& call, Now now);
   void Update(Member* member, const MemberCall& call, bool self_fetching, Now now);
@@ -345,6 +356,7 @@ class Group {
   internal::v1::GroupRow row_;
   std::map<std::string, Member> members_;
   std::map<PartitionId, Partition> partitions_;
+  PendingOffsets pending_;
   std::map<std::string, DepartedMember> departed_;
   std::map<Uuid, uint32_t> partitions_at_first_;
   TopicShapes shapes_;

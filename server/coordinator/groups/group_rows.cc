@@ -1,5 +1,6 @@
 // Converts a group's state to rows of the log, and back.
 #include <optional>
+#include <utility>
 
 #include "server/coordinator/groups/group.h"
 #include "server/coordinator/groups/limits.h"
@@ -20,11 +21,44 @@ Result<PartitionId> IdOf(const internal::v1::GroupPartitionKey& key) {
   return PartitionId{.topic = *topic, .partition = key.partition()};
 }
 
+void AddPendingRows(PendingOffsets* pending, bool everything, internal::v1::GroupChange* change) {
+  for (const TransactionId id : pending->TakeChanged(everything)) {
+    const auto found = pending->transactions().find(id);
+    if (found == pending->transactions().end()) {
+      change->add_removed_pending(id.value());
+      continue;
+    }
+    internal::v1::PendingOffsetsRow& row = *change->add_pending();
+    row.set_transaction_id(id.value());
+    row.set_start_time_ms(found->second.start_time_ms);
+    for (const auto& [partition, offset] : found->second.offsets) {
+      internal::v1::PendingOffsetRow& offset_row = *row.add_offsets();
+      *offset_row.mutable_key() = KeyOf(partition);
+      offset_row.set_next_offset(offset.next.value());
+      offset_row.set_metadata(offset.metadata);
+    }
+  }
+}
+
+Status ApplyPendingRows(const internal::v1::GroupChange& change, PendingOffsets* pending) {
+  for (const uint64_t id : change.removed_pending()) pending->Forget(TransactionId{id});
+  for (const internal::v1::PendingOffsetsRow& row : change.pending()) {
+    PendingOffsets::Transaction transaction{.start_time_ms = row.start_time_ms()};
+    for (const internal::v1::PendingOffsetRow& offset : row.offsets()) {
+      const Result<PartitionId> partition = IdOf(offset.key());
+      if (!partition.ok()) return partition.status();
+      transaction.offsets[*partition] = {.next = Offset{offset.next_offset()}, .metadata = offset.metadata()};
+    }
+    pending->Restore(TransactionId{row.transaction_id()}, std::move(transaction));
+  }
+  return {};
+}
+
 }  // namespace
 
 bool Group::changed() const {
   return row_changed_ || !changed_members_.empty() || !changed_partitions_.empty() || !changed_departed_.empty() ||
-         !changed_topics_.empty();
+         !changed_topics_.empty() || pending_.changed();
 }
 
 internal::v1::GroupChange Group::TakeChange(bool everything) {
@@ -83,6 +117,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     const auto found = partitions_at_first_.find(topic);
     row.set_partitions_at_first(found == partitions_at_first_.end() ? 0 : found->second);
   }
+  AddPendingRows(&pending_, everything, &change);
   row_changed_ = false;
   changed_members_.clear();
   changed_partitions_.clear();
@@ -129,7 +164,7 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
       partitions_at_first_[*topic] = row.partitions_at_first();
     }
   }
-  return {};
+  return ApplyPendingRows(change, &pending_);
 }
 
 }  // namespace flotilla::groups

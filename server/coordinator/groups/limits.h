@@ -42,6 +42,9 @@ inline constexpr size_t kDepartedWrittenMax = 5000;
 inline constexpr size_t kPartitionRowBytesMax = 200;
 // Excludes what counts against kMemberDataBytesMax.
 inline constexpr size_t kMemberRowBytesMax = 2 * kMemberIdBytesMax + flotilla::limits::kRackBytesMax + 3 * kTopicsPerMemberMax + 192;
+// A PendingOffsetsRow without its offsets, and one of those without its metadata.
+inline constexpr size_t kPendingTransactionRowBytesMax = 32;
+inline constexpr size_t kPendingOffsetRowBytesMax = 48;
 inline constexpr size_t kDepartedRowBytesMax = 2 * kMemberIdBytesMax + 32;
 
 inline constexpr std::chrono::milliseconds kSessionTimeoutDefault{60'000};

@@ -11,12 +11,14 @@ std::string Encode(const PollToken& token) {
   message.set_number(token.number);
   message.set_stamp(token.stamp);
   message.set_claims(token.claims);
+  message.set_transactional(token.transactional);
   for (const auto& [id, position] : token.offsets) {
     internal::v1::PollTokenPlace& row = *message.add_places();
     row.mutable_key()->set_topic_id(std::string(id.topic.bytes()));
     row.mutable_key()->set_partition(id.partition);
     row.set_next_offset(position.next.value());
     row.set_mark(position.mark);
+    row.set_first_offset(position.first.value());
   }
   return message.SerializeAsString();
 }
@@ -32,10 +34,12 @@ Result<PollToken> DecodePollToken(std::string_view bytes) {
   token.number = message.number();
   token.stamp = message.stamp();
   token.claims = message.claims();
+  token.transactional = message.transactional();
   for (const internal::v1::PollTokenPlace& row : message.places()) {
     const std::optional<Uuid> topic = Uuid::FromBytes(row.key().topic_id());
     if (!topic) return wrong;
-    token.offsets[{.topic = *topic, .partition = row.key().partition()}] = {.next = Offset{row.next_offset()}, .mark = row.mark()};
+    token.offsets[{.topic = *topic, .partition = row.key().partition()}] = {
+        .next = Offset{row.next_offset()}, .mark = row.mark(), .first = Offset{row.first_offset()}};
   }
   return token;
 }
