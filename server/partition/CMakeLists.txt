@@ -18,6 +18,7 @@ flotilla_library(
     context.cc
     fetch.cc
     fetch_parts.cc
+    fetched_batch.cc
     gather.cc
     joined_batches.cc
     key_index.cc
@@ -29,6 +30,7 @@ flotilla_library(
     partition.cc
     partition_machine.cc
     pending_batches.cc
+    pending_transactions.cc
     produce.cc
     producer_state.cc
     record_set.cc
@@ -37,6 +39,8 @@ flotilla_library(
     retention.cc
     time_index.cc
     time_search.cc
+    transaction_index.cc
+    transaction_marker.cc
     unapplied_keys.cc
   PUBLIC flotilla_raft flotilla_refusal
   PRIVATE ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

@@ -12,8 +12,9 @@ namespace flotilla::partition {
 namespace {
 
 constexpr uint8_t kVersion = 1;
+constexpr uint8_t kTransactionalVersion = 2;
 
-// Where each field stands in the 40 bytes.
+// Where each field stands in the header.
 enum At : size_t {
   kAtVersion = 0,
   kAtCodec = 1,
@@ -24,20 +25,27 @@ enum At : size_t {
   kAtAppendTimestamp = 16,
   kAtProducerId = 24,
   kAtBaseSequence = 32,
+  kAtTransactionId = 40,
 };
 static_assert(kAtBaseSequence + 8 == kBatchHeaderBytes);
+static_assert(kAtTransactionId + 8 == kTransactionalHeaderBytes);
 
-// Bits of the attributes. Bit 3 is for batches of transactions, which do not exist yet.
+// Bits of the attributes.
 constexpr uint16_t kAppendTime = 1 << 0;
 constexpr uint16_t kScopePartition = 1 << 1;
 constexpr uint16_t kScopeTopic = 1 << 2;
+constexpr uint16_t kTransactional = 1 << 3;
 constexpr uint16_t kKnownAttributes = kAppendTime | kScopePartition | kScopeTopic;
+
+bool HasTransactionalHeader(std::string_view payload) { return payload.starts_with(static_cast<char>(kTransactionalVersion)); }
+size_t HeaderBytesOf(std::string_view payload) { return HasTransactionalHeader(payload) ? kTransactionalHeaderBytes : kBatchHeaderBytes; }
 
 uint16_t AttributesOf(const BatchHeader& header) {
   uint16_t bits = 0;
   if (header.timestamp_type == TimestampType::kAppendTime) bits |= kAppendTime;
   if (header.producer.scope == SequenceScope::kPartition) bits |= kScopePartition;
   if (header.producer.scope == SequenceScope::kTopic) bits |= kScopeTopic;
+  if (header.transaction != TransactionId{}) bits |= kTransactional;
   return bits;
 }
 
@@ -83,7 +91,8 @@ Status CheckClaims(size_t bytes, const BatchClaims& claims) {
 }  // namespace
 
 void EncodeBatchHeader(const BatchHeader& header, char* out) {
-  PutLittle<uint8_t>(kVersion, out + kAtVersion);
+  const bool transactional = header.transaction != TransactionId{};
+  PutLittle<uint8_t>(transactional ? kTransactionalVersion : kVersion, out + kAtVersion);
   PutLittle<uint8_t>(static_cast<uint8_t>(header.codec), out + kAtCodec);
   PutLittle<uint16_t>(AttributesOf(header), out + kAtAttributes);
   PutLittle<uint32_t>(header.crc32c, out + kAtCrc);
@@ -92,20 +101,27 @@ void EncodeBatchHeader(const BatchHeader& header, char* out) {
   PutLittle<int64_t>(header.append_timestamp_ms, out + kAtAppendTimestamp);
   PutLittle<uint64_t>(header.producer.producer_id, out + kAtProducerId);
   PutLittle<uint64_t>(header.producer.base_sequence, out + kAtBaseSequence);
+  if (transactional) PutLittle<uint64_t>(header.transaction.value(), out + kAtTransactionId);
 }
 
 Result<BatchHeader> DecodeBatchHeader(std::string_view payload) {
-  if (payload.size() < kBatchHeaderBytes) {
-    return Corrupt(std::to_string(payload.size()) + " bytes, a header takes " + std::to_string(kBatchHeaderBytes));
+  if (payload.size() < HeaderBytesOf(payload)) {
+    return Corrupt(std::to_string(payload.size()) + " bytes, a header takes " + std::to_string(HeaderBytesOf(payload)));
   }
   const char* at = payload.data();
   const auto version = GetLittle<uint8_t>(at + kAtVersion);
-  if (version != kVersion) return Corrupt("version " + std::to_string(version) + ", not " + std::to_string(kVersion));
+  const bool transactional = HasTransactionalHeader(payload);
+  if (version != kVersion && !transactional) return Corrupt("version " + std::to_string(version) + ", not 1 or 2");
   const auto codec = GetLittle<uint8_t>(at + kAtCodec);
   if (!IsCodec(codec)) return Corrupt("unknown codec " + std::to_string(codec));
   const auto attributes = GetLittle<uint16_t>(at + kAtAttributes);
-  if ((attributes & ~kKnownAttributes) != 0) return Corrupt("unknown attributes " + std::to_string(attributes));
+  const int other_attributes = attributes & ~kKnownAttributes;
+  if (other_attributes != (transactional ? kTransactional : 0)) return Corrupt("unknown attributes " + std::to_string(attributes));
   BatchHeader header;
+  if (transactional) {
+    header.transaction = TransactionId{GetLittle<uint64_t>(at + kAtTransactionId)};
+    if (header.transaction == TransactionId{}) return Corrupt("a transactional batch without a transaction id");
+  }
   header.codec = static_cast<Codec>(codec);
   header.timestamp_type = (attributes & kAppendTime) != 0 ? TimestampType::kAppendTime : TimestampType::kCreateTime;
   header.crc32c = GetLittle<uint32_t>(at + kAtCrc);
@@ -127,8 +143,13 @@ Result<BatchHeader> DecodeBatchHeader(std::string_view payload) {
   return header;
 }
 
+Bytes RecordsOf(const Bytes& payload) {
+  const size_t header_bytes = HeaderBytesOf(payload.view());
+  return payload.Slice(header_bytes, payload.size() - header_bytes);
+}
+
 RecordBuffer::RecordBuffer(size_t records_bytes)
-    : memory_(std::make_shared_for_overwrite<char[]>(kBatchHeaderBytes + records_bytes)), size_(records_bytes) {}
+    : memory_(std::make_shared_for_overwrite<char[]>(kHeadroomBytes + records_bytes)), size_(records_bytes) {}
 
 RecordBuffer RecordBuffer::CopyOf(std::string_view records) {
   RecordBuffer buffer(records.size());
@@ -137,8 +158,10 @@ RecordBuffer RecordBuffer::CopyOf(std::string_view records) {
 }
 
 Bytes RecordBuffer::Seal(const BatchHeader& header) && {
-  EncodeBatchHeader(header, memory_.get());
-  const std::string_view payload(memory_.get(), kBatchHeaderBytes + size_);
+  const size_t header_bytes = EncodedBytes(header);
+  char* start = data() - header_bytes;
+  EncodeBatchHeader(header, start);
+  const std::string_view payload(start, header_bytes + size_);
   size_ = 0;
   return Bytes(std::move(memory_), payload);
 }

@@ -8,7 +8,7 @@
 //   ... the partition decides ...
 //   Bytes payload = std::move(batch->records).Seal(header);      // the header goes in front, in place
 //
-// The payload of a kData entry is a header of 40 bytes and the records as they were sent. Grammar: README.md.
+// The payload of a kData entry is a header of 40 bytes (48 in a transaction) and the records as they were sent. Grammar: README.md.
 #pragma once
 
 #include <cstddef>
@@ -57,14 +57,20 @@ struct BatchHeader {
 };
 
 inline constexpr size_t kBatchHeaderBytes = 40;
+inline constexpr size_t kTransactionalHeaderBytes = 48;
 // What an entry leaves for records.
 inline constexpr size_t kBatchRecordsBytesMax = limits::kEntryPayloadBytesMax - kBatchHeaderBytes;
+inline constexpr size_t kTransactionalRecordsBytesMax = limits::kEntryPayloadBytesMax - kTransactionalHeaderBytes;
 
+inline size_t EncodedBytes(const BatchHeader& header) {
+  return header.transaction == TransactionId{} ? kBatchHeaderBytes : kTransactionalHeaderBytes;
+}
+// Writes EncodedBytes(header) bytes.
 void EncodeBatchHeader(const BatchHeader& header, char* out);
 // CORRUPT_MESSAGE: too short, of an unknown version, with unknown attributes, or impossible.
 Result<BatchHeader> DecodeBatchHeader(std::string_view payload);
 // The records behind the header of a payload that has one.
-inline Bytes RecordsOf(const Bytes& payload) { return payload.Slice(kBatchHeaderBytes, payload.size() - kBatchHeaderBytes); }
+Bytes RecordsOf(const Bytes& payload);
 
 // Room for records with room for the header before it, in one allocation: what is received into it is never
 // copied again. A copy is another handle on the same memory, for reading the records; only one of them is sealed.
@@ -74,15 +80,17 @@ class RecordBuffer {
   explicit RecordBuffer(size_t records_bytes);
   static RecordBuffer CopyOf(std::string_view records);
 
-  char* data() { return memory_.get() + kBatchHeaderBytes; }
+  char* data() { return memory_.get() + kHeadroomBytes; }
   size_t size() const { return size_; }
-  std::string_view view() const { return {memory_.get() + kBatchHeaderBytes, size_}; }
+  std::string_view view() const { return {memory_.get() + kHeadroomBytes, size_}; }
   // The records, sharing the memory. Sealing does not touch them.
   Bytes AsBytes() const { return Bytes(memory_, view()); }
   // The payload: the header, and behind it the records. The buffer is gone afterwards.
   Bytes Seal(const BatchHeader& header) &&;
 
  private:
+  static constexpr size_t kHeadroomBytes = kTransactionalHeaderBytes;
+
   std::shared_ptr<char[]> memory_;
   size_t size_;
 };

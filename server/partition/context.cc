@@ -12,13 +12,10 @@ Status GroupHandle::Stopped(const Status& why) const {
                 "the replica on this node has stopped, and another one replaces it; try again shortly: " + std::string(why.message()));
 }
 
-Status Context::MayServe() const {
+Status Context::CheckLeader() const {
   if (!machine.fault().ok()) return handle.Stopped(machine.fault());
   const raft::StateMachine::Leadership& leadership = machine.leadership();
-  if (leadership.role == raft::Role::kLeader && leadership.surely) {
-    return config.shelved ? Refuse(Refusal::kTopicNotFound, "the topic was deleted; it cannot be read or written until it is undeleted")
-                          : Status();
-  }
+  if (leadership.role == raft::Role::kLeader && leadership.surely) return {};
   if (leadership.role == raft::Role::kLeader) {
     return Status(Reason::kNoLeader, "this replica was just elected and is finding out what is committed; try again shortly");
   }
@@ -29,6 +26,12 @@ Status Context::MayServe() const {
                 "node " + std::to_string(leadership.leader.node.value()) + " leads the partition; send the request there")
       .With("leader_node_id", leadership.leader.node.value())
       .With("leader_epoch", leadership.term.value());
+}
+
+Status Context::MayServe() const {
+  FLOTILLA_RETURN_IF_ERROR(CheckLeader());
+  if (!config.shelved) return {};
+  return Refuse(Refusal::kTopicNotFound, "the topic was deleted; it cannot be read or written until it is undeleted");
 }
 
 Status Context::KnowsKeys() const {

@@ -73,8 +73,10 @@ struct Context {
   KeyReads* key_reads = nullptr;
   UnappliedKeys* unapplied_keys = nullptr;
 
-  // OK when this replica may answer for the partition: it leads, surely. Otherwise NOT_LEADER
-  // (leader_node_id, leader_epoch), NO_LEADER, or, of the only replica, the machine's fault. TOPIC_NOT_FOUND: it is shelved.
+  // OK when this replica leads, and has applied all entries of earlier terms. Otherwise NOT_LEADER (leader_node_id, leader_epoch),
+  // NO_LEADER, or, of the only replica, the machine's fault.
+  Status CheckLeader() const;
+  // OK when this replica may serve clients. As CheckLeader, and TOPIC_NOT_FOUND: the topic is deleted.
   Status MayServe() const;
   // OK when the newest record of every key is known. UNSUPPORTED: the topic does not keep keys. NOT_CAUGHT_UP (lag): not yet.
   Status KnowsKeys() const;

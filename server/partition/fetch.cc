@@ -1,13 +1,11 @@
 #include "server/partition/fetch.h"
 
 #include <algorithm>
-#include <cstring>
 #include <string>
 #include <utility>
 
 #include "server/errors/refusal.h"
 #include "server/partition/compacted_records.h"
-#include "storage/base/crc32c.h"
 
 namespace flotilla::partition {
 namespace {
@@ -19,21 +17,6 @@ Status OutOfRange(Offset offset, Offset log_start, Offset high_watermark) {
       .With("offset", offset.value())
       .With("log_start_offset", log_start.value())
       .With("high_watermark", high_watermark.value());
-}
-
-Result<FetchedBatch> BatchOf(const storage::Entry& entry) {
-  const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
-  if (!header.ok()) {
-    return Status(Reason::kDataLoss, "entry " + std::to_string(entry.index().value()) + " of group " +
-                                         std::to_string(entry.header.group.value()) + ": " + std::string(header.status().message()));
-  }
-  return FetchedBatch{.base_offset = entry.header.base_offset,
-                      .record_count = entry.header.record_count,
-                      .leader_epoch = entry.term(),
-                      .min_timestamp_ms = entry.header.min_timestamp_ms,
-                      .max_timestamp_ms = entry.header.max_timestamp_ms,
-                      .header = *header,
-                      .records = RecordsOf(entry.payload)};
 }
 
 FetchedBatch BatchOf(const CompactedRun& run) {
@@ -57,36 +40,12 @@ bool EndsBy(const storage::Entry& compacted, Offset offset) {
   return header.ok() && header->to <= offset;
 }
 
-// Whether there is a record at or after `offset`; the entries may all be without records.
-bool HoldsAfter(const std::vector<storage::Entry>& entries, Offset offset) { return entries.back().header.end_offset() > offset; }
-
 // Whether the place depends on where the log ends.
 bool CountsFromTheEnd(const StartPosition& start) {
   return !std::holds_alternative<Earliest>(start) && !std::holds_alternative<Offset>(start);
 }
 
 }  // namespace
-
-Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor) {
-  if (batch->header.codec == Codec::kNone) return {};
-  const size_t bytes = batch->header.uncompressed_bytes;
-  if (bytes > limits::kUncompressedBytesMax) {
-    return Status(Reason::kDataLoss, "a stored batch would grow to " + std::to_string(bytes) + " bytes; the limit is " +
-                                         std::to_string(limits::kUncompressedBytesMax));
-  }
-  std::shared_ptr<char[]> memory = std::make_shared_for_overwrite<char[]>(bytes);
-  const Status status = decompressor.Decompress(batch->header.codec, batch->records.view(), memory.get(), bytes);
-  if (!status.ok()) {
-    return Status(Reason::kDataLoss,
-                  "the batch at offset " + std::to_string(batch->base_offset.value()) + ": " + std::string(status.message()));
-  }
-  const std::string_view records(memory.get(), bytes);
-  batch->records = Bytes(std::move(memory), records);
-  batch->header.codec = Codec::kNone;
-  batch->header.uncompressed_bytes = 0;
-  batch->header.crc32c = crc32c::Value(records);
-  return {};
-}
 
 // --- Calls
 
@@ -115,8 +74,8 @@ Result<uint64_t> FetchPath::Fetch(const FetchCall& call, uint64_t token, FetchSi
   return number;
 }
 
-Result<uint64_t> FetchPath::Locate(const StartPosition& start, uint64_t token, FetchSink& sink) {
-  Result<uint64_t> number = Admit({.start = start}, token, sink);
+Result<uint64_t> FetchPath::Locate(const StartPosition& start, IsolationLevel isolation, uint64_t token, FetchSink& sink) {
+  Result<uint64_t> number = Admit({.start = start, .isolation = isolation}, token, sink);
   if (!number.ok()) return number;
   Row& row = rows_.at(*number);
   row.locate = true;
@@ -182,7 +141,7 @@ void FetchPath::Confirm(Row* row, uint64_t number) {
 // False: a reader looks for it.
 bool FetchPath::Start(Row* row, uint64_t number) {
   const Offset log_start = context_.machine.log_start();
-  const Offset end = context_.machine.high_watermark();
+  const Offset end = VisibleEnd(*row);
   const Offset came_to = row->offset;
   if (const auto* time = std::get_if<AtTime>(&row->call.start)) {
     row->offset = end;  // if all records are older; what is committed during the search is then read
@@ -211,6 +170,15 @@ bool FetchPath::Start(Row* row, uint64_t number) {
 
 bool FetchPath::LedSince(const Row& row) const { return row.confirmed || context_.handle.LedSince(row.began, context_.machine.applied()); }
 
+Offset FetchPath::VisibleEnd(const Row& row) const {
+  return row.call.isolation == IsolationLevel::kReadCommitted ? context_.machine.last_stable_offset() : context_.machine.high_watermark();
+}
+
+bool FetchPath::IsHeldBack(const Row& row, Offset offset) const {
+  const Offset end = VisibleEnd(row);
+  return offset >= end && end < context_.machine.high_watermark();
+}
+
 Status FetchPath::CheckRange(Offset offset) const {
   const Offset log_start = context_.machine.log_start();
   const Offset end = context_.machine.high_watermark();
@@ -222,6 +190,9 @@ void FetchPath::Read(Row* row, uint64_t number) {
   for (;;) {
     row->read_end = context_.machine.applied() + 1;
     row->read_bytes = context_.machine.applied_bytes();
+    if (IsHeldBack(*row, row->offset)) {
+      return row->call.deadline <= context_.now ? AnswerEnd(row, number) : Park(row, number, kHeldBack);
+    }
     if (row->offset == context_.machine.high_watermark()) {
       row->place = row->read_end;
       if (row->call.deadline <= context_.now) return AnswerEnd(row, number);
@@ -230,18 +201,14 @@ void FetchPath::Read(Row* row, uint64_t number) {
     const bool among_kept = AmongKept(*row);
     if (among_kept) PlaceAmongKept(row);
     if (row->place == LogIndex{} && !FindPlace(row, number)) return;
-    const EntriesWanted wanted{.first = row->place, .last = row->read_end, .bytes = row->call.max_bytes};
+    const size_t bytes = std::max(row->call.max_bytes, row->skipped_bytes == 0 ? 0 : limits::kAbortedSkipReadBytes);
+    const EntriesWanted wanted{.first = row->place, .last = row->read_end, .bytes = bytes};
     const auto entries = ReadMemory(wanted);
     if (!entries) {
       ++counters_.from_disk;
       return Ask(row, number, wanted);
     }
-    if (among_kept) {
-      if (TakeKept(row, number, *entries)) return;
-      continue;
-    }
-    if (HoldsAfter(*entries, row->offset)) return TakeEntries(row, number, *entries);
-    row->place = entries->back().index() + 1;
+    if (among_kept ? TakeKept(row, number, *entries) : TakeEntries(row, number, *entries)) return;
   }
 }
 
@@ -322,8 +289,9 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
 // A leader that was deposed and has not heard of it would show the past: a process that was frozen, say.
 void FetchPath::AnswerEnd(Row* row, uint64_t number) {
   FetchResult result = Empty(*row);
-  result.caught_up = LedSince(*row);
-  if (!result.caught_up && row->prove_end) return Confirm(row, number);
+  const bool led = LedSince(*row);
+  if (!led && row->prove_end) return Confirm(row, number);
+  result.caught_up = led && result.next_offset == result.high_watermark;
   Answer(number, std::move(result));
 }
 
@@ -348,30 +316,46 @@ std::optional<std::vector<storage::Entry>> FetchPath::ReadMemory(const EntriesWa
   return cached;
 }
 
-void FetchPath::TakeEntries(Row* row, uint64_t number, const std::vector<storage::Entry>& entries) {
-  FetchResult result = Empty(*row);
-  size_t bytes = 0;
-  LogIndex next = row->place;
-  for (const storage::Entry& entry : entries) {
-    if (entry.header.record_count != 0 && entry.header.end_offset() > row->offset) {
-      if (!result.batches.empty() && bytes + entry.payload.size() > row->call.max_bytes) break;
-      Result<FetchedBatch> batch = BatchOf(entry);
-      if (!batch.ok()) return Fail(number, batch.status());
-      bytes += entry.payload.size();
-      result.next_offset = entry.header.end_offset();
-      result.batches.push_back(*std::move(batch));
-    }
-    next = entry.index() + 1;
+bool FetchPath::TakeEntries(Row* row, uint64_t number, const std::vector<storage::Entry>& entries) {
+  const Offset end = VisibleEnd(*row);
+  const TransactionIndex* hiding = row->call.isolation == IsolationLevel::kReadCommitted ? &context_.machine.transactions() : nullptr;
+  Result<BatchSelection> selected =
+      SelectBatches(entries, {.from = row->offset, .end = end, .bytes_max = row->call.max_bytes, .transactions = hiding});
+  if (!selected.ok()) {
+    Fail(number, selected.status());
+    return true;
   }
-  const bool all = next == row->read_end;
-  if (all && bytes < row->call.min_bytes && row->call.deadline > context_.now) {
-    const uint64_t enough = row->read_bytes + row->call.min_bytes - bytes;
+  if (!selected->batches.empty()) {
+    AnswerOrWait(row, number, *std::move(selected));
+    return true;
+  }
+  row->offset = selected->next_offset;
+  row->place = selected->next_index;
+  row->skipped_bytes += selected->skipped_bytes;
+  if (row->offset < end && row->skipped_bytes < limits::kAbortedSkipBytesMax) return false;
+  // The reader does not wait for records here, because it may be waiting to reach this offset.
+  AnswerBatches(row, number, *std::move(selected));
+  return true;
+}
+
+void FetchPath::AnswerOrWait(Row* row, uint64_t number, BatchSelection selected) {
+  const bool may_wait = selected.bytes < row->call.min_bytes && row->call.deadline > context_.now;
+  if (may_wait && IsHeldBack(*row, selected.next_offset)) return Park(row, number, kHeldBack);
+  if (may_wait && selected.next_index == row->read_end) {
+    const uint64_t enough = row->read_bytes + row->call.min_bytes - selected.bytes;
     return enough <= context_.machine.applied_bytes() ? Run(number) : Park(row, number, enough);
   }
+  AnswerBatches(row, number, std::move(selected));
+}
+
+void FetchPath::AnswerBatches(Row* row, uint64_t number, BatchSelection selected) {
+  FetchResult result = Empty(*row);
+  result.batches = std::move(selected.batches);
+  result.next_offset = selected.next_offset;
   result.caught_up = result.next_offset == result.high_watermark && LedSince(*row);
-  RememberPlace(result.next_offset, next);
+  RememberPlace(result.next_offset, selected.next_index);
   counters_.batches += result.batches.size();
-  counters_.bytes += bytes;
+  counters_.bytes += selected.bytes;
   Answer(number, std::move(result));
 }
 
@@ -401,10 +385,15 @@ void FetchPath::Advance() {
   // Only a lost leadership and a trim concern rows that wait for more than there is.
   const bool trimmed = std::exchange(log_start_seen_, context_.machine.log_start()) != context_.machine.log_start();
   const bool everybody = trimmed || !context_.MayServe().ok();
+  const Offset stable = context_.machine.last_stable_offset();
+  const bool released = std::exchange(last_stable_offset_seen_, stable) != stable;
   std::vector<uint64_t> due;
   for (const auto& [bytes, number] : by_bytes_) {
     if (bytes > context_.machine.applied_bytes() && !everybody) break;
     due.push_back(number);
+  }
+  if (released && !everybody) {
+    for (auto held = by_bytes_.lower_bound(kHeldBack); held != by_bytes_.end(); ++held) due.push_back(held->second);
   }
   for (const uint64_t number : due) {
     const auto row = rows_.find(number);
@@ -528,13 +517,8 @@ void FetchPath::OnEntries(Row* row, uint64_t number, const Result<std::vector<st
     return Run(number);
   }
   if (!entries.ok()) return Fail(number, entries.status());
-  if (among_kept) {
-    if (!TakeKept(row, number, *entries)) Run(number);
-    return;
-  }
-  if (HoldsAfter(*entries, row->offset)) return TakeEntries(row, number, *entries);
-  row->place = entries->back().index() + 1;
-  Run(number);
+  const bool taken = among_kept ? TakeKept(row, number, *entries) : TakeEntries(row, number, *entries);
+  if (!taken) Run(number);
 }
 
 // --- Answers
@@ -550,7 +534,8 @@ FetchResult FetchPath::Empty(const Row& row) const {
           .batches = {},
           .read_since_ms = row.since_ms,
           .compaction_revision = context_.machine.compaction().compacted().revision(),
-          .start_timestamp_ms = row.found_timestamp_ms};
+          .start_timestamp_ms = row.found_timestamp_ms,
+          .oldest_open = context_.machine.transactions().OldestOpen()};
 }
 
 void FetchPath::Fail(uint64_t number, const Status& status) {

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -21,6 +22,7 @@
 #include "raft/node/raft_host.h"
 #include "server/partition/batch.h"
 #include "server/partition/context.h"
+#include "server/partition/fetched_batch.h"
 #include "server/partition/time_search.h"
 #include "server/partition/transaction_index.h"
 
@@ -52,27 +54,13 @@ struct FetchCall {
   IsolationLevel isolation = IsolationLevel::kReadCommitted;
 };
 
-struct FetchedBatch {
-  Offset base_offset;
-  uint32_t record_count = 0;
-  Term leader_epoch;
-  int64_t min_timestamp_ms = kNoTimestamp;
-  int64_t max_timestamp_ms = kNoTimestamp;
-  BatchHeader header;
-  Bytes records;  // as stored; shares the log's memory
-};
-
-// For a reader that does not accept the batch's codec: replaces the records by what they decompress to. Any
-// thread. DATA_LOSS if they do not, which was checked when they were appended.
-Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor);
-
 struct FetchResult {
   // OFFSET_OUT_OF_RANGE (log_start_offset, high_watermark, offset), NOT_LEADER, NO_LEADER, CANCELLED; of the only replica also
   // DATA_LOSS, STORAGE_FAILED, REPLICA_FAULTED.
   Status status;
   // Where the answer begins, now that the start is looked up; the first batch may begin earlier.
   Offset start_offset;
-  // Where to go on.
+  // Where to go on. It passes aborted batches, so it may advance in a result without batches.
   Offset next_offset;
   Offset log_start_offset;
   Offset high_watermark;
@@ -118,7 +106,7 @@ class FetchPath final : public raft::ReadSink {
   Result<uint64_t> Fetch(const FetchCall& call, uint64_t token, FetchSink& sink);
   // Where `start` is, and both ends, no older than the call: the leader makes sure that it still leads. No
   // batches.
-  Result<uint64_t> Locate(const StartPosition& start, uint64_t token, FetchSink& sink);
+  Result<uint64_t> Locate(const StartPosition& start, IsolationLevel isolation, uint64_t token, FetchSink& sink);
   // The call is not answered any more. Nothing happens when it was answered before.
   void Cancel(uint64_t ticket);
   // The sink is gone: all its calls are cancelled.
@@ -154,7 +142,8 @@ class FetchPath final : public raft::ReadSink {
     LogIndex place = {};     // of the entry that holds it; 0: not known
     LogIndex read_end = {};  // of the last read, exclusive: what was applied then, and how many bytes that was
     uint64_t read_bytes = 0;
-    uint64_t wake_bytes = 0;  // kParked: when the machine has applied so many
+    uint64_t wake_bytes = 0;   // kParked: when the machine has applied so many, or kHeldBack
+    size_t skipped_bytes = 0;  // of aborted batches
     // Where keys are kept: the revision of the segments under which `place` was looked up, and the log's time when the call came.
     LogIndex revision = {};
     int64_t since_ms = 0;
@@ -171,6 +160,8 @@ class FetchPath final : public raft::ReadSink {
   struct ReaderAnswer;  // back on the executor
   struct ReaderJob;     // on a reader
   using Rows = std::map<uint64_t, Row>;
+  // The wake_bytes of a row that waits for the last stable offset to advance.
+  static constexpr uint64_t kHeldBack = std::numeric_limits<uint64_t>::max();
 
   Result<uint64_t> Admit(const FetchCall& call, uint64_t token, FetchSink& sink);
   // Takes the row as far as it gets. The row may be gone afterwards.
@@ -181,10 +172,18 @@ class FetchPath final : public raft::ReadSink {
   // Whether this replica surely led when the call came, or later.
   bool LedSince(const Row& row) const;
   void AnswerEnd(Row* row, uint64_t number);
+  // The end of the log at the row's isolation level.
+  Offset VisibleEnd(const Row& row) const;
+  // Whether an open transaction keeps the row from reading at `offset`.
+  bool IsHeldBack(const Row& row, Offset offset) const;
   Status CheckRange(Offset offset) const;
   bool FindPlace(Row* row, uint64_t number);
   std::optional<std::vector<storage::Entry>> ReadMemory(const EntriesWanted& wanted);
-  void TakeEntries(Row* row, uint64_t number, const std::vector<storage::Entry>& entries);
+  // False: they have no batch for the row, which has moved past them.
+  bool TakeEntries(Row* row, uint64_t number, const std::vector<storage::Entry>& entries);
+  // Waits if the log has less than `min_bytes` for the row.
+  void AnswerOrWait(Row* row, uint64_t number, BatchSelection selected);
+  void AnswerBatches(Row* row, uint64_t number, BatchSelection selected);
   // Records before the clean point: what cleanings have kept of them.
   bool AmongKept(const Row& row) const;
   void PlaceAmongKept(Row* row);
@@ -217,6 +216,7 @@ class FetchPath final : public raft::ReadSink {
   std::deque<Offset> places_order_;
   LogIndex places_of_;  // the revision of the segments when they were noted
   Offset log_start_seen_;
+  Offset last_stable_offset_seen_;
   FetchCounters counters_;
 };
 

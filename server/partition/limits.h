@@ -48,6 +48,12 @@ inline constexpr size_t kRunsPerProducerMax = 16;
 inline constexpr size_t kOpenTransactionsMax = 1000;
 // Markers that share one control entry.
 inline constexpr size_t kMarkersPerEntryMax = 1000;
+// Rows of aborted transactions that are deleted with one checkpoint: about 1 MiB. One trim can pass any number of them.
+inline constexpr size_t kAbortedRowDeletesMax = 32 * kKiB;
+// A fetch that finds only aborted batches responds after it has read this much, so that its work is bounded.
+inline constexpr size_t kAbortedSkipBytesMax = 4 * kMiB;
+// It reads in steps of at least this size, however little it asked for.
+inline constexpr size_t kAbortedSkipReadBytes = 256 * kKiB;
 
 // --- Batches without a producer id
 

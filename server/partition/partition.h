@@ -38,13 +38,6 @@ class TrimSink {
   virtual void OnTrimmed(uint64_t token, const Status& status, Offset log_start_offset) = 0;
 };
 
-struct ActiveProducer {
-  uint64_t producer_id = 0;
-  uint32_t epoch = 0;
-  uint64_t last_sequence = 0;
-  int64_t last_append_ms = 0;
-};
-
 struct PartitionStatus {
   raft::StateMachine::Leadership leadership;
   Offset log_start_offset;
@@ -81,14 +74,19 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // A call with a condition on a key is taken when it is known where the newest record of the key stands: calls behind it may overtake it.
   Status Produce(ProduceCall call, uint64_t token, ProduceSink& sink);
   Result<uint64_t> Fetch(const FetchCall& call, uint64_t token, FetchSink& sink) { return fetch_.Fetch(call, token, sink); }
-  Result<uint64_t> Locate(const StartPosition& start, uint64_t token, FetchSink& sink) { return fetch_.Locate(start, token, sink); }
-  Result<uint64_t> Locate(const StartPosition& start, IsolationLevel isolation, uint64_t token, FetchSink& sink);
+  Result<uint64_t> Locate(const StartPosition& start, uint64_t token, FetchSink& sink) {
+    return Locate(start, IsolationLevel::kReadCommitted, token, sink);
+  }
+  Result<uint64_t> Locate(const StartPosition& start, IsolationLevel isolation, uint64_t token, FetchSink& sink) {
+    return fetch_.Locate(start, isolation, token, sink);
+  }
   void CancelFetch(uint64_t ticket) { fetch_.Cancel(ticket); }
   // See key_reads.h.
   void Lookup(KeyLookup call, uint64_t token, KeySink& sink) { key_reads_.Lookup(std::move(call), token, sink); }
   void Scan(KeyScan call, uint64_t token, KeySink& sink) { key_reads_.Scan(std::move(call), token, sink); }
   // Records before `log_start` go, replicated; at once for readers, and from the disk soon after.
   // OFFSET_OUT_OF_RANGE above the high watermark. At or before the present start: nothing to do, OK.
+  // It stops at the last stable offset; the sink gets the new log start offset.
   void Trim(Offset log_start, uint64_t token, TrimSink& sink);
   void Forget(ProduceSink& sink);
   void Forget(FetchSink& sink) { fetch_.Forget(sink); }
@@ -98,16 +96,18 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // --- transactions
   // Whether this replica leads, and its log has a batch of the transaction and no marker after that batch. Proposals count, so a proposed
   // marker ends the transaction at once. If not, the next batch needs an enlistment.
-  bool IsTransactionOpen(TransactionId id) const;
+  bool IsTransactionOpen(TransactionId id) const { return produce_.IsTransactionOpen(id); }
   // Appends one control entry with 1 to limits::kMarkersPerEntryMax markers, even if none of their transactions is open: a deposed leader
   // cannot know that. Responds as Produce with Acks::kQuorum, without an offset. Works in a deleted topic that can be undeleted, and uses
-  // the disk's reserve. Safe to repeat.
-  Status WriteMarkers(std::vector<TransactionMarker> markers, raft::Tick deadline, uint64_t token, ProduceSink& sink);
+  // the disk's reserve. Safe to repeat. INVALID_ARGUMENT, OVERLOADED: the sink is not called.
+  Status WriteMarkers(const std::vector<TransactionMarker>& markers, raft::Tick deadline, uint64_t token, ProduceSink& sink) {
+    return produce_.WriteMarkers(markers, deadline, token, sink);
+  }
   // Of applied entries.
   const TransactionIndex& transactions() const { return machine_.transactions(); }
   Offset last_stable_offset() const { return machine_.last_stable_offset(); }
   // Sorted by producer id.
-  std::vector<ActiveProducer> ActiveProducers() const;
+  std::vector<ActiveProducer> ActiveProducers() const { return machine_.producers().Active(); }
 
   // --- time and the disk
   void Tick(raft::Tick now);

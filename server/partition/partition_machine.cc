@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/partition/transaction_marker.h"
 #include "storage/base/coding.h"
 
 namespace flotilla::partition {
@@ -14,6 +15,8 @@ constexpr uint8_t kTrimVersion = 1;
 constexpr uint8_t kCheckpointVersion = 1;
 constexpr uint8_t kCheckpointWithKeysVersion = 2;
 constexpr uint8_t kCheckpointWithKeyModeVersion = 3;
+// Precedes the version: the open transactions come first, then a checkpoint of any version.
+constexpr char kOpenTransactionsTag = 'T';
 constexpr char kCheckpointKey[] = "checkpoint";
 
 Status Corrupt(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; the format is unknown"); }
@@ -48,6 +51,10 @@ Result<Offset> DecodeTrim(std::string_view payload) {
 
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
   std::string out;
+  if (checkpoint.transactions.used()) {
+    out.push_back(kOpenTransactionsTag);
+    checkpoint.transactions.EncodeTo(&out);
+  }
   const uint8_t version = VersionOf(checkpoint);
   AppendLittle<uint8_t>(version, &out);
   AppendLittle<uint64_t>(checkpoint.applied.value(), &out);
@@ -64,7 +71,10 @@ Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
 }
 
 Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits& limits) {
-  ByteReader in(bytes);
+  const bool transactional = bytes.starts_with(kOpenTransactionsTag);
+  ByteReader in(bytes.substr(transactional ? 1 : 0));
+  Result<TransactionIndex> transactions = transactional ? TransactionIndex::Decode(&in) : Result<TransactionIndex>(TransactionIndex());
+  if (!transactions.ok()) return transactions.status();
   const auto version = in.Little<uint8_t>();
   if (version < kCheckpointVersion || version > kCheckpointWithKeyModeVersion) {
     return Corrupt("checkpoint: version " + std::to_string(version) + ", not 1 to " + std::to_string(kCheckpointWithKeyModeVersion));
@@ -90,12 +100,18 @@ Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits
                     .log_start = log_start,
                     .producers = *std::move(producers),
                     .compaction = std::move(compaction),
-                    .key_mode = *key_mode};
+                    .key_mode = *key_mode,
+                    .transactions = *std::move(transactions)};
 }
 
 const CompactionState& PartitionMachine::compaction() const {
   static const CompactionState kNeverCompacted;
   return state_.compaction ? *state_.compaction : kNeverCompacted;
+}
+
+Offset PartitionMachine::last_stable_offset() const {
+  const std::optional<OpenTransaction> oldest = transactions().OldestOpen();
+  return oldest ? oldest->first_offset : high_watermark();
 }
 
 KeyBounds PartitionMachine::key_bounds() const { return {.log_start = log_start(), .forgotten_end = compaction().forgotten_end()}; }
@@ -132,6 +148,14 @@ LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const
     return applied_;
   }
   if (checkpoint->applied <= applied_ || !Fits(*checkpoint)) return applied_;
+  if (checkpoint->transactions.used()) {
+    if (const Status loaded = checkpoint->transactions.LoadRows(reader, state.group); !loaded.ok()) {
+      LOG(WARNING) << "a partition's aborted transactions cannot be loaded, its log is read instead group=" << state.group
+                   << " reason=" << loaded;
+      aborted_rows_stale_ = true;
+      return applied_;
+    }
+  }
   applied_ = checkpoint->applied;
   state_ = *std::move(checkpoint);
   counted_from_ = state_.end_offset;
@@ -171,6 +195,10 @@ Status PartitionMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsh
   state_.producers = std::move(checkpoint->producers);
   state_.compaction = std::move(checkpoint->compaction);
   state_.key_mode = checkpoint->key_mode;
+  if (checkpoint->transactions.used()) {
+    state_.transactions.MarkUsed();
+    aborted_rows_stale_ = true;
+  }
   observer_.OnAdvanced();
   return {};
 }
@@ -191,6 +219,7 @@ void PartitionMachine::Apply(std::span<const storage::Entry> entries, std::vecto
   // Rows of keys first: a checkpoint says that they are there.
   const bool rows_follow = ever_kept_keys() && (checkpoint || keys_.due()) && !keys_.WriteRows(applied_, rows);
   if (ever_kept_keys()) kept_places_.WriteRows(rows);
+  WriteTransactionRows(checkpoint && !rows_follow, rows);
   if (checkpoint && !rows_follow) {
     rows->push_back({.kind = storage::StateWrite::Kind::kPut, .key = kCheckpointKey, .value = EncodeCheckpoint(state_)});
     bytes_since_checkpoint_ = 0;
@@ -199,6 +228,21 @@ void PartitionMachine::Apply(std::span<const storage::Entry> entries, std::vecto
     ++checkpoints_;
   }
   observer_.OnAdvanced();
+}
+
+void PartitionMachine::WriteTransactionRows(bool with_checkpoint, std::vector<storage::StateWrite>* rows) {
+  using Kind = storage::StateWrite::Kind;
+  if (std::exchange(aborted_rows_stale_, false)) {
+    // The stored checkpoint would claim that the rows are complete.
+    rows->push_back({.kind = Kind::kDelete, .key = kCheckpointKey, .value = {}});
+    rows->push_back({.kind = Kind::kDeletePrefix, .key = std::string(kAbortedRows), .value = {}});
+  }
+  TransactionIndex& index = state_.transactions;
+  if (!index.used()) return;
+  index.WriteRows(rows);
+  // During a replay, both offsets are ahead of the applied entries.
+  if (applied_ == state_.applied) index.DropAbortedBefore(std::max(log_start(), compaction().compaction_point()));
+  if (with_checkpoint) index.DeleteDroppedRows(rows);
 }
 
 Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
@@ -210,7 +254,7 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
     case storage::EntryKind::kTrim: {
       const Result<Offset> log_start = DecodeTrim(entry.payload.view());
       if (!log_start.ok()) return log_start.status();
-      if (entry.index() > state_.applied) state_.log_start = std::max(state_.log_start, std::min(*log_start, state_.end_offset));
+      if (entry.index() > state_.applied) state_.log_start = std::max(state_.log_start, std::min(*log_start, last_stable_offset()));
       DropSpentCompactionState();
       break;
     }
@@ -224,8 +268,16 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
 }
 
 Status PartitionMachine::ApplyControl(const storage::Entry& entry) {
+  if (IsMarkerEntry(entry.payload.view())) return ApplyMarkers(entry);
   if (IsKeyChange(entry.payload.view())) return ApplyKeyChange(entry);
   return IsFoundKeys(entry.payload.view()) ? ApplyFoundKeys(entry) : ApplyCompactionStep(entry);
+}
+
+Status PartitionMachine::ApplyMarkers(const storage::Entry& entry) {
+  const Result<std::vector<TransactionMarker>> markers = DecodeMarkers(entry.payload.view());
+  if (!markers.ok()) return markers.status();
+  for (const TransactionMarker& marker : *markers) state_.transactions.ApplyMarker(marker, state_.end_offset);
+  return {};
 }
 
 Status PartitionMachine::ApplyKeyChange(const storage::Entry& entry) {
@@ -311,6 +363,12 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
   state_.end_offset = entry.header.end_offset();
   applied_bytes_ += entry.payload.size();
   last_append_ms_ = header->append_timestamp_ms;
+  if (header->transaction != TransactionId{}) {
+    state_.transactions.ApplyBatch({.id = header->transaction,
+                                    .first_offset = entry.header.base_offset,
+                                    .append_timestamp_ms = header->append_timestamp_ms,
+                                    .producer_id = header->producer.producer_id});
+  }
   uint32_t tombstones = 0;
   if (NotesKeysOf(entry)) {
     const Result<CompactedBatch> batch = OpenEntry(entry);
@@ -322,9 +380,10 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
   }
   if (IsReplayed(entry)) return {};
   if (state_.compaction) state_.compaction->Append(entry.payload.size(), tombstones, header->append_timestamp_ms);
-  state_.producers.AdvanceTo(header->append_timestamp_ms);
+  state_.producers.AdvanceTo(header->append_timestamp_ms, transactions().producers());
   if (header->producer.producer_id == 0) return {};
-  state_.producers.Apply({.producer = header->producer, .count = entry.header.record_count}, entry.header.base_offset);
+  state_.producers.Apply({.producer = header->producer, .count = entry.header.record_count}, entry.header.base_offset,
+                         transactions().producers());
   return {};
 }
 
@@ -332,7 +391,8 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
 bool PartitionMachine::CheckpointDue() const {
   if (applied_ < state_.applied) return false;
   if (key_mode_changed_) return true;  // the old rows of keys go with it
-  const size_t share = limits::kCheckpointShare * (state_.producers.encoded_bytes() + compaction().marks() * sizeof(Segment::Mark));
+  const size_t share = limits::kCheckpointShare *
+                       (state_.producers.encoded_bytes() + transactions().encoded_bytes() + compaction().marks() * sizeof(Segment::Mark));
   return bytes_since_checkpoint_ >= std::max(options_.checkpoint_bytes, share) ||
          (entries_since_checkpoint_ >= options_.checkpoint_entries && bytes_since_checkpoint_ >= share);
 }

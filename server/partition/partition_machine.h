@@ -6,6 +6,8 @@
 // snapshot, whose anchor is the start of the log. A snapshot's checkpoint is newer than its anchor: entries
 // up to checkpoint.applied are applied again for the watermark, and change nothing else.
 //
+// The transaction index is the exception: it is rebuilt by that replay, so it always matches the high watermark (transaction_index.h).
+//
 // A partition that keeps the newest record of each key has more that is derived: how far it is cleaned (compaction_state.h), and where the
 // newest record of each key stands (key_index.h). Entries let it begin and cease to be such a partition (key_mode.h).
 //
@@ -44,6 +46,8 @@ struct Checkpoint {
   // While keys are kept, and afterwards until all that was cleaned is trimmed.
   std::optional<CompactionState> compaction = {};
   KeyMode key_mode = {};
+  // Only its open transactions are encoded.
+  TransactionIndex transactions = {};
 };
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint);
 // CORRUPT_MESSAGE.
@@ -74,7 +78,7 @@ class PartitionMachine final : public raft::StateMachine {
   Offset log_start() const { return state_.log_start; }
   const ProducerState& producers() const { return state_.producers; }
   // The open and aborted transactions among the entries up to applied().
-  const TransactionIndex& transactions() const;
+  const TransactionIndex& transactions() const { return state_.transactions; }
   // The first offset of the oldest open transaction, or else the high watermark. It never decreases, and is a batch boundary. The outcome
   // of every record before it is known to transactions().
   Offset last_stable_offset() const;
@@ -118,6 +122,7 @@ class PartitionMachine final : public raft::StateMachine {
   Status ApplyData(const storage::Entry& entry);
   Status ApplyCompacted(const storage::Entry& entry);
   Status ApplyControl(const storage::Entry& entry);
+  Status ApplyMarkers(const storage::Entry& entry);
   Status ApplyCompactionStep(const storage::Entry& entry);
   Status ApplyKeyChange(const storage::Entry& entry);
   Status ApplyFoundKeys(const storage::Entry& entry);
@@ -130,13 +135,15 @@ class PartitionMachine final : public raft::StateMachine {
   void DropSpentCompactionState();
   // The log may begin behind what segments have replaced.
   void PlaceAnchor();
+  // `with_checkpoint`: a checkpoint follows in the same write.
+  void WriteTransactionRows(bool with_checkpoint, std::vector<storage::StateWrite>* rows);
   bool CheckpointDue() const;
   void EnterFault(Status reason);
 
   const PartitionOptions options_;
   Observer& observer_;
   const bool began_with_keys_;
-  LogIndex applied_;  // state_.end_offset is of here; the rest of state_ of state_.applied, which is not smaller
+  LogIndex applied_;  // of state_.end_offset and state_.transactions; the rest is of state_.applied, which is not smaller
   Checkpoint state_;
   LogIndex anchor_;
   uint64_t applied_bytes_ = 0;
@@ -147,7 +154,8 @@ class PartitionMachine final : public raft::StateMachine {
   uint64_t checkpoints_ = 0;
   Leadership leadership_;
   Status fault_;
-  bool key_mode_changed_ = false;  // since the last checkpoint
+  bool key_mode_changed_ = false;    // since the last checkpoint
+  bool aborted_rows_stale_ = false;  // they are deleted with the next write, and rebuilt from the log
   KeyIndex keys_;
   CompactedPositions kept_places_;
 };

@@ -8,6 +8,7 @@
 #include "server/errors/refusal.h"
 #include "server/partition/compacted_records.h"
 #include "server/partition/record_walk.h"
+#include "server/partition/transaction_marker.h"
 #include "server/partition/unapplied_keys.h"
 
 namespace flotilla::partition {
@@ -50,6 +51,13 @@ Need NeedOf(const PreparedBatch& batch, const PartitionConfig& config) {
                                                                                                                  : Need::kRecords;
 }
 
+size_t BatchBytesMax(const ProduceCall& call, const PartitionConfig& config) {
+  size_t bytes = config.batch_bytes_max;
+  if (config.keeps_keys) bytes = std::min(bytes, kCompactedRecordsBytesMax);
+  if (call.transaction != TransactionId{}) bytes = std::min(bytes, kTransactionalRecordsBytesMax);
+  return bytes;
+}
+
 raft::Proposal MakeProposal(ProduceCall call, TimestampType type, int64_t now_ms) {
   const RecordSetSummary& summary = call.batch.summary;
   raft::Proposal proposal{
@@ -65,7 +73,8 @@ raft::Proposal MakeProposal(ProduceCall call, TimestampType type, int64_t now_ms
                                 .producer = call.producer,
                                 .append_timestamp_ms = now_ms,
                                 .crc32c = call.batch.crc32c,
-                                .uncompressed_bytes = call.batch.uncompressed_bytes});
+                                .uncompressed_bytes = call.batch.uncompressed_bytes,
+                                .transaction = call.transaction});
   return proposal;
 }
 
@@ -84,6 +93,20 @@ bool IsWithoutLeader(const Status& answer) {
 
 // --- Decide
 
+Status ProducePath::CheckTransaction(const ProduceCall& call) const {
+  if (call.transaction == TransactionId{}) return {};
+  if (!context_.config.transactions) {
+    return Refuse(Refusal::kTransactionsDisabled, "the topic does not accept transactions; set its setting transactions to true");
+  }
+  if (call.acks != Acks::kQuorum) return Status(Reason::kInvalidArgument, "a batch in a transaction needs acks QUORUM");
+  const TransactionIndex& applied = context_.machine.transactions();
+  if (pending_transactions_.IsOpen(applied, call.transaction)) return {};
+  if (pending_transactions_.OpenCount(applied) < limits::kOpenTransactionsMax) return {};
+  return Status(Reason::kOverloaded, std::to_string(limits::kOpenTransactionsMax) +
+                                         " transactions are open in this partition, and that is the limit; try again shortly")
+      .With("limit", limits::kOpenTransactionsMax);
+}
+
 Status ProducePath::CheckLimits(const ProduceCall& call) const {
   const PartitionConfig& config = context_.config;
   const NumberedBytes& largest = call.batch.summary.largest;
@@ -94,7 +117,7 @@ Status ProducePath::CheckLimits(const ProduceCall& call) const {
         .With("value", largest.bytes)
         .With("limit", config.record_bytes_max);
   }
-  const size_t batch_bytes_max = config.keeps_keys ? std::min(config.batch_bytes_max, kCompactedRecordsBytesMax) : config.batch_bytes_max;
+  const size_t batch_bytes_max = BatchBytesMax(call, config);
   if (call.batch.records.size() > batch_bytes_max) {
     return Status(Reason::kLimitExceeded, "a batch of " + std::to_string(call.batch.records.size()) + " bytes; the limit of the topic is " +
                                               std::to_string(batch_bytes_max) + "; send fewer records at a time")
@@ -125,6 +148,10 @@ KeyPosition ProducePath::NewestOfKey(const ProduceCall& call) const {
 }
 
 Status ProducePath::CheckKey(const ProduceCall& call) const {
+  // The log is checked too, because a new leader's settings may lag.
+  if (context_.config.transactions || context_.machine.transactions().used()) {
+    return Refuse(Refusal::kUnsupported, "a topic that accepts transactions does not support conditions on keys; use another topic");
+  }
   RecordWalk walk(call.batch.records.view());
   FLOTILLA_RETURN_IF_ERROR(context_.KnowsKeys());
   if (call.batch.codec != Codec::kNone || call.batch.summary.records != 1 || !walk.Next() || !walk.record().key) {
@@ -141,6 +168,7 @@ Status ProducePath::CheckKey(const ProduceCall& call) const {
 SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_t now_ms) const {
   if (Status status = context_.MayServe(); !status.ok()) return Refused(status);
   if (!linked) return Refused(Refuse(Refusal::kOutOfOrder, "the previous batch of the same stream has not arrived; send that one first"));
+  if (Status status = CheckTransaction(call); !status.ok()) return Refused(status);
   SequenceVerdict verdict;
   if (call.producer.producer_id != 0) verdict = pending_.Judge(context_.machine.producers(), SequenceOf(call));
   if (verdict.kind != SequenceVerdict::Kind::kNew) return verdict;
@@ -163,14 +191,7 @@ SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_
 
 // --- Do
 
-Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink) {
-  ++counters_.calls;
-  const bool joins = Joins(call);
-  const bool fits = joined_.bytes() + call.batch.records.size() <= std::min(limits::kJoinedBytesMax, context_.config.batch_bytes_max);
-  // Before the chain is looked at: a failure breaks it.
-  if (!joins || !fits || joined_in_ != context_.handle.term()) ProposeJoined();
-  const uint64_t chain = call.link.chain;
-  const bool linked = chain == 0 || chains_.Take(context_.handle.term(), call.link);
+Result<ProducePath::Calls::iterator> ProducePath::Admit(const Waiting& call) {
   if (calls_.size() >= context_.options.produce_calls_max) {
     ++counters_.refused;
     return Status(Reason::kOverloaded,
@@ -181,11 +202,25 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
   const raft::StateMachine::Leadership& leadership = context_.machine.leadership();
   if (leadership.role == raft::Role::kLeader && leadership.term != pending_term_) OnLeadership();
   const uint64_t number = next_number_++;
-  const auto waiting =
-      calls_.emplace_hint(calls_.end(), number, Waiting{.sink = &sink, .token = token, .acks = call.acks, .deadline = call.deadline});
-  lanes_[&sink].push_back(number);
+  const auto admitted = calls_.emplace_hint(calls_.end(), number, call);
+  lanes_[call.sink].push_back(number);
   counters_.waiting = calls_.size();
   deadline_ = std::min(deadline_, call.deadline);
+  return admitted;
+}
+
+Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink) {
+  ++counters_.calls;
+  const bool joins = Joins(call);
+  const bool fits = joined_.bytes() + call.batch.records.size() <= std::min(limits::kJoinedBytesMax, context_.config.batch_bytes_max);
+  // Before the chain is looked at: a failure breaks it.
+  if (!joins || !fits || joined_in_ != context_.handle.term()) ProposeJoined();
+  const uint64_t chain = call.link.chain;
+  const bool linked = chain == 0 || chains_.Take(context_.handle.term(), call.link);
+  const Result<Calls::iterator> admitted = Admit({.sink = &sink, .token = token, .acks = call.acks, .deadline = call.deadline});
+  if (!admitted.ok()) return admitted.status();
+  const auto waiting = *admitted;
+  const uint64_t number = waiting->first;
 
   const int64_t now_ms = context_.around.clock.WallMillis();
   if (call.producer.sequence_wraps) call.producer = pending_.Widen(context_.machine.producers(), call.producer);
@@ -231,6 +266,7 @@ Status ProducePath::Propose(ProduceCall call, int64_t now_ms, uint64_t number, W
   const Offset base_offset = handle.end().end_offset;
   const SequencedBatch sequence = SequenceOf(call);
   const Acks acks = call.acks;
+  const TransactionId transaction = call.transaction;
   const raft::Proposal proposal = MakeProposal(std::move(call), context_.config.timestamp_type, now_ms);
   const Result<LogIndex> index = handle.Propose(proposal, number, *this);
   if (!index.ok()) return index.status();
@@ -240,6 +276,7 @@ Status ProducePath::Propose(ProduceCall call, int64_t now_ms, uint64_t number, W
   if (sequence.producer.producer_id != 0) {
     pending_.Add(context_.machine.producers(), sequence, {.index = *index, .base_offset = base_offset});
   }
+  if (transaction != TransactionId{}) pending_transactions_.AddBatch(transaction, *index);
   if (acks == Acks::kLeader) leader_acks_.emplace_back(*index, number);
   ++counters_.appended_batches;
   counters_.appended_records += sequence.count;
@@ -262,11 +299,43 @@ void ProducePath::Settle(uint64_t number, const Status& status, Offset base_offs
   Answer(call, call->second.answer);
 }
 
+// --- Transactions
+
+bool ProducePath::IsTransactionOpen(TransactionId id) const {
+  const Term term = context_.machine.leadership().term;
+  if (!context_.CheckLeader().ok() || term != context_.handle.term()) return false;
+  const TransactionIndex& applied = context_.machine.transactions();
+  // Proposals of an earlier term are applied or lost by now.
+  return term == pending_term_ ? pending_transactions_.IsOpen(applied, id) : applied.IsOpen(id);
+}
+
+Status ProducePath::WriteMarkers(std::span<const TransactionMarker> markers, raft::Tick deadline, uint64_t token, ProduceSink& sink) {
+  FLOTILLA_RETURN_IF_ERROR(CheckMarkers(markers));
+  const Result<Calls::iterator> call = Admit({.sink = &sink, .token = token, .acks = Acks::kQuorum, .deadline = deadline});
+  if (!call.ok()) return call.status();
+  if (const Status proposed = ProposeMarkers(markers, *call); !proposed.ok()) Fail(*call, proposed);
+  return {};
+}
+
+Status ProducePath::ProposeMarkers(std::span<const TransactionMarker> markers, Calls::iterator call) {
+  FLOTILLA_RETURN_IF_ERROR(context_.CheckLeader());
+  FLOTILLA_RETURN_IF_ERROR(context_.MayWrite(Need::kMaintenance));
+  Waiting& waiting = call->second;
+  waiting.answer.base_offset = context_.handle.end().end_offset;
+  const raft::Proposal proposal{.kind = storage::EntryKind::kControl, .payload = EncodeMarkers(markers)};
+  const Result<LogIndex> index = context_.handle.Propose(proposal, call->first, *this);
+  if (!index.ok()) return index.status();
+  waiting.index = *index;
+  waiting.term = context_.machine.leadership().term;
+  for (const TransactionMarker& marker : markers) pending_transactions_.AddMarker(marker.id, *index);
+  return {};
+}
+
 // --- Small batches that share an entry
 
 bool ProducePath::Joins(const ProduceCall& call) const {
-  // An entry has one producer and one codec, and a condition is about the log as it is now.
-  const bool plain = call.producer.producer_id == 0 && call.batch.codec == Codec::kNone;
+  // An entry has one producer, one codec and one transaction, and a condition is about the log as it is now.
+  const bool plain = call.producer.producer_id == 0 && call.batch.codec == Codec::kNone && call.transaction == TransactionId{};
   const bool conditional = call.expected_next_offset || call.fence || call.key_condition || context_.config.keeps_keys;
   return plain && !conditional && call.acks == Acks::kQuorum && call.batch.records.size() <= limits::kJoinableBytesMax && Busy();
 }
@@ -336,11 +405,20 @@ void ProducePath::TakeRepeated(Calls::iterator call, const ProduceCall& repeated
   const uint32_t count = repeated.batch.summary.records;
   call->second.answer = {.status = {}, .base_offset = offset, .record_count = count, .deduplicated = true};
   call->second.term = context_.machine.leadership().term;
+  // A first attempt in the same transaction would have opened it, and would not be below the last stable offset.
+  if (repeated.transaction != TransactionId{} &&
+      (!IsTransactionOpen(repeated.transaction) || offset < context_.machine.last_stable_offset())) {
+    ++counters_.refused;
+    return RefuseSurely(call->first, SequenceReused(repeated.producer));
+  }
   // Nobody can tell any more: it is believed. Of what was cleaned only the newest records are there.
   const Offset told = context_.machine.compaction().compaction_point();
   if (offset < std::max(context_.machine.log_start(), told)) return AwaitFirstAttempt(call);
-  const RepeatedBatch batch{
-      .base_offset = offset, .count = count, .crc32c = repeated.batch.crc32c, .plain_crc32c = repeated.batch.plain_crc32c};
+  const RepeatedBatch batch{.base_offset = offset,
+                            .count = count,
+                            .crc32c = repeated.batch.crc32c,
+                            .plain_crc32c = repeated.batch.plain_crc32c,
+                            .transaction = repeated.transaction};
   switch (CompareInMemory(batch, context_)) {
     case Sameness::kSame: return AwaitFirstAttempt(call);
     case Sameness::kOther: ++counters_.refused; return RefuseSurely(call->first, SequenceReused(repeated.producer));
@@ -391,6 +469,7 @@ void ProducePath::AwaitFirstAttempt(Calls::iterator call) {
 void ProducePath::Advance() {
   if (!joined_.parts().empty() && (!Busy() || !context_.MayServe().ok())) ProposeJoined();
   pending_.AppliedTo(context_.machine.applied());
+  pending_transactions_.AppliedTo(context_.machine.applied());
   AnswerDuplicates();
   AnswerLeaderAcks();
 }
@@ -421,6 +500,7 @@ void ProducePath::OnLeadership() {
   pending_term_ = leadership.role == raft::Role::kLeader ? leadership.term : Term{};
   pending_.Clear();
   leader_acks_.clear();
+  pending_transactions_.Clear();
   std::vector<uint64_t> orphans;
   for (const auto& [watermark, number] : duplicates_) orphans.push_back(number);
   duplicates_.clear();
@@ -467,6 +547,7 @@ void ProducePath::FailWhere(Condition condition, const Status& status) {
 void ProducePath::Close(const Status& outcome) {
   joined_ = {};
   pending_.Clear();
+  pending_transactions_.Clear();
   duplicates_.clear();
   leader_acks_.clear();
   FailWhere([](const Waiting&) { return true; }, outcome);

@@ -16,6 +16,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <unordered_map>
 
 #include "raft/node/raft_host.h"
@@ -25,6 +26,7 @@
 #include "server/partition/joined_batches.h"
 #include "server/partition/key_reads.h"
 #include "server/partition/pending_batches.h"
+#include "server/partition/pending_transactions.h"
 #include "server/partition/repeated_batch.h"
 
 namespace flotilla::partition {
@@ -103,6 +105,9 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
 
   // OVERLOADED: too many calls wait; the sink hears nothing of this one.
   Status Produce(ProduceCall call, uint64_t token, ProduceSink& sink);
+  // See Partition.
+  Status WriteMarkers(std::span<const TransactionMarker> markers, raft::Tick deadline, uint64_t token, ProduceSink& sink);
+  bool IsTransactionOpen(TransactionId id) const;
   // The sink is gone: it is not called any more. What was proposed goes on.
   void Forget(ProduceSink& sink);
 
@@ -135,6 +140,9 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   struct Compared;                            // back on the executor
   using Calls = std::map<uint64_t, Waiting>;  // by number, in the order of arrival
 
+  // Registers a call, unless too many are waiting: OVERLOADED.
+  Result<Calls::iterator> Admit(const Waiting& call);
+  Status CheckTransaction(const ProduceCall& call) const;
   Status CheckLimits(const ProduceCall& call) const;
   Status CheckTimes(const RecordSetSummary& summary, int64_t now_ms) const;
   // The newest record of the key that the call's condition is about; a tombstone when there is none.
@@ -145,6 +153,7 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   // `linked`: the batch is in no chain, or follows its link.
   SequenceVerdict Decide(const ProduceCall& call, bool linked, int64_t now_ms) const;
   Status Propose(ProduceCall call, int64_t now_ms, uint64_t number, Waiting* waiting);
+  Status ProposeMarkers(std::span<const TransactionMarker> markers, Calls::iterator call);
 
   // Whether the batch waits for others, to share an entry with them.
   bool Joins(const ProduceCall& call) const;
@@ -182,6 +191,7 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   Calls calls_;
   std::unordered_map<ProduceSink*, std::deque<uint64_t>> lanes_;
   PendingBatches pending_;
+  PendingTransactions pending_transactions_;
   AppendChains chains_;
   JoinedBatches joined_;  // accepted in `joined_in_`, and not proposed yet
   Term joined_in_;

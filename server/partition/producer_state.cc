@@ -1,6 +1,7 @@
 #include "server/partition/producer_state.h"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
 #include <utility>
 
@@ -137,21 +138,23 @@ const ProducerHistory* ProducerState::Find(uint64_t producer_id) const {
   return found == by_id_.end() ? nullptr : &found->second->history;
 }
 
-void ProducerState::AdvanceTo(int64_t append_timestamp_ms) {
+void ProducerState::AdvanceTo(int64_t append_timestamp_ms, const Pinned& pinned) {
   time_ms_ = std::max(time_ms_, append_timestamp_ms);
   // Unsigned: the distance of any two times fits.
   const auto idle = [&](const Producer& producer) { return static_cast<uint64_t>(time_ms_) - static_cast<uint64_t>(producer.last_ms); };
-  while (producers_.size() > limits_.producers_kept && idle(producers_.front()) > static_cast<uint64_t>(limits_.idle_ms_max)) {
-    ForgetOldest();
+  auto oldest = producers_.begin();
+  for (size_t left = producers_.size(); left > limits_.producers_kept && idle(*oldest) > static_cast<uint64_t>(limits_.idle_ms_max);
+       --left) {
+    oldest = pinned.contains(oldest->id) ? std::next(oldest) : Forget(oldest);
   }
 }
 
-void ProducerState::Apply(const SequencedBatch& batch, Offset base_offset) {
+void ProducerState::Apply(const SequencedBatch& batch, Offset base_offset, const Pinned& pinned) {
   const uint64_t id = batch.producer.producer_id;
   CHECK_NE(id, 0u);
   auto found = by_id_.find(id);
   if (found == by_id_.end()) {
-    if (by_id_.size() >= limits_.producers_max) ForgetOldest();
+    if (by_id_.size() >= limits_.producers_max) ForgetOldest(pinned);
     producers_.push_back({.id = id, .last_ms = time_ms_, .history = {batch.producer.epoch, batch.producer.scope}});
     found = by_id_.emplace(id, std::prev(producers_.end())).first;
   }
@@ -166,10 +169,28 @@ void ProducerState::Apply(const SequencedBatch& batch, Offset base_offset) {
   producers_.splice(producers_.end(), producers_, found->second);
 }
 
-void ProducerState::ForgetOldest() {
-  runs_ -= producers_.front().history.runs().size();
-  by_id_.erase(producers_.front().id);
-  producers_.pop_front();
+void ProducerState::ForgetOldest(const Pinned& pinned) {
+  const auto oldest = std::ranges::find_if(producers_, [&pinned](const Producer& producer) { return !pinned.contains(producer.id); });
+  if (oldest != producers_.end()) Forget(oldest);
+}
+
+ProducerState::Producers::iterator ProducerState::Forget(Producers::iterator producer) {
+  runs_ -= producer->history.runs().size();
+  by_id_.erase(producer->id);
+  return producers_.erase(producer);
+}
+
+std::vector<ActiveProducer> ProducerState::Active() const {
+  std::vector<ActiveProducer> active;
+  active.reserve(producers_.size());
+  for (const Producer& producer : producers_) {
+    active.push_back({.producer_id = producer.id,
+                      .epoch = producer.history.epoch(),
+                      .last_sequence = producer.history.next_sequence() - 1,
+                      .last_append_ms = producer.last_ms});
+  }
+  std::ranges::sort(active, {}, &ActiveProducer::producer_id);
+  return active;
 }
 
 // --- Bytes

@@ -16,12 +16,13 @@
 //
 // A producer is forgotten when by the append times in the log it was silent for ProducerLimits::idle_ms_max
 // and producers_kept others wrote since, or when there are more than producers_max: then the one silent for
-// longest. The limits are the same on every replica: constants, not configuration.
+// longest. The limits are the same on every replica: constants, not configuration. A producer with an open transaction is never forgotten.
 #pragma once
 
 #include <cstdint>
 #include <list>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -39,6 +40,13 @@ struct ProducerLimits {
   int64_t idle_ms_max = limits::kProducerIdleMillisMax;
   size_t producers_kept = limits::kProducersKept;
   size_t runs_max = limits::kRunsPerProducerMax;
+};
+
+struct ActiveProducer {
+  uint64_t producer_id = 0;
+  uint32_t epoch = 0;
+  uint64_t last_sequence = 0;
+  int64_t last_append_ms = 0;
 };
 
 // A producer's batch and how many records it has. producer.producer_id is not 0.
@@ -107,6 +115,9 @@ class ProducerHistory {
 
 class ProducerState {
  public:
+  // The ids of producers that must not be forgotten.
+  using Pinned = std::multiset<uint64_t>;
+
   explicit ProducerState(const ProducerLimits& limits = {}) : limits_(limits) {}
   // Its index points into its list: it moves and is not copied.
   ProducerState(ProducerState&&) = default;
@@ -118,10 +129,13 @@ class ProducerState {
 
   // Time moves on, by the append time of an entry; it never goes back here. Forgets who was silent for too
   // long, but for the last ones.
-  void AdvanceTo(int64_t append_timestamp_ms);
+  void AdvanceTo(int64_t append_timestamp_ms, const Pinned& pinned = {});
   // The batch is in the log at `base_offset`. It is believed: the leader has judged it. AdvanceTo comes
   // before.
-  void Apply(const SequencedBatch& batch, Offset base_offset);
+  void Apply(const SequencedBatch& batch, Offset base_offset, const Pinned& pinned = {});
+
+  // Sorted by producer id.
+  std::vector<ActiveProducer> Active() const;
 
   size_t producers() const { return by_id_.size(); }
   int64_t time_ms() const { return time_ms_; }
@@ -141,7 +155,9 @@ class ProducerState {
   };
   using Producers = std::list<Producer>;  // silent for longest first
 
-  void ForgetOldest();
+  void ForgetOldest(const Pinned& pinned);
+  // Returns the next producer.
+  Producers::iterator Forget(Producers::iterator producer);
 
   ProducerLimits limits_;
   int64_t time_ms_ = kNoTimestamp;

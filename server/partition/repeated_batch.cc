@@ -32,7 +32,7 @@ class Comparison {
   std::optional<bool> Add(const storage::Entry& entry) {
     if (entry.header.record_count == 0) return std::nullopt;
     const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
-    if (!header.ok()) return false;
+    if (!header.ok() || header->transaction != repeated_.transaction) return false;
     const bool whole = entry.header.base_offset == repeated_.base_offset && entry.header.record_count == repeated_.count;
     if (whole && header->crc32c == repeated_.crc32c) return true;
     const std::optional<Bytes> set = PlainRecords(entry, *header);

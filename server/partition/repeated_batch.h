@@ -22,6 +22,8 @@ struct RepeatedBatch {
   uint32_t count = 0;  // of records
   uint32_t crc32c = 0;
   uint32_t plain_crc32c = 0;  // before compression
+  // Equal records of another transaction are not a duplicate: that transaction may have been aborted.
+  TransactionId transaction = {};
 };
 
 enum class Sameness : uint8_t { kSame, kOther, kNotInMemory };

@@ -164,7 +164,9 @@ void Retention::OnTick() {
   Ask({.first = verdict.log_start, .end = marks_.marks()[*verdict.sample_at].end, .entries = kSamples, .measure = false});
 }
 
-void Retention::MoveStart(Offset log_start) {
+void Retention::MoveStart(Offset expired_end) {
+  const Offset log_start = std::min(expired_end, context_.machine.last_stable_offset());
+  if (log_start <= context_.machine.log_start()) return;
   const raft::Proposal proposal{.kind = storage::EntryKind::kTrim, .payload = EncodeTrim(log_start)};
   const Result<LogIndex> index = context_.handle.Propose(proposal, 0, *this);
   busy_ = index.ok();

@@ -89,7 +89,8 @@ class Retention final : private raft::ProposalSink {
   void OnSeen(const SampleRange& range, const EntrySamples& samples);
   void CheckFront();
   void OnFront(const FrontSeen& seen);
-  void MoveStart(Offset log_start);
+  // Proposes a trim, at most to the last stable offset.
+  void MoveStart(Offset expired_end);
   void OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) override;
 
   Context& context_;

@@ -3,17 +3,27 @@
 //   const AbortedTransactions aborted = machine.transactions().AbortedIn(first, machine.last_stable_offset());
 //   ... on any thread: if (aborted.Contains(header.transaction, base_offset)) skip the batch ...
 //
-// Open transactions are part of the checkpoint. Aborted ones are rows, which are rebuilt from the markers, and are also kept in memory.
-// They are dropped once the log start offset or the compaction point has passed them.
+// Open transactions are part of the checkpoint. Aborted ones are rows, and are also kept in memory. They are dropped once the log start
+// offset or the compaction point has passed them.
+//
+// After a snapshot the index starts empty, and is rebuilt as the log is replayed. That is complete, because the log is never truncated past
+// the first batch of an open transaction.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <set>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "server/transaction_types.h"
+#include "storage/base/coding.h"
 #include "storage/base/ids.h"
+#include "storage/base/status.h"
+#include "storage/log/log_store.h"
 
 namespace flotilla::partition {
 
@@ -35,6 +45,14 @@ struct AbortedRange {
   bool operator==(const AbortedRange&) const = default;
 };
 
+// By id, then by end offset.
+struct AbortedRangeOrder {
+  bool operator()(const AbortedRange& a, const AbortedRange& b) const;
+};
+
+// The key prefix of their rows.
+inline constexpr std::string_view kAbortedRows = "a:";
+
 // A copy of some aborted ranges, which a reader thread can use.
 class AbortedTransactions {
  public:
@@ -46,7 +64,7 @@ class AbortedTransactions {
   bool empty() const { return ranges_.empty(); }
 
  private:
-  std::vector<AbortedRange> ranges_;
+  std::vector<AbortedRange> ranges_;  // in AbortedRangeOrder
 };
 
 class TransactionIndex {
@@ -55,12 +73,57 @@ class TransactionIndex {
   std::vector<OpenTransaction> Open() const;
   std::optional<OpenTransaction> OldestOpen() const;
   size_t open_count() const;
+  bool IsOpen(TransactionId id) const { return first_offsets_.contains(id); }
+  // The producer ids of the open transactions.
+  const std::multiset<uint64_t>& producers() const { return producers_; }
 
   // The aborted ranges that overlap [first, end). Complete if `end` is not above the last stable offset.
   AbortedTransactions AbortedIn(Offset first, Offset end) const;
   // As AbortedTransactions::Contains, without a copy.
   bool IsAborted(TransactionId id, Offset offset) const;
   size_t aborted_count() const;
+
+  // Whether the partition has ever had a transactional batch. Until then the index stores nothing.
+  bool used() const { return used_; }
+  void MarkUsed() { used_ = true; }
+
+  // --- entries, as they are applied
+  // Opens the batch's transaction unless it is open.
+  void ApplyBatch(const OpenTransaction& batch);
+  // Does nothing if the transaction is not open. `end_offset`: the log end offset at the marker.
+  void ApplyMarker(const TransactionMarker& marker, Offset end_offset);
+  // Drops the aborted ranges that end at or before `offset`.
+  void DropAbortedBefore(Offset offset);
+
+  // --- the rows of aborted ranges
+  // Appends the rows of new ranges. They must be written no later than the next checkpoint.
+  void WriteRows(std::vector<storage::StateWrite>* rows);
+  // Appends deletes for dropped ranges. Call it only with a checkpoint, because a restart from an older one needs those rows.
+  void DeleteDroppedRows(std::vector<storage::StateWrite>* rows);
+  // Blocks on disk reads. Rows that are newer than the checkpoint do no harm. CORRUPT_MESSAGE, or the store's error.
+  Status LoadRows(const storage::LogReader& store, GroupId group);
+
+  // --- the open transactions in a checkpoint. Grammar: README.md.
+  void EncodeTo(std::string* out) const;
+  size_t encoded_bytes() const;
+  // CORRUPT_MESSAGE.
+  static Result<TransactionIndex> Decode(ByteReader* in);
+
+ private:
+  std::vector<AbortedRange>::const_iterator FirstEndingAfter(Offset offset) const;
+  // False: the range is known already.
+  bool AddAborted(const AbortedRange& range);
+
+  bool used_ = false;
+  std::map<Offset, OpenTransaction> open_;  // by first offset
+  std::map<TransactionId, Offset> first_offsets_;
+  std::multiset<uint64_t> producers_;
+
+  std::vector<AbortedRange> aborted_;  // by end offset
+  std::set<AbortedRange, AbortedRangeOrder> aborted_by_id_;
+  uint64_t longest_range_ = 0;  // in offsets; bounds the search in AbortedIn
+  std::vector<AbortedRange> unwritten_;
+  std::vector<AbortedRange> dropped_;  // their rows still exist
 };
 
 }  // namespace flotilla::partition
