@@ -44,6 +44,14 @@ class BacklogsTest : public testing::Test {
   Backlogs backlogs_;
 };
 
+TEST_F(BacklogsTest, RecordsBehindAnOpenTransactionAreNoBacklog) {
+  FetchAnswer answer = Answer({{.partition = 0, .batches = 1}});
+  answer.partitions[0].last_stable_offset = Offset{10};
+  backlogs_.Learn(answer, 100);
+  EXPECT_THAT(backlogs_.Narrow({At(0, 10), At(1, 0)}, 100), IsEmpty());
+  EXPECT_FALSE(Suffices({At(0, 0)}, answer, 100));
+}
+
 TEST_F(BacklogsTest, AFullPartitionIsReadAloneAndOnlyAsFarAsNeeded) {
   EXPECT_THAT(backlogs_.Narrow({At(0, 0), At(1, 0)}, 100), IsEmpty());
   backlogs_.Learn(Answer({{.partition = 0, .batches = 1000}, {.partition = 1}}), 100);
