@@ -1,3 +1,11 @@
+# Validates and splits produce requests. The client port uses it without the rest of the broker.
+flotilla_library(
+  flotilla_produce_split
+  SOURCES data/produce_split.cc
+  HEADERS messages
+  PUBLIC flotilla_partition flotilla_metadata flotilla_messages flotilla_errors
+  PRIVATE flotilla_partitioner flotilla_locks)
+
 # The broker: no gRPC, no RocksDB. Messages of the protos, but no services.
 find_library(FLOTILLA_RE2 re2 REQUIRED) # libre2-dev
 flotilla_library(
@@ -29,6 +37,7 @@ flotilla_library(
     calls/recovery_calls.cc
     calls/replication_calls.cc
     calls/topic_calls.cc
+    calls/transaction_owners.cc
     cluster/cluster_clock.cc
     cluster/membership_calls.cc
     cluster/replica_mover.cc
@@ -37,14 +46,19 @@ flotilla_library(
     coordinators/leadership_checks.cc
     coordinators/make_coordinators.cc
     data/append_lane.cc
+    data/commit_split.cc
+    data/commit_writer.cc
     data/dispatcher.cc
     data/fence_gate.cc
     data/fetch_session.cc
     data/forward_session.cc
+    data/marker_writer.cc
+    data/open_transaction_reporter.cc
     data/partition_reads.cc
     data/produce_session.cc
     data/read_end.cc
     data/subscription.cc
+    data/transaction_gate.cc
     disk/disk_fitness.cc
     disk/disk_space_gate.cc
     disk/disk_watch.cc
@@ -91,4 +105,4 @@ flotilla_library(
     wiring/member.cc
   HEADERS messages
   PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_errors flotilla_messages
-  PRIVATE flotilla_partitioner flotilla_security ${FLOTILLA_RE2})
+  PRIVATE flotilla_partitioner flotilla_produce_split flotilla_security ${FLOTILLA_RE2})

@@ -5,12 +5,14 @@
 #include <optional>
 #include <string>
 #include <variant>
+#include <vector>
 
 #include "server/broker/fence.h"
 #include "server/metadata/uuid.h"
 #include "server/partition/batch.h"
 #include "server/partition/fetch.h"
 #include "server/partition/produce.h"
+#include "server/transaction_types.h"
 #include "storage/base/clock.h"
 #include "storage/base/ids.h"
 #include "storage/base/status.h"
@@ -43,6 +45,10 @@ struct ForwardLocate {
   partition::StartPosition position;
   IsolationLevel isolation = IsolationLevel::kReadCommitted;
 };
+// Only on a node's own behalf. Its answer has no result.
+struct ForwardMarkers {
+  std::vector<TransactionMarker> markers;  // 1 to partition::limits::kMarkersPerEntryMax, in any order
+};
 struct ForwardCancel {};
 
 struct ForwardRequest {
@@ -56,7 +62,7 @@ struct ForwardRequest {
   std::optional<Duration> connect_within = std::nullopt;
   Uuid topic;
   uint32_t partition = 0;
-  std::variant<ForwardAppend, ForwardFetch, ForwardLocate, ForwardCancel> operation;
+  std::variant<ForwardAppend, ForwardFetch, ForwardLocate, ForwardCancel, ForwardMarkers> operation;
 };
 
 struct ForwardAnswer {

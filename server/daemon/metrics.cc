@@ -94,6 +94,43 @@ void CollectLocks(const broker::LockCounters& locks, http::MetricWriter& writer)
   writer.Gauge("flotilla_kv_watches", "Number of key-value watches that clients have open on this node.", {}, Number(locks.watches));
 }
 
+void CollectTransactions(const broker::TransactionCounters& transactions, http::MetricWriter& writer) {
+  writer.Counter("flotilla_transactions_committed_total", "Number of transactions that the coordinators on this node have committed.", {},
+                 Number(transactions.committed));
+  for (const auto& [reason, count] : transactions.aborted) {
+    writer.Counter("flotilla_transactions_aborted_total",
+                   "Number of transactions that the coordinators on this node have aborted, by reason.", {{"reason", reason}},
+                   Number(count));
+  }
+  writer.Gauge("flotilla_transactions_open", "Number of open transactions at the coordinators that this node leads.", {},
+               Number(transactions.open));
+  writer.Gauge("flotilla_transactions_awaiting_markers",
+               "Number of decided transactions whose markers are not all written, at the coordinators that this node leads.", {},
+               Number(transactions.awaiting_markers));
+  writer.Gauge("flotilla_transactional_ids", "Number of transactional ids at the coordinators that this node leads.", {},
+               Number(transactions.transactional_ids));
+  for (const broker::TransactionCounters::Unfinished& old : transactions.oldest) {
+    writer.Gauge("flotilla_transaction_age_seconds",
+                 "Age of an unfinished transaction, in seconds. Reported for the ten oldest on this node that are older than ten seconds.",
+                 {{"transactional_id", old.transactional_id}, {"group", old.group}, {"user", old.user}},
+                 static_cast<double>(old.age_ms) / 1e3);
+  }
+}
+
+void CollectHeldBack(const broker::LogStats& logs, http::MetricWriter& writer) {
+  for (const broker::LogStats::HeldBack& row : logs.held_back) {
+    const http::Labels labels = {{"topic", row.topic}, {"partition", std::to_string(row.number)}};
+    writer.Gauge("flotilla_partition_open_transactions",
+                 "Number of open transactions in the partition. Reported by its leader, and only while one is open.", labels,
+                 Number(row.open_transactions));
+    writer.Gauge("flotilla_partition_last_stable_offset_lag_records",
+                 "Number of records between the partition's last stable offset and its high watermark.", labels, Number(row.lag_records));
+    writer.Gauge("flotilla_partition_oldest_open_transaction_seconds",
+                 "Time since the partition's oldest open transaction appended its first record there, in seconds.", labels,
+                 static_cast<double>(row.oldest_age_ms) / 1e3);
+  }
+}
+
 }  // namespace
 
 void NodeMetrics::Collect(http::MetricWriter& writer) {
@@ -208,6 +245,8 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
                  Number(counters->host.messages_received));
   CollectGroups(*counters->group_lags, writer);
   CollectLocks(counters->locks, writer);
+  CollectTransactions(counters->transactions, writer);
+  CollectHeldBack(*counters->logs, writer);
 }
 
 // Each group is told of by the node that keeps it, and by no other.
@@ -274,7 +313,8 @@ void NodeMetrics::CollectConnections(http::MetricWriter& writer) const {
 
 void NodeMetrics::CollectClients(http::MetricWriter& writer) const {
   const rpc::client::ClientCounters clients = clients_.counters();
-  writer.Gauge("flotilla_inflight_bytes", "Size of the produce requests in flight, in bytes.", {}, Number(clients.inflight_bytes));
+  writer.Gauge("flotilla_inflight_bytes", "Size of the Produce and Commit requests in flight, in bytes.", {},
+               Number(clients.inflight_bytes));
   writer.Gauge("flotilla_answer_bytes", "Bytes of fetch responses that clients have not yet read.", {}, Number(clients.answer_bytes));
   writer.Gauge("flotilla_client_calls", "Number of client calls and streams in progress.", {}, Number(clients.calls));
   writer.Gauge("flotilla_client_uploads", "Number of client calls whose request has not fully arrived.", {}, Number(clients.uploads));

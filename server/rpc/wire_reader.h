@@ -77,6 +77,11 @@ class WireReader {
     if (Expect(kFixed32) && !in_.ReadLittleEndian32(&value)) Fail("a number that is cut off");
     return ok() ? value : 0;
   }
+  uint64_t Fixed64() {
+    uint64_t value = 0;
+    if (Expect(kFixed64) && !in_.ReadLittleEndian64(&value)) Fail("a number that is cut off");
+    return ok() ? value : 0;
+  }
   // Shares the buffer.
   Bytes Slice(size_t bytes_max) {
     const int length = Length();
@@ -123,6 +128,18 @@ class WireReader {
       }
     }
     in_.PopLimit(limit);
+  }
+  // The same for fixed64.
+  template <typename OnNumber>
+  void Fixed64s(OnNumber on_number) {
+    if (type_ == kFixed64) return on_number(Fixed64());
+    const int length = Length();
+    if (length % 8 != 0) Fail("packed numbers that are cut off");
+    for (int left = length; ok() && left > 0; left -= 8) {
+      uint64_t value = 0;
+      if (!in_.ReadLittleEndian64(&value)) return Fail("a number that is cut off");
+      on_number(value);
+    }
   }
   void Skip() {
     uint64_t ignored = 0;

@@ -50,6 +50,9 @@ class WireSize {
     if (value != 0) AlwaysFixed32(field, value);
   }
   void AlwaysFixed32(uint32_t field, uint32_t value) { bytes_ += Tag(field) + sizeof value; }
+  void Fixed64(uint32_t field, uint64_t value) {
+    if (value != 0) bytes_ += Tag(field) + sizeof value;
+  }
   void Payload(uint32_t field, const Bytes& payload) {
     if (!payload.empty()) bytes_ += Tag(field) + Number(payload.size()) + payload.size();
   }
@@ -102,6 +105,13 @@ class WireWriter {
     Number(uint64_t{field} << 3 | 5);
     uint8_t little[sizeof value];
     google::protobuf::io::CodedOutputStream::WriteLittleEndian32ToArray(value, little);
+    Append(little, sizeof little);
+  }
+  void Fixed64(uint32_t field, uint64_t value) {
+    if (value == 0) return;
+    Number(uint64_t{field} << 3 | 1);
+    uint8_t little[sizeof value];
+    google::protobuf::io::CodedOutputStream::WriteLittleEndian64ToArray(value, little);
     Append(little, sizeof little);
   }
   void Payload(uint32_t field, const Bytes& payload) {

@@ -8,6 +8,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "flotilla/internal/v1/raw.pb.h"
 #include "flotilla/v1/common.pb.h"
 #include "server/security/limits.h"
 
@@ -190,6 +191,8 @@ std::unique_ptr<Message> Decode(const Rule& rule, std::string_view bytes) {
   const google::protobuf::Descriptor* descriptor = pool.FindMessageTypeByName("flotilla.v1." + type);
   if (descriptor == nullptr) descriptor = pool.FindMessageTypeByName("flotilla.internal.v1." + type);
   CHECK(descriptor != nullptr) << type;
+  // The raw form has the same fields, and leaves the records unparsed.
+  if (rule.call == "TransactionService/Commit") descriptor = internal::v1::RawCommitRequest::descriptor();
   std::unique_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()->GetPrototype(descriptor)->New());
   return request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ? std::move(request) : nullptr;
 }

@@ -6,9 +6,9 @@
 #include <memory>
 
 #include "flotilla/internal/v1/raw.pb.h"
+#include "server/broker/data/produce_split.h"
 #include "server/errors/refusal.h"
 #include "server/rpc/client/produce_codec.h"
-#include "server/rpc/client/produce_split.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;
@@ -74,7 +74,7 @@ void CheckSplit(const broker::ProduceCommand& command, size_t items) {
 
 FLOTILLA_FUZZ(input) {
   static const metadata::Image image = ImageWithTopic();
-  static ProduceSplitter splitter(1);
+  static broker::ProduceSplitter splitter(1);
   auto stream = InSlices(input);
   const Result<RawStreamRequest> streamed = ReadProduceStreamRequest(stream, input.size());
   if (!streamed.ok()) CHECK(streamed.status().reason() == Reason::kCorruptMessage || input.size() > 1 << 20);

@@ -1,6 +1,7 @@
 #include "server/broker/calls/cluster_calls.h"
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -8,7 +9,9 @@
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/move_plan.h"
+#include "server/metadata/transactional_topics.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -21,7 +24,24 @@ std::vector<std::string> Obstacles(const metadata::Image& image) {
   return image.NodesInUse() == image.nodes.size() ? std::vector<std::string>() : metadata::PlanMoves(image, {}, {}).obstacles;
 }
 
+// Health shows at most this many old transactions; `flotilla transaction list` shows all.
+constexpr int32_t kOldTransactionsMax = 10;
+
+bool HasTransactionalTopic(const metadata::Image& image) {
+  bool found = false;
+  image.topics.ForEach(
+      [&found](const Uuid&, const metadata::Shared<metadata::Topic>& topic) { found = found || metadata::AcceptsTransactions(*topic); });
+  return found;
+}
+
 }  // namespace
+
+// What GetHealth asks other nodes for, in parallel.
+struct ClusterCalls::HealthInputs {
+  bool controller_answers = false;
+  std::optional<GroupDescriptions::Found> groups;
+  std::optional<std::vector<v1::TransactionDescription>> old_transactions;
+};
 
 ClusterCalls::ClusterCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions,
                            std::function<std::vector<std::string>()> warnings)
@@ -55,19 +75,53 @@ void ClusterCalls::GetHealth(uint64_t id) {
 }
 
 void ClusterCalls::HealthHere(uint64_t id, bool controller_answers) {
+  const auto inputs = std::make_shared<HealthInputs>();
+  inputs->controller_answers = controller_answers;
+  ListOldTransactions(id, inputs);
   std::vector<GroupId> groups;
   member_.image().groups.ForEach([&groups](GroupId group, const metadata::PartitionKey&) { groups.push_back(group); });
-  descriptions_.Ask(groups, [this, id, controller_answers](const GroupDescriptions::Found& found) {
-    HealthView view{.image = member_.image(),
-                    .leaders = member_.leaders,
-                    .controller = controller_answers ? member_.self : NodeId{},
-                    .reports = member_.controller.reports(),
-                    .groups = found};
-    if (!controller_answers) view.reports[member_.self].warnings = warnings_();
-    if (controller_answers) view.obstacles = Obstacles(member_.image());
-    if (controller_answers) view.forecasts = ForecastDisks(member_.image(), view.reports, member_.controller.growth());
-    member_.board.Answer(id, JudgeHealth(view));
+  descriptions_.Ask(groups, [this, id, inputs](const GroupDescriptions::Found& found) {
+    inputs->groups = found;
+    AnswerHealthIfComplete(id, *inputs);
   });
+}
+
+void ClusterCalls::ListOldTransactions(uint64_t id, const std::shared_ptr<HealthInputs>& inputs) {
+  if (!HasTransactionalTopic(member_.image())) {
+    inputs->old_transactions.emplace();
+    return;
+  }
+  v1::ListTransactionsRequest request;
+  request.set_min_age_ms(metadata::IntegerOf(metadata::EffectiveSetting(member_.image(), "transaction_warn_ms")));
+  request.set_page_size(kOldTransactionsMax);
+  // A forwarded GetHealth has kDescribeTimeout in all.
+  const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + limits::kDescribeTimeout / 2};
+  member_.board.Begin(0, "/flotilla.v1.TransactionService/ListTransactions", request.SerializeAsString(), self,
+                      [this, id, inputs](const Result<std::string>& bytes) {
+                        // A coordinator without a leader is reported as a leaderless partition.
+                        const Result<v1::ListTransactionsResponse> listed = Decoded<v1::ListTransactionsResponse>(bytes);
+                        std::vector<v1::TransactionDescription>& old = inputs->old_transactions.emplace();
+                        if (listed.ok()) old.assign(listed->transactions().begin(), listed->transactions().end());
+                        AnswerHealthIfComplete(id, *inputs);
+                      });
+}
+
+void ClusterCalls::AnswerHealthIfComplete(uint64_t id, const HealthInputs& inputs) {
+  if (!inputs.groups || !inputs.old_transactions) return;
+  HealthView view{.image = member_.image(),
+                  .leaders = member_.leaders,
+                  .controller = inputs.controller_answers ? member_.self : NodeId{},
+                  .reports = member_.controller.reports(),
+                  .groups = *inputs.groups,
+                  .old_transactions = *inputs.old_transactions,
+                  .now_ms = member_.time.clock().WallMillis()};
+  if (inputs.controller_answers) {
+    view.obstacles = Obstacles(member_.image());
+    view.forecasts = ForecastDisks(member_.image(), view.reports, member_.controller.growth());
+  } else {
+    view.reports[member_.self].warnings = warnings_();
+  }
+  member_.board.Answer(id, JudgeHealth(view));
 }
 
 // --- Metadata

@@ -23,10 +23,14 @@ class ClusterCalls final : public CallService {
   void OnMetadata() override;
 
  private:
+  struct HealthInputs;
+
   void GetHealth(uint64_t id);
   void GetMetadata(uint64_t id, const v1::GetMetadataRequest& request);
   void AnswerMetadata(uint64_t id, const v1::GetMetadataRequest& request);
   void HealthHere(uint64_t id, bool controller_answers);
+  void ListOldTransactions(uint64_t id, const std::shared_ptr<HealthInputs>& inputs);
+  void AnswerHealthIfComplete(uint64_t id, const HealthInputs& inputs);
   void RaiseFeatureLevel(uint64_t id, const v1::RaiseFeatureLevelRequest& request);
 
   const MemberContext member_;

@@ -46,7 +46,9 @@ void ConsumeCalls::ListOffsets(uint64_t id, const v1::ListOffsetsRequest& reques
                                          std::to_string(items) + " items; give 1 to " + std::to_string(limits::kRequestItemsMax))
                                       .With("field", "items"));
   }
-  const auto begin = [this, id, request](const Status& synced) {
+  const Result<IsolationLevel> isolation = IsolationOf(request.isolation_level());
+  if (!isolation.ok()) return member_.board.Fail(id, isolation.status());
+  const auto begin = [this, id, request, level = *isolation](const Status& synced) {
     const Caller* caller = member_.board.CallerOf(id);
     if (caller == nullptr) return;
     Lookup lookup{.call = id};
@@ -70,7 +72,8 @@ void ConsumeCalls::ListOffsets(uint64_t id, const v1::ListOffsetsRequest& reques
       lookup.tickets.emplace(token, member_.reads.Locate({.partition = *key,
                                                           .start = *start,
                                                           .deadline = member_.time.At(caller->deadline - limits::kLongPollMargin),
-                                                          .require_leader = caller->require_leader},
+                                                          .require_leader = caller->require_leader,
+                                                          .isolation = level},
                                                          *caller, token, *this));
     }
     if (lookup.reads.empty()) return member_.board.Answer(id, lookup.response);
@@ -97,6 +100,7 @@ void ConsumeCalls::OnRead(uint64_t token, ReadAnswer answer) {
     if (answer.status.ok()) offsets.set_offset(static_cast<int64_t>(answer.result.start_offset.value()));
     offsets.set_log_start_offset(static_cast<int64_t>(answer.result.log_start_offset.value()));
     offsets.set_high_watermark(static_cast<int64_t>(answer.result.high_watermark.value()));
+    if (answer.result.oldest_open) offsets.set_last_stable_offset(static_cast<int64_t>(answer.result.last_stable_offset().value()));
     if (answer.status.ok() && answer.result.start_timestamp_ms) result.set_timestamp_ms(*answer.result.start_timestamp_ms);
     result.set_leader_epoch(static_cast<int64_t>(answer.epoch.value()));
   } else {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "server/broker/calls/transaction_owners.h"
 #include "server/broker/cluster/replica_mover.h"
 #include "server/broker/limits.h"
 #include "server/broker/replicas/log_sizes.h"
@@ -66,6 +67,10 @@ std::optional<internal::v1::GroupDescription> DescribeGroup(const MemberContext&
     const partition::PartitionStatus offsets = partition->status();
     described.set_log_start_offset(offsets.log_start_offset.value());
     described.set_high_watermark(offsets.high_watermark.value());
+    described.set_open_transaction_count(static_cast<uint32_t>(partition->transactions().open_count()));
+    if (const std::optional<partition::OpenTransaction> oldest = partition->transactions().OldestOpen()) {
+      *described.mutable_oldest_open_transaction() = DescribeOpenTransaction(*oldest);
+    }
     described.set_applied_bytes(partition->applied_bytes());
     const partition::Retention::Outlook outlook = partition->retention().outlook();
     described.set_oldest_append_time_ms(outlook.oldest_append_ms);

@@ -6,6 +6,7 @@
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/health_hints.h"
 #include "server/broker/messages/describe.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
 
 namespace flotilla::broker {
@@ -147,6 +148,34 @@ void TellForecasts(const HealthView& view, std::vector<v1::HealthProblem>* probl
   }
 }
 
+// Such as: transaction 72 (transactional id "billing-1", user "app")
+std::string TransactionWithOwner(const v1::TransactionDescription& transaction) {
+  std::string owner;
+  const auto add = [&owner](const char* label, const std::string& value) {
+    if (!value.empty()) owner += (owner.empty() ? " (" : ", ") + (label + Quoted(value));
+  };
+  add("transactional id ", transaction.transactional_id());
+  add("group ", transaction.group());
+  add("user ", transaction.user());
+  return "transaction " + std::to_string(transaction.transaction_id()) + owner + (owner.empty() ? "" : ")");
+}
+
+void JudgeTransactions(const HealthView& view, std::vector<v1::HealthProblem>* problems) {
+  for (const v1::TransactionDescription& transaction : view.old_transactions) {
+    const std::string id = std::to_string(transaction.transaction_id());
+    const std::string age = std::to_string(std::max<int64_t>(view.now_ms - transaction.start_time_ms(), 0) / 1000) + " s";
+    std::string text = TransactionWithOwner(transaction);
+    if (transaction.state() == v1::TRANSACTION_STATE_ONGOING) {
+      text += " has been open for " + age + " and holds back readers; inspect it with: flotilla transaction describe --id " + id;
+      text += "; abort it with: flotilla transaction abort --id " + id;
+    } else {
+      text += " began " + age + " ago and is decided, but some of its transaction markers are not written";
+      text += "; find the partitions that lack them with: flotilla transaction describe --id " + id;
+    }
+    problems->push_back(Problem(v1::HEALTH_STATUS_WARNING, "TRANSACTION_OPEN_LONG", std::move(text)));
+  }
+}
+
 }  // namespace
 
 bool IsNearlyFull(const DiskSpace& space, const metadata::Image& image) {
@@ -166,6 +195,7 @@ v1::GetHealthResponse JudgeHealth(const HealthView& view) {
   JudgeNodes(view, &health, &problems);
   JudgePartitions(view, &health, &problems);
   JudgeObstacles(view, &problems);
+  JudgeTransactions(view, &problems);
   for (v1::HealthProblem& hint : HealthHints(view.image)) problems.push_back(std::move(hint));
   TellForecasts(view, &problems);
   std::stable_sort(problems.begin(), problems.end(), [](const auto& a, const auto& b) { return a.severity() > b.severity(); });

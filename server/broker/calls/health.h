@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "flotilla/v1/cluster.pb.h"
+#include "flotilla/v1/transaction.pb.h"
 #include "server/broker/calls/disk_forecast.h"
 #include "server/broker/calls/group_descriptions.h"
 #include "server/broker/disk/disk_fitness.h"
@@ -27,6 +28,9 @@ struct HealthView {
   std::vector<std::string> obstacles = {};
   // Disks that will be full soon.
   std::vector<DiskForecast> forecasts = {};
+  // Unfinished transactions that are older than the cluster setting transaction_warn_ms, and the time to which their ages refer.
+  std::vector<v1::TransactionDescription> old_transactions = {};
+  int64_t now_ms = 0;
 };
 
 // A disk that will be full in some days is a warning, and the cluster is well all the same.

@@ -1,13 +1,17 @@
 #include "server/broker/calls/partition_calls.h"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 
 #include "server/broker/calls/group_view.h"
+#include "server/broker/calls/transaction_owners.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
+#include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -29,6 +33,12 @@ auto GroupNamedBy(const metadata::MetadataMachine& metadata) {
   };
 }
 
+Result<GroupId> GroupOfProducers(const v1::DescribeProducersRequest& request, const metadata::Image& image) {
+  FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("DescribeProducers", feature::kTransactions.level, image));
+  if (!request.has_partition()) return Status(Reason::kInvalidArgument, "no partition is named; set partition").With("field", "partition");
+  return FindGroup(request.partition(), image);
+}
+
 }  // namespace
 
 PartitionCalls::PartitionCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions)
@@ -42,6 +52,11 @@ PartitionCalls::PartitionCalls(const MemberContext& member, Decisions& decisions
                                             .serve = [this](uint64_t id, const auto& r) { Trim(id, r); },
                                             .group = GroupNamedBy<v1::TrimPartitionRequest>(member_.metadata),
                                             .repeatable = true});
+  board.Register<v1::DescribeProducersRequest>("/flotilla.v1.TransactionService/DescribeProducers",
+                                               {.place = Place::kGroupLeader,
+                                                .serve = [this](uint64_t id, const auto& r) { DescribeProducers(id, r); },
+                                                .group = [this](const auto& r) { return GroupOfProducers(r, member_.image()); },
+                                                .repeatable = true});
   board.Register<v1::GetQuorumRequest>("/flotilla.v1.ClusterService/GetQuorum",
                                        {.place = Place::kGroupLeader,
                                         .serve = [this](uint64_t id, const auto& r) { Quorum(id, r); },
@@ -125,8 +140,19 @@ void PartitionCalls::List(uint64_t id, const v1::ListPartitionsRequest& request)
       *response.add_partitions() = DetailsOf(*topic, *topic->partitions[row.partition], found);
     }
     if ((more || full) && !last.empty()) response.set_next_page_token(TokenAfter(last));
-    member_.board.Answer(id, response);
+    AnswerWithOwners(id, std::move(response));
   });
+}
+
+void PartitionCalls::AnswerWithOwners(uint64_t id, v1::ListPartitionsResponse response) {
+  const Caller* caller = member_.board.CallerOf(id);
+  if (caller == nullptr) return;
+  const auto shared = std::make_shared<v1::ListPartitionsResponse>(std::move(response));
+  std::vector<v1::OpenTransaction*> open;
+  for (v1::PartitionDetails& details : *shared->mutable_partitions()) {
+    if (details.has_oldest_open_transaction()) open.push_back(details.mutable_oldest_open_transaction());
+  }
+  AddTransactionOwners(member_, *caller, std::move(open), [this, id, shared] { member_.board.Answer(id, *shared); });
 }
 
 v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, const metadata::Partition& partition,
@@ -146,6 +172,11 @@ v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, con
   details.set_oldest_append_time_ms(group.oldest_append_time_ms());
   details.set_next_expiry_time_ms(group.next_expiry_time_ms());
   details.set_next_expiry_bytes(static_cast<int64_t>(group.next_expiry_bytes()));
+  if (group.has_oldest_open_transaction()) {
+    details.set_last_stable_offset(group.oldest_open_transaction().first_offset());
+    details.set_open_transaction_count(static_cast<int32_t>(group.open_transaction_count()));
+    *details.mutable_oldest_open_transaction() = group.oldest_open_transaction();
+  }
   for (v1::Replica& replica : *details.mutable_partition()->mutable_replicas()) {
     for (const auto& described : group.replicas()) {
       if (described.node_id() != static_cast<uint64_t>(replica.node_id())) continue;
@@ -155,6 +186,28 @@ v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, con
     }
   }
   return details;
+}
+
+// --- Producers
+
+void PartitionCalls::DescribeProducers(uint64_t id, const v1::DescribeProducersRequest& request) {
+  const Result<GroupId> group = GroupOfProducers(request, member_.image());
+  if (!group.ok()) return member_.board.Fail(id, group.status());
+  const partition::Partition* replica = member_.replicas.Find(*group);
+  if (replica == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "this node does not have the partition (any more)"));
+  if (const Status status = replica->MayServe(); !status.ok()) return member_.board.Fail(id, status);
+  v1::DescribeProducersResponse response;
+  for (const partition::ActiveProducer& producer : replica->ActiveProducers()) {
+    v1::ActiveProducer& described = *response.add_producers();
+    described.set_producer_id(static_cast<int64_t>(producer.producer_id));
+    described.set_producer_epoch(static_cast<int32_t>(producer.epoch));
+    described.set_last_sequence(static_cast<int64_t>(producer.last_sequence));
+    described.set_last_timestamp_ms(producer.last_append_ms);
+  }
+  for (const partition::OpenTransaction& open : replica->transactions().Open()) {
+    *response.add_open_transactions() = DescribeOpenTransaction(open);
+  }
+  member_.board.Answer(id, response);
 }
 
 // --- Trim

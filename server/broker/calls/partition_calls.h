@@ -1,4 +1,5 @@
-// Calls about single partitions: lists of them with what their leaders know, trimming, quorums, and handing over leadership.
+// Calls about single partitions: lists of them with what their leaders know, their producers, trimming, quorums, and handing over
+// leadership.
 #pragma once
 
 #include <map>
@@ -6,6 +7,7 @@
 
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
+#include "flotilla/v1/transaction.pb.h"
 #include "server/broker/calls/group_descriptions.h"
 #include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
@@ -29,6 +31,8 @@ class PartitionCalls final : public CallService, private partition::TrimSink {
   };
 
   void List(uint64_t id, const v1::ListPartitionsRequest& request);
+  void AnswerWithOwners(uint64_t id, v1::ListPartitionsResponse response);
+  void DescribeProducers(uint64_t id, const v1::DescribeProducersRequest& request);
   void Trim(uint64_t id, const v1::TrimPartitionRequest& request);
   void Quorum(uint64_t id, const v1::GetQuorumRequest& request);
   void TransferTo(uint64_t id, const v1::TransferLeadershipRequest& request);

@@ -139,7 +139,9 @@ void RecoveryCalls::Recover(uint64_t id, const v1::UnsafeRecoverPartitionRequest
   }
   if (!request.accept_data_loss() && !request.validate_only()) {
     return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument, "acknowledged records may be lost; check which with validate_only, then set accept_data_loss")
+        id, Status(Reason::kInvalidArgument,
+                   "acknowledged records may be lost, and transactions may lose their atomicity; check which records with "
+                   "validate_only, then set accept_data_loss")
                 .With("field", "accept_data_loss"));
   }
   const Result<metadata::TopicSelector> topic = SelectorOf(request.partition().topic());

@@ -63,7 +63,7 @@ Status CoordinatorLog::Append(const v1::RecordSet& records, Offset expected, The
   return {};
 }
 
-void CoordinatorLog::Start(std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation, OnAnswer then) {
+void CoordinatorLog::Start(Attempt::Operation operation, OnAnswer then) {
   on_answer_ = std::move(then);
   ticket_ = member_.dispatcher.Start({.partition = partition_,
                                       .group = group_,

@@ -29,7 +29,7 @@ class CoordinatorLog final : public coordinator::Log, private AttemptSink, priva
  private:
   using OnAnswer = std::function<void(const AttemptAnswer&)>;
 
-  void Start(std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation, OnAnswer then);
+  void Start(Attempt::Operation operation, OnAnswer then);
   void OnAttempt(uint64_t token, AttemptAnswer answer) override;
   void OnTrimmed(uint64_t token, const Status& status, Offset log_start_offset) override;
 

@@ -83,7 +83,9 @@ void AppendLane::Send(uint64_t number, Item* item) {
                                              .acks = call.acks,
                                              .expected_next_offset = call.expected_next_offset,
                                              .key_condition = call.key_condition,
-                                             .fence = call.fence}};
+                                             .fence = call.fence,
+                                             .transaction = call.transaction,
+                                             .from_coordinator = call.from_coordinator}};
   item->tried = true;
   item->state = State::kSent;
   ++sent_;

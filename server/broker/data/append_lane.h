@@ -47,6 +47,9 @@ struct LaneCall {
   bool require_leader = false;
   // Nothing will follow it in its lane: it needs no chain.
   bool alone = false;
+  // As in ProduceCommand.
+  TransactionId transaction = {};
+  bool from_coordinator = false;
 };
 
 class AppendLane final : private AttemptSink, private LeaderWaitSink {

@@ -6,22 +6,21 @@
 // Executor only.
 #pragma once
 
+#include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "flotilla/internal/v1/raw.pb.h"
+#include "server/broker/data/commit_split.h"
 #include "server/broker/data/produce_session.h"
 #include "server/broker/routing/call_board.h"
 #include "server/transaction_types.h"
 #include "storage/base/random.h"
 
 namespace flotilla::broker {
-
-struct PreparedWrites {
-  std::vector<ProduceCommand> commands;            // one per write
-  std::vector<metadata::PartitionKey> partitions;  // each once
-};
 
 class CommitWriter {
  public:
@@ -39,6 +38,31 @@ class CommitWriter {
   // error (write, item) is one that a retry cannot fix if there is such an error, and else the first.
   void Append(PreparedWrites writes, TransactionId id, const Caller& caller,
               std::function<void(Result<std::vector<v1::ProduceResponse>>)> done);
+
+ private:
+  struct Preparation {
+    std::shared_ptr<const internal::v1::RawCommitRequest> request;
+    std::function<void(Result<PreparedWrites>)> done;
+    std::optional<Status> synced = {};  // the result of the metadata sync, after one
+  };
+  class Appends;
+  struct SplitJob;
+
+  void Split(uint64_t number);
+  void OnSplit(uint64_t number, Result<PreparedWrites> writes);
+  void OnSynced(uint64_t number, const Status& synced);
+  void OnAppended(uint64_t number);
+
+  const AppendLane::Surroundings around_;
+  ProduceTotals& totals_;
+  CallBoard& board_;
+  raft::Executor& workers_;
+  Random random_;
+  const std::unique_ptr<ProduceSplitter> splitter_;  // for small requests
+  uint64_t next_number_ = 1;
+  std::map<uint64_t, Preparation> preparations_;
+  std::map<uint64_t, std::unique_ptr<Appends>> appends_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace flotilla::broker

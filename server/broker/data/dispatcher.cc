@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "server/broker/limits.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
@@ -33,6 +34,8 @@ Status Lost(bool append) {
                 : Status(Reason::kNoLeader, "the connection to the leader broke before it answered; try again shortly");
 }
 
+FenceGate::Sender SenderOf(const ForwardAppend& append) { return {.producer_id = append.producer.producer_id, .chain = append.link.chain}; }
+
 void CountUsage(size_t append_bytes, const AttemptAnswer& answer, Usage* usage) {
   usage->written_bytes += append_bytes;
   const auto* read = std::get_if<partition::FetchResult>(&answer.result);
@@ -48,12 +51,21 @@ std::optional<Term> TermLed(Replicas& replicas, GroupId group) {
   return partition->status().leadership.term;
 }
 
+Status MayWriteMarkers(const partition::Partition& partition) {
+  const Status status = partition.MayServe();
+  // Only the leader says that its topic is deleted.
+  return RefusalOf(status) == Refusal::kTopicNotFound ? Status() : status;
+}
+
 Dispatcher::Dispatcher(const Surroundings& around, Random chains)
     : around_(around), next_chain_(chains.Next()), fences_([this](GroupId group) { return TermLed(around_.replicas, group); }) {}
 
 Status CheckAttempt(const Authorizer& authorizer, std::string_view principal, const Attempt& attempt) {
   // Where a log begins and ends is asked for by calls that were checked as a whole.
   if (std::holds_alternative<ForwardLocate>(attempt.operation)) return {};
+  if (std::holds_alternative<ForwardMarkers>(attempt.operation)) {
+    return principal.empty() ? Status() : Refuse(Refusal::kPermissionDenied, "only a transaction coordinator writes transaction markers");
+  }
   const bool appends = std::holds_alternative<ForwardAppend>(attempt.operation);
   return authorizer.CheckTopic(principal, appends ? security::Action::kWrite : security::Action::kRead, attempt.partition.topic);
 }
@@ -73,7 +85,8 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   row.group = attempt.group;
   const auto* append = std::get_if<ForwardAppend>(&attempt.operation);
   row.append = append != nullptr;
-  row.repeatable = append == nullptr || append->producer.producer_id != 0;
+  row.repeatable = append == nullptr || append->producer.producer_id != 0 || append->from_coordinator;
+  row.markers = std::holds_alternative<ForwardMarkers>(attempt.operation);
   if (row.append) row.begin = around_.time.clock().Now();
   if (attempt.caller != nullptr && !std::holds_alternative<ForwardLocate>(attempt.operation)) {
     if (Status status = CheckAttempt(around_.authorizer, attempt.caller->principal, attempt); !status.ok()) {
@@ -84,7 +97,7 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
     if (row.append) row.append_bytes = append->batch.records.size();
   }
   partition::Partition* here = around_.replicas.Find(attempt.group);
-  if (here != nullptr && here->MayServe().ok()) {
+  if (here != nullptr && (row.markers ? MayWriteMarkers(*here) : here->MayServe()).ok()) {
     ++counters_.local;
     StartHere(ticket, &row, *here, std::move(attempt));
     return ticket;
@@ -101,6 +114,31 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   return ticket;
 }
 
+void Dispatcher::AdmitFenced(uint64_t ticket, partition::Partition& partition, Attempt attempt) {
+  const auto& append = std::get<ForwardAppend>(attempt.operation);
+  if (!append.fence && fences_.idle()) return AdmitTransactional(ticket, partition, std::move(attempt), {});
+  fences_.Admit(attempt.group, append.fence, SenderOf(append), [this, ticket, attempt](FenceGate::Check fence) {
+    // A replica that closed meanwhile has had its attempts answered.
+    partition::Partition* here = around_.replicas.Find(attempt.group);
+    if (here != nullptr) AdmitTransactional(ticket, *here, attempt, std::move(fence));
+  });
+}
+
+void Dispatcher::AdmitTransactional(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence) {
+  const auto& append = std::get<ForwardAppend>(attempt.operation);
+  // The first node has seen the setting. A retriable error here, before the partition takes the link of a chain, keeps the order.
+  if (append.transaction != TransactionId{} && !partition.config().transactions) {
+    return Answer(ticket, {.status = Status(Reason::kNoLeader, "the leader has not applied the setting transactions yet; retry shortly")});
+  }
+  const TransactionId to_enlist = append.from_coordinator ? TransactionId{} : append.transaction;
+  if (to_enlist == TransactionId{} && transaction_gate_.idle()) return AppendHere(ticket, partition, std::move(attempt), std::move(fence));
+  transaction_gate_.Admit(attempt.group, to_enlist, SenderOf(append), [this, ticket, attempt, fence](const Status& verdict) {
+    if (!verdict.ok()) return Answer(ticket, {.status = verdict});
+    partition::Partition* here = around_.replicas.Find(attempt.group);
+    if (here != nullptr) AppendHere(ticket, *here, attempt, fence);
+  });
+}
+
 void Dispatcher::AppendHere(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence) {
   auto& append = std::get<ForwardAppend>(attempt.operation);
   const Status taken = partition.Produce({.batch = std::move(append.batch),
@@ -111,31 +149,38 @@ void Dispatcher::AppendHere(uint64_t ticket, partition::Partition& partition, At
                                           .expected_next_offset = append.expected_next_offset,
                                           .key_condition = append.key_condition,
                                           .fence = std::move(fence),
-                                          .deadline = attempt.deadline},
+                                          .deadline = attempt.deadline,
+                                          .transaction = append.transaction},
                                          ticket, *this);
+  if (!taken.ok()) Answer(ticket, {.status = taken});
+}
+
+void Dispatcher::WriteMarkersHere(uint64_t ticket, partition::Partition& partition, Attempt attempt) {
+  std::vector<TransactionMarker>& markers = std::get<ForwardMarkers>(attempt.operation).markers;
+  for (const TransactionMarker& marker : markers) transaction_gate_.OnMarker(attempt.group, marker.id);
+  const Status taken = partition.WriteMarkers(std::move(markers), attempt.deadline, ticket, *this);
   if (!taken.ok()) Answer(ticket, {.status = taken});
 }
 
 void Dispatcher::StartHere(uint64_t ticket, Row* row, partition::Partition& partition, Attempt attempt) {
   if (const auto* append = std::get_if<ForwardAppend>(&attempt.operation)) {
-    if (!append->fence && fences_.idle()) return AppendHere(ticket, partition, std::move(attempt), {});
-    return fences_.Admit(attempt.group, append->fence, {.producer_id = append->producer.producer_id, .chain = append->link.chain},
-                         [this, ticket, attempt](FenceGate::Check fence) {
-                           // A replica that closed meanwhile has had its attempts answered.
-                           partition::Partition* here = around_.replicas.Find(attempt.group);
-                           if (here != nullptr) AppendHere(ticket, *here, attempt, std::move(fence));
-                         });
+    // Its enlistment may take longer than the caller waits.
+    if (append->transaction != TransactionId{}) row->give_up = attempt.deadline;
+    return AdmitFenced(ticket, partition, std::move(attempt));
   }
+  if (row->markers) return WriteMarkersHere(ticket, partition, std::move(attempt));
   Result<uint64_t> taken = Status(Reason::kInvalidArgument, "nothing to do");
   if (const auto* fetch = std::get_if<ForwardFetch>(&attempt.operation)) {
     taken = partition.Fetch({.start = fetch->start,
                              .min_bytes = fetch->min_bytes,
                              .max_bytes = fetch->max_bytes,
                              .deadline = around_.time.In(fetch->max_wait),
-                             .read_since_ms = fetch->read_since_ms},
+                             .read_since_ms = fetch->read_since_ms,
+                             .isolation = fetch->isolation},
                             ticket, *this);
   } else {
-    taken = partition.Locate(std::get<ForwardLocate>(attempt.operation).position, ticket, *this);
+    const auto& locate = std::get<ForwardLocate>(attempt.operation);
+    taken = partition.Locate(locate.position, locate.isolation, ticket, *this);
   }
   if (taken.ok()) {
     // It may have been answered already; then the row only waits to be told.
@@ -186,6 +231,33 @@ void Dispatcher::Cancel(uint64_t ticket) {
       {.id = ticket, .origin = around_.self, .target = row.remote, .timeout = around_.time.tick(), .operation = ForwardCancel{}});
 }
 
+// --- Transactions
+
+std::optional<Term> Dispatcher::LeaderTerm(GroupId group) const { return TermLed(around_.replicas, group); }
+
+bool Dispatcher::IsTransactionOpen(GroupId group, TransactionId id) const {
+  const partition::Partition* here = around_.replicas.Find(group);
+  return here != nullptr && here->IsTransactionOpen(id);
+}
+
+void Dispatcher::Enlist(GroupId group, TransactionId id, std::function<void(const Status&)> done) {
+  CHECK(transaction_coordinators_ != nullptr);
+  transaction_coordinators_->Enlist(id, around_.replicas.KeyOf(group), std::move(done));
+}
+
+void Dispatcher::ReportOpenTransactions() {
+  std::vector<OpenTransactionReporter::Open> open;
+  around_.replicas.ForEachOpen([&open](GroupId group, const partition::Partition& partition) {
+    if (partition.transactions().open_count() == 0 || !MayWriteMarkers(partition).ok()) return;
+    for (const partition::OpenTransaction& transaction : partition.transactions().Open()) {
+      open.push_back({.group = group, .id = transaction.id});
+    }
+  });
+  for (const OpenTransactionReporter::Open& due : reporter_.Due(open)) {
+    transaction_coordinators_->ReportOpen(due.id, around_.replicas.KeyOf(due.group));
+  }
+}
+
 // --- Answers
 
 void Dispatcher::OnProduced(uint64_t ticket, const partition::ProduceResult& result) {
@@ -219,6 +291,7 @@ void Dispatcher::OnForwardBroken(NodeId to) {
 
 void Dispatcher::OnReplicaClosing(GroupId group) {
   fences_.Forget(group);
+  transaction_gate_.Forget(group);
   partition::Partition* here = around_.replicas.Find(group);
   if (here == nullptr) return;
   here->Forget(static_cast<partition::ProduceSink&>(*this));
@@ -234,6 +307,7 @@ void Dispatcher::OnReplicaClosing(GroupId group) {
 void Dispatcher::Tick() {
   if (around_.time.now() < look_at_) return;
   look_at_ = around_.time.now() + kLookTicks;
+  if (transaction_coordinators_ != nullptr) ReportOpenTransactions();
   std::vector<uint64_t> late;
   for (const auto& [ticket, row] : rows_) {
     if (row.give_up <= around_.time.now() || LedElsewhere(row)) late.push_back(ticket);
@@ -282,6 +356,7 @@ void Dispatcher::Flush() {
       (row.remote.value() == 0 ? stage_times_.replicate : stage_times_.forward).Add(took);
     }
     if (row.usage != nullptr && answer.status.ok()) CountUsage(row.append_bytes, answer, row.usage.get());
+    if (row.markers) answer.result = std::monostate();
     row.sink->OnAttempt(row.token, std::move(answer));
   }
 }

@@ -17,8 +17,10 @@
 
 #include "server/broker/caller.h"
 #include "server/broker/data/fence_gate.h"
+#include "server/broker/data/open_transaction_reporter.h"
 #include "server/broker/data/stage_times.h"
 #include "server/broker/data/transaction_coordinators.h"
+#include "server/broker/data/transaction_gate.h"
 #include "server/broker/forward.h"
 #include "server/broker/peer_network.h"
 #include "server/broker/replicas/leader_table.h"
@@ -32,7 +34,12 @@ namespace flotilla::broker {
 // The term in which this node surely leads the partition; nothing: it does not.
 std::optional<Term> TermLed(Replicas& replicas, GroupId group);
 
+// As Partition::MayServe, but OK in a deleted topic that can be undeleted: its transactions must still end.
+Status MayWriteMarkers(const partition::Partition& partition);
+
 struct Attempt {
+  using Operation = std::variant<ForwardAppend, ForwardFetch, ForwardLocate, ForwardMarkers>;
+
   metadata::PartitionKey partition;
   GroupId group;
   // Gives up then; of a fetch this is not the time it may wait for records.
@@ -41,10 +48,10 @@ struct Attempt {
   const Caller* caller = nullptr;
   // Only here: NO_LEADER when this node does not lead.
   bool require_leader = false;
-  std::variant<ForwardAppend, ForwardFetch, ForwardLocate> operation;
+  Operation operation;
 };
 
-// As Authorizer::CheckTopic, for what the attempt does.
+// As Authorizer::CheckTopic, for what the attempt does. Only a node itself, whose principal is empty, may write markers.
 Status CheckAttempt(const Authorizer& authorizer, std::string_view principal, const Attempt& attempt);
 
 struct AttemptAnswer {
@@ -69,7 +76,10 @@ struct DispatchCounters {
   uint64_t broken = 0;  // lost with the connection
 };
 
-class Dispatcher final : public ReplicaListener, private partition::ProduceSink, private partition::FetchSink {
+class Dispatcher final : public ReplicaListener,
+                         private partition::ProduceSink,
+                         private partition::FetchSink,
+                         private TransactionGate::Partitions {
  public:
   struct Surroundings {
     NodeId self;
@@ -97,6 +107,7 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   // Attempts that are not answered yet.
   size_t size() const { return rows_.size(); }
   const DispatchCounters& counters() const { return counters_; }
+  raft::Executor& executor() const { return around_.executor; }
   FenceGate& fences() { return fences_; }
   // Call before the first attempt and the first tick. `coordinators` lives while this is in use.
   void set_transaction_coordinators(TransactionCoordinators& coordinators) { transaction_coordinators_ = &coordinators; }
@@ -115,10 +126,11 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
     uint64_t token;
     GroupId group;
     bool append = false;
+    bool markers = false;
     NodeId remote;              // 0: here
     uint64_t fetch_ticket = 0;  // of Partition::Fetch
     Term epoch;                 // in which `remote` led when it was asked
-    bool repeatable = false;    // does no harm twice: a read, or an append that is deduplicated
+    bool repeatable = false;    // may be given up early: a read, markers, or an append that is deduplicated or will be aborted
     raft::Tick give_up = raft::kNever;
     MonotonicTime begin{};         // of an append
     std::shared_ptr<Usage> usage;  // null: it is not counted
@@ -127,7 +139,12 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   using Rows = std::unordered_map<uint64_t, Row>;
 
   void StartHere(uint64_t ticket, Row* row, partition::Partition& partition, Attempt attempt);
+  // An append passes the fence gate, then the transaction gate.
+  void AdmitFenced(uint64_t ticket, partition::Partition& partition, Attempt attempt);
+  void AdmitTransactional(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence);
   void AppendHere(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence);
+  void WriteMarkersHere(uint64_t ticket, partition::Partition& partition, Attempt attempt);
+  void ReportOpenTransactions();
   void StartThere(uint64_t ticket, Row* row, const Leader& leader, Attempt attempt);
   void Answer(uint64_t ticket, AttemptAnswer answer);
   void Flush();
@@ -138,9 +155,16 @@ class Dispatcher final : public ReplicaListener, private partition::ProduceSink,
   void OnProduced(uint64_t ticket, const partition::ProduceResult& result) override;
   void OnFetched(uint64_t ticket, partition::FetchResult result) override;
 
+  // TransactionGate::Partitions
+  std::optional<Term> LeaderTerm(GroupId group) const override;
+  bool IsTransactionOpen(GroupId group, TransactionId id) const override;
+  void Enlist(GroupId group, TransactionId id, std::function<void(const Status&)> done) override;
+
   const Surroundings around_;
   uint64_t next_chain_;
   FenceGate fences_;
+  TransactionGate transaction_gate_{*this};
+  OpenTransactionReporter reporter_{around_.time};
   TransactionCoordinators* transaction_coordinators_ = nullptr;
   uint64_t next_ticket_ = 1;
   Rows rows_;

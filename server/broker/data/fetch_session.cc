@@ -32,7 +32,7 @@ Status CheckRequest(const v1::FetchRequest& request) {
         std::pair{"max_wait_ms", request.max_wait_ms()}, std::pair{"receive_bytes_max", request.receive_bytes_max()}}) {
     if (value < 0) return Negative(name, value);
   }
-  return {};
+  return IsolationOf(request.isolation_level()).status();
 }
 
 }  // namespace
@@ -56,6 +56,22 @@ Result<partition::StartPosition> StartOf(const v1::StartPosition& start) {
   return partition::StartPosition(partition::Earliest{});
 }
 
+Result<IsolationLevel> IsolationOf(v1::IsolationLevel level) {
+  switch (level) {
+    case v1::ISOLATION_LEVEL_UNSPECIFIED:
+    case v1::ISOLATION_LEVEL_READ_COMMITTED: return IsolationLevel::kReadCommitted;
+    case v1::ISOLATION_LEVEL_READ_UNCOMMITTED: return IsolationLevel::kReadUncommitted;
+    default:
+      return Status(Reason::kInvalidArgument,
+                    "isolation_level " + std::to_string(level) + " is not known; use READ_COMMITTED or READ_UNCOMMITTED")
+          .With("field", "isolation_level");
+  }
+}
+
+std::optional<Offset> LastStableOffsetOf(const partition::FetchResult& result) {
+  return result.oldest_open ? std::optional(result.oldest_open->first_offset) : std::nullopt;
+}
+
 size_t BytesOf(const std::vector<partition::FetchedBatch>& batches) {
   size_t bytes = 0;
   for (const partition::FetchedBatch& batch : batches) bytes += batch.records.size();
@@ -67,6 +83,7 @@ void FillFetched(const partition::FetchResult& result, FetchedPartition* fetched
   fetched->next_offset = result.next_offset;
   fetched->log_start_offset = result.log_start_offset;
   fetched->high_watermark = result.high_watermark;
+  fetched->last_stable_offset = LastStableOffsetOf(result);
   fetched->read_since_ms = result.read_since_ms;
   fetched->caught_up = result.caught_up && result.next_offset == result.high_watermark;
 }
@@ -80,6 +97,7 @@ void Fetches::Begin(uint64_t ticket, const v1::FetchRequest& request, const Call
   fetch.caller = caller;
   fetch.done = std::move(done);
   fetch.require_leader = caller.require_leader;
+  fetch.isolation = *IsolationOf(request.isolation_level());
   fetch.max_bytes = request.max_bytes() == 0 ? limits::kFetchBytesDefault
                                              : std::min<size_t>(static_cast<size_t>(request.max_bytes()), limits::kFetchBytesMax);
   fetch.min_bytes = std::clamp<size_t>(static_cast<size_t>(request.min_bytes()), 1, fetch.max_bytes);
@@ -132,7 +150,8 @@ void Fetches::Read(uint64_t ticket, Fetch* fetch, size_t index, const partition:
                                    .max_wait = fetch->gathering ? Duration::zero() : around_.time.Until(fetch->wait_until),
                                    .read_since_ms = part.read_since_ms,
                                    .deadline = fetch->deadline,
-                                   .require_leader = fetch->require_leader},
+                                   .require_leader = fetch->require_leader,
+                                   .isolation = fetch->isolation},
                                   fetch->caller, token, *this);
 }
 
@@ -153,7 +172,7 @@ void Fetches::OnRead(uint64_t token, ReadAnswer answer) {
 
 void Fetches::Take(Part* part, ReadAnswer answer) {
   part->read = 0;
-  part->reached = true;
+  const bool continues = std::exchange(part->reached, true);
   part->remote = answer.remote;
   part->epoch = answer.epoch;
   const bool first = part->result.batches.empty();
@@ -167,7 +186,8 @@ void Fetches::Take(Part* part, ReadAnswer answer) {
     part->stage = Stage::kFailed;
     return;
   }
-  const Offset start = first ? answer.result.start_offset : part->result.start_offset;
+  // An earlier read may have skipped aborted records without returning a batch.
+  const Offset start = continues ? part->result.start_offset : answer.result.start_offset;
   const bool proven = part->result.caught_up && answer.result.next_offset == part->result.next_offset;
   FillFetched(answer.result, &part->result);
   part->result.start_offset = start;
@@ -227,6 +247,7 @@ void Fetches::TakeProof(Part* part, const ReadAnswer& answer) {
   part->proving = false;
   if (!answer.status.ok()) return;  // what was read stands; whether it is all remains open
   part->result.high_watermark = std::max(part->result.high_watermark, answer.result.high_watermark);
+  part->result.last_stable_offset = LastStableOffsetOf(answer.result);
   part->result.caught_up = part->result.next_offset == part->result.high_watermark;
 }
 

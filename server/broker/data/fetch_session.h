@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <unordered_map>
 #include <vector>
 
@@ -66,6 +67,7 @@ class Fetches final : private ReadSink {
     bool gathering = false;
     raft::Tick gather_until = 0;  // whoever does not answer is not waited for longer
     bool require_leader = false;
+    IsolationLevel isolation = IsolationLevel::kReadCommitted;
     raft::Tick prove_until = 0;  // set: all that was to be read is here
     bool finish_posted = false;
   };
@@ -100,6 +102,10 @@ class Fetches final : private ReadSink {
 
 // INVALID_ARGUMENT: a negative offset, time or count.
 Result<partition::StartPosition> StartOf(const v1::StartPosition& start);
+// INVALID_ARGUMENT: an unknown level.
+Result<IsolationLevel> IsolationOf(v1::IsolationLevel level);
+// As clients see it: absent if no transaction is open.
+std::optional<Offset> LastStableOffsetOf(const partition::FetchResult& result);
 size_t BytesOf(const std::vector<partition::FetchedBatch>& batches);
 // What came of a read as clients see it.
 void FillFetched(const partition::FetchResult& result, FetchedPartition* fetched);

@@ -29,13 +29,14 @@ void ForwardSessionImpl::Submit(ForwardRequest request) {
                   kNoGroup);
   }
   const metadata::PartitionKey key{.topic = request.topic, .partition = request.partition};
-  const Result<GroupId> group = GroupOf(*around_.metadata.image(), key);
+  const bool markers = std::holds_alternative<ForwardMarkers>(request.operation);
+  const Result<GroupId> group = markers ? GroupForMarkers(*around_.metadata.image(), key) : GroupOf(*around_.metadata.image(), key);
   // This node may not have heard of the partition yet, or not have opened it: who asks knows better than we do, and tries again.
   const partition::Partition* here = group.ok() ? around_.replicas.Find(*group) : nullptr;
   if (here == nullptr) {
     return Refuse(id, Status(Reason::kNoLeader, "this node does not have the partition (yet); try again shortly"), kNoGroup);
   }
-  if (Status status = here->MayServe(); !status.ok()) return Refuse(id, status, *group);
+  if (Status status = markers ? MayWriteMarkers(*here) : here->MayServe(); !status.ok()) return Refuse(id, status, *group);
   Attempt attempt{.partition = key, .group = *group, .deadline = around_.time.In(request.timeout), .operation = ForwardLocate{}};
   std::visit(
       [&attempt](auto& operation) {

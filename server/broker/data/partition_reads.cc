@@ -24,6 +24,12 @@ Result<GroupId> GroupOf(const metadata::Image& image, const metadata::PartitionK
   return topic->partitions[key.partition]->group;
 }
 
+Result<GroupId> GroupForMarkers(const metadata::Image& image, const metadata::PartitionKey& key) {
+  const metadata::Topic* topic = image.FindTopic(key.topic);
+  if (topic != nullptr && key.partition < topic->partitions.size()) return topic->partitions[key.partition]->group;
+  return GroupOf(image, key);
+}
+
 Status LeaderIsElsewhere(const metadata::Image& image, const metadata::PartitionKey& key, const Leader& leader) {
   const metadata::Topic* topic = image.FindTopic(key.topic);
   const std::string name = topic == nullptr ? key.topic.ToString() : topic->name;
@@ -58,7 +64,7 @@ void PartitionReads::Try(uint64_t ticket, Row* row) {
                   .deadline = call.deadline,
                   .caller = &row->caller,
                   .require_leader = call.require_leader,
-                  .operation = ForwardLocate{call.start}};
+                  .operation = ForwardLocate{.position = call.start, .isolation = call.isolation}};
   const Result<GroupId> group = GroupOf(*around_.metadata.image(), call.partition);
   // A group that does not exist has no leader: the dispatcher says so, and OnAttempt looks again.
   attempt.group = group.ok() ? *group : kNoGroup;
@@ -67,7 +73,8 @@ void PartitionReads::Try(uint64_t ticket, Row* row) {
                                      .min_bytes = call.min_bytes,
                                      .max_wait = call.max_wait,
                                      .max_bytes = call.max_bytes,
-                                     .read_since_ms = call.read_since_ms};
+                                     .read_since_ms = call.read_since_ms,
+                                     .isolation = call.isolation};
     if (call.deadline == raft::kNever) attempt.deadline = around_.time.In(call.max_wait + std::chrono::seconds(10));
   }
   row->attempt = around_.dispatcher.Start(std::move(attempt), ticket, *this);

@@ -96,6 +96,8 @@ class PartitionReads final : private AttemptSink, private LeaderWaitSink {
 
 // The partition's group as of the image; TOPIC_NOT_FOUND, PARTITION_NOT_FOUND.
 Result<GroupId> GroupOf(const metadata::Image& image, const metadata::PartitionKey& key);
+// As GroupOf, but also in a deleted topic that can be undeleted.
+Result<GroupId> GroupForMarkers(const metadata::Image& image, const metadata::PartitionKey& key);
 // NOT_LEADER with topic, partition, leader_node_id, leader_address and leader_epoch; NO_LEADER when there is none.
 Status LeaderIsElsewhere(const metadata::Image& image, const metadata::PartitionKey& key, const Leader& leader);
 

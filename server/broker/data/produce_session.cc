@@ -80,7 +80,9 @@ void ProduceSessionImpl::Submit(ProduceCommand command, const Caller& caller, ui
                    .acks = command.acks,
                    .deadline = deadline,
                    .require_leader = caller.require_leader,
-                   .alone = command.alone && command.items.size() == 1});
+                   .alone = command.alone && command.items.size() == 1,
+                   .transaction = command.transaction,
+                   .from_coordinator = command.from_coordinator});
     }
   }
   const auto found = requests_.find(number);

@@ -8,6 +8,7 @@
 #include "server/broker/routing/call_board.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
+#include "server/metadata/transactional_topics.h"
 
 namespace flotilla::broker {
 namespace {
@@ -17,6 +18,10 @@ constexpr size_t kAheadMax = limits::kStreamBufferBytes / limits::kStreamMessage
 constexpr Duration kStartWithin = std::chrono::seconds(3);
 // Tokens of reads are cursors' numbers; with this, of lookups of their ends.
 constexpr uint64_t kProof = uint64_t{1} << 32;
+
+ReadEnd::Gaps GapsIn(const metadata::Topic* topic) {
+  return topic != nullptr && metadata::AcceptsTransactions(*topic) ? ReadEnd::Gaps::kCompactionOrAborts : ReadEnd::Gaps::kCompaction;
+}
 
 }  // namespace
 
@@ -93,6 +98,9 @@ Status Subscription::Resolve(const v1::SubscribeRequest& request) {
   if (request.min_bytes() < 0 || request.max_wait_ms() < 0 || request.receive_bytes_max() < 0) {
     return Status(Reason::kInvalidArgument, "min_bytes, max_wait_ms and receive_bytes_max must not be negative").With("field", "min_bytes");
   }
+  const Result<IsolationLevel> isolation = IsolationOf(request.isolation_level());
+  if (!isolation.ok()) return isolation.status();
+  isolation_ = *isolation;
   min_bytes_ = std::clamp<size_t>(static_cast<size_t>(request.min_bytes()), 1, limits::kStreamMessageBytes);
   max_wait_ = request.max_wait_ms() == 0 ? limits::kSubscribeWaitDefault
                                          : std::min<Duration>(std::chrono::milliseconds(request.max_wait_ms()), limits::kSubscribeWaitMax);
@@ -234,7 +242,8 @@ void Subscription::Halt(size_t index) {
 
 void Subscription::Locate(size_t index) {
   Cursor& cursor = cursors_[index];
-  cursor.read = around_.reads.Locate({.partition = cursor.key, .start = cursor.start, .deadline = raft::kNever}, caller_, index, *this);
+  cursor.read = around_.reads.Locate({.partition = cursor.key, .start = cursor.start, .deadline = raft::kNever, .isolation = isolation_},
+                                     caller_, index, *this);
 }
 
 std::optional<Offset> Subscription::StartBehind(Offset wanted, const ReadAnswer& answer) const {
@@ -253,7 +262,8 @@ void Subscription::OnLocated(size_t index, ReadAnswer answer) {
   cursor.offset = cursor.next = answer.result.start_offset;
   cursor.log_start = answer.result.log_start_offset;
   cursor.end = ReadEnd(answer.result);
-  cursor.behind = cursor.next < cursor.end.offset();
+  cursor.last_stable_offset = LastStableOffsetOf(answer.result);
+  NoteBacklog(&cursor, cursor.next, answer.result);
   cursor.surely = true;
   NoteLeader(&cursor, answer);
   cursor.stage = Stage::kIdle;
@@ -278,6 +288,7 @@ void Subscription::SendStarted() {
     offsets.set_offset(static_cast<int64_t>(cursor.offset.value()));
     offsets.set_log_start_offset(static_cast<int64_t>(cursor.log_start.value()));
     offsets.set_high_watermark(static_cast<int64_t>(cursor.end.offset().value()));
+    if (cursor.last_stable_offset) offsets.set_last_stable_offset(static_cast<int64_t>(cursor.last_stable_offset->value()));
   }
   // It is the first of all: what was noted while places were looked up comes behind it.
   events_.push_front(std::move(event));
@@ -312,7 +323,8 @@ void Subscription::StartReads() {
                                        .max_bytes = limits::kStreamMessageBytes,
                                        .max_wait = min_bytes_ > 1 && !cursor.behind ? max_wait_ : limits::kSubscribePoll,
                                        .read_since_ms = cursor.read_since_ms,
-                                       .deadline = raft::kNever},
+                                       .deadline = raft::kNever,
+                                       .isolation = isolation_},
                                       caller_, index, *this);
   }
 }
@@ -372,14 +384,14 @@ void Subscription::OnMessage(size_t index, ReadAnswer answer) {
   if (!answer.status.ok()) return Fail(index, answer.status);
   NoteLeader(&cursor, answer);
   partition::FetchResult& result = answer.result;
-  if (until_end_) cursor.end.Bound(cursor.next, &result);
-  cursor.behind = result.next_offset < result.high_watermark;
+  if (until_end_) cursor.end.Bound(cursor.next, &result, GapsIn(around_.metadata.image()->FindTopic(cursor.key.topic)));
+  NoteBacklog(&cursor, result.next_offset, result);
   cursor.surely = result.caught_up;
   cursor.log_start = result.log_start_offset;
   if (cursor.since_ms == 0) cursor.since_ms = result.read_since_ms;
   if (check_read_time_) cursor.read_since_ms = cursor.since_ms;
   if (result.batches.empty()) {
-    cursor.next = result.next_offset;  // beyond records that a topic with keys let go of
+    cursor.next = result.next_offset;  // beyond compacted or aborted records
     cursor.stage = Stage::kIdle;
     NoteEnd(index);
     if (cursor.stage == Stage::kIdle) idle_.push_back(index);
@@ -398,6 +410,13 @@ void Subscription::OnMessage(size_t index, ReadAnswer answer) {
   cursor.stage = Stage::kReady;
   ++ahead_;
   ready_.push_back(index);
+}
+
+// A held-back cursor does not count as behind. Its read waits, and would take the buffers from partitions that have records.
+void Subscription::NoteBacklog(Cursor* cursor, Offset next, const partition::FetchResult& result) const {
+  const Offset readable_end = isolation_ == IsolationLevel::kReadCommitted ? result.last_stable_offset() : result.high_watermark;
+  cursor->behind = next < readable_end;
+  cursor->held_back = !cursor->behind && next < result.high_watermark;
 }
 
 void Subscription::NoteLeader(Cursor* cursor, const ReadAnswer& answer) {
@@ -423,7 +442,7 @@ void Subscription::NoteEnd(size_t index) {
     events_.push_back(std::move(event));
     return;
   }
-  if (cursor.behind || cursor.told_caught_up) return;
+  if (cursor.behind || cursor.held_back || cursor.told_caught_up) return;
   if (cursor.surely) return TellCaughtUp(&cursor);
   unproven_.push_back(index);
 }
@@ -440,7 +459,7 @@ void Subscription::TellCaughtUp(Cursor* cursor) {
 void Subscription::ProveEnds() {
   for (const size_t index : std::exchange(unproven_, {})) {
     Cursor& cursor = cursors_[index];
-    if (cursor.stage == Stage::kOver || cursor.behind || cursor.told_caught_up || cursor.proof != 0) continue;
+    if (cursor.stage == Stage::kOver || cursor.behind || cursor.held_back || cursor.told_caught_up || cursor.proof != 0) continue;
     cursor.proof = around_.reads.Locate({.partition = cursor.key, .start = partition::Latest{}, .deadline = raft::kNever}, caller_,
                                         index | kProof, *this);
   }

@@ -76,11 +76,13 @@ class Subscription final : public EventStream, private ReadSink {
     uint64_t read = 0;
     Offset offset;  // asked for, looked up
     Offset log_start;
-    Offset next;  // after what was sent or is ready
-    ReadEnd end;  // with until_end
+    Offset next;                               // after what was sent or is ready
+    std::optional<Offset> last_stable_offset;  // at the start
+    ReadEnd end;                               // with until_end
     bool located = false;
-    bool behind = true;  // not read to the end: its next read brings a message at once
-    size_t held = 0;     // for what is being read or ready
+    bool behind = true;      // not read to the end: its next read brings a message at once
+    bool held_back = false;  // at the last stable offset, below the high watermark: its next read waits
+    size_t held = 0;         // for what is being read or ready
     bool told_caught_up = false;
     bool surely = false;  // the end that was read to is the end; else it is made sure of before it is told
     uint64_t proof = 0;   // a lookup of its end
@@ -106,6 +108,8 @@ class Subscription final : public EventStream, private ReadSink {
   void Hold(size_t bytes);
   void Drop(size_t bytes);
   void OnMessage(size_t index, ReadAnswer answer);
+  // Sets whether the cursor is behind or held back when it is at `next`.
+  void NoteBacklog(Cursor* cursor, Offset next, const partition::FetchResult& result) const;
   void NoteLeader(Cursor* cursor, const ReadAnswer& answer);
   void NoteEnd(size_t index);
   void TellCaughtUp(Cursor* cursor);
@@ -133,6 +137,7 @@ class Subscription final : public EventStream, private ReadSink {
   bool until_end_ = false;
   bool skip_trimmed_ = false;
   bool check_read_time_ = false;
+  IsolationLevel isolation_ = IsolationLevel::kReadCommitted;
   size_t min_bytes_ = 1;
   Duration max_wait_{};
   std::optional<int64_t> credit_;

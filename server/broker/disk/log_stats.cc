@@ -16,6 +16,10 @@ bool LargerFirst(const LogStats::Partition& a, const LogStats::Partition& b) {
   return std::tie(b.bytes, a.topic, a.number) < std::tie(a.bytes, b.topic, b.number);
 }
 
+bool HeldBackLongerFirst(const LogStats::HeldBack& a, const LogStats::HeldBack& b) {
+  return std::tie(b.oldest_age_ms, a.topic, a.number) < std::tie(a.oldest_age_ms, b.topic, b.number);
+}
+
 }  // namespace
 
 void LogWatch::Tick() {
@@ -25,6 +29,8 @@ void LogWatch::Tick() {
   member_.replicas.ForEachOpen([&](GroupId group, const partition::Partition& replica) { Add(group, replica, &gathered); });
   std::sort(gathered.partitions.begin(), gathered.partitions.end(), LargerFirst);
   gathered.partitions.resize(std::min(gathered.partitions.size(), LogStats::kPartitionsMax));
+  std::sort(gathered.held_back.begin(), gathered.held_back.end(), HeldBackLongerFirst);
+  gathered.held_back.resize(std::min(gathered.held_back.size(), LogStats::kPartitionsMax));
   figures_ = std::make_shared<const LogStats>(std::move(gathered));
 }
 
@@ -39,6 +45,13 @@ void LogWatch::Add(GroupId group, const partition::Partition& replica, LogStats*
     row.cleaning = compactor->counters();
     row.uncompacted_bytes = replica.status().uncompacted_bytes;
     if (!compactor->obstacle().ok()) gathered->stalled[row.topic + "/" + std::to_string(row.number)] = compactor->obstacle().ToString();
+  }
+  if (const std::optional<partition::OpenTransaction> oldest = replica.transactions().OldestOpen()) {
+    gathered->held_back.push_back({.topic = row.topic,
+                                   .number = row.number,
+                                   .open_transactions = replica.transactions().open_count(),
+                                   .lag_records = replica.high_watermark() - oldest->first_offset,
+                                   .oldest_age_ms = std::max<int64_t>(member_.time.clock().WallMillis() - oldest->append_timestamp_ms, 0)});
   }
   gathered->topic_bytes[row.topic] += row.bytes;
   gathered->partitions.push_back(std::move(row));

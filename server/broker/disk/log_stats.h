@@ -27,7 +27,16 @@ struct LogStats {
     std::optional<partition::CompactionCounters> cleaning = {};
     uint64_t uncompacted_bytes = 0;
   };
+  // A partition with open transactions.
+  struct HeldBack {
+    std::string topic;
+    uint32_t number = 0;
+    uint64_t open_transactions = 0;
+    uint64_t lag_records = 0;  // from the last stable offset to the high watermark
+    int64_t oldest_age_ms = 0;
+  };
   std::vector<Partition> partitions;  // the largest ones
+  std::vector<HeldBack> held_back;    // those with the oldest transactions
   std::map<std::string, uint64_t> topic_bytes;
   // Why compaction is stalled, by "topic/partition".
   std::map<std::string, std::string> stalled;

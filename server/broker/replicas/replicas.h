@@ -73,6 +73,8 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   void Tick();
 
   partition::Partition* Find(GroupId group) const;
+  // Of a group that Find finds.
+  const metadata::PartitionKey& KeyOf(GroupId group) const { return replicas_.at(group).key; }
   // Whether this node hears for itself who leads the group: it has a replica that is sound, a member, and meant to stay.
   bool HearsLeader(GroupId group) const;
   // "orders/0: DATA_LOSS: ..." of each replica that has stopped, of the first few: for people.

@@ -1,10 +1,9 @@
 # The codecs know no gRPC.
 flotilla_library(
   flotilla_client_codec
-  SOURCES fetch_codec.cc fetch_budget.cc produce_codec.cc produce_split.cc
+  SOURCES fetch_codec.cc fetch_budget.cc produce_codec.cc
   HEADERS messages
-  PUBLIC flotilla_partition flotilla_metadata flotilla_messages flotilla_errors
-  PRIVATE flotilla_partitioner flotilla_locks)
+  PUBLIC flotilla_partition flotilla_metadata flotilla_messages flotilla_errors flotilla_produce_split)
 
 # The port for clients.
 flotilla_library(

@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/broker/data/produce_split.h"
 #include "server/errors/refusal.h"
-#include "server/rpc/client/produce_split.h"
 #include "storage/base/hand_over.h"
 #include "storage/tls/certificate.h"
 
@@ -145,11 +145,11 @@ Status AuthorizeProduce(Edge& edge, const RawProduce& request, security::CallCon
 
 bool NeedsNewerMetadata(const Edge& edge, const RawProduce& request) {
   const metadata::Shared<metadata::Image> image = edge.api.metadata();
-  return image != nullptr && request.refusal.ok() && NamesWhatIsNotThere(request, *image);
+  return image != nullptr && request.refusal.ok() && broker::NamesWhatIsNotThere(request, *image);
 }
 
 Result<broker::ProduceCommand> Prepare(Edge& edge, RawProduce request) {
-  thread_local ProduceSplitter splitter(edge.NextSeed());
+  thread_local broker::ProduceSplitter splitter(edge.NextSeed());
   if (!request.refusal.ok()) return request.refusal;
   const metadata::Shared<metadata::Image> image = edge.api.metadata();
   if (image == nullptr) {

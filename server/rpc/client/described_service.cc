@@ -21,6 +21,7 @@ using Start = BytesStream* (*)(Edge&, MethodCounters&, CallbackServerContext*);
 // What serves a method. Those of the broker that are hot or streams, and gRPC's own; all other unary ones are served by name.
 Start StartOf(const google::protobuf::MethodDescriptor& descriptor, const std::string& method) {
   if (method == "/flotilla.v1.ProduceService/Produce") return StartProduce;
+  if (method == "/flotilla.v1.TransactionService/Commit") return StartCommit;
   if (method == "/flotilla.v1.ConsumeService/Fetch") return StartFetch;
   if (method == "/flotilla.v1.ConsumeService/Subscribe") return StartSubscribe;
   if (method == "/flotilla.v1.GroupService/Consume") return StartConsume;

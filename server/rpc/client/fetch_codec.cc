@@ -94,6 +94,7 @@ void Put(Out& out, const EncodedPartition& encoded) {
   out.Varint(8, fetched.high_watermark.value());
   out.Varint(9, fetched.caught_up ? 1 : 0);
   out.Varint(10, static_cast<uint64_t>(fetched.read_since_ms));
+  if (fetched.last_stable_offset) out.AlwaysVarint(11, fetched.last_stable_offset->value());
 }
 
 // RawSubscribeResponse.
@@ -135,7 +136,8 @@ size_t FrameBytes(const broker::FetchedPartition& fetched) {
   // Offsets that are not known yet.
   constexpr size_t kOffsets = 5 * 11;
   const Bytes error = fetched.status.ok() ? Bytes() : Bytes(ToError(fetched.status).SerializeAsString());
-  return kAround + kOffsets + fetched.topic.ByteSizeLong() + error.size();
+  const size_t last_stable_offset = fetched.last_stable_offset ? 11 : 0;
+  return kAround + kOffsets + last_stable_offset + fetched.topic.ByteSizeLong() + error.size();
 }
 
 size_t FrameBytes(const broker::FetchAnswer& answer) {

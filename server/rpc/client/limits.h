@@ -21,7 +21,7 @@ inline constexpr size_t kRequestBytesMax = 8 * kMiB;
 inline constexpr size_t kReceiveBytesMax = kRequestBytesMax + 4 * kMiB;
 // Items of a ProduceRequest: each costs a result, and a proposal of its own.
 inline constexpr size_t kItemsMax = 1000;
-// Produce requests that are not answered yet, all calls and streams of a node together; a quarter of what a small machine has.
+// Produce and Commit requests that are not answered yet, all calls and streams of a node together; a quarter of what a small machine has.
 inline constexpr size_t kInflightBytesMax = 256 * kMiB;
 // One ProduceStream is read on while it has less than this unanswered. 64 requests or 8 MiB are promised to clients; small
 // requests may be more, because they are what needs many on their way.

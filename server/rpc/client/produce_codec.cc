@@ -5,13 +5,14 @@
 #include <limits>
 #include <utility>
 
+#include "server/broker/conditions.h"
 #include "server/errors/refusal.h"
 #include "server/rpc/client/limits.h"
-#include "server/rpc/conditions.h"
 
 namespace flotilla::rpc::client {
 namespace {
 
+using broker::Unskippable;
 using google::protobuf::io::CodedInputStream;
 using google::protobuf::io::ZeroCopyInputStream;
 
@@ -219,6 +220,7 @@ void ReadRequest(MessageReader& in, RawProduce* request) {
       case 3: request->acks = in.Int32(); break;
       case 4: request->partition_count = in.Int32(); break;
       case 32: in.Message(request->fence ? &*request->fence : &request->fence.emplace(), ReadFence); break;
+      case 33: request->transaction_id = in.Int64(); break;
       default: RefuseUnknown(Unskippable::kCondition, in.field(), "ProduceRequest", &request->refusal); in.Skip();
     }
   }

@@ -16,6 +16,7 @@ using BytesStream = grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>;
 // Any unary method that the broker serves by its name: counters.method().
 BytesStream* StartPlainCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
 BytesStream* StartProduce(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
+BytesStream* StartCommit(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
 BytesStream* StartFetch(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context);
 
 // `requests` counts what comes on the stream.

@@ -179,7 +179,7 @@ class UnaryCall : public OneRequest {
 
 // --- Methods by name
 
-class PlainCall final : public UnaryCall {
+class PlainCall : public UnaryCall {
  public:
   PlainCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) : UnaryCall(edge, counters, context) {}
 
@@ -211,6 +211,23 @@ class PlainCall final : public UnaryCall {
   std::string request_;
   uint64_t ticket_ = 0;
   std::optional<Result<std::string>> answer_;
+};
+
+// A Commit carries records, so it counts against the same in-flight budget as Produce.
+class CommitCall final : public PlainCall {
+ public:
+  using PlainCall::PlainCall;
+  ~CommitCall() override { edge_.ReturnBytes(taken_bytes_); }
+
+  Status MayReceive() override { return edge_.CheckRoom(); }
+  Status Take(const grpc::ByteBuffer& request) override {
+    FLOTILLA_RETURN_IF_ERROR(edge_.TakeBytes(request.Length()));
+    taken_bytes_ = request.Length();
+    return PlainCall::Take(request);
+  }
+
+ private:
+  size_t taken_bytes_ = 0;
 };
 
 // --- Fetch
@@ -416,6 +433,10 @@ BytesStream* StartCall(Edge& edge, MethodCounters& counters, grpc::CallbackServe
 
 BytesStream* StartPlainCall(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) {
   return StartCall<PlainCall>(edge, counters, context);
+}
+
+BytesStream* StartCommit(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) {
+  return StartCall<CommitCall>(edge, counters, context);
 }
 
 BytesStream* StartFetch(Edge& edge, MethodCounters& counters, grpc::CallbackServerContext* context) {

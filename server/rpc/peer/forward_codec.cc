@@ -7,9 +7,11 @@
 #include <string>
 #include <utility>
 #include <variant>
+#include <vector>
 
+#include "flotilla/v1/common.pb.h"
+#include "server/broker/conditions.h"
 #include "server/errors/error_codec.h"
-#include "server/rpc/conditions.h"
 #include "server/rpc/peer_codec.h"
 #include "server/rpc/wire_reader.h"
 
@@ -23,7 +25,9 @@ using broker::ForwardAppend;
 using broker::ForwardCancel;
 using broker::ForwardFetch;
 using broker::ForwardLocate;
+using broker::ForwardMarkers;
 using broker::ForwardRequest;
+using broker::Unskippable;
 using partition::Acks;
 using partition::BatchHeader;
 using partition::Codec;
@@ -258,9 +262,12 @@ void PutFields(Out& out, const ForwardAppend& append) {
   out.Varint(6, append.link.number);
   if (append.key_condition && append.key_condition->offset) out.AlwaysVarint(7, append.key_condition->offset->value());
   if (append.key_condition && !append.key_condition->offset) out.Varint(8, 1);
-  if (!append.fence) return;
-  out.Payload(32, Bytes(append.fence->name));
-  out.AlwaysVarint(33, static_cast<uint64_t>(append.fence->token));
+  if (append.fence) {
+    out.Payload(32, Bytes(append.fence->name));
+    out.AlwaysVarint(33, static_cast<uint64_t>(append.fence->token));
+  }
+  out.Fixed64(34, append.transaction.value());
+  out.Varint(35, append.from_coordinator ? 1 : 0);
 }
 struct IncomingAppend {
   Status refusal;
@@ -271,6 +278,8 @@ struct IncomingAppend {
   partition::ChainLink link;
   std::optional<partition::KeyCondition> key_condition;
   std::optional<broker::Fence> fence;
+  TransactionId transaction;
+  bool from_coordinator = false;
 };
 Acks ReadAcks(WireReader& in) {
   const uint64_t number = in.Varint();
@@ -293,6 +302,8 @@ void ReadFields(WireReader& in, IncomingAppend* append) {
         break;
       case 32: fence().name = in.Slice(limits::kMiB).view(); break;
       case 33: fence().token = static_cast<int64_t>(in.Varint()); break;
+      case 34: append->transaction = TransactionId{in.Fixed64()}; break;
+      case 35: append->from_coordinator = in.Bool(); break;
       default: RefuseUnknown(Unskippable::kCondition, in.field(), "ForwardedAppend", &append->refusal); in.Skip();
     }
   }
@@ -320,6 +331,47 @@ void ReadFields(WireReader& in, ForwardFetch* fetch) {
   }
 }
 
+// The ids with this outcome, as packed fixed64.
+Bytes PackedIds(const ForwardMarkers& markers, TransactionOutcome outcome) {
+  std::string packed;
+  for (const TransactionMarker& marker : markers.markers) {
+    if (marker.outcome != outcome) continue;
+    for (unsigned shift = 0; shift < 64; shift += 8) packed.push_back(static_cast<char>(marker.id.value() >> shift));
+  }
+  return Bytes(std::move(packed));
+}
+template <typename Out>
+void PutFields(Out& out, const ForwardMarkers& markers) {
+  out.Payload(1, PackedIds(markers, TransactionOutcome::kCommitted));
+  out.Payload(2, PackedIds(markers, TransactionOutcome::kAborted));
+}
+void ReadMarkers(WireReader& in, TransactionOutcome outcome, std::vector<TransactionMarker>* markers) {
+  in.Fixed64s([&](uint64_t id) {
+    if (id == 0) return in.Fail("a marker without a transaction");
+    if (markers->size() == partition::limits::kMarkersPerEntryMax) return in.Fail("too many markers");
+    markers->push_back({.id = TransactionId{id}, .outcome = outcome});
+  });
+}
+void ReadFields(WireReader& in, ForwardMarkers* markers) {
+  while (in.Next()) {
+    switch (in.field()) {
+      case 1: ReadMarkers(in, TransactionOutcome::kCommitted, &markers->markers); break;
+      case 2: ReadMarkers(in, TransactionOutcome::kAborted, &markers->markers); break;
+      default: in.Skip();
+    }
+  }
+  if (markers->markers.empty()) in.Fail("no markers");
+}
+
+// The default is not sent.
+template <typename Out>
+void PutIsolation(Out& out, IsolationLevel isolation) {
+  if (isolation == IsolationLevel::kReadUncommitted) out.Varint(10, v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
+}
+IsolationLevel ReadIsolation(WireReader& in) {
+  return in.Varint() == v1::ISOLATION_LEVEL_READ_UNCOMMITTED ? IsolationLevel::kReadUncommitted : IsolationLevel::kReadCommitted;
+}
+
 template <typename Out>
 void PutFields(Out& /*out*/, const ForwardCancel& /*cancel*/) {}
 void ReadFields(WireReader& in, ForwardCancel* /*cancel*/) {
@@ -330,9 +382,16 @@ template <typename Out>
 struct PutOperation {
   Out& out;
   void operator()(const ForwardAppend& append) const { PutMessage(out, 5, append); }
-  void operator()(const ForwardFetch& fetch) const { PutMessage(out, 6, fetch); }
-  void operator()(const ForwardLocate& locate) const { PutMessage(out, 7, locate.position); }
+  void operator()(const ForwardFetch& fetch) const {
+    PutMessage(out, 6, fetch);
+    PutIsolation(out, fetch.isolation);
+  }
+  void operator()(const ForwardLocate& locate) const {
+    PutMessage(out, 7, locate.position);
+    PutIsolation(out, locate.isolation);
+  }
   void operator()(const ForwardCancel& cancel) const { PutMessage(out, 8, cancel); }
+  void operator()(const ForwardMarkers& markers) const { PutMessage(out, 9, markers); }
 };
 
 // --- A part
@@ -359,9 +418,10 @@ struct IncomingPart {
   CallContext context;
   Bytes topic;
   uint32_t partition = 0;
-  std::variant<std::monostate, IncomingAppend, ForwardFetch, ForwardLocate, ForwardCancel> operation;
+  std::variant<std::monostate, IncomingAppend, ForwardFetch, ForwardLocate, ForwardCancel, ForwardMarkers> operation;
 };
 void ReadFields(WireReader& in, IncomingPart* part) {
+  IsolationLevel isolation = IsolationLevel::kReadCommitted;
   while (in.Next()) {
     switch (in.field()) {
       case 1: part->id = in.Varint(); break;
@@ -372,9 +432,13 @@ void ReadFields(WireReader& in, IncomingPart* part) {
       case 6: ReadMessage(in, &part->operation.emplace<ForwardFetch>()); break;
       case 7: ReadMessage(in, &part->operation.emplace<ForwardLocate>().position); break;
       case 8: ReadMessage(in, &part->operation.emplace<ForwardCancel>()); break;
+      case 9: ReadMessage(in, &part->operation.emplace<ForwardMarkers>()); break;
+      case 10: isolation = ReadIsolation(in); break;
       default: in.Skip();
     }
   }
+  if (auto* fetch = std::get_if<ForwardFetch>(&part->operation)) fetch->isolation = isolation;
+  if (auto* locate = std::get_if<ForwardLocate>(&part->operation)) locate->isolation = isolation;
 }
 
 const char* const kRequestName = "forwarded call";
@@ -402,7 +466,9 @@ Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& de
                        .acks = append.acks,
                        .expected_next_offset = append.expected_next_offset,
                        .key_condition = append.key_condition,
-                       .fence = append.fence};
+                       .fence = append.fence,
+                       .transaction = append.transaction,
+                       .from_coordinator = append.from_coordinator};
 }
 
 // What the parts of an operation become; those that need no checking are what they were read as.
@@ -511,6 +577,26 @@ void ReadFields(WireReader& in, FetchResult* result) {
   }
 }
 
+// OpenTransaction, without the coordinator's fields.
+template <typename Out>
+void PutFields(Out& out, const partition::OpenTransaction& open) {
+  out.Varint(1, open.id.value());
+  out.Varint(2, open.first_offset.value());
+  out.Varint(3, static_cast<uint64_t>(open.append_timestamp_ms));
+  out.Varint(4, open.producer_id);
+}
+void ReadFields(WireReader& in, partition::OpenTransaction* open) {
+  while (in.Next()) {
+    switch (in.field()) {
+      case 1: open->id = TransactionId{in.Varint()}; break;
+      case 2: open->first_offset = Offset{in.Varint()}; break;
+      case 3: open->append_timestamp_ms = in.Signed(); break;
+      case 4: open->producer_id = in.Varint(); break;
+      default: in.Skip();
+    }
+  }
+}
+
 // A FetchResult as the answer to a lookup: ListOffsetsResult, and the PartitionOffsets in it.
 struct FoundOffsets {
   Offset offset;
@@ -583,6 +669,7 @@ struct PutResult {
       PutMessage(out, 5, result);
     }
     out.Varint(7, result.compaction_revision.value());
+    if (result.oldest_open) PutMessage(out, 8, *result.oldest_open);
   }
 };
 
@@ -671,6 +758,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
   LeaderHint leader;
   Lookup lookup;
   LogIndex compaction_revision;
+  std::optional<partition::OpenTransaction> oldest_open;
   while (in.Next()) {
     switch (in.field()) {
       case 1: answer.id = in.Varint(); break;
@@ -683,6 +771,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
         answer.result = ResultOf(lookup);
         break;
       case 7: compaction_revision = LogIndex{in.Varint()}; break;
+      case 8: ReadMessage(in, &oldest_open.emplace(partition::OpenTransaction{})); break;
       default: in.Skip();
     }
   }
@@ -692,7 +781,10 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
   if (!error.empty()) answer.status = ToStatus(parsed);
   answer.leader = leader.node;
   answer.leader_epoch = leader.epoch;
-  if (auto* fetched = std::get_if<FetchResult>(&answer.result)) fetched->compaction_revision = compaction_revision;
+  if (auto* fetched = std::get_if<FetchResult>(&answer.result)) {
+    fetched->compaction_revision = compaction_revision;
+    fetched->oldest_open = oldest_open;
+  }
   CopySmallShare(encoded.size(), &answer);
   return answer;
 }

@@ -6,9 +6,10 @@
 #include <deque>
 #include <utility>
 
+#include "server/broker/data/produce_split.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
-#include "server/rpc/client/produce_split.h"
+#include "server/rpc/client/produce_codec.h"
 
 namespace flotilla::sim::broker {
 
@@ -240,7 +241,7 @@ class Connections::ProducePort final : public Session, public flotilla::broker::
         continue;
       }
       const auto image = machine_.broker().metadata();
-      if (image == nullptr || !raw->refusal.ok() || !rpc::client::NamesWhatIsNotThere(*raw, *image)) {
+      if (image == nullptr || !raw->refusal.ok() || !flotilla::broker::NamesWhatIsNotThere(*raw, *image)) {
         Deliver(next.correlation_id, *std::move(raw), caller);
         continue;
       }
@@ -302,7 +303,7 @@ class Connections::ProducePort final : public Session, public flotilla::broker::
   const Place client_;
   const uint64_t stream_;
   ProduceListener& listener_;
-  rpc::client::ProduceSplitter splitter_;
+  flotilla::broker::ProduceSplitter splitter_;
   uint64_t session_ = 0;
   std::deque<Waiting> waiting_;
   bool synchronising_ = false;

@@ -1,4 +1,4 @@
-#include "server/rpc/client/produce_split.h"
+#include "server/broker/data/produce_split.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,6 +7,7 @@
 #include "proto/partitioner.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
+#include "server/rpc/client/produce_codec.h"
 #include "storage/base/crc32c.h"
 #include "tests/unit/client_rpc/scene.h"
 
@@ -60,7 +61,7 @@ class ProduceSplitTest : public ::testing::Test {
   }
 
   metadata::Shared<metadata::Image> image_ = ImageWithOrders(12);
-  ProduceSplitter splitter_{7};
+  broker::ProduceSplitter splitter_{7};
 };
 
 TEST_F(ProduceSplitTest, AnItemWithAPartitionGoesThereAsItIs) {

@@ -1,4 +1,4 @@
-#include "server/rpc/client/produce_split.h"
+#include "server/broker/data/produce_split.h"
 
 #include <algorithm>
 #include <cstring>
@@ -15,13 +15,12 @@
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/topic_rules.h"
+#include "server/metadata/transactional_topics.h"
 #include "server/partition/record_walk.h"
-#include "server/rpc/client/limits.h"
 
-namespace flotilla::rpc::client {
+namespace flotilla::broker {
 namespace {
 
-using broker::ProducePart;
 using partition::PreparedBatch;
 using partition::RecordBuffer;
 
@@ -57,6 +56,13 @@ Result<int32_t> SpreadOver(int32_t asked, const metadata::Topic& topic) {
   if (asked >= 0 && asked <= there) return asked == 0 ? there : asked;
   return Invalid("partition_count", "partition_count is " + std::to_string(asked) + "; topic " + Quoted(topic.name) + " has " +
                                         std::to_string(there) + " partitions, use 1 to " + std::to_string(there));
+}
+
+Status CheckTransaction(int64_t id, partition::Acks acks, const metadata::Topic& topic, const metadata::Image& image) {
+  if (id < 0) return Negative("transaction_id", id);
+  FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("transaction_id", feature::kTransactions.level, image));
+  if (acks != partition::Acks::kQuorum) return Invalid("acks", "a write in a transaction needs acks QUORUM; leave acks out");
+  return metadata::CheckAcceptsTransactions(topic);
 }
 
 Status CheckNumbers(const RawItem& item) {
@@ -198,6 +204,7 @@ Status CheckKeyCondition(const RawItem& item, uint32_t records, const metadata::
 bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image) {
   const Result<const metadata::Topic*> topic = FindTopic(request.topic, image);
   if (!topic.ok()) return RefusalOf(topic.status()) == Refusal::kTopicNotFound;
+  if (request.transaction_id != 0 && !metadata::AcceptsTransactions(**topic)) return true;
   const auto there = static_cast<int64_t>((*topic)->partitions.size());
   return request.partition_count > there || std::any_of(request.items.begin(), request.items.end(),
                                                         [there](const RawItem& item) { return item.partition.value_or(0) >= there; });
@@ -211,7 +218,7 @@ struct ProduceSplitter::Target {
   Compression compression;
 };
 
-Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata::Image& image) {
+Result<ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata::Image& image) {
   if (!request.refusal.ok()) return request.refusal;
   if (request.items.empty()) return Invalid("items", "no items; send at least one");
   if (request.fence) FLOTILLA_RETURN_IF_ERROR(locks::CheckFence(request.fence->name, request.fence->token));
@@ -221,26 +228,28 @@ Result<broker::ProduceCommand> ProduceSplitter::Split(RawProduce request, const 
   if (!topic.ok()) return topic.status();
   const Result<int32_t> spread = SpreadOver(request.partition_count, **topic);
   if (!spread.ok()) return spread.status();
+  if (request.transaction_id != 0) FLOTILLA_RETURN_IF_ERROR(CheckTransaction(request.transaction_id, *acks, **topic, image));
 
   const Target target{.image = image,
                       .topic = **topic,
                       .spread_over = *spread,
                       .spread_was_said = request.partition_count != 0,
                       .compression = CompressionOf(**topic, image)};
-  broker::ProduceCommand command;
+  ProduceCommand command;
   command.topic.set_name(target.topic.name);
   command.topic.set_topic_namespace(target.topic.topic_namespace);
   command.topic.set_topic_id(target.topic.id.ToString());
   command.topic_id = target.topic.id;
   command.acks = *acks;
   command.fence = std::move(request.fence);
+  command.transaction = TransactionId{static_cast<uint64_t>(request.transaction_id)};
   command.items.reserve(request.items.size());
   for (RawItem& item : request.items) command.items.push_back(SplitItem(std::move(item), target));
   return command;
 }
 
-broker::ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
-  broker::ProduceItem split;
+ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
+  ProduceItem split;
   Result<std::vector<ProducePart>> parts = Parts(std::move(item), target);
   if (parts.ok()) {
     split.parts = *std::move(parts);
@@ -358,4 +367,4 @@ Result<std::vector<ProducePart>> ProduceSplitter::ByKey(const RawItem& item, Pre
   return parts;
 }
 
-}  // namespace flotilla::rpc::client
+}  // namespace flotilla::broker

@@ -12,7 +12,7 @@
 #include "server/errors/refusal.h"
 #include "storage/base/status.h"
 
-namespace flotilla::rpc {
+namespace flotilla::broker {
 
 enum class Unskippable : uint8_t { kCondition, kBatchAttribute };
 
@@ -31,4 +31,4 @@ inline void RefuseUnknown(Unskippable kind, uint32_t field, const char* message,
                  .With("field", uint64_t{field});
 }
 
-}  // namespace flotilla::rpc
+}  // namespace flotilla::broker
