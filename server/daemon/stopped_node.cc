@@ -18,6 +18,7 @@
 #include "server/partition/codec.h"
 #include "server/partition/compacted_records.h"
 #include "server/partition/partition_machine.h"
+#include "server/partition/transaction_marker.h"
 #include "storage/rocks/stopped_store.h"
 
 namespace flotilla {
@@ -110,7 +111,9 @@ void ShowRecords(const storage::Entry& entry, partition::Decompressor& decompres
   }
   talk.out << "    codec=" << partition::CodecName(header->codec) << " producer=" << header->producer.producer_id
            << " epoch=" << header->producer.epoch << " sequence=" << header->producer.base_sequence
-           << " appended_ms=" << header->append_timestamp_ms << '\n';
+           << " appended_ms=" << header->append_timestamp_ms;
+  if (header->transaction != TransactionId{}) talk.out << " transaction=" << header->transaction;
+  talk.out << '\n';
   const Bytes records = partition::RecordsOf(entry.payload);
   std::string plain(records.view());
   if (header->codec != partition::Codec::kNone) {
@@ -147,6 +150,18 @@ void ShowMetadata(const storage::Entry& entry, const Talk& talk) {
   }
 }
 
+void ShowMarkers(const storage::Entry& entry, const Talk& talk) {
+  if (!partition::IsMarkerEntry(entry.payload.view())) return;
+  const Result<std::vector<TransactionMarker>> markers = partition::DecodeMarkers(entry.payload.view());
+  if (!markers.ok()) {
+    talk.out << "    " << markers.status() << '\n';
+    return;
+  }
+  for (const TransactionMarker& marker : *markers) {
+    talk.out << "    transaction=" << marker.id << (marker.outcome == TransactionOutcome::kCommitted ? " committed\n" : " aborted\n");
+  }
+}
+
 void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompressor, const Talk& talk) {
   const bool metadata = entry.header.group == metadata::kMetadataGroup;
   switch (entry.header.kind) {
@@ -161,9 +176,7 @@ void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompres
       return;
     }
     case storage::EntryKind::kData: return metadata ? ShowMetadata(entry, talk) : ShowRecords(entry, decompressor, talk);
-    case storage::EntryKind::kControl:
-      if (metadata) ShowMetadata(entry, talk);
-      return;
+    case storage::EntryKind::kControl: return metadata ? ShowMetadata(entry, talk) : ShowMarkers(entry, talk);
     case storage::EntryKind::kNoop: return;
   }
 }
@@ -183,7 +196,7 @@ int Fail(const Status& status, const Talk& talk) {
 }
 
 Status CheckOwner(const std::string& directory, const std::string& command) {
-  struct stat status {};
+  struct stat status{};
   if (::stat(directory.c_str(), &status) != 0 || status.st_uid == ::geteuid()) return {};
   const passwd* const user = ::getpwuid(status.st_uid);
   const std::string owner = user != nullptr ? user->pw_name : "#" + std::to_string(status.st_uid);

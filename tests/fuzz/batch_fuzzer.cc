@@ -1,9 +1,10 @@
-// Arbitrary bytes as a stored batch, as a compressed record set, as a trim, and as a checkpoint: decoded or
+// Arbitrary bytes as a stored batch, as a compressed record set, as a trim, as transaction markers, and as a checkpoint: decoded or
 // refused, and what was decoded is encoded to the same bytes.
 #include <algorithm>
 
 #include "server/partition/batch.h"
 #include "server/partition/partition_machine.h"
+#include "server/partition/transaction_marker.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;
@@ -14,9 +15,9 @@ namespace {
 void Header(std::string_view input) {
   const Result<BatchHeader> header = DecodeBatchHeader(input);
   if (!header.ok()) return;
-  char again[kBatchHeaderBytes];
+  char again[kTransactionalHeaderBytes];
   EncodeBatchHeader(*header, again);
-  CHECK(std::string_view(again, sizeof again) == input.substr(0, kBatchHeaderBytes));
+  CHECK(input.starts_with(std::string_view(again, EncodedBytes(*header))));
 }
 
 // The first three bytes are what a sender claims: codec and size.
@@ -34,6 +35,8 @@ void Prepare(std::string_view input, Decompressor& decompressor) {
 void State(std::string_view input) {
   const Result<Offset> trim = DecodeTrim(input);
   if (trim.ok()) CHECK(EncodeTrim(*trim).view() == input);
+  const Result<std::vector<TransactionMarker>> markers = DecodeMarkers(input);
+  if (markers.ok()) CHECK(EncodeMarkers(*markers).view() == input);
   const Result<Checkpoint> checkpoint = DecodeCheckpoint(input, {});
   if (checkpoint.ok()) CHECK(EncodeCheckpoint(*checkpoint).view() == input);
 }

@@ -92,7 +92,10 @@ FLOTILLA_FUZZ(input) {
   while (in.ok() && !in.AtEnd() && machine.fault().ok()) {
     const storage::Entry entry = NextEntry(in, end);
     end = storage::AnchorAfter(entry.header);
+    const Offset stable = machine.last_stable_offset();
     machine.Apply({&entry, 1}, &rows);
+    CHECK_GE(machine.last_stable_offset(), stable);
+    CHECK_LE(machine.last_stable_offset(), machine.high_watermark());
   }
   for (const storage::StateWrite& row : rows) CHECK(row.key != "checkpoint" || DecodeCheckpoint(row.value.view(), {}).ok());
   if (machine.fault().ok()) CHECK_LE(machine.log_start(), std::max(machine.high_watermark(), machine.log_start()));

@@ -22,5 +22,7 @@ flotilla_test(
           segments_test.cc
           time_index_test.cc
           time_search_test.cc
+          transaction_index_test.cc
+          transactions_test.cc
           wrapping_sequences_test.cc
   LIBRARIES flotilla_partition_cluster)

@@ -67,10 +67,11 @@ TEST(BatchHeaderTest, WhatIsNotOneIsRefused) {
     const Result<BatchHeader> decoded = DecodeBatchHeader(bytes);
     return decoded.ok() ? "OK" : decoded.status().ToString();
   };
-  EXPECT_THAT(complaint(0, 2), HasSubstr("CORRUPT_MESSAGE: batch header: version 2, not 1"));
+  EXPECT_THAT(complaint(0, 3), HasSubstr("CORRUPT_MESSAGE: batch header: version 3, not 1 or 2"));
+  EXPECT_THAT(complaint(0, 2), HasSubstr("40 bytes, a header takes 48"));
   EXPECT_THAT(complaint(1, 9), HasSubstr("unknown codec 9"));
   EXPECT_THAT(complaint(2, 0x0D),
-              HasSubstr("unknown attributes 13"));  // transactional, which does not exist yet
+              HasSubstr("unknown attributes 13"));  // transactional, in version 1
   EXPECT_THAT(complaint(2, 0x07), HasSubstr("a sequence scope that does not fit"));
   EXPECT_THAT(complaint(1, 1), HasSubstr("an uncompressed size that does not fit"));
   EXPECT_THAT(DecodeBatchHeader({good, sizeof good - 1}).status().ToString(), HasSubstr("39 bytes, a header takes 40"));
