@@ -237,7 +237,8 @@ void PartitionCalls::Trim(uint64_t id, const v1::TrimPartitionRequest& request) 
                                     .With("high_watermark", partition->high_watermark().value()));
     }
     v1::TrimPartitionResponse response;
-    response.set_log_start_offset(static_cast<int64_t>(std::max(before, partition->log_start()).value()));
+    const Offset log_start = std::max(std::min(before, partition->last_stable_offset()), partition->log_start());
+    response.set_log_start_offset(static_cast<int64_t>(log_start.value()));
     response.set_high_watermark(static_cast<int64_t>(partition->high_watermark().value()));
     return member_.board.Answer(id, response);
   }

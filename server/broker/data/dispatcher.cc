@@ -155,10 +155,10 @@ void Dispatcher::AppendHere(uint64_t ticket, partition::Partition& partition, At
   if (!taken.ok()) Answer(ticket, {.status = taken});
 }
 
-void Dispatcher::WriteMarkersHere(uint64_t ticket, partition::Partition& partition, Attempt attempt) {
-  std::vector<TransactionMarker>& markers = std::get<ForwardMarkers>(attempt.operation).markers;
+void Dispatcher::WriteMarkersHere(uint64_t ticket, partition::Partition& partition, const Attempt& attempt) {
+  const std::vector<TransactionMarker>& markers = std::get<ForwardMarkers>(attempt.operation).markers;
   for (const TransactionMarker& marker : markers) transaction_gate_.OnMarker(attempt.group, marker.id);
-  const Status taken = partition.WriteMarkers(std::move(markers), attempt.deadline, ticket, *this);
+  const Status taken = partition.WriteMarkers(markers, attempt.deadline, ticket, *this);
   if (!taken.ok()) Answer(ticket, {.status = taken});
 }
 
@@ -168,7 +168,7 @@ void Dispatcher::StartHere(uint64_t ticket, Row* row, partition::Partition& part
     if (append->transaction != TransactionId{}) row->give_up = attempt.deadline;
     return AdmitFenced(ticket, partition, std::move(attempt));
   }
-  if (row->markers) return WriteMarkersHere(ticket, partition, std::move(attempt));
+  if (row->markers) return WriteMarkersHere(ticket, partition, attempt);
   Result<uint64_t> taken = Status(Reason::kInvalidArgument, "nothing to do");
   if (const auto* fetch = std::get_if<ForwardFetch>(&attempt.operation)) {
     taken = partition.Fetch({.start = fetch->start,

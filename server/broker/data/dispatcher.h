@@ -143,7 +143,7 @@ class Dispatcher final : public ReplicaListener,
   void AdmitFenced(uint64_t ticket, partition::Partition& partition, Attempt attempt);
   void AdmitTransactional(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence);
   void AppendHere(uint64_t ticket, partition::Partition& partition, Attempt attempt, FenceGate::Check fence);
-  void WriteMarkersHere(uint64_t ticket, partition::Partition& partition, Attempt attempt);
+  void WriteMarkersHere(uint64_t ticket, partition::Partition& partition, const Attempt& attempt);
   void ReportOpenTransactions();
   void StartThere(uint64_t ticket, Row* row, const Leader& leader, Attempt attempt);
   void Answer(uint64_t ticket, AttemptAnswer answer);
