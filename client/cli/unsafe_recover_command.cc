@@ -41,6 +41,7 @@ void SayWhatIsLost(Session& session, const v1::UnsafeRecovery& recovery, bool do
                 std::to_string(recovery.lost_from_offset() - 1) + ", which node " + std::to_string(recovery.kept_node_id()) +
                 " has and does not know to be committed: they may never have been acknowledged");
   }
+  session.Say("transactions that wrote to this partition, if there were any, may lose their atomicity; open ones are aborted");
 }
 
 void SayWhatIsForgotten(Session& session, const std::string& partition, const v1::UnsafeRecovery& recovery, bool done) {

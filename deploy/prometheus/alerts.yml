@@ -149,6 +149,13 @@ groups:
         annotations:
           summary: "consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}, and the lag is growing"
           runbook: deploy/docs/runbook.md#flotillagroupfallsbehind
+      - alert: FlotillaTransactionOpenLong
+        expr: max by (topic) (flotilla_partition_oldest_open_transaction_seconds) > 900
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "a transaction has held back the readers of {{ $labels.topic }} for {{ $value | humanizeDuration }}"
+          runbook: deploy/docs/runbook.md#flotillatransactionopenlong
       - alert: FlotillaConfigNotReloaded
         expr: flotilla_config_reload_success == 0
         for: 0m

@@ -201,6 +201,21 @@ tests:
               summary: "consumer group slow is 15m 0s behind in orders, and the lag is growing"
               runbook: "deploy/docs/runbook.md#flotillagroupfallsbehind"
 
+  - name: a transaction that stays open, and a topic whose transactions are short
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_partition_oldest_open_transaction_seconds{instance="a", topic="bills", partition="0"}', values: "0+60x30"}
+      - {series: 'flotilla_partition_oldest_open_transaction_seconds{instance="a", topic="orders", partition="0"}', values: "30x30"}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: FlotillaTransactionOpenLong}
+      - eval_time: 20m
+        alertname: FlotillaTransactionOpenLong
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: bills}
+            exp_annotations:
+              summary: "a transaction has held back the readers of bills for 20m 0s"
+              runbook: "deploy/docs/runbook.md#flotillatransactionopenlong"
+
   - name: a configuration that could not be read again
     interval: 1m
     input_series:

@@ -3,8 +3,9 @@ import subprocess
 
 from flotilla.v1 import errors_pb2
 from nodes import PATIENCE_S, cli, wait_until
+from open_transactions import TransactionalProducer
 from operations import Operations, refused
-from scene import ClusterTest, main
+from scene import ClusterTest, long_scene, main
 
 
 class RecoveryTest(ClusterTest):
@@ -84,6 +85,33 @@ class RecoveryTest(ClusterTest):
             self.assertEqual(node.client.values(self.topic), [*seen, b"d"])
         self.assertEqual(self.op.partition(self.topic).unsafe_recovery, done.recovery)
         self.assert_error(refused(self.op.recover, self.topic, accept_data_loss=True), "QUORUM_ALIVE", topic=self.topic, partition=0)
+
+    @long_scene
+    def test_no_transaction_stays_open(self):
+        """The survivor has the records of two transactions. It missed the commit of one, and the other is open."""
+        self.create_topic(config={"transactions": "true"})
+        leader, ids, replicas = self.cluster.leader_of(self.topic), self.op.ids(), self.op.replicas(self.topic)
+        left, *lost = sorted((n for n in self.nodes if ids[n] in replicas), key=lambda node: node is leader)
+        client = self.cluster.others(left, *lost)[0].client
+        committed, still_open = (TransactionalProducer(client, self.topic + suffix) for suffix in ("-committed", "-open"))
+        for producer, value in ((committed, b"committed"), (still_open, b"open")):
+            producer.begin()
+            self.assert_written(producer.write(self.topic, value))
+        wait_until("all replicas have both", lambda: all(r.lag_entries == 0 for r in self.op.partition(self.topic).partition.replicas))
+        left.kill()
+        committed.end(commit=True)
+        wait_until("the marker", lambda: self.op.partition(self.topic).open_transaction_count == 1)
+        for node in lost:
+            node.kill()
+        left.start()
+        left.wait_until_it_answers()
+        self.look()
+        self.op.recover(self.topic, accept_data_loss=True)
+        for node in lost:  # they may be the majority of a coordinator
+            node.start()
+            node.wait_until_it_answers()
+        wait_until("it leads", lambda: self.cluster.leader_of(self.topic, via=left) is not None)
+        self.assertEqual(left.client.values(self.topic), [b"committed"])
 
     def test_by_hand(self):
         left, lost, ids = self.lose_the_majority([b"a", b"b"], [b"x"])

@@ -119,6 +119,8 @@ class MonitoringTest(unittest.TestCase):
             cls.families = set(re.findall(r"^# TYPE (\w+) ", daemon.metrics(), re.M))
         # reference_test.py compares this page with a running gateway.
         cls.families |= set(re.findall(r"`(flotilla_gateway_\w+)`", (DEPLOY / "docs/metrics.md").read_text()))
+        # The CLI cannot open a transaction. tests/cluster/isolation_test.py scrapes this one.
+        cls.families.add("flotilla_partition_oldest_open_transaction_seconds")
 
     def test_alerts_name_metrics_that_exist(self):
         self.assertTrue(self.families)

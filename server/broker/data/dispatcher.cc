@@ -307,13 +307,13 @@ void Dispatcher::OnReplicaClosing(GroupId group) {
 void Dispatcher::Tick() {
   if (around_.time.now() < look_at_) return;
   look_at_ = around_.time.now() + kLookTicks;
-  if (transaction_coordinators_ != nullptr) ReportOpenTransactions();
   std::vector<uint64_t> late;
   for (const auto& [ticket, row] : rows_) {
     if (row.give_up <= around_.time.now() || LedElsewhere(row)) late.push_back(ticket);
   }
   std::sort(late.begin(), late.end());
   for (const uint64_t ticket : late) Answer(ticket, {.status = Lost(rows_.at(ticket).append)});
+  if (transaction_coordinators_ != nullptr) ReportOpenTransactions();
 }
 
 bool Dispatcher::LedElsewhere(const Row& row) const {

@@ -213,6 +213,7 @@ class RecordStreamCall : public EventStreamCall {
       rest.start_offset = fetched.next_offset;
       rest.log_start_offset = fetched.log_start_offset;
       rest.high_watermark = fetched.high_watermark;
+      rest.last_stable_offset = fetched.last_stable_offset;
       rest.batches = std::move(left->batches);
       event_ = std::move(rest);
       more_ = true;

@@ -5,6 +5,7 @@ flotilla_test(
           broker_test.cc
           cluster_clock_test.cc
           cluster_life_test.cc
+          commit_split_test.cc
           disk_fitness_test.cc
           disk_forecast_test.cc
           fence_gate_test.cc
@@ -14,10 +15,12 @@ flotilla_test(
           move_step_test.cc
           move_view_test.cc
           node_view_test.cc
+          open_transaction_reporter_test.cc
           pace_test.cc
           read_end_test.cc
           replicas_test.cc
           routing_test.cc
+          transaction_gate_test.cc
   HEADERS message_tests
-  LIBRARIES flotilla_broker flotilla_metadata_scene flotilla_host_cluster flotilla_memory_store flotilla_security)
+  LIBRARIES flotilla_broker flotilla_metadata_scene flotilla_host_cluster flotilla_memory_store flotilla_produce_split flotilla_security)
 flotilla_python_test(broker_layers_test SCRIPT layers_test.py)

@@ -35,6 +35,14 @@ TEST(ReadEndTest, StaysAtGapsThatWereThereAtTheStart) {
   EXPECT_EQ(result.batches.size(), 2U);
 }
 
+TEST(ReadEndTest, StaysAtAGapOfAbortedRecords) {
+  ReadEnd end({.high_watermark = Offset{100}});
+  partition::FetchResult result = BatchesAt({50, 400}, 0);
+  end.Bound(Offset{0}, &result, ReadEnd::Gaps::kCompactionOrAborts);
+  EXPECT_EQ(end.offset(), Offset{100});
+  EXPECT_EQ(result.batches.size(), 1U);
+}
+
 TEST(ReadEndTest, MovesAtAGapOfALaterCompaction) {
   ReadEnd end = EndAt100();
   partition::FetchResult result = BatchesAt({50, 400}, 8);

@@ -95,6 +95,15 @@ TEST(FetchCodecTest, WritesTheVeryBytesOfGeneratedCode) {
   EXPECT_EQ(read.leaders(0).node_id(), 3);
 }
 
+TEST(FetchCodecTest, TheLastStableOffsetIsSentOnlyIfATransactionIsOpen) {
+  broker::FetchAnswer answer{.partitions = {Fetched({}), Fetched({})}, .leaders = {}};
+  answer.partitions[1].last_stable_offset = Offset{0};
+  v1::FetchResponse read;
+  ASSERT_TRUE(read.ParseFromString(EncodeFetchResponse(answer).Flatten()));
+  EXPECT_FALSE(read.partitions(0).has_last_stable_offset());
+  EXPECT_TRUE(read.partitions(1).has_last_stable_offset());
+}
+
 TEST(FetchCodecTest, LargeBatchesShareTheLogsMemory) {
   const partition::FetchedBatch batch = Batch(0, partition::SetOf(1, std::string(100'000, 'x')));
   const EncodedMessage encoded = EncodeFetchResponse({.partitions = {Fetched({batch})}, .leaders = {}});

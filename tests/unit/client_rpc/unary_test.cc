@@ -1,5 +1,6 @@
 // Unary calls over a real connection.
 #include "flotilla/internal/v1/raw.pb.h"
+#include "flotilla/v1/transaction.grpc.pb.h"
 #include "server/errors/refusal.h"
 #include "storage/base/crc32c.h"
 #include "tests/unit/client_rpc/port_scene.h"
@@ -178,6 +179,32 @@ TEST_F(UnaryTest, TooMuchInFlightIsRefusedAndRoomComesBack) {
   EXPECT_TRUE(first_status.ok()) << first_status.error_message();
   ASSERT_TRUE(broker_.log.WaitFor("session closed"));
   EXPECT_TRUE(Produce(Records({std::string(900, 'x')}), &response).ok());
+}
+
+TEST_F(UnaryTest, ACommitSharesTheInFlightBudgetWithProduce) {
+  options_.inflight_bytes_max = 1000;
+  broker_.hold = true;
+  broker_.call_answer = std::string();
+  Start();
+  v1::CommitRequest request;
+  *request.add_writes() = Records({std::string(900, 'x')});
+  grpc::ClientContext context;
+  grpc::CompletionQueue queue;
+  const auto transactions = v1::TransactionService::NewStub(channel_);
+  const auto commit = transactions->AsyncCommit(&context, request, &queue);
+  v1::CommitResponse committed;
+  grpc::Status status;
+  commit->Finish(&committed, &status, nullptr);
+  ASSERT_TRUE(broker_.log.WaitFor("call /flotilla.v1.TransactionService/Commit"));
+
+  v1::ProduceResponse response;
+  EXPECT_EQ(Produce(Records({std::string(900, 'x')}), &response).error_code(), grpc::StatusCode::RESOURCE_EXHAUSTED);
+
+  broker_.Release();
+  void* tag = nullptr;
+  bool ok = false;
+  ASSERT_TRUE(queue.Next(&tag, &ok));
+  EXPECT_TRUE(status.ok()) << status.error_message();
 }
 
 TEST_F(UnaryTest, MethodsAreServedByNameWithBytesAndCaller) {

@@ -128,6 +128,53 @@ TEST(ForwardRequestCodec, WritesWhatGeneratedCodeWrites) {
   EXPECT_EQ(EncodeForwardRequest(Part(broker::ForwardCancel{})).Flatten(), cancel.SerializeAsString());
 }
 
+TEST(ForwardRequestCodec, AnAppendKeepsItsTransaction) {
+  ForwardRequest request = Append(SetOf("x"));
+  std::get<ForwardAppend>(request.operation).transaction = TransactionId{kLargest};
+  std::get<ForwardAppend>(request.operation).from_coordinator = true;
+  wire::ForwardStreamRequest twin = GeneratedAppend(SetOf("x"));
+  twin.mutable_append()->set_transaction_id(kLargest);
+  twin.mutable_append()->set_from_coordinator(true);
+  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Again<ForwardAppend>(request).transaction, TransactionId{kLargest});
+  EXPECT_TRUE(Again<ForwardAppend>(request).from_coordinator);
+}
+
+TEST(ForwardRequestCodec, MarkersKeepTheirOutcomes) {
+  const TransactionMarker committed{.id = TransactionId{kLargest}, .outcome = TransactionOutcome::kCommitted};
+  const TransactionMarker aborted{.id = TransactionId{258}, .outcome = TransactionOutcome::kAborted};
+  const ForwardRequest request = Part(broker::ForwardMarkers{{aborted, committed}});
+  wire::ForwardStreamRequest twin = GeneratedPart();
+  twin.mutable_markers()->add_committed(kLargest);
+  twin.mutable_markers()->add_aborted(258);
+  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Again<broker::ForwardMarkers>(request).markers, (std::vector{committed, aborted}));
+}
+
+TEST(ForwardRequestCodec, MarkersAreOneToAThousandTransactions) {
+  wire::ForwardStreamRequest part = GeneratedPart();
+  wire::ForwardedMarkers& markers = *part.mutable_markers();
+  EXPECT_THAT(Decode(part.SerializeAsString()).status().ToString(), HasSubstr("no markers"));
+  for (uint64_t id = 1; id <= 1000; ++id) markers.add_aborted(id);
+  EXPECT_TRUE(Decode(part.SerializeAsString()).ok());
+  markers.add_committed(1001);
+  EXPECT_THAT(Decode(part.SerializeAsString()).status().ToString(), HasSubstr("too many markers"));
+  markers.set_committed(0, 0);
+  EXPECT_THAT(Decode(part.SerializeAsString()).status().ToString(), HasSubstr("without a transaction"));
+}
+
+TEST(ForwardRequestCodec, ReadsKeepTheirIsolationLevel) {
+  constexpr IsolationLevel kUncommitted = IsolationLevel::kReadUncommitted;
+  const ForwardRequest locate = Part(broker::ForwardLocate{.position = Offset{9}, .isolation = kUncommitted});
+  wire::ForwardStreamRequest twin = GeneratedPart();
+  twin.mutable_list_offsets()->set_offset(9);
+  twin.set_isolation_level(v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
+  EXPECT_EQ(EncodeForwardRequest(locate).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Again<broker::ForwardLocate>(locate).isolation, kUncommitted);
+  EXPECT_EQ(Again<broker::ForwardFetch>(Part(broker::ForwardFetch{.start = Offset{9}, .isolation = kUncommitted})).isolation, kUncommitted);
+  EXPECT_EQ(Again<broker::ForwardFetch>(Part(broker::ForwardFetch{.start = Offset{9}})).isolation, IsolationLevel::kReadCommitted);
+}
+
 TEST(ForwardRequestCodec, WritesEveryPosition) {
   std::vector<v1::StartPosition> twins(5);
   twins[0].set_point(v1::START_POINT_EARLIEST);
@@ -381,6 +428,22 @@ TEST(ForwardAnswerCodec, AFewBytesDoNotKeepALargeBuffer) {
   ASSERT_TRUE(got.ok()) << got.status();
   const char* records = std::get<FetchResult>(got->result).batches[0].records.data();
   EXPECT_TRUE(records < received.data() || records >= received.data() + received.size());
+}
+
+TEST(ForwardAnswerCodec, AReadKeepsTheOldestOpenTransaction) {
+  FetchResult result = Fetched("r");
+  result.oldest_open =
+      partition::OpenTransaction{.id = TransactionId{kLargest}, .first_offset = Offset{0}, .append_timestamp_ms = 5, .producer_id = 6};
+  wire::ForwardStreamResponse twin = GeneratedFetched("r");
+  twin.mutable_oldest_open_transaction()->set_transaction_id(kLargest);
+  twin.mutable_oldest_open_transaction()->set_start_time_ms(5);
+  twin.mutable_oldest_open_transaction()->set_producer_id(6);
+  EXPECT_EQ(Received({.id = 7, .result = result}).view(), twin.SerializeAsString());
+  for (const Asked asked : {Asked::kOther, Asked::kLocate}) {
+    const Result<ForwardAnswer> got = DecodeForwardAnswer(Received({.id = 7, .result = result}, asked));
+    ASSERT_TRUE(got.ok()) << got.status();
+    EXPECT_EQ(std::get<FetchResult>(got->result).oldest_open, result.oldest_open);
+  }
 }
 
 TEST(ForwardAnswerCodec, ALookupHasItsPlaceAndBothEnds) {
