@@ -67,6 +67,7 @@ class Group final : public Timer, public HeartbeatMember {
   void SetPriority(uint32_t priority);
   void Unreachable(ReplicaId replica);
   void Fail(Status reason);
+  bool CollectRows();
 
   // --- the store
   void OnWritten(uint64_t token, const Status& status);
@@ -145,6 +146,8 @@ class Group final : public Timer, public HeartbeatMember {
   void Enqueue(PendingWrite write);
   void SubmitWaiting();
   void OnCoreWritten(PendingWrite* write, const Status& status);
+  // The state machine has appended the rows from position `first` on.
+  void OnRowsAdded(size_t first);
   void TakeRowsInto(storage::WriteTask* task);
   void WriteRows();
   void RowsWritten(PendingWrite* write, const Status& status);

@@ -36,9 +36,7 @@ void Group::Apply(const std::vector<storage::Entry>& entries) {
   const size_t rows_before = rows_.size();
   machine_.Apply(entries, &rows_);
   if (closed_) return;
-  for (size_t i = rows_before; i < rows_.size(); ++i) rows_bytes_ += rows_[i].key.size() + rows_[i].value.size();
-  if (rows_before == 0 && !rows_.empty()) rows_due_ = node_.now + node_.options.rows_delay_ticks;
-  if (rows_bytes_ >= kRowsWaitingBytesMax) WriteRows();
+  OnRowsAdded(rows_before);
 
   applied_ = entries.back().index();
   core_.Applied(applied_);

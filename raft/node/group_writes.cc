@@ -113,6 +113,21 @@ void Group::OnCoreWritten(PendingWrite* write, const Status& status) {
 
 // --- rows of the state machine
 
+bool Group::CollectRows() {
+  if (closed_ || !core_.fault().ok() || restoring_ || rows_bytes_ >= kRowsWaitingBytesMax) return false;
+  const size_t rows_before = rows_.size();
+  machine_.TakeRows(&rows_);
+  OnRowsAdded(rows_before);
+  node_.Wake(*this);  // to arm the timer of the rows
+  return true;
+}
+
+void Group::OnRowsAdded(size_t first) {
+  for (size_t i = first; i < rows_.size(); ++i) rows_bytes_ += rows_[i].key.size() + rows_[i].value.size();
+  if (first == 0 && !rows_.empty()) rows_due_ = node_.now + node_.options.rows_delay_ticks;
+  if (rows_bytes_ >= kRowsWaitingBytesMax) WriteRows();
+}
+
 void Group::TakeRowsInto(storage::WriteTask* task) {
   task->state = std::exchange(rows_, {});
   rows_bytes_ = 0;

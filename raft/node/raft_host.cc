@@ -452,6 +452,11 @@ Status RaftHost::TakeSnapshot(GroupId group) {
   return found->TakeSnapshot();
 }
 
+bool RaftHost::CollectRows(GroupId group) {
+  Group* found = impl_->Find(group);
+  return found != nullptr && found->CollectRows();
+}
+
 const RaftCore* RaftHost::Find(GroupId group) const {
   const Group* found = impl_->Find(group);
   return found == nullptr ? nullptr : &found->core();

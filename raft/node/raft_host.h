@@ -159,6 +159,9 @@ class RaftHost final : public storage::WriteSink {
   // entries would stay for it. OK: it began, or there is nothing to cut. OVERLOADED: an earlier one is not done yet. On a full disk
   // it is given up. And what StateMachine::Snapshot says.
   Status TakeSnapshot(GroupId group);
+  // Queues the rows of StateMachine::TakeRows, so that they are written even if no entry is applied. False: too many rows wait for the
+  // disk, or the group is not running; the state machine was not called.
+  bool CollectRows(GroupId group);
 
   // --- views
   const RaftCore* Find(GroupId group) const;

@@ -45,6 +45,8 @@ class StateMachine {
   // task that brings data, or by themselves after a while: they may be lost by a crash, never reordered, and never reach the disk
   // before the entries they come from. Rows of one call are written together.
   virtual void Apply(std::span<const storage::Entry> entries, std::vector<storage::StateWrite>* rows) = 0;
+  // Rows that were derived outside of Apply, under the same rules. Called by RaftHost::CollectRows.
+  virtual void TakeRows(std::vector<storage::StateWrite>* /*rows*/) {}
   // The state as it is now, to be sent or kept so that the log can be cut.
   virtual Result<SnapshotContent> Snapshot() = 0;
 

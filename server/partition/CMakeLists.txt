@@ -22,6 +22,7 @@ flotilla_library(
     gather.cc
     joined_batches.cc
     key_index.cc
+    key_indexer.cc
     key_maintenance.cc
     key_mode.cc
     key_reads.cc

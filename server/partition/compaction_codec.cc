@@ -15,6 +15,7 @@ constexpr uint8_t kHasLast = 1;
 constexpr uint8_t kHasRunning = 2;
 constexpr uint8_t kHasList = 4;
 constexpr uint8_t kHasOpen = 8;
+constexpr uint8_t kIsPartial = 16;
 
 Status Unknown(const std::string& what) { return Status(Reason::kCorruptMessage, "compaction state: " + what + "; the format is unknown"); }
 
@@ -82,7 +83,7 @@ struct Compactions {
 };
 
 bool AreWhole(const CompactedSegments& compacted, const std::optional<Compaction>& running) {
-  if (running && !(running->open && running->open->begin == running->begin)) return false;
+  if (running && (running->partial || !running->open || running->open->begin != running->begin)) return false;
   return compacted.empty() || (compacted.all().size() == 1 && compacted.settled() && compacted.front() == compacted.revision());
 }
 
@@ -106,7 +107,8 @@ Compactions TakeWhole(uint8_t parts, ByteReader* in) {
 }
 
 void PutList(const CompactedSegments& compacted, const std::optional<Compaction>& running, std::string* out) {
-  AppendLittle<uint8_t>(static_cast<uint8_t>(kHasList | (running ? kHasRunning : 0) | (running && running->open ? kHasOpen : 0)), out);
+  const int running_parts = running ? kHasRunning | (running->open ? kHasOpen : 0) | (running->partial ? kIsPartial : 0) : 0;
+  AppendLittle<uint8_t>(static_cast<uint8_t>(kHasList | running_parts), out);
   AppendLittle<uint64_t>(compacted.plain_front().value(), out);
   AppendLittle<uint32_t>(static_cast<uint32_t>(compacted.all().size()), out);
   for (const Segment& segment : compacted.all()) PutListed(segment, out);
@@ -123,6 +125,7 @@ Compactions TakeList(uint8_t parts, ByteReader* in) {
   Compactions taken{.compacted = CompactedSegments(std::move(segments), plain_front), .running = {}};
   if ((parts & kHasRunning) == 0) return taken;
   taken.running = {.begin = LogIndex{in->Little<uint64_t>()}, .end = Offset{in->Little<uint64_t>()}};
+  taken.running->partial = (parts & kIsPartial) != 0;
   if ((parts & kHasOpen) != 0) taken.running->open = TakeListed(in);
   return taken;
 }
@@ -185,7 +188,7 @@ Result<CompactionState> CompactionState::Decode(std::string_view bytes) {
   const auto parts = in.Little<uint8_t>();
   const bool listed = (parts & kHasList) != 0;
   Compactions compactions = listed ? TakeList(parts, &in) : TakeWhole(parts, &in);
-  const int known = listed ? kHasList | kHasRunning | kHasOpen : kHasLast | kHasRunning;
+  const int known = listed ? kHasList | kHasRunning | kHasOpen | kIsPartial : kHasLast | kHasRunning;
   if (!in.ok() || !in.AtEnd() || (parts & ~known) != 0 || !HasNoGap(compactions.compacted)) {
     return Unknown(std::to_string(bytes.size()) + " bytes");
   }

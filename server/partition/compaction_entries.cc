@@ -81,7 +81,7 @@ Result<std::vector<Bytes>> MakeCompactedEntries(const Gathered& gathered, const 
 Bytes MakeKeyList(const Gathered& gathered, int64_t now_ms) {
   std::map<std::string_view, KeyPosition> last;
   for (const Gathered::Record& each : gathered.records) {
-    if (each.record.indexable()) last[*each.record.key] = {.index = each.index, .offset = each.offset, .deleted = each.record.deletes()};
+    if (each.record.indexable()) last[*each.record.key] = each.position();
   }
   return EncodeFoundKeys({.from = gathered.from, .to = gathered.to.next, .time_ms = now_ms, .keys = {last.begin(), last.end()}});
 }

@@ -30,6 +30,15 @@ int64_t CompactionState::oldest_tombstone_ms() const {
   return oldest_ms;
 }
 
+CompactionState::NewData CompactionState::StableNewData(const LogEnds& ends) const {
+  if (ends.stable == ends.end) return {.bytes = new_bytes_, .tombstones = new_tombstones_};
+  const double unstable = static_cast<double>(ends.end - ends.stable) / static_cast<double>(ends.end - compaction_point());
+  const auto stable_part = [unstable](uint64_t all) {
+    return all - std::min(all, static_cast<uint64_t>(static_cast<double>(all) * unstable));
+  };
+  return {.bytes = stable_part(new_bytes_), .tombstones = stable_part(new_tombstones_)};
+}
+
 std::optional<Offset> CompactionState::FirstUncompacted() const {
   const std::optional<Segment>& open = running_->open;
   for (Offset at; at < running_->end;) {
@@ -63,9 +72,9 @@ void CompactionState::Append(size_t bytes, uint32_t tombstones, int64_t append_t
   time_ms_ = std::max(time_ms_, append_timestamp_ms);
 }
 
-Status CompactionState::Step(const CompactionStep& step, LogIndex index, Offset end, std::vector<LogIndex>* spent) {
+Status CompactionState::Step(const CompactionStep& step, LogIndex index, const LogEnds& ends, std::vector<LogIndex>* spent) {
   switch (step.kind) {
-    case CompactionStep::Kind::kBegin: Begin(index, end, step.time_ms); break;
+    case CompactionStep::Kind::kBegin: Begin(index, ends, step.time_ms); break;
     case CompactionStep::Kind::kEndSegment: return EndSegment(step.rest, spent);
     case CompactionStep::Kind::kBeginSegment: return BeginSegment(index, step.from);
     case CompactionStep::Kind::kEnd: return End(step.time_ms, spent);
@@ -73,12 +82,13 @@ Status CompactionState::Step(const CompactionStep& step, LogIndex index, Offset 
   return {};
 }
 
-void CompactionState::Begin(LogIndex index, Offset end, int64_t time_ms) {
+void CompactionState::Begin(LogIndex index, const LogEnds& ends, int64_t time_ms) {
   if (running_) return;  // leaders resume the running compaction
-  running_ = {.begin = index, .end = end, .open = Segment{.begin = index, .front = index}};
+  running_ = {.begin = index, .end = ends.stable, .open = Segment{.begin = index, .front = index}, .partial = ends.stable < ends.end};
   begun_ms_ = time_ms;
-  new_bytes_ = 0;
-  new_tombstones_ = 0;
+  const NewData covered = StableNewData(ends);
+  new_bytes_ -= covered.bytes;
+  new_tombstones_ -= covered.tombstones;
 }
 
 Status CompactionState::BeginSegment(LogIndex index, Offset from) {
@@ -121,7 +131,7 @@ Status CompactionState::EndSegment(LogIndex rest, std::vector<LogIndex>* spent) 
   }
   forgotten_end_ = std::max(forgotten_end_, open->forgotten_end);
   forgotten_since_ms_ = std::max(forgotten_since_ms_, open->forgotten_since_ms);
-  if (open->end == running_->end) rest = running_->begin + 1;
+  if (open->end == running_->end && !running_->partial) rest = running_->begin + 1;
   compacted_ = compacted_.With(std::move(*open), rest, spent);
   running_->open.reset();
   return {};

@@ -2,10 +2,10 @@
 //
 //   kBegin kept* (kEndSegment kBeginSegment kept*)* kEnd
 //
-// A compaction is written into the log. It covers all records before its first entry. The entries that follow hold those records that are
-// still the newest of their keys (compacted_records.h), interleaved with new records from producers. They form segments
-// (compacted_segments.h), the first of which starts at offset 0. A segment takes effect when it ends: readers of its offsets get its
-// records, and the log may be trimmed past the entries that it replaces. So a compaction needs free space for only a segment or two,
+// A compaction is written into the log. It covers all records before the last stable offset at its first entry. The entries that follow
+// hold those records that are still the newest of their keys (compacted_records.h), interleaved with new records from producers. They form
+// segments (compacted_segments.h), the first of which starts at offset 0. A segment takes effect when it ends: readers of its offsets get
+// its records, and the log may be trimmed past the entries that it replaces. So a compaction needs free space for only a segment or two,
 // however much data survives. It ends when its segments cover all its offsets. A new leader resumes it from the log.
 #pragma once
 
@@ -35,11 +35,18 @@ struct CompactionStep {
 Bytes EncodeCompactionStep(const CompactionStep& step);
 Result<CompactionStep> DecodeCompactionStep(std::string_view payload);
 
+// Where the log ends at some entry.
+struct LogEnds {
+  Offset stable;  // the last stable offset
+  Offset end;
+};
+
 // A compaction in progress.
 struct Compaction {
   LogIndex begin;  // its first entry
   Offset end;      // it covers the records before this offset
   std::optional<Segment> open = {};
+  bool partial = false;  // a transaction was open, so some records from `end` on precede `begin` in the log
 
   bool Wrote(const Segment& segment) const { return segment.begin >= begin; }
   bool operator==(const Compaction&) const = default;
@@ -59,6 +66,12 @@ class CompactionState {
   // The size and the tombstone count of the records that no compaction covers yet.
   uint64_t new_bytes() const { return new_bytes_; }
   uint64_t new_tombstones() const { return new_tombstones_; }
+  // The part of those that is before the last stable offset, estimated from the number of records.
+  struct NewData {
+    uint64_t bytes = 0;
+    uint64_t tombstones = 0;
+  };
+  NewData StableNewData(const LogEnds& ends) const;
   // When the oldest remaining tombstone passed the compaction point; 0: there is none.
   int64_t oldest_tombstone_ms() const;
 
@@ -78,9 +91,9 @@ class CompactionState {
 
   // --- entries, as they are applied. DATA_LOSS: an entry is inconsistent with the preceding ones.
   void Append(size_t bytes, uint32_t tombstones, int64_t append_timestamp_ms);
-  // `end`: the log's end offset at that entry. Adds obsolete marks to `spent`.
-  Status Step(const CompactionStep& step, LogIndex index, Offset end, std::vector<LogIndex>* spent);
-  void Begin(LogIndex index, Offset end, int64_t time_ms);
+  // Adds obsolete marks to `spent`.
+  Status Step(const CompactionStep& step, LogIndex index, const LogEnds& ends, std::vector<LogIndex>* spent);
+  void Begin(LogIndex index, const LogEnds& ends, int64_t time_ms);
   Status Keep(LogIndex index, const CompactedBatch& compacted, size_t bytes);
   // Abandons the running compaction and discards its open segment.
   void Abandon() { running_.reset(); }

@@ -65,27 +65,34 @@ bool Compactor::Due() const {
   const CompactionState& compaction = context_.machine.compaction();
   const PartitionOptions& options = context_.options;
   const PartitionConfig& config = context_.config;
+  const LogEnds ends = context_.machine.log_ends();
+  const bool has_new = compaction.compaction_point() < ends.stable;
+  // The log cannot be truncated past an open transaction, so another copy of the compacted records would only take space.
+  if (!has_new && ends.stable < ends.end) return false;
+  const CompactionState::NewData fresh = compaction.StableNewData(ends);
   const uint64_t compacted = compaction.compacted().bytes();
   const uint64_t trimmed = retention_.trimmed_bytes();
-  if (compaction.new_bytes() >= std::max<uint64_t>(options.compaction_bytes, compacted - std::min(compacted, trimmed))) return true;
+  if (fresh.bytes >= std::max<uint64_t>(options.compaction_bytes, compacted - std::min(compacted, trimmed))) return true;
 
   const int64_t oldest_ms = compaction.oldest_tombstone_ms();
   const bool expired = oldest_ms != 0 && context_.around.clock.WallMillis() - oldest_ms >= config.tombstone_retention_ms;
-  const bool tombstones = expired || compaction.new_tombstones() != 0;
+  const bool tombstones = expired || fresh.tombstones != 0;
   const uint64_t all = compacted + compaction.new_bytes();
   const bool hurried = context_.now < hurry_until_;
   const bool too_large = config.retention_bytes >= 0 && all > static_cast<uint64_t>(config.retention_bytes);
-  const uint64_t waste = trimmed + (hurried || too_large ? compaction.new_bytes() : 0);
+  const uint64_t waste = trimmed + (hurried || too_large ? fresh.bytes : 0);
   if (waste > all / kWasteShare) return Rested(options.compaction_pause_ms / kUrgentPauseShare, kAnyPace);
   if (hurried && tombstones) return Rested(options.compaction_pause_ms / kUrgentPauseShare, kUrgentPace);
   if (tombstones) return Rested(options.compaction_pause_ms, kTombstonesPace);
-  return (compaction.new_bytes() != 0 || trimmed != 0) && Rested(kLeftoversPauses * options.compaction_pause_ms, kLeftoversPace);
+  return (has_new || trimmed != 0) && Rested(kLeftoversPauses * options.compaction_pause_ms, kLeftoversPace);
 }
 
 bool Compactor::Wanted() const {
   const PartitionMachine& machine = context_.machine;
   if (!context_.config.keeps_keys || machine.key_mode().off() || !context_.MayServe().ok()) return false;
-  return machine.key_mode().indexing() || machine.compaction().running() || Due();
+  if (machine.key_mode().indexing()) return true;
+  const std::optional<Compaction>& running = machine.compaction().running();
+  return running ? machine.indexed_end() >= running->end : Due();
 }
 
 void Compactor::OnTick() {
@@ -115,9 +122,16 @@ void Compactor::Poll() {
     check_at_ = context_.now;  // a slot must not be idle while others wait for one
     return;
   }
-  if (!context_.machine.key_mode().indexing()) return Compact();
-  const Status writable = context_.MayWrite(Need::kRecords);
-  return writable.ok() ? Step() : Fail(writable);
+  return context_.machine.key_mode().indexing() ? Index() : Compact();
+}
+
+void Compactor::Index() {
+  if (const Status writable = context_.MayWrite(Need::kRecords); !writable.ok()) return Fail(writable);
+  if (!context_.machine.keys().cursor()) return Step();
+  // Each replica reads the older records itself (key_indexer.h), so an empty list covers them all.
+  const KeyMode& mode = context_.machine.key_mode();
+  Propose(storage::EntryKind::kControl,
+          EncodeFoundKeys({.from = mode.next, .to = mode.end, .time_ms = context_.around.clock.WallMillis()}));
 }
 
 void Compactor::Compact() {
@@ -128,6 +142,8 @@ void Compactor::Compact() {
   }
   const Compaction& running = *compaction.running();
   if (!compaction.FirstUncompacted()) {
+    // Only the end of a segment can say where the remaining records start in the log.
+    if (running.partial && running.open && running.open->end == running.end) return EndSegment(*running.open);
     if (Propose({.kind = CompactionStep::Kind::kEnd})) ++counters_.compactions;
     return Leave();  // release the slot even if the next compaction is due: other partitions may be waiting
   }
@@ -235,24 +251,22 @@ void Compactor::Step() {
         .from = first, .end = end, .indexed = machine.key_mode().on(), .offsets_max = context_.options.offset_map_offsets_max};
     progress_->offset_map = std::make_shared<OffsetMap>(scope, machine.keys());
   }
+  const std::optional<Compaction>& running = machine.compaction().running();
   GatherCall call{.group = context_.around.group,
                   .from = progress_->cursor,
                   .end = end,
                   .last = segment,
                   .log_start = machine.log_start(),
                   .records_max = context_.options.compaction_step_records,
-                  .rows_void = machine.keys().is_void()};
-  const CompactedSegments& compacted = machine.compaction().compacted();
-  if (const Segment* source = compacted.Find(next)) {
-    call.source = {.begin = source->begin, .position = compacted.PositionOf(next), .ended_ms = source->ended_ms};
-    call.end = source->end;
-  }
+                  .rows_void = machine.keys().is_void(),
+                  .locate_end = running && running->partial};
+  ChooseSource(machine.compaction().compacted(), machine.transactions(), &call);
   pin_ = machine.keys().BeginRead();
   const Surroundings& around = context_.around;
   around.readers.Post(Job{.compactor = this,
                           .alive = alive_,
                           .term = term,
-                          .call = call,
+                          .call = std::move(call),
                           .offset_map = progress_->offset_map,
                           .log = &around.log,
                           .executor = &around.executor});
@@ -269,14 +283,14 @@ void Compactor::OnGathered(Term term, Result<Gathered> gathered) {
   progress_->cursor = gathered->to;
   // The step was still building the offset map, or read only new records.
   if (gathered->to.next == gathered->from && gathered->from != task().end) return Step();
-  if (!unapplied_.Read(context_)) return Rest();
+  if (!context_.machine.keys().cursor() && !unapplied_.Read(context_)) return Rest();
   std::erase_if(gathered->records, [this](const Gathered::Record& old) { return IsReplaced(old); });
   Write(*gathered);
 }
 
 bool Compactor::IsReplaced(const Gathered::Record& old) const {
   if (!old.record.indexable()) return false;
-  const KeyPosition* newest = unapplied_.Find(*old.record.key);
+  const KeyPosition* newest = context_.machine.keys().cursor() ? nullptr : unapplied_.Find(*old.record.key);
   if (newest == nullptr && progress_->offset_map->MayHaveChanged(*old.record.key)) newest = context_.machine.keys().Find(*old.record.key);
   return newest != nullptr && newest->offset > old.offset;
 }

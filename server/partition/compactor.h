@@ -10,6 +10,9 @@
 // small, and each waits for the space that the previous one frees. Where the feature level allows no segments, a dry run (the survey) comes
 // first: a compaction that cannot finish would use up the space for tombstones, and only tombstones can make it fit.
 //
+// With transactions, a compaction ends at the last stable offset and drops aborted batches. It waits until the key index has reached its
+// end, and only indexed records replace older ones: any other record may be aborted, or not yet visible to read-committed consumers.
+//
 // The compactor also writes the entries of key_mode.h when compaction is enabled or disabled, so they never interleave with its steps.
 #pragma once
 
@@ -110,6 +113,7 @@ class Compactor final : private raft::ProposalSink {
   bool Rested(int64_t pause_ms, uint64_t pace) const;
   void Poll();
   void Leave();
+  void Index();
   void Compact();
   // Whether to pause for this tick, in favour of producers.
   bool Yields();

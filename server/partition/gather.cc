@@ -14,7 +14,8 @@ constexpr size_t kGatherReadBytes = 128 * limits::kKiB;
 // Takes entries one by one until enough is gathered.
 class Gatherer {
  public:
-  Gatherer(const GatherCall& call, const OffsetMap& offset_map, const storage::LogReader& log)
+  // Without `offset_map`, no record counts as replaced.
+  Gatherer(const GatherCall& call, const OffsetMap* offset_map, const storage::LogReader& log)
       : call_(call), offset_map_(offset_map), log_(log), out_{.from = call.from.next, .to = call.from} {}
 
   Result<Gathered> Run() && {
@@ -29,7 +30,7 @@ class Gatherer {
       FLOTILLA_RETURN_IF_ERROR(FindPosition());
       FLOTILLA_RETURN_IF_ERROR(ReadOn());
     }
-    if (at().next == call_.end) at() = {.next = call_.end};  // the log position of the next record is unknown
+    if (at().next == call_.end) FLOTILLA_RETURN_IF_ERROR(StopAtEnd());
     return std::move(out_);
   }
 
@@ -37,6 +38,12 @@ class Gatherer {
   GatherCursor& at() { return out_.to; }
   bool Full() const { return taken_bytes_ >= limits::kCompactionStepBytes || out_.scanned >= call_.records_max; }
   bool Done() const { return Full() || read_bytes_ >= limits::kCompactionReadBytes || out_.to.next >= call_.end; }
+
+  Status StopAtEnd() {
+    // After a segment, the next record may be anywhere in the log.
+    if (call_.source || call_.locate_end) at() = {.next = call_.end};
+    return call_.locate_end && !call_.source ? FindPosition() : Status();
+  }
 
   Status FindPosition() {
     if (at().position == LogIndex{} && call_.source) at().position = call_.source->position;
@@ -86,7 +93,7 @@ class Gatherer {
     const CompactedBatch& batch = *out_.memory.emplace_back(at().open);
     const int64_t ended_ms = call_.source ? call_.source->ended_ms : 0;
     for (const CompactedRun& run : batch.runs) {
-      if (run.end_offset() <= at().next) continue;
+      if (run.end_offset() <= at().next || call_.aborted.Contains(run.header.transaction, run.base_offset)) continue;
       FLOTILLA_RETURN_IF_ERROR(TakeRun(run, run.deleted_since_ms == kDeletedNow && ended_ms != 0 ? ended_ms : run.deleted_since_ms));
       if (Full() && at().next < run.end_offset()) return {};
     }
@@ -120,8 +127,8 @@ class Gatherer {
       out_.trimmed = true;
       return false;
     }
-    if (!record.indexable()) return true;
-    const OffsetMap::Verdict verdict = offset_map_.Judge(*record.key, offset);
+    if (!record.indexable() || offset_map_ == nullptr) return true;
+    const OffsetMap::Verdict verdict = offset_map_->Judge(*record.key, offset);
     if (verdict != OffsetMap::Verdict::kUnknown) return verdict == OffsetMap::Verdict::kStays;
     if (call_.rows_void) return true;
     const Result<std::optional<KeyPosition>> stored = StoredPosition(log_, call_.group, *record.key);
@@ -130,7 +137,7 @@ class Gatherer {
   }
 
   const GatherCall& call_;
-  const OffsetMap& offset_map_;
+  const OffsetMap* offset_map_;
   const storage::LogReader& log_;
   Gathered out_;
   size_t read_bytes_ = 0;
@@ -139,10 +146,22 @@ class Gatherer {
 
 }  // namespace
 
+void ChooseSource(const CompactedSegments& compacted, const TransactionIndex& transactions, GatherCall* call) {
+  const Offset next = call->from.next;
+  if (const Segment* source = compacted.Find(next)) {
+    call->source = {.begin = source->begin, .position = compacted.PositionOf(next), .ended_ms = source->ended_ms};
+    call->end = source->end;
+  } else {
+    call->aborted = transactions.AbortedIn(next, call->end);
+  }
+}
+
 Result<Gathered> Gather(const GatherCall& call, OffsetMap& offset_map, const storage::LogReader& log) {
   if (!offset_map.complete()) FLOTILLA_RETURN_IF_ERROR(offset_map.ReadRows(log, call.group));
   if (!offset_map.complete()) return Gathered{.from = call.from.next, .to = call.from};
-  return Gatherer(call, offset_map, log).Run();
+  return Gatherer(call, &offset_map, log).Run();
 }
+
+Result<Gathered> GatherCommitted(const GatherCall& call, const storage::LogReader& log) { return Gatherer(call, nullptr, log).Run(); }
 
 }  // namespace flotilla::partition

@@ -31,6 +31,7 @@ class GroupHandle {
     return IsFault(asked) ? Stopped(asked) : asked;
   }
   Status TakeSnapshot() { return host_.TakeSnapshot(group_); }
+  bool CollectRows() { return host_.CollectRows(group_); }
   void Fail(const Status& reason) { host_.FailGroup(group_, reason); }
 
   // Reasons of this replica alone.

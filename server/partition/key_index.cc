@@ -11,10 +11,19 @@ namespace {
 // The approximate memory overhead of a row, without its key.
 constexpr size_t kRowBytes = 64;
 
-std::string EncodeMark(uint64_t opening, LogIndex applied) {
+constexpr std::string_view kCursorRow = "keys-cursor";
+
+storage::StateWrite CursorRow(const KeyCursor& cursor) {
+  std::string out;
+  AppendLittle<uint64_t>(cursor.next.value(), &out);
+  AppendLittle<int64_t>(cursor.since_ms, &out);
+  return {.kind = storage::StateWrite::Kind::kPut, .key = std::string(kCursorRow), .value = Bytes(std::move(out))};
+}
+
+std::string EncodeMark(uint64_t opening, uint64_t number) {
   std::string out;
   AppendLittle<uint64_t>(opening, &out);
-  AppendLittle<uint64_t>(applied.value(), &out);
+  AppendLittle<uint64_t>(number, &out);
   return out;
 }
 
@@ -53,6 +62,14 @@ void KeyIndex::Open(const storage::LogReader& store, GroupId group) {
   opening_ = in.Little<uint64_t>() + 1;
 }
 
+std::optional<KeyCursor> KeyIndex::StoredCursor(const storage::LogReader& store, GroupId group) {
+  const Result<std::optional<Bytes>> row = store.GetState(group, kCursorRow);
+  if (!row.ok() || !row->has_value()) return std::nullopt;
+  ByteReader in((*row)->view());
+  const KeyCursor cursor{.next = Offset{in.Little<uint64_t>()}, .since_ms = in.Little<int64_t>()};
+  return in.ok() && in.AtEnd() ? std::optional(cursor) : std::nullopt;
+}
+
 void KeyIndex::Void() {
   Forget();
   ++opening_;
@@ -65,33 +82,34 @@ void KeyIndex::Forget() {
   unwritten_bytes_ = 0;
   dropped_.clear();
   voided_ = false;
-  void_until_ = {};
-  marked_ = written_ = {};
+  written_ = marked_;
+  cursor_.reset();
   // Reads in progress find nothing in invalidated rows, and finish by themselves.
 }
 
 void KeyIndex::NoteNew(std::string_view key, const KeyPosition& position) {
   if (const std::shared_ptr<KeyFilter> changes = changes_.lock()) changes->Add(key);
-  Note(key, position, position.index);
+  Note(key, position);
 }
 
-void KeyIndex::Note(std::string_view key, const KeyPosition& position, LogIndex applied) {
+void KeyIndex::Note(std::string_view key, const KeyPosition& position) {
   const auto [found, fresh] = recent_.try_emplace(std::string(key));
   if (fresh || found->second.written) {
     unwritten_.push_back(found);
     unwritten_bytes_ += key.size() + kRowBytes;
   }
-  found->second = {.position = position, .noted_at = applied, .written = false};
+  found->second = {.position = position, .mark = marked_ + 1, .written = false};
 }
 
 bool KeyIndex::due() const { return unwritten_bytes_ >= limits::kKeyRowsBytes || drops(); }
 
-bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* rows) {
+bool KeyIndex::WriteRows(std::vector<storage::StateWrite>* rows) {
   using Kind = storage::StateWrite::Kind;
   if (void_ && !voided_) {
     rows->push_back({.kind = Kind::kDeletePrefix, .key = std::string(kKeyRows), .value = {}});
     voided_ = true;
-    void_until_ = applied;
+    // The rest may not fit into this write, and the old cursor must not outlive its rows.
+    if (cursor_) rows->push_back(CursorRow({.since_ms = cursor_->since_ms}));
   }
   // Deletes come before writes: a key may have been written again.
   for (std::string& key : std::exchange(dropped_, {})) rows->push_back({.kind = Kind::kDelete, .key = KeyRowName(key), .value = {}});
@@ -107,8 +125,8 @@ bool KeyIndex::WriteRows(LogIndex applied, std::vector<storage::StateWrite>* row
     rows->push_back({.kind = Kind::kPut, .key = std::move(name), .value = EncodeKeyPosition(recent.position)});
     recent.written = true;
   }
-  marked_ = applied;
-  rows->push_back({.kind = Kind::kPut, .key = std::string(kMarkRow), .value = Bytes(EncodeMark(opening_, applied))});
+  if (cursor_) rows->push_back(CursorRow(*cursor_));
+  rows->push_back({.kind = Kind::kPut, .key = std::string(kMarkRow), .value = Bytes(EncodeMark(opening_, ++marked_))});
   return true;
 }
 
@@ -129,12 +147,12 @@ std::vector<std::pair<std::string, KeyPosition>> KeyIndex::From(std::string_view
 void KeyIndex::Confirm(std::string_view mark) {
   ByteReader in(mark);
   const auto opening = in.Little<uint64_t>();
-  const LogIndex applied{in.Little<uint64_t>()};
-  if (!in.ok() || opening != opening_ || applied <= written_) return;
-  if (void_ && voided_ && applied >= void_until_) void_ = voided_ = false;
-  written_ = applied;
-  const LogIndex spare = pins_.empty() ? written_ : std::min(written_, *pins_.begin());
-  std::erase_if(recent_, [spare](const auto& row) { return row.second.written && row.second.noted_at <= spare; });
+  const auto number = in.Little<uint64_t>();
+  if (!in.ok() || opening != opening_ || number <= written_) return;
+  void_ = voided_ = false;  // the delete precedes every mark of this opening
+  written_ = number;
+  const uint64_t spare = pins_.empty() ? written_ : std::min(written_, *pins_.begin());
+  std::erase_if(recent_, [spare](const auto& row) { return row.second.written && row.second.mark <= spare; });
 }
 
 }  // namespace flotilla::partition

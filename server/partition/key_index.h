@@ -4,6 +4,9 @@
 // overwrites its keys without reading the index. Recent keys are in memory; the rest are rows of the group in the store, which reader
 // threads read. Rows are written with a delay, and a restart replays what was not written.
 //
+// That does not hold once the partition has had a transaction: the last record may be open or aborted. From then on the index has a cursor,
+// and is updated in offset order, up to the last stable offset (key_indexer.h).
+//
 // Compaction moves records and does not update their rows. So a row's log index is valid only while that entry must be in the log; other
 // records are found by offset (compacted_positions.h).
 //
@@ -57,26 +60,42 @@ Bytes EncodeKeyPosition(const KeyPosition& position);
 // CORRUPT_MESSAGE.
 Result<KeyPosition> DecodeKeyPosition(std::string_view row);
 
+// How far the index of a partition with transactions has read.
+struct KeyCursor {
+  Offset next = {};      // the committed records before it are indexed
+  int64_t since_ms = 0;  // the log time at which the index was empty: see CompactionState::HasMissed
+};
+
 class KeyIndex {
  public:
   // Held during a read of the rows. Keys that were in memory when the read began stay there, so rows and memory together miss no key.
-  using ReadPin = std::multiset<LogIndex>::iterator;
+  using ReadPin = std::multiset<uint64_t>::iterator;
 
   // Call when the group opens. The stored mark distinguishes rows of this opening from those of earlier ones.
   void Open(const storage::LogReader& store, GroupId group);
-  // Invalidates the stored rows, because the log was replaced.
+  // Invalidates the stored rows, because the log was replaced. Removes the cursor.
   void Void();
+  // Changes with each Void.
+  uint64_t opening() const { return opening_; }
 
-  // --- entries, as they are applied
+  // --- the cursor
+  // Absent: the keys of entries are noted as the entries are applied.
+  const std::optional<KeyCursor>& cursor() const { return cursor_; }
+  // The cursor is stored with the rows.
+  void SetCursor(const KeyCursor& cursor) { cursor_ = cursor; }
+  // Returns nullopt if no cursor is stored, or it cannot be read.
+  static std::optional<KeyCursor> StoredCursor(const storage::LogReader& store, GroupId group);
+
+  // --- writing
   void NoteNew(std::string_view key, const KeyPosition& position);
-  // Records the position of an old record, as given by the entry at `applied`.
-  void Note(std::string_view key, const KeyPosition& position, LogIndex applied);
+  // Records the position of an old record.
+  void Note(std::string_view key, const KeyPosition& position);
   // Adds the keys of new records to `filter` until it is destroyed.
   void ReportChangesTo(const std::shared_ptr<KeyFilter>& filter) { changes_ = filter; }
   // Whether rows should be written now.
   bool due() const;
   // Appends unwritten rows to `rows`. False: there were too many for one write, and some remain.
-  bool WriteRows(LogIndex applied, std::vector<storage::StateWrite>* rows);
+  bool WriteRows(std::vector<storage::StateWrite>* rows);
 
   // --- reading
   // Searches only the keys in memory.
@@ -108,7 +127,7 @@ class KeyIndex {
  private:
   struct Recent {
     KeyPosition position;
-    LogIndex noted_at;
+    uint64_t mark = 0;     // the number of the first mark after it was noted
     bool written = false;  // returned by WriteRows, perhaps not confirmed yet
   };
   void Forget();
@@ -119,11 +138,11 @@ class KeyIndex {
   std::vector<std::string> dropped_;
   bool void_ = false;
   bool voided_ = false;  // WriteRows has returned the write that deletes the invalid rows
-  LogIndex void_until_;  // that delete is stored once this index is confirmed
   uint64_t opening_ = 0;
-  LogIndex marked_;   // WriteRows has returned the rows up to this index
-  LogIndex written_;  // the rows up to this index are in the store
-  std::multiset<LogIndex> pins_;
+  uint64_t marked_ = 0;   // the number of the last mark that WriteRows has returned
+  uint64_t written_ = 0;  // the rows up to this mark are in the store
+  std::multiset<uint64_t> pins_;
+  std::optional<KeyCursor> cursor_;
   std::weak_ptr<KeyFilter> changes_;
 };
 

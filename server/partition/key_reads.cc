@@ -277,8 +277,27 @@ void KeyReads::OnRead(uint64_t token, const Status& status, LogIndex /*index*/) 
                    .records = {},
                    .upto = {}});
   }
-  found->second.stage = Stage::kApplying;
+  Row& row = found->second;
+  row.stage = Stage::kApplying;
+  // Even a stale read needs the last stable offset: an earlier leader may have compacted the records that an older index points to.
+  const bool stale_ok = std::visit([](const auto& call) { return call.stale_ok; }, row.call);
+  row.needs_indexed = stale_ok ? context_.machine.last_stable_offset() : context_.machine.high_watermark();
   Run(token);
+}
+
+Status KeyReads::NotIndexed(Offset offset) const {
+  const PartitionMachine& machine = context_.machine;
+  const uint64_t lag = offset - machine.indexed_end();
+  const std::optional<OpenTransaction> open = machine.transactions().OldestOpen();
+  if (!open || open->first_offset >= offset) {
+    return Status(Reason::kNotCaughtUp, std::to_string(lag) + " records of this partition are not indexed yet; try again shortly")
+        .With("lag", lag);
+  }
+  return Status(Reason::kNotCaughtUp, "transaction " + std::to_string(open->id.value()) + " is open from offset " +
+                                          std::to_string(open->first_offset.value()) +
+                                          " of this partition; try again when it has ended, or read with stale_ok")
+      .With("lag", lag)
+      .With("transaction_id", open->id.value());
 }
 
 void KeyReads::Run(uint64_t number) {
@@ -289,6 +308,11 @@ void KeyReads::Run(uint64_t number) {
   }
   if (status.ok()) status = context_.KnowsKeys();
   if (status.reason() == Reason::kNotCaughtUp && context_.now < row.came_at + kIndexWaitTicks) return;  // Advance checks again
+  if (status.ok() && context_.machine.indexed_end() < row.needs_indexed) {
+    const raft::Tick deadline = std::visit([](const auto& call) { return call.deadline; }, row.call);
+    if (context_.now < deadline) return;  // Advance checks again
+    status = NotIndexed(row.needs_indexed);
+  }
   if (!status.ok()) return Answer(number, {.status = status, .records = {}, .upto = {}});
   KeyIndex& keys = context_.machine.keys();
   Memory memory{.bounds = context_.machine.key_bounds(),

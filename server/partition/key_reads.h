@@ -6,6 +6,8 @@
 // Reads are linearizable: the leader confirms its leadership first. A record's position comes from memory, or a reader thread reads it from
 // the key rows. The record itself is read from the log.
 //
+// With transactions, reads see committed records only, and wait for the key index (key_indexer.h).
+//
 // Sinks are called on the group's executor, sometimes before the call returns; they post and do not call back.
 #pragma once
 
@@ -45,7 +47,7 @@ struct KeyLookup {
   // For a single key: the answer is this record although the key has a newer one, unless compaction may have removed it.
   std::optional<CheckedRecord> checked = {};
   // With transactions the read waits until the key index has reached the high watermark of its arrival: NOT_CAUGHT_UP at `deadline`.
-  bool stale_ok = false;  // it does not wait
+  bool stale_ok = false;  // it waits only until the index has reached the last stable offset
   raft::Tick deadline = raft::kNever;
 };
 struct KeyScan {
@@ -102,6 +104,7 @@ class KeyReads final : private raft::ReadSink {
     std::optional<KeyIndex::ReadPin> pin = {};
     LogIndex keys_since = {};  // KeyMode::since when the read began
     raft::Tick came_at = 0;
+    Offset needs_indexed = {};  // the read waits until the key index has reached this offset
   };
   struct Job;   // on a reader
   struct Done;  // back on the executor
@@ -109,6 +112,8 @@ class KeyReads final : private raft::ReadSink {
   void Admit(Call call, uint64_t token, KeySink& sink);
   // Advances the call as far as possible. May erase its row.
   void Run(uint64_t number);
+  // NOT_CAUGHT_UP: the key index has not reached that offset.
+  Status NotIndexed(Offset offset) const;
   void OnRead(uint64_t token, const Status& status, LogIndex index) override;
   void OnDone(uint64_t number, KeyAnswer answer);
   void Answer(uint64_t number, KeyAnswer answer);

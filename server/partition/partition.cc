@@ -81,6 +81,7 @@ Partition::Partition(const Surroundings& surroundings, const PartitionOptions& o
       fetch_(context_),
       retention_(context_),
       key_reads_(context_),
+      key_indexer_(context_),
       compactor_(context_, unapplied_keys_, retention_),
       key_upkeep_(context_),
       alive_(std::make_shared<bool>(true)) {
@@ -132,6 +133,7 @@ void Partition::LookAround() {
   const bool leadership_moved = std::exchange(leadership_moved_, false);
   if (leadership_moved) produce_.OnLeadership();
   fetch_.Advance();
+  key_indexer_.Advance();
   key_reads_.Advance();
   compactor_.Advance();
   retention_.Advance();
@@ -145,6 +147,7 @@ void Partition::Tick(raft::Tick now) {
   context_.now = now;
   produce_.OnTick();
   fetch_.OnTick();
+  key_indexer_.Advance();
   key_reads_.Advance();
   compactor_.OnTick();
   key_upkeep_.OnTick();

@@ -22,6 +22,7 @@
 #include "server/partition/compactor.h"
 #include "server/partition/context.h"
 #include "server/partition/fetch.h"
+#include "server/partition/key_indexer.h"
 #include "server/partition/key_maintenance.h"
 #include "server/partition/key_reads.h"
 #include "server/partition/partition_machine.h"
@@ -183,6 +184,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   Retention retention_;
   UnappliedKeys unapplied_keys_;
   KeyReads key_reads_;
+  KeyIndexer key_indexer_;
   Compactor compactor_;
   KeyMaintenance key_upkeep_;
   uint64_t next_conditional_ = 1;

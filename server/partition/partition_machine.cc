@@ -116,6 +116,17 @@ Offset PartitionMachine::last_stable_offset() const {
 
 KeyBounds PartitionMachine::key_bounds() const { return {.log_start = log_start(), .forgotten_end = compaction().forgotten_end()}; }
 
+void PartitionMachine::ResetKeyIndex() {
+  keys_.Void();
+  if (transactions().used()) keys_.SetCursor({.since_ms = compaction().time_ms()});
+}
+
+void PartitionMachine::StartKeyCursor(Offset offset) {
+  // While older records are being indexed, the leader's remaining lists could overwrite newer positions.
+  if (!key_mode().on()) return ResetKeyIndex();
+  keys_.SetCursor({.next = offset});
+}
+
 // --- Opening
 
 void PartitionMachine::StartAt(const storage::LogAnchor& anchor) {
@@ -134,6 +145,13 @@ void PartitionMachine::StartAt(const storage::LogAnchor& anchor) {
 }
 
 void PartitionMachine::PlaceAnchor() { anchor_ = std::max(anchor_, std::min(applied_, compaction().compacted().front())); }
+
+void PartitionMachine::OpenKeyCursor(const storage::LogReader& reader, GroupId group) {
+  const std::optional<KeyCursor> stored = key_mode().off() ? std::nullopt : KeyIndex::StoredCursor(reader, group);
+  if (!stored) return ResetKeyIndex();
+  // The cursor may be newer than the checkpoint, and goes on reading the checkpoint's segments.
+  keys_.SetCursor({.next = stored->next, .since_ms = std::min(stored->since_ms, compaction().time_ms())});
+}
 
 LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const storage::LogReader& reader) {
   keys_.Open(reader, state.group);
@@ -163,6 +181,7 @@ LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const
     keys_.Open(reader, state.group);
     kept_places_ = {};
   }
+  if (transactions().used()) OpenKeyCursor(reader, state.group);
   if (state_.compaction) {
     PlaceAnchor();
     return applied_;
@@ -197,6 +216,7 @@ Status PartitionMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsh
   state_.key_mode = checkpoint->key_mode;
   if (checkpoint->transactions.used()) {
     state_.transactions.MarkUsed();
+    ResetKeyIndex();
     aborted_rows_stale_ = true;
   }
   observer_.OnAdvanced();
@@ -217,7 +237,7 @@ void PartitionMachine::Apply(std::span<const storage::Entry> entries, std::vecto
   }
   const bool checkpoint = CheckpointDue();
   // Rows of keys first: a checkpoint says that they are there.
-  const bool rows_follow = ever_kept_keys() && (checkpoint || keys_.due()) && !keys_.WriteRows(applied_, rows);
+  const bool rows_follow = ever_kept_keys() && (checkpoint || keys_.due()) && !keys_.WriteRows(rows);
   if (ever_kept_keys()) kept_places_.WriteRows(rows);
   WriteTransactionRows(checkpoint && !rows_follow, rows);
   if (checkpoint && !rows_follow) {
@@ -288,7 +308,7 @@ Status PartitionMachine::ApplyKeyChange(const storage::Entry& entry) {
   mode.epoch = change->epoch;
   if (change->keeps_keys != mode.off()) return {};  // the topic changed twice before a leader heard of it
   key_mode_changed_ = true;
-  keys_.Void();
+  ResetKeyIndex();
   kept_places_.Void();
   mode.since = entry.index();
   if (!change->keeps_keys) {
@@ -311,8 +331,8 @@ void PartitionMachine::DropSpentCompactionState() {
 Status PartitionMachine::ApplyFoundKeys(const storage::Entry& entry) {
   const Result<FoundKeys> found = DecodeFoundKeys(entry.payload.view());
   if (!found.ok()) return found.status();
-  if (NotesKeysOf(entry)) {
-    for (const auto& [key, position] : found->keys) keys_.Note(key, position, entry.index());
+  if (NotesKeysOf(entry) && !keys_.cursor()) {
+    for (const auto& [key, position] : found->keys) keys_.Note(key, position);
   }
   if (IsReplayed(entry)) return {};
   KeyMode& mode = state_.key_mode;
@@ -321,7 +341,7 @@ Status PartitionMachine::ApplyFoundKeys(const storage::Entry& entry) {
   mode.next = found->to;
   if (mode.next != mode.end) return {};
   mode.stage = KeyMode::Stage::kOn;
-  state_.compaction->Begin(entry.index(), entry.header.base_offset, found->time_ms);
+  state_.compaction->Begin(entry.index(), log_ends(), found->time_ms);
   return {};
 }
 
@@ -332,7 +352,7 @@ Status PartitionMachine::ApplyCompactionStep(const storage::Entry& entry) {
   if (IsReplayed(entry)) return {};
   if (!key_mode().on()) return Corrupt("a compaction in a partition that is not compacted");
   std::vector<LogIndex> spent;
-  FLOTILLA_RETURN_IF_ERROR(state_.compaction->Step(*step, entry.index(), entry.header.base_offset, &spent));
+  FLOTILLA_RETURN_IF_ERROR(state_.compaction->Step(*step, entry.index(), log_ends(), &spent));
   kept_places_.Forget(spent);
   PlaceAnchor();
   return {};
@@ -347,10 +367,9 @@ Status PartitionMachine::ApplyCompacted(const storage::Entry& entry) {
   }
   if (!NotesKeysOf(entry)) return {};
   // A replica that began with a snapshot has not seen these records before.
-  if (IsReplayed(entry) || !compacted->header.rows_stay) {
-    ForEachKeyOf(*compacted, [&](const RecordView& record, Offset offset) {
-      keys_.Note(*record.key, PlaceOfRecord(entry, record, offset), entry.index());
-    });
+  if (!keys_.cursor() && (IsReplayed(entry) || !compacted->header.rows_stay)) {
+    ForEachKeyOf(*compacted,
+                 [&](const RecordView& record, Offset offset) { keys_.Note(*record.key, PlaceOfRecord(entry, record, offset)); });
   }
   if (const Segment* segment = compaction().SegmentOf(compacted->header)) kept_places_.Note(*segment, entry.index(), *compacted);
   return {};
@@ -368,13 +387,14 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
                                     .first_offset = entry.header.base_offset,
                                     .append_timestamp_ms = header->append_timestamp_ms,
                                     .producer_id = header->producer.producer_id});
+    if (!keys_.cursor()) StartKeyCursor(entry.header.base_offset);
   }
   uint32_t tombstones = 0;
   if (NotesKeysOf(entry)) {
     const Result<CompactedBatch> batch = OpenEntry(entry);
     if (!batch.ok()) return batch.status();
     ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {
-      keys_.NoteNew(*record.key, PlaceOfRecord(entry, record, offset));
+      if (!keys_.cursor()) keys_.NoteNew(*record.key, PlaceOfRecord(entry, record, offset));
       tombstones += record.has_value ? 0 : 1;
     });
   }

@@ -82,6 +82,9 @@ class PartitionMachine final : public raft::StateMachine {
   // The first offset of the oldest open transaction, or else the high watermark. It never decreases, and is a batch boundary. The outcome
   // of every record before it is known to transactions().
   Offset last_stable_offset() const;
+  LogEnds log_ends() const { return {.stable = last_stable_offset(), .end = high_watermark()}; }
+  // Entries that a snapshot already covers are being applied again.
+  bool replaying() const { return applied_ < state_.applied; }
   // With a fault it leads nothing, and knows nobody who does.
   const Leadership& leadership() const { return leadership_; }
   // Bytes of payloads applied since the start; grows with the high watermark.
@@ -94,8 +97,12 @@ class PartitionMachine final : public raft::StateMachine {
   const Status& fault() const { return fault_; }
   uint64_t checkpoints() const { return checkpoints_; }
   const KeyMode& key_mode() const { return state_.key_mode; }
-  // Complete while key_mode() is on, empty while it is off.
+  // Complete up to indexed_end() while key_mode() is on, empty while it is off.
   KeyIndex& keys() { return keys_; }
+  // The key index has the committed records before this offset.
+  Offset indexed_end() const { return keys_.cursor() ? keys_.cursor()->next : high_watermark(); }
+  // Empties the key index. In a partition that has had a transaction, the KeyIndexer then rebuilds it.
+  void ResetKeyIndex();
   // Whether old records may stand behind new ones in the log. If not, clean() is that of a partition that was never cleaned.
   bool has_compaction_state() const { return state_.compaction.has_value(); }
   const CompactionState& compaction() const;
@@ -112,12 +119,16 @@ class PartitionMachine final : public raft::StateMachine {
   LogIndex AppliedOnOpen(const storage::GroupState& state, const storage::LogReader& reader) override;
   Status Restore(const storage::SnapshotMeta& meta, raft::SnapshotReader& reader) override;
   void Apply(std::span<const storage::Entry> entries, std::vector<storage::StateWrite>* rows) override;
+  void TakeRows(std::vector<storage::StateWrite>* rows) override { keys_.WriteRows(rows); }
   Result<raft::SnapshotContent> Snapshot() override;
   void OnLeadership(const Leadership& leadership) override;
   void OnFault(const Status& reason) override;
 
  private:
   void StartAt(const storage::LogAnchor& anchor);
+  void OpenKeyCursor(const storage::LogReader& reader, GroupId group);
+  // At the partition's first transactional batch: the KeyIndexer takes over.
+  void StartKeyCursor(Offset offset);
   Status ApplyOne(const storage::Entry& entry);
   Status ApplyData(const storage::Entry& entry);
   Status ApplyCompacted(const storage::Entry& entry);

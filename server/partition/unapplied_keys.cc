@@ -3,6 +3,13 @@
 #include <algorithm>
 
 namespace flotilla::partition {
+namespace {
+
+bool IsTransactional(const CompactedBatch& batch) {
+  return !batch.runs.empty() && batch.runs.front().header.transaction != TransactionId{};
+}
+
+}  // namespace
 
 bool UnappliedKeys::Read(const Context& context) {
   const GroupHandle& handle = context.handle;
@@ -25,7 +32,7 @@ bool UnappliedKeys::Read(const Context& context) {
     for (const storage::Entry& entry : *entries) {
       // Compacted records change nothing about which one is the newest.
       const Result<CompactedBatch> batch = entry.header.record_count == 0 ? Result<CompactedBatch>(CompactedBatch()) : OpenEntry(entry);
-      if (!batch.ok()) return false;
+      if (!batch.ok() || IsTransactional(*batch)) return false;
       ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {
         keys_[std::string(*record.key)] = {.index = entry.index(), .offset = offset, .deleted = !record.has_value};
       });

@@ -16,6 +16,7 @@ namespace flotilla::partition {
 
 class UnappliedKeys {
  public:
+  // Also false at a transactional batch, whose outcome is unknown.
   bool Read(const Context& context);
   const KeyPosition* Find(std::string_view key) const;
 

@@ -12,6 +12,7 @@
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
+#include "server/metadata/transactional_topics.h"
 
 namespace flotilla::broker {
 namespace {
@@ -27,6 +28,8 @@ constexpr uint32_t kScanPartsInFlightMax = 500;
 // gRPC clients accept 4 MiB by default; responses stay below 3 MiB.
 constexpr size_t kAnswerBytesMax = 3 * limits::kMiB - 64 * limits::kKiB;
 constexpr size_t kPartBytesMin = 64 * limits::kKiB;
+// A partition stops waiting for a transaction this long before the call's deadline, so that its error is the one that the client gets.
+constexpr raft::Tick kKeyReadMarginTicks = 2;
 // Token prefixes: of a page, and of a part of a page that is forwarded to a leader.
 constexpr std::string_view kAfterKey = "key:";
 constexpr std::string_view kOfPartition = "partition:";
@@ -132,6 +135,7 @@ Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref, s
   const Caller* caller = member_.board.CallerOf(id);
   if (caller == nullptr) return Status(Reason::kCancelled, "the call has ended");
   Call call{.caller = *caller, .topic = (*topic)->id, .one_partition = member_.board.Forwarded(id)};
+  call.transactional = metadata::AcceptsTransactions(**topic);
   if (partition) {
     // The forwarding node has checked the level, and this node's metadata may be older.
     if (!call.one_partition) {
@@ -254,8 +258,9 @@ void KeyCalls::AskHere(uint64_t token, partition::Partition& partition) {
   Part& part = parts_.at(token);
   part.here = true;
   const Call& call = calls_.at(part.call);
+  const raft::Tick deadline = call.deadline - std::min(call.deadline, kKeyReadMarginTicks);
   if (call.lookup) {
-    partition::KeyLookup lookup;
+    partition::KeyLookup lookup{.keys = {}, .stale_ok = call.lookup->stale_ok(), .deadline = deadline};
     for (const int i : part.keys) lookup.keys.push_back(call.lookup->keys(i));
     return partition.Lookup(std::move(lookup), token, *this);
   }
@@ -264,22 +269,27 @@ void KeyCalls::AskHere(uint64_t token, partition::Partition& partition) {
   partition.Scan({.prefix = call.scan->key_prefix(),
                   .after = call.after,
                   .count = call.count,
-                  .bytes_max = std::max(partition::limits::kKeyAnswerBytesMax / parts, kPartBytesMin)},
+                  .bytes_max = std::max(partition::limits::kKeyAnswerBytesMax / parts, kPartBytesMin),
+                  .stale_ok = call.scan->stale_ok(),
+                  .deadline = deadline},
                  token, *this);
 }
 
 void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
   const Part& part = parts_.at(token);
   const Call& call = calls_.at(part.call);
+  // The first timeout is short, in case the leader is frozen. Repeating it could starve: each attempt waits for newer transactions.
+  const Duration left = std::max<Duration>(member_.time.Until(call.deadline), member_.time.tick());
   NodeCall forwarded{.method = call.lookup ? kLookup : kScan,
                      .principal = call.caller.principal,
                      .client_address = call.caller.address,
-                     .timeout = std::clamp<Duration>(member_.time.Until(call.deadline), member_.time.tick(), limits::kRepeatAfter)};
+                     .timeout = part.held_back ? left : std::min(left, limits::kRepeatAfter)};
   if (call.lookup) {
     v1::LookupRequest lookup;
     lookup.mutable_topic()->set_topic_id(call.topic.ToString());
     if (call.partition) lookup.set_partition(static_cast<int32_t>(*call.partition));
     for (const int i : part.keys) lookup.add_keys(call.lookup->keys(i));
+    lookup.set_stale_ok(call.lookup->stale_ok());
     forwarded.request = lookup.SerializeAsString();
   } else {
     v1::ScanRequest scan = *call.scan;
@@ -342,11 +352,21 @@ void KeyCalls::OnReplicaClosing(GroupId group) {
 
 void KeyCalls::OnLeaderAwaited(uint64_t token) { Ask(token); }
 
+bool KeyCalls::WaitsOn(const Part& part, const Status& status) const {
+  const Call& call = calls_.at(part.call);
+  return status.reason() == Reason::kNotCaughtUp && call.transactional && !part.here && !part.held_back &&
+         member_.time.Until(call.deadline) > 2 * limits::kAnswerMargin + member_.time.tick() * static_cast<int64_t>(kKeyReadMarginTicks);
+}
+
 void KeyCalls::OnAnswer(uint64_t token, Answer answer) {
   const auto found = parts_.find(token);
   if (found == parts_.end()) return;
   Part& part = found->second;
   Call& call = calls_.at(part.call);
+  if (WaitsOn(part, answer.status)) {
+    part.held_back = true;
+    return Ask(token);
+  }
   const bool again = MayRetry(answer.status, Idempotence::kReadOnly) && !call.one_partition && !call.caller.require_leader;
   if (again && call.deadline > member_.time.now()) {
     part.wait = waits_.Wait(part.group, call.deadline, token, *this);

@@ -39,9 +39,10 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
     uint64_t call = 0;
     uint32_t partition = 0;
     GroupId group;
-    std::vector<int> keys;  // of a lookup: indexes into the request's keys
-    bool here = false;      // asked on this node
-    uint64_t wait = 0;      // for a leader
+    std::vector<int> keys;   // of a lookup: indexes into the request's keys
+    bool here = false;       // asked on this node
+    uint64_t wait = 0;       // for a leader
+    bool held_back = false;  // the leader is alive, and has waited for a transaction once
   };
   struct Call {
     Caller caller;
@@ -56,6 +57,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
     uint32_t next_partition = 0;            // of a scan: [next_partition, end_partition) have no part yet
     uint32_t end_partition = 0;
     size_t open = 0;
+    bool transactional = false;  // the topic accepts transactions
     std::map<uint32_t, Answer> answers = {};
     std::vector<std::optional<v1::LookupResult>> results = {};
   };
@@ -70,6 +72,8 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
   void AskHere(uint64_t token, partition::Partition& partition);
   void AskThere(uint64_t token, const metadata::Node& node);
   void OnAnswer(uint64_t token, Answer answer);
+  // Whether the part should be forwarded again, because its leader stopped waiting for a transaction long before the call's deadline.
+  bool WaitsOn(const Part& part, const Status& status) const;
   void OnKeys(uint64_t token, partition::KeyAnswer answer) override;
   void OnLeaderAwaited(uint64_t token) override;
   void End(uint64_t id);

@@ -23,6 +23,7 @@ flotilla_test(
           time_index_test.cc
           time_search_test.cc
           transaction_index_test.cc
+          transactional_keys_test.cc
           transactions_test.cc
           wrapping_sequences_test.cc
   LIBRARIES flotilla_partition_cluster)

@@ -82,9 +82,11 @@ TEST(CompactedRecordsTest, DamageIsNoticedOrHarmless) {
   }
 }
 
+LogEnds StableUpTo(uint64_t end) { return {.stable = Offset{end}, .end = Offset{end}}; }
+
 Status Step(CompactionState* state, uint64_t index, const CompactionStep& step) {
   std::vector<LogIndex> spent;
-  return state->Step(*DecodeCompactionStep(EncodeCompactionStep(step).view()), LogIndex{index}, Offset{}, &spent);
+  return state->Step(*DecodeCompactionStep(EncodeCompactionStep(step).view()), LogIndex{index}, LogEnds{}, &spent);
 }
 Status End(CompactionState* state, int64_t time_ms) { return Step(state, 0, {.kind = CompactionStep::Kind::kEnd, .time_ms = time_ms}); }
 Status EndSegment(CompactionState* state, uint64_t rest) {
@@ -102,10 +104,10 @@ Status Keep(CompactionState* state, uint64_t index, const CompactedHeader& heade
 CompactionState CompactedOnce() {
   CompactionState state;
   state.Append(100, 1, 1000);
-  state.Begin(LogIndex{7}, Offset{20}, 2000);
+  state.Begin(LogIndex{7}, StableUpTo(20), 2000);
   CHECK(Keep(&state, 9, HeaderOf(0, 20), {{3, "a", ""}, {5, "b"}}).ok());
   CHECK(End(&state, 2100).ok());
-  state.Begin(LogIndex{30}, Offset{40}, 3000);
+  state.Begin(LogIndex{30}, StableUpTo(40), 3000);
   return state;
 }
 
@@ -117,7 +119,7 @@ std::string BytesOf(const CompactionState& state) {
 
 TEST(CompactionStateTest, ACompactionTakesEffectWhenItEnds) {
   CompactionState state;
-  state.Begin(LogIndex{7}, Offset{20}, 2000);
+  state.Begin(LogIndex{7}, StableUpTo(20), 2000);
   EXPECT_FALSE(End(&state, 2100).ok());
   ASSERT_TRUE(Keep(&state, 9, HeaderOf(0, 20), {{3, "a", ""}, {5, "b"}}).ok());
   EXPECT_FALSE(Keep(&state, 10, HeaderOf(0, 20)).ok()) << "twice the same";
@@ -128,6 +130,22 @@ TEST(CompactionStateTest, ACompactionTakesEffectWhenItEnds) {
   EXPECT_EQ(state.compacted().PositionOf(Offset{4}), LogIndex{9});
   EXPECT_EQ(state.compacted().Find(Offset{20}), nullptr);
   EXPECT_EQ(state.compacted().front(), LogIndex{7});
+}
+
+TEST(CompactionStateTest, RecordsFromTheLastStableOffsetOnStayNewAndInTheLog) {
+  CompactionState state;
+  state.Append(1000, 8, 1000);
+  state.Begin(LogIndex{7}, {.stable = Offset{15}, .end = Offset{20}}, 2000);
+  EXPECT_EQ(state.new_bytes(), 250U);
+  EXPECT_EQ(state.new_tombstones(), 2U);
+  EXPECT_EQ(*CompactionState::Decode(BytesOf(state)), state);
+  EXPECT_FALSE(Keep(&state, 9, HeaderOf(0, 20)).ok());
+  ASSERT_TRUE(Keep(&state, 9, HeaderOf(0, 15), {{5, "b"}}).ok());
+  ASSERT_TRUE(EndSegment(&state, 5).ok());
+  ASSERT_TRUE(End(&state, 2100).ok());
+  EXPECT_EQ(state.compaction_point(), Offset{15});
+  EXPECT_EQ(state.compacted().front(), LogIndex{4});
+  EXPECT_EQ(*CompactionState::Decode(BytesOf(state)), state);
 }
 
 TEST(CompactionStateTest, SegmentsTakeTheEarliestEntriesSoTheLogCanBeTrimmed) {
@@ -159,7 +177,7 @@ TEST(CompactionStateTest, AReaderThatStartedBeforeATombstoneWasRemovedMayHaveMis
   state.Append(100, 1, 1000);
   const int64_t early_ms = state.time_ms();
   const auto compact = [&state](uint64_t begin, CompactedHeader header, int64_t time_ms) {
-    state.Begin(LogIndex{begin}, Offset{10}, time_ms);
+    state.Begin(LogIndex{begin}, StableUpTo(10), time_ms);
     header.pass = LogIndex{begin};
     ASSERT_TRUE(Keep(&state, begin + 1, header).ok());
     ASSERT_TRUE(End(&state, time_ms).ok());
