@@ -100,9 +100,17 @@ flotilla_library(
     routing/call_board.cc
     routing/coordinator_router.cc
     routing/retry.cc
+    transactions/commit_handler.cc
+    transactions/coordinator_client.cc
+    transactions/describe_transaction.cc
+    transactions/marker_sender.cc
+    transactions/participants.cc
+    transactions/request_checks.cc
+    transactions/transaction_calls.cc
+    transactions/transaction_driver.cc
     wiring/broker.cc
     wiring/cluster_life.cc
     wiring/member.cc
   HEADERS messages
-  PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_errors flotilla_messages
+  PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_transactions flotilla_errors flotilla_messages
   PRIVATE flotilla_partitioner flotilla_produce_split flotilla_security ${FLOTILLA_RE2})

@@ -2,3 +2,4 @@
 add_subdirectory(runtime)
 add_subdirectory(groups)
 add_subdirectory(locks)
+add_subdirectory(transactions)

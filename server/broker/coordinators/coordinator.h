@@ -8,28 +8,33 @@
 #include "server/coordinator/groups/group_table.h"
 #include "server/coordinator/locks/store.h"
 #include "server/coordinator/runtime/runtime.h"
+#include "server/coordinator/transactions/transaction_table.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::broker {
 
 class Coordinator final : public coordinator::Runtime {
  public:
-  Coordinator(const MemberContext& member, LeadershipChecks& leadership, GroupId id, const coordinator::Slack& slack, Random random,
-              Then on_dropped)
+  // `id` is the Raft group of the partition.
+  Coordinator(const MemberContext& member, LeadershipChecks& leadership, GroupId id, uint32_t partition, const coordinator::Slack& slack,
+              Random random, Then on_dropped)
       : Runtime(std::make_unique<CoordinatorLog>(member, leadership, id), {.group = id,
                                                                            .trim_interval_bytes = slack.bytes / 4,
                                                                            .on_loaded = [this] { groups_.BeginSessions(now()); },
                                                                            .on_dropped = std::move(on_dropped)}),
         member_(member),
         groups_(random, slack.bytes),
-        store_(slack) {
+        store_(slack),
+        transactions_(partition, Random(Random(random).Next() ^ kTransactionsSeed), slack) {
     AddKind(groups_);
     AddKind(store_);
+    AddKind(transactions_.store());
   }
 
   // Require ready().
   groups::GroupTable& groups() { return groups_; }
   locks::Store& store() { return store_; }
+  transactions::TransactionTable& transactions() { return transactions_; }
 
   groups::Now now() const {
     return {.monotonic = member_.time.clock().Now(),
@@ -38,9 +43,13 @@ class Coordinator final : public coordinator::Runtime {
   }
 
  private:
+  // Separates the random numbers of transactions from those of groups.
+  static constexpr uint64_t kTransactionsSeed = 0x74786e;
+
   const MemberContext member_;
   groups::GroupTable groups_;
   locks::Store store_;
+  transactions::TransactionTable transactions_;
 };
 
 }  // namespace flotilla::broker

@@ -56,7 +56,9 @@ void CoordinatorRegistry::LoadLedPartitions() {
 Coordinator& CoordinatorRegistry::CoordinatorOf(GroupId group) {
   std::unique_ptr<Coordinator>& coordinator = coordinators_[group];
   if (coordinator == nullptr) {
-    coordinator = std::make_unique<Coordinator>(member_, leadership_, group, slack_, random_.Fork(),
+    const metadata::Partition* partition = member_.image().FindPartition(group);
+    CHECK(partition != nullptr) << group;
+    coordinator = std::make_unique<Coordinator>(member_, leadership_, group, partition->number, slack_, random_.Fork(),
                                                 [this, group](const Status& why) { listener_.OnDropped(group, why); });
   }
   return *coordinator;

@@ -149,6 +149,18 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                    .streams = options.streams,
                    .secret_number = options.secret_number},
                   Random(Random(random).Next() ^ 0x7061746873)),
+      commit_writer_({.time = time_, .metadata = machine_, .leaders = leaders_, .dispatcher = dispatcher_, .waits = waits_},
+                     produce_totals_, board_, around.readers, Random(Random(random).Next() ^ 0x636f6d6d6974)),
+      marker_writer_({.executor = around.executor,
+                      .time = time_,
+                      .metadata = machine_,
+                      .leaders = leaders_,
+                      .dispatcher = dispatcher_,
+                      .waits = waits_}),
+      transaction_calls_(Context(), {.coordinators = group_calls_.coordinators(),
+                                     .groups = group_calls_.transactions(),
+                                     .commit_writer = commit_writer_,
+                                     .marker_writer = marker_writer_}),
       membership_calls_(Context(), decisions_, sizes_,
                         {.identity = callbacks_.identity,
                          .disk_space = [this] { return disk_.space(); },
@@ -158,8 +170,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       clock_watch_(Context(), cluster_clock_),
       disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
-      services_{&clock_watch_,    &topic_calls_, &partition_calls_, &cluster_calls_,    &consume_calls_,   &key_calls_,
-                &producer_calls_, &group_calls_, &lock_calls_,      &membership_calls_, &disk_space_gate_, &log_watch_},
+      services_{&clock_watch_, &topic_calls_, &partition_calls_,   &cluster_calls_,    &consume_calls_,   &key_calls_, &producer_calls_,
+                &group_calls_, &lock_calls_,  &transaction_calls_, &membership_calls_, &disk_space_gate_, &log_watch_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
@@ -167,6 +179,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       balancer_(self_, {}),
       followed_(machine_.image()) {
   group_calls_.coordinators().set_slack(options.lock_log);
+  dispatcher_.set_transaction_coordinators(transaction_calls_.coordinators());
   RegisterMakeCoordinators(board_, decisions_, machine_);
   machine_.AddListener(*this);
   leaders_.AddListener(waits_);
@@ -638,7 +651,8 @@ MemberCounters Member::counters() const {
                           .forecasts = forecasts_,
                           .stages = dispatcher_.stage_times(),
                           .group_lags = group_calls_.lags(),
-                          .locks = lock_calls_.counters()};
+                          .locks = lock_calls_.counters(),
+                          .transactions = transaction_calls_.counters()};
   image().groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {
     if (leaders_.Of(group).node.value() == 0) ++counters.leaderless;
   });

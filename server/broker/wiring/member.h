@@ -40,7 +40,7 @@
 #include "server/broker/routing/call_board.h"
 #include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
-#include "server/broker/transactions/transaction_counters.h"
+#include "server/broker/transactions/transaction_calls.h"
 #include "server/broker/wiring/options.h"
 #include "server/metadata/leader_balance.h"
 
@@ -216,6 +216,9 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   ProducerCalls producer_calls_;
   GroupCalls group_calls_;
   LockCalls lock_calls_;
+  CommitWriter commit_writer_;
+  MarkerWriter marker_writer_;
+  TransactionCalls transaction_calls_;
   MembershipCalls membership_calls_;
   ClockWatch clock_watch_;
   DiskSpaceGate disk_space_gate_;

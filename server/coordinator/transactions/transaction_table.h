@@ -1,30 +1,23 @@
-// The transactions of one coordinator, as a kind of state.
+// The rules of one transaction coordinator. The errors are those of transaction.proto.
 //
 //   Result<v1::TransactionalProducer> producer = table.Begin(request, client, now);
-//   ... participants enlist ...  table.End(request, now);  ... once that is committed: write the markers ...  table.Complete(id);
+//   ... participants enlist ...  table.End(request, now);
+//   ... once that is committed, for each of store().TakeDecided(): write the markers, and store().Acknowledge each ...
 //
-// A record is a TransactionChange. A decision and its transactional id share one record. Callers respond, and write markers, only after the
-// runtime has committed the change.
+// A decision and its transactional id share one record. Callers respond, and write markers, only after the runtime has committed the
+// change.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
-#include "flotilla/internal/v1/transaction_state.pb.h"
-#include "flotilla/v1/transaction.pb.h"
-#include "server/coordinator/runtime/kind.h"
-#include "server/transaction_types.h"
+#include "server/coordinator/transactions/transaction_store.h"
 #include "storage/base/clock.h"
 #include "storage/base/random.h"
 
 namespace flotilla::transactions {
-
-using Participant = internal::v1::TransactionParticipant;
-using internal::v1::TransactionalIdRow;
-using internal::v1::TransactionRow;
 
 struct Now {
   MonotonicTime monotonic;
@@ -37,55 +30,73 @@ struct Client {
   std::string address;
 };
 
-class TransactionTable final : public coordinator::Kind {
+// What makes the retry of a Commit without a group safe.
+struct CommitSequence {
+  std::string transactional_id;
+  uint64_t sequence = 0;
+};
+
+class TransactionTable {
  public:
   // `partition`: of system/coordinators.
-  TransactionTable(uint32_t partition, Random random, const coordinator::Slack& slack);
+  TransactionTable(uint32_t partition, Random random, const coordinator::Slack& slack)
+      : partition_(partition), random_(random), store_(slack) {}
 
-  // --- transactions of several calls; the errors are those of transaction.proto
+  TransactionStore& store() { return store_; }
+  const TransactionStore& store() const { return store_; }
+
+  // --- transactions of several calls
   // Whether Init needs an unused producer id: the transactional id is new, or its epochs are used up.
   bool NeedsProducerId(std::string_view transactional_id) const;
+  // The request's `timeout_ms` is positive.
   Result<v1::TransactionalProducer> Init(const v1::InitTransactionsRequest& request, uint64_t unused_producer_id, const Client& client,
                                          Now now);
   // CONCURRENT_TRANSACTIONS until the previous transaction is complete.
   Result<v1::TransactionalProducer> Begin(const v1::BeginRequest& request, const Client& client, Now now);
   // Always writes, even for a known participant, so that a deposed coordinator cannot accept. TRANSACTION_ENDED, LIMIT_EXCEEDED.
-  Status Enlist(TransactionId id, const Participant& participant);
+  Status Enlist(TransactionId id, const Participant& participant, uint64_t recovery);
   Status End(const v1::EndRequest& request, Now now);
-  // Aborts an open transaction, and raises its producer's epoch.
-  Status Abort(TransactionId id, v1::AbortReason reason, Now now);
+  // Aborts the transaction if it is open, and raises its producer's epoch.
+  void Abort(TransactionId id, v1::AbortReason reason, Now now);
 
   // --- Commit. Its transaction is only in memory until it is decided.
-  // `row` has the participants and the client. Returns a new id.
-  TransactionId BeginCommit(TransactionRow row, Now now);
-  // Commits, and stores `sequence` if the transaction has a transactional id. TRANSACTION_ENDED: it was aborted meanwhile.
-  Status DecideCommit(TransactionId id, uint64_t sequence, Now now);
+  // Returns the transaction that has committed this sequence, which is 0 if it had no writes. Nothing: the sequence may be committed.
+  Result<std::optional<TransactionId>> CheckSequence(const CommitSequence& commit) const;
+  // `transaction` has the participants, the client and the timeout. LIMIT_EXCEEDED, OVERLOADED.
+  Result<TransactionId> BeginCommit(Transaction transaction, Now now);
+  // Commits the open transaction, unless `id` is 0, and stores the sequence. Requires that CheckSequence has just accepted it.
+  void DecideCommit(TransactionId id, const std::optional<CommitSequence>& commit, const Client& client, Now now);
 
-  // --- markers
-  // The decided transactions that are not complete.
-  std::vector<TransactionId> AwaitingMarkers() const;
-  // All markers are written. Only the outcome is kept.
-  void Complete(TransactionId id);
-  // The participant has the transaction open. An unknown transaction is aborted. A complete one needs its marker there again.
-  void OnReported(TransactionId id, const Participant& participant, Now now);
-
-  // --- time
+  // --- recovery and time
+  // The participant has the transaction open. An unknown transaction is aborted. Returns the marker that the participant needs and would
+  // not get otherwise.
+  std::optional<TransactionMarker> OnReported(TransactionId id, const Participant& participant, Now now);
   // Call after the log is replayed. Starts the clock and writes a record, whose append fails if the load missed an earlier write.
   void OnLoaded(Now now);
   // Advances the clock, aborts the transactions that have timed out, and expires transactional ids.
   void Tick(Now now);
 
-  // --- views. Null: not known.
-  const TransactionRow* Find(TransactionId id) const;
-  const TransactionalIdRow* Find(std::string_view transactional_id) const;
-  bool changed() const;
+  // --- views
+  // Returns the transaction `id`, or the last one of `transactional_id`, which may be EMPTY. If both are given, they must belong together.
+  Result<Transaction> Lookup(std::string_view transactional_id, TransactionId id) const;
+  // Nothing: the transactional id is not known.
+  std::optional<v1::TransactionalProducer> ProducerOf(std::string_view transactional_id) const;
 
-  std::string_view tag() const override { return "transactions"; }
-  Status Replay(const v1::Record& record, coordinator::Position at) override;
-  void TakeRecords(coordinator::RecordWriter& out) override;
-  void RewriteOverdue(coordinator::RecordWriter& out) override;
-  std::optional<Offset> OldestNeeded() const override;
-  void Reset() override;
+ private:
+  TransactionId NewTransactionId();
+  Status CheckRoomForTransaction() const;
+  Status CheckRoomForTransactionalId() const;
+  // Adds the row to the change. If the row is new and the limit is reached, the longest idle transactional id expires.
+  void AddTransactionalId(TransactionalIdRow row, Now now, TransactionChange* change) const;
+  // Returns the change that decides an open transaction. `reason` is UNSPECIFIED for a commit.
+  TransactionChange Decision(const Transaction& transaction, v1::AbortReason reason, Now now) const;
+  // Gives the transactional id a new epoch, and aborts its open transaction.
+  void RaiseEpoch(const v1::InitTransactionsRequest& request, uint64_t unused_producer_id, const Client& client, Now now);
+  void ExpireTransactionalIds();
+
+  const uint32_t partition_;
+  Random random_;
+  TransactionStore store_;
 };
 
 }  // namespace flotilla::transactions

@@ -1,0 +1,151 @@
+#include "server/broker/transactions/commit_handler.h"
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "server/broker/routing/retry.h"
+#include "server/broker/transactions/participants.h"
+#include "server/coordinator/transactions/limits.h"
+
+namespace flotilla::broker {
+namespace {
+
+// An undecided attempt can never commit, so repeating the call is safe even without a token or sequence.
+Status CommitInterrupted(std::string_view why) { return Status(Reason::kNoLeader, "nothing was committed; retry: " + std::string(why)); }
+
+v1::CommitResponse CommittedResponse(TransactionId id, bool deduplicated) {
+  v1::CommitResponse response;
+  response.set_committed(true);
+  response.set_transaction_id(static_cast<int64_t>(id.value()));
+  response.set_deduplicated(deduplicated);
+  return response;
+}
+
+}  // namespace
+
+void CommitHandler::Commit(uint64_t call, const Result<GroupId>& group, const internal::v1::RawCommitRequest& request) {
+  driver_.WhenReady(call, group,
+                    std::bind_front(&CommitHandler::Start, this, call, std::make_shared<const internal::v1::RawCommitRequest>(request)));
+}
+
+void CommitHandler::Start(uint64_t call, const std::shared_ptr<const internal::v1::RawCommitRequest>& request, Coordinator& coordinator) {
+  Attempt attempt{.call = call, .coordinator = &coordinator, .generation = coordinator.generation(), .client = driver_.ClientOf(call)};
+  if (!request->group().empty()) {
+    Result<groups::PollToken> token = groups::DecodePollToken(request->done());
+    if (!token.ok()) return member_.board.Fail(call, token.status());
+    attempt.token = TokenCommit{
+        .group = request->group(), .member = request->member(), .token = *std::move(token), .principal = member_.board.PrincipalOf(call)};
+  } else if (!request->transactional_id().empty()) {
+    attempt.sequence = transactions::CommitSequence{.transactional_id = request->transactional_id(),
+                                                    .sequence = static_cast<uint64_t>(request->sequence())};
+  }
+  if (EndIfSettled(attempt)) return;
+  if (request->writes().empty()) return Decide(attempt, {});
+  writer_.Prepare(request, std::bind_front(&CommitHandler::OnPrepared, this, std::move(attempt)));
+}
+
+void CommitHandler::OnPrepared(Attempt attempt, Result<PreparedWrites> writes) {
+  if (!writes.ok()) return member_.board.Fail(attempt.call, writes.status());
+  const Caller* client = member_.board.CallerOf(attempt.call);
+  if (client == nullptr || EndIfDropped(attempt)) return;
+  const transactions::Now now = driver_.now();
+  const Duration timeout = std::clamp<Duration>(client->deadline - now.monotonic, Duration::zero(), transactions::limits::kTimeoutDefault);
+  const Caller caller{.principal = client->principal, .address = client->address, .deadline = now.monotonic + timeout};
+
+  transactions::Transaction transaction;
+  transaction.row.set_timeout_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(timeout).count()));
+  transaction.row.set_user(attempt.client.user);
+  transaction.row.set_address(attempt.client.address);
+  if (attempt.sequence) transaction.row.set_transactional_id(attempt.sequence->transactional_id);
+  if (attempt.token) {
+    transaction.row.set_group(attempt.token->group);
+    transaction.row.set_member(attempt.token->member);
+  }
+  for (const metadata::PartitionKey& key : writes->partitions) {
+    const transactions::Participant participant = transactions::TopicPartition{.topic = key.topic, .partition = key.partition};
+    transaction.participants.emplace(participant, LastRecoveryOf(member_.image(), participant));
+  }
+  const Result<TransactionId> id = attempt.coordinator->transactions().BeginCommit(std::move(transaction), now);
+  if (!id.ok()) return member_.board.Fail(attempt.call, id.status());
+  attempt.id = *id;
+  writer_.Append(*std::move(writes), *id, caller, std::bind_front(&CommitHandler::OnAppended, this, std::move(attempt)));
+}
+
+void CommitHandler::OnAppended(const Attempt& attempt, Result<std::vector<v1::ProduceResponse>> results) {
+  if (EndIfDropped(attempt)) return;
+  if (!results.ok()) {
+    const Status& error = results.status();
+    const bool transient = MayRetry(error, Idempotence::kIdempotent) || IsUnanswered(error);
+    return AbortAndFail(attempt, v1::ABORT_REASON_WRITE_FAILED, transient ? CommitInterrupted(error.message()) : error);
+  }
+  if (member_.board.CallerOf(attempt.call) == nullptr) {
+    return AbortAndFail(attempt, v1::ABORT_REASON_TIMEOUT, CommitInterrupted("the deadline passed"));
+  }
+  driver_.AbortIfRecovered(*attempt.coordinator, attempt.id);
+  const transactions::Transaction* transaction = attempt.coordinator->transactions().store().Find(attempt.id);
+  if (transaction == nullptr || !transaction->open()) {
+    const Status ended = transaction == nullptr ? transactions::TransactionEnded(attempt.id) : transactions::TransactionEnded(*transaction);
+    const bool by_operator = transaction != nullptr && transaction->row.abort_reason() == v1::ABORT_REASON_OPERATOR;
+    return driver_.Refuse(attempt.call, *attempt.coordinator, by_operator ? ended : CommitInterrupted(ended.message()));
+  }
+  // A rebalance, a reset or a duplicate of this call may have come during the appends.
+  if (!EndIfSettled(attempt)) Decide(attempt, *std::move(results));
+}
+
+void CommitHandler::Decide(const Attempt& attempt, std::vector<v1::ProduceResponse> results) {
+  v1::CommitResponse response = CommittedResponse(attempt.id, false);
+  for (v1::ProduceResponse& result : results) *response.add_results() = std::move(result);
+  Coordinator& coordinator = *attempt.coordinator;
+  const auto decide = [&] {
+    coordinator.transactions().DecideCommit(attempt.id, attempt.sequence, attempt.client, driver_.now());
+    if (attempt.token) groups_.CommitToken(coordinator, *attempt.token, attempt.id);
+  };
+  driver_.CommitAtomically(coordinator, decide, [this, call = attempt.call, committed = std::move(response)](const Status& written) {
+    written.ok() ? member_.board.Answer(call, committed) : member_.board.Fail(call, written);
+  });
+}
+
+Result<std::optional<v1::CommitResponse>> CommitHandler::FindEarlyResponse(const Attempt& attempt) {
+  using Early = std::optional<v1::CommitResponse>;
+  if (attempt.sequence) {
+    const Result<std::optional<TransactionId>> committed = attempt.coordinator->transactions().CheckSequence(*attempt.sequence);
+    if (!committed.ok()) return committed.status();
+    return *committed ? Early(CommittedResponse(**committed, true)) : Early();
+  }
+  if (!attempt.token) return Early();
+  const Result<groups::TokenVerdict> verdict = groups_.CheckToken(*attempt.coordinator, *attempt.token);
+  if (!verdict.ok()) return verdict.status();
+  if (verdict->kind == groups::TokenVerdict::Kind::kValid) return Early();
+  if (verdict->kind == groups::TokenVerdict::Kind::kCommitted) return Early(CommittedResponse(verdict->transaction, true));
+  v1::CommitResponse outdated;
+  outdated.set_message(verdict->why);
+  return Early(std::move(outdated));
+}
+
+bool CommitHandler::EndIfSettled(const Attempt& attempt) {
+  const Result<std::optional<v1::CommitResponse>> early = FindEarlyResponse(attempt);
+  // The check may expire members, and their pending calls may find that the leadership is lost.
+  if (EndIfDropped(attempt)) return true;
+  if (early.ok() && !early->has_value()) return false;
+  Coordinator& coordinator = *attempt.coordinator;
+  coordinator.transactions().Abort(attempt.id, v1::ABORT_REASON_FENCED, driver_.now());
+  early.ok() ? driver_.Respond(attempt.call, coordinator, **early) : driver_.Refuse(attempt.call, coordinator, early.status());
+  return true;
+}
+
+// The partitions report the batches that were appended, and the next coordinator aborts them.
+bool CommitHandler::EndIfDropped(const Attempt& attempt) {
+  if (attempt.coordinator->generation() == attempt.generation) return false;
+  member_.board.Fail(attempt.call, CommitInterrupted("the coordinator moved"));
+  return true;
+}
+
+void CommitHandler::AbortAndFail(const Attempt& attempt, v1::AbortReason reason, const Status& error) {
+  attempt.coordinator->transactions().Abort(attempt.id, reason, driver_.now());
+  driver_.WhenDurable(*attempt.coordinator, [this, call = attempt.call, error](const Status&) { member_.board.Fail(call, error); });
+}
+
+}  // namespace flotilla::broker
