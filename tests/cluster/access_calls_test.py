@@ -25,7 +25,7 @@ ANY_USER = ""
 
 # The grants that a call takes, and a request. What requests name does not exist, so that they change nothing.
 CALLS = {
-    "GetIdentity GetServerInfo ListTopics ListGroups ListUsers": (ANY_USER, {}),
+    "GetIdentity GetServerInfo ListTopics ListGroups ListTransactions ListUsers": (ANY_USER, {}),
     "InitProducer RaiseFence": ("write topic:t", TOPIC),
     "Produce": ("write topic:t", ITEM),
     "ProduceStream": ("write topic:t", {"correlation_id": 1, "request": ITEM}),
@@ -43,6 +43,10 @@ CALLS = {
     "GetOffsets": ("describe group:g, describe topic:t", {**GROUP, **TOPIC}),
     "ResetOffsets DeleteOffsets": ("alter group:g, describe topic:t", {**GROUP, **TOPIC}),
     "DeleteGroup": ("delete group:g", GROUP),
+    "Commit": ("write topic:t, read group:g", {**GROUP, "writes": [ITEM]}),
+    "InitTransactions Begin End": ("write transactional_id:x", {"transactional_id": "x"}),
+    "GetTransaction": ("describe transactional_id:x", {"transactional_id": "x"}),
+    "AbortTransaction": ("alter transactional_id:x", {"transactional_id": "x"}),
     "CreateTopic": ("create topic:t", {**TOPIC, "validate_only": True}),
     "GetTopic ListPartitions GetTopicUsage": ("describe topic:t", TOPIC),
     "DeleteTopic": ("delete topic:t", TOPIC),
@@ -50,7 +54,7 @@ CALLS = {
     "SetReplicationFactor AddPartitions": ("alter topic:t", TOPIC),
     "TrimPartition": ("delete topic:t", PARTITION),
     "MovePartition RebuildReplica CancelMove TransferLeadership": ("alter cluster, describe topic:t", PARTITION),
-    "GetQuorum": ("describe topic:t", PARTITION),
+    "GetQuorum DescribeProducers": ("describe topic:t", PARTITION),
     "GetConfig": ("describe topic:t", {"resource": TOPIC}),
     "UpdateConfig": ("alter cluster", {"resource": {"cluster": True}}),
     "GetMetadata WatchMetadata": ("describe topic:t", {"topics": [{"name": "t"}]}),

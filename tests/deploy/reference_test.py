@@ -30,6 +30,7 @@ LIMITS = {
         "Headers of a record": "kRecordHeadersMax",
         "Key in a compacted topic": "kKeyBytesMax",
         "Idempotent producers that a partition remembers": "kProducersMax",
+        "Open transactions of a partition": "kOpenTransactionsMax",
     },
     "server/coordinator/groups": {
         "Members of a group": "kMembersMax",
@@ -37,6 +38,14 @@ LIMITS = {
         "Topic names and prefixes of a member": "kTopicsPerMemberMax",
         "Shortest session timeout": "kSessionTimeoutMin",
         "Longest session timeout": "kSessionTimeoutMax",
+    },
+    "server/coordinator/transactions": {
+        "Transactional id": "kTransactionalIdBytesMax",
+        "Partitions and groups of a transaction": "kParticipantsMax",
+        "Writes, or items, of a `Commit`": "kCommitItemsMax",
+        "Transactional ids at a coordinator": "kTransactionalIdsMax",
+        "Transactions that wait for their markers at a coordinator": "kAwaitingMarkersMax",
+        "Transaction outcomes that a coordinator remembers": "kOutcomesMax",
     },
     "server/coordinator/locks": {
         "Shortest lock TTL": "kTtlMsMin",

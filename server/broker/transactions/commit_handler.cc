@@ -75,7 +75,8 @@ void CommitHandler::OnPrepared(Attempt attempt, Result<PreparedWrites> writes) {
 }
 
 void CommitHandler::OnAppended(const Attempt& attempt, Result<std::vector<v1::ProduceResponse>> results) {
-  if (EndIfDropped(attempt)) return;
+  // A rebalance, a reset or a duplicate of this call may have come during the appends.
+  if (EndIfDropped(attempt) || EndIfSettled(attempt)) return;
   if (!results.ok()) {
     const Status& error = results.status();
     const bool transient = MayRetry(error, Idempotence::kIdempotent) || IsUnanswered(error);
@@ -91,8 +92,7 @@ void CommitHandler::OnAppended(const Attempt& attempt, Result<std::vector<v1::Pr
     const bool by_operator = transaction != nullptr && transaction->row.abort_reason() == v1::ABORT_REASON_OPERATOR;
     return driver_.Refuse(attempt.call, *attempt.coordinator, by_operator ? ended : CommitInterrupted(ended.message()));
   }
-  // A rebalance, a reset or a duplicate of this call may have come during the appends.
-  if (!EndIfSettled(attempt)) Decide(attempt, *std::move(results));
+  Decide(attempt, *std::move(results));
 }
 
 void CommitHandler::Decide(const Attempt& attempt, std::vector<v1::ProduceResponse> results) {

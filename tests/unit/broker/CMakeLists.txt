@@ -20,6 +20,7 @@ flotilla_test(
           read_end_test.cc
           replicas_test.cc
           routing_test.cc
+          transaction_calls_test.cc
           transaction_gate_test.cc
   HEADERS message_tests
   LIBRARIES flotilla_broker flotilla_metadata_scene flotilla_host_cluster flotilla_memory_store flotilla_produce_split flotilla_security)

@@ -24,6 +24,7 @@ flotilla_test(
           replication_test.cc
           survivors_test.cc
           topics_test.cc
+          transactional_topics_test.cc
           uuid_test.cc
           voters_test.cc
   LIBRARIES flotilla_metadata_scene flotilla_memory_store)

@@ -1,0 +1,165 @@
+// The transaction coordinator of a single node, with a disk that the test controls.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "flotilla/v1/admin.pb.h"
+#include "flotilla/v1/consume.pb.h"
+#include "flotilla/v1/transaction.pb.h"
+#include "server/broker/wiring/broker.h"
+#include "storage/memory/memory_store.h"
+#include "tests/raft_node/host_cluster.h"
+#include "tests/unit/broker/scripted_node.h"
+#include "tests/unit/metadata/scene.h"
+
+namespace flotilla::broker {
+namespace {
+
+class TransactionCallsTest : public testing::Test {
+ protected:
+  using Pending = std::shared_ptr<std::optional<Result<std::string>>>;
+
+  ~TransactionCallsTest() override {
+    broker_.reset();
+    Settle();
+    store_.reset();
+  }
+
+  void StartAtLevel(uint32_t level) {
+    BrokerOptions options;
+    options.description = metadata::NodeCalled(1);
+    options.description.features = {.min = 1, .max = level};
+    options.cluster_name = "test";
+    options.bootstrap_single = true;
+    broker_ = std::make_unique<Broker>(
+        options,
+        BrokerSurroundings{
+            .executor = executor_, .readers = readers_, .store = *store_, .file = file_, .network = network_, .clock = clock_},
+        Random(1));
+    ASSERT_TRUE(broker_->Start().ok());
+    Ticks(5);
+    ASSERT_EQ(broker_->metadata()->feature_level(), level);
+  }
+  void StartWithTopic() {
+    StartAtLevel(6);
+    v1::CreateTopicRequest request;
+    request.mutable_topic()->set_name("t");
+    request.set_partition_count(1);
+    request.set_replication_factor(1);
+    (*request.mutable_config())["transactions"] = "true";
+    ASSERT_TRUE(Await(Call("AdminService/CreateTopic", request)).ok());
+    ASSERT_TRUE(Await(Call("TransactionService/Commit", CommitOf(1))).ok());
+    Ticks(2);
+  }
+
+  void RunWithoutDisk() {
+    while (executor_.RunOne() || readers_.RunOne()) {
+    }
+  }
+  void Settle() {
+    for (RunWithoutDisk(); store_->SyncOnce(); RunWithoutDisk()) {
+    }
+  }
+  void Ticks(int count) {
+    for (; count > 0; --count) {
+      clock_.now += std::chrono::milliseconds(50);
+      broker_->Tick();
+      Settle();
+    }
+  }
+  void OneDiskRound() {
+    RunWithoutDisk();
+    store_->SyncOnce();
+    RunWithoutDisk();
+  }
+
+  Pending Call(const std::string& method, const google::protobuf::MessageLite& request) {
+    Pending pending = std::make_shared<std::optional<Result<std::string>>>();
+    broker_->Call("/flotilla.v1." + method, request.SerializeAsString(),
+                  {.principal = "", .address = "", .deadline = clock_.now + std::chrono::seconds(30)},
+                  [pending](Result<std::string> result) { pending->emplace(std::move(result)); });
+    return pending;
+  }
+  Result<std::string> Await(const Pending& pending) {
+    for (Settle(); !pending->has_value(); Ticks(1)) {
+    }
+    return **pending;
+  }
+  static v1::CommitRequest CommitOf(int64_t sequence) {
+    v1::CommitRequest request;
+    request.set_transactional_id("a");
+    request.set_sequence(sequence);
+    v1::ProduceRequest& write = *request.add_writes();
+    write.mutable_topic()->set_name("t");
+    write.add_items()->mutable_batch()->mutable_records()->add_records()->set_value("v");
+    return request;
+  }
+  int64_t LastStableOffset() {
+    v1::ListOffsetsRequest request;
+    v1::ListOffsetsItem& item = *request.add_items();
+    item.mutable_topic()->set_name("t");
+    item.mutable_position()->set_point(v1::START_POINT_LATEST);
+    const Pending listed = Call("ConsumeService/ListOffsets", request);
+    RunWithoutDisk();
+    return Decoded<v1::ListOffsetsResponse>(listed->value())->results(0).offsets().offset();
+  }
+
+  SteppedClock clock_;
+  RememberedFile file_;
+  ScriptedNetwork network_;
+  raft::ManualExecutor executor_;
+  raft::ManualExecutor readers_;
+  storage::MemoryDisk disk_;
+  std::unique_ptr<storage::MemoryStore> store_ = *storage::MemoryStore::Open(disk_);
+  std::unique_ptr<Broker> broker_;
+};
+
+TEST_F(TransactionCallsTest, ACommitIsAnsweredAfterTwoDiskRoundsAndVisibleAfterThree) {
+  StartWithTopic();
+  const Pending commit = Call("TransactionService/Commit", CommitOf(2));
+  OneDiskRound();
+  EXPECT_FALSE(commit->has_value());
+  OneDiskRound();
+  ASSERT_TRUE(commit->has_value());
+  EXPECT_TRUE(Decoded<v1::CommitResponse>(**commit)->committed());
+  EXPECT_EQ(LastStableOffset(), 1);
+  OneDiskRound();
+  EXPECT_EQ(LastStableOffset(), 2);
+}
+
+TEST_F(TransactionCallsTest, OfTwoConcurrentDuplicatesOneIsAborted) {
+  StartWithTopic();
+  const Pending first = Call("TransactionService/Commit", CommitOf(2));
+  const Pending second = Call("TransactionService/Commit", CommitOf(2));
+  const v1::CommitResponse winner = *Decoded<v1::CommitResponse>(Await(first));
+  const v1::CommitResponse loser = *Decoded<v1::CommitResponse>(Await(second));
+  EXPECT_FALSE(winner.deduplicated());
+  EXPECT_TRUE(loser.deduplicated());
+  EXPECT_EQ(loser.transaction_id(), winner.transaction_id());
+  Ticks(20);
+  const TransactionCounters counters = broker_->counters()->transactions;
+  EXPECT_EQ(counters.committed, 2u);
+  EXPECT_THAT(counters.aborted, testing::ElementsAre(testing::Pair("fenced", 1u)));
+  EXPECT_EQ(counters.open + counters.awaiting_markers, 0u);
+}
+
+TEST_F(TransactionCallsTest, AListDoesNotCreateTheCoordinators) {
+  StartAtLevel(6);
+  EXPECT_TRUE(Await(Call("TransactionService/ListTransactions", v1::ListTransactionsRequest())).ok());
+  EXPECT_EQ(broker_->metadata()->FindTopic(metadata::kSystemNamespace, metadata::kCoordinatorsTopic), nullptr);
+}
+
+TEST_F(TransactionCallsTest, TheCallsNeedFeatureLevel6) {
+  StartAtLevel(5);
+  v1::InitTransactionsRequest init;
+  init.set_transactional_id("a");
+  EXPECT_EQ(Await(Call("TransactionService/InitTransactions", init)).status().Detail("needed"), "6");
+  EXPECT_EQ(Await(Call("TransactionService/Commit", CommitOf(1))).status().Detail("needed"), "6");
+  EXPECT_EQ(Await(Call("TransactionService/ListTransactions", v1::ListTransactionsRequest())).status().Detail("needed"), "6");
+}
+
+}  // namespace
+}  // namespace flotilla::broker
