@@ -31,11 +31,11 @@ groups::Group* FindCurrentGroup(CoordinatorRegistry& coordinators, Coordinator& 
   groups::Group* group = coordinator.groups().Find(name);
   if (group == nullptr) return nullptr;
   group->Expire(coordinator.now());
-  if (group->changed()) {
-    coordinator.WriteSoon();
-    coordinators.NoteChange(coordinator.group(), name);
-  }
-  return group;
+  if (!group->changed()) return group;
+  coordinator.WriteSoon();
+  coordinators.NoteChange(coordinator.group(), name);
+  // A pending call may have found that the leadership is lost, which drops all groups.
+  return coordinator.groups().Find(name);
 }
 
 void GroupMaintenance::Tick() {
