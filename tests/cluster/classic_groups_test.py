@@ -11,6 +11,7 @@ from calls import TIMEOUT_S, reason_name
 from flotilla.v1 import group_pb2, group_pb2_grpc
 from nodes import cli, wait_until
 from scene import ClusterTest, long_scene, main
+from secured import run_cli, said
 
 
 class ClassicGroupsTest(ClusterTest):
@@ -152,6 +153,13 @@ class ClassicGroupsTest(ClusterTest):
             self.flotilla("group", "delete", self.group, "--yes", "--force")
             self.assert_error(waiting.result(), "UNKNOWN_MEMBER")
 
+    def test_the_error_for_an_active_group_names_the_way_out(self):
+        self.start_with_one_member()
+        for command in (["reset", self.group, "--to", "start"], ["delete", self.group, "--yes"]):
+            self.assertRegex(self.flotilla("group", *command, code=5).stderr, 'has 1 member: "a".*; stop it, or .*--force')
+        self.join("b", new_member=True, max_wait_ms=0)
+        self.assertRegex(self.error(self.commit, 1).message, "has 2 members: .*; stop them, or commit as a member$")
+
     @long_scene
     def test_the_loss_of_the_coordinator_starts_no_rebalance(self):
         self.start_with_one_member()
@@ -160,6 +168,33 @@ class ClassicGroupsTest(ClusterTest):
         self.call("Heartbeat", member="a", generation=1)
         self.assertEqual(self.sync("a", 1).assignment, bytes([0, 1]))
         self.assertEqual(self.committed(), [(7, b"seven")])
+
+
+@long_scene
+class PartitionLimitTest(ClusterTest):
+    NODES = 1
+
+    def test_a_reset_adds_no_partition_to_a_full_group(self):
+        groups = group_pb2_grpc.GroupServiceStub(self.client.channel)
+        said(run_cli("-b", self.cluster.addresses(), "cluster", "config", "--set", "node_replicas_max=11000"))
+        self.client.create_topic("last", 1, 1)
+        self.client.create_topic("extra", 1, 1)
+        self.client.create_topic("wide", 9_999, 1)
+        for first in range(0, 9_999, 1_000):
+            offsets = [{"topic": {"name": "wide"}, "partition": number} for number in range(first, min(first + 1_000, 9_999))]
+            groups.CommitOffsets(group_pb2.CommitOffsetsRequest(group="full", offsets=offsets), timeout=TIMEOUT_S)
+
+        def reset(topic, **fields):
+            request = group_pb2.ResetOffsetsRequest(group="full", topic={"name": topic}, position={"offset": 0}, **fields)
+            return groups.ResetOffsets(request, timeout=TIMEOUT_S)
+
+        reset("last")
+        for validate_only in (True, False):
+            with self.assertRaises(grpc.RpcError) as caught:
+                reset("extra", validate_only=validate_only)
+            self.assert_error(error_of(caught.exception), "LIMIT_EXCEEDED", limit=10_000, value=10_001)
+        reset("last")
+        self.assertEqual(len(groups.GetOffsets(group_pb2.GetOffsetsRequest(group="full"), timeout=TIMEOUT_S).offsets), 10_000)
 
 
 if __name__ == "__main__":

@@ -233,7 +233,7 @@ void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
   WithGroups(id, request.group(), [this, id, request, topic, numbers, start = *start](Coordinator& coordinator) {
     Group* group = Current(coordinator, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
-    if (!request.force() && !request.validate_only() && !group->members().empty()) return member_.board.Fail(id, HasMembers(*group));
+    if (!request.force() && !request.validate_only() && !group->members().empty()) return member_.board.Fail(id, ForceRequired(*group));
     std::vector<OffsetLookup> offsets;
     if (topic) {
       for (const uint32_t number : numbers) offsets.push_back({.partition = {*topic, number}, .start = start});
@@ -276,7 +276,7 @@ void GroupCalls::Delete(uint64_t id, const v1::DeleteGroupRequest& request) {
   WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
     Group* group = Current(coordinator, request.group());
     if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
-    if (!request.force() && !group->members().empty()) return member_.board.Fail(id, HasMembers(*group));
+    if (!request.force() && !group->members().empty()) return member_.board.Fail(id, ForceRequired(*group));
     coordinator.groups().Delete(request.group());
     polls_.EndAllOf(request.group());
     OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());

@@ -72,6 +72,16 @@ Status CheckMemberCall(const Request& request) {
   return CheckSessionTimeout(request.session_ms());
 }
 
+Status GroupIsActive(const groups::Group& group, const std::string& alternative) {
+  const size_t count = group.members().size();
+  const std::string holders = HoldersOf(group);
+  const std::string members = std::to_string(count) + (count == 1 ? " member" : " members") + (holders.empty() ? "" : ": " + holders);
+  return Refuse(Refusal::kConsumerGroupActive,
+                "group " + Quoted(group.name()) + " has " + members + "; stop " + (count == 1 ? "it" : "them") + ", or " + alternative)
+      .With("consumer_group", group.name())
+      .With("members", count);
+}
+
 }  // namespace
 
 // Protobuf has checked that the name is UTF-8.
@@ -278,12 +288,9 @@ groups::ClusterView ViewOf(const metadata::MetadataMachine& metadata) {
   return {.feature_level = metadata.image()->feature_level(), .rack_of = rack_of};
 }
 
-Status HasMembers(const groups::Group& group) {
-  return Refuse(Refusal::kConsumerGroupActive, "group " + Quoted(group.name()) + " has " + std::to_string(group.members().size()) +
-                                                   " members: " + HoldersOf(group) + "; stop them, or use force")
-      .With("consumer_group", group.name())
-      .With("members", group.members().size());
-}
+Status HasMembers(const groups::Group& group) { return GroupIsActive(group, "commit as a member"); }
+
+Status ForceRequired(const groups::Group& group) { return GroupIsActive(group, "set `force` (--force in the CLI)"); }
 
 Status NoSuchGroup(const std::string& name) {
   return Refuse(Refusal::kConsumerGroupNotFound, "there is no consumer group " + Quoted(name)).With("consumer_group", name);

@@ -84,6 +84,8 @@ std::string HoldersOf(const groups::Group& group);
 int64_t HeldUntilMillis(const groups::Group& group, groups::Now now);
 int64_t SessionLeftMillis(const groups::Group::Member& member, groups::Now now);
 Status HasMembers(const groups::Group& group);
+// HasMembers, for the calls that have the field `force`.
+Status ForceRequired(const groups::Group& group);
 Status NoSuchGroup(const std::string& name);
 Status NoSuchTopic(const std::string& name);
 
