@@ -112,7 +112,7 @@ int List(Session& session, const TopicOptions& options) {
   return kExitOk;
 }
 
-// "12.3GiB, the oldest record is 3d04h old; 1.1GiB go within the hour after 20h55m".
+// "total size 12.3GiB, the oldest record is 3d04h old; 1.1GiB expire in 20h55m and the hour after it".
 std::string KeptText(const v1::ListPartitionsResponse& partitions, int64_t now_ms) {
   int64_t bytes = 0;
   int64_t oldest_ms = 0;
@@ -123,7 +123,7 @@ std::string KeptText(const v1::ListPartitionsResponse& partitions, int64_t now_m
     oldest_ms = earlier(oldest_ms, details.oldest_append_time_ms());
     next_ms = earlier(next_ms, details.next_expiry_time_ms());
   }
-  std::string text = ByteText(bytes);
+  std::string text = "total size " + ByteText(bytes);
   if (oldest_ms != 0) text += ", the oldest record is " + SpanText(now_ms - oldest_ms) + " old";
   if (next_ms == 0) return text;
   constexpr int64_t kHourMillis = 60 * 60 * 1000;

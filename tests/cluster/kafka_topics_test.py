@@ -130,6 +130,10 @@ class KafkaTopicsTest(ClusterTest):
 
     # --- Settings
 
+    def test_describe_labels_the_size_of_an_empty_topic(self):
+        self.create_topic()
+        self.assertIn("total size 0B", self.flotilla("topic", "describe", self.topic).stdout.splitlines())
+
     def test_kafka_configs_are_returned_and_marked_as_without_effect(self):
         self.flotilla("topic", "create", self.topic, "-p", "1", "--set", "kafka.segment.bytes=010")
         request = admin_pb2.GetConfigRequest(resource={"topic": {"name": self.topic}})
