@@ -10,6 +10,7 @@
 #include "client/gateway/config_schema.h"
 #include "client/gateway/net/logging.h"
 #include "storage/service/text_form.h"
+#include "storage/service/values.h"
 #include "storage/service/yaml_document.h"
 
 namespace flotilla::gateway {
@@ -87,6 +88,9 @@ class ConfigLoader {
     if (!config::IsLoopback(config_.listen->host) && !config_.tls.enabled() && !config_.insecure) {
       Reject("kafka.listen", "is beyond loopback and TLS is off; set tls.cert, tls.key and tls.ca, or allow plain text with --insecure");
     }
+    if (config_.metrics_listen && config::ListenersConflict(*config_.listen, *config_.metrics_listen)) {
+      Reject("metrics.listen", "uses the same port as kafka.listen, " + config::ToString(*config_.listen) + "; use another port");
+    }
   }
 
   void CheckSecurity() {
@@ -111,7 +115,16 @@ class ConfigLoader {
     if (own.consumer_heartbeat_interval >= own.consumer_session_timeout) {
       Reject("groups.consumer_heartbeat_interval", "must be shorter than groups.consumer_session_timeout");
     }
-    if (own.request_bytes_max > own.request_memory_bytes) Reject("limits.max_request_size", "must not exceed limits.request_memory");
+    if (own.request_bytes_max <= own.request_memory_bytes) return;
+    const std::string request = config::FormatSize(own.request_bytes_max);
+    const std::string memory = config::FormatSize(own.request_memory_bytes);
+    if (origins_.contains("limits.request_memory")) {
+      Reject("limits.request_memory",
+             "is " + memory + ", too little for the largest request; use at least " + request + ", or lower limits.max_request_size");
+    } else {
+      Reject("limits.max_request_size",
+             "is " + request + ", more than the memory for all requests; use at most " + memory + ", or raise limits.request_memory");
+    }
   }
 
   void Require(const std::string& name, const std::string& needed) {

@@ -16,6 +16,9 @@ using std::chrono::minutes;
 using std::chrono::seconds;
 
 constexpr size_t kMebibyte = size_t{1} << 20;
+// For the examples in messages.
+constexpr uint16_t kUsualKafkaPort = 9092;
+constexpr uint16_t kUsualMetricsPort = 9653;
 
 Status BadValue(std::string advice) { return Status(Reason::kInvalidArgument, std::move(advice)); }
 
@@ -40,11 +43,11 @@ SettingField BrokersField(std::string* field) {
   return {.text = *field, .set = set, .takes_list = true};
 }
 
-// `Field` is `Value` or an optional `Value`.
-template <typename Field, typename Value>
-SettingField ParsedField(Field* field, const std::string& shown, Result<Value> (*parse)(std::string_view)) {
+// `parse` returns a Result of `Field`, or of its value if `Field` is optional.
+template <typename Field, typename Parse>
+SettingField ParsedField(Field* field, const std::string& shown, Parse parse) {
   const auto set = [field, parse](std::string_view text) -> Status {
-    const Result<Value> value = parse(text);
+    const auto value = parse(text);
     if (value.ok()) *field = *value;
     return value.status();
   };
@@ -53,8 +56,9 @@ SettingField ParsedField(Field* field, const std::string& shown, Result<Value> (
 
 SettingField BoolField(bool* field) { return ParsedField(field, *field ? "true" : "false", &config::ParseBool); }
 
-SettingField AddressField(std::optional<config::Address>* field) {
-  return ParsedField(field, field->has_value() ? config::ToString(**field) : std::string(), &config::ParseAddress);
+SettingField AddressField(std::optional<config::Address>* field, uint16_t example_port) {
+  const auto parse = [example_port](std::string_view text) { return config::ParseAddress(text, example_port); };
+  return ParsedField(field, field->has_value() ? config::ToString(**field) : std::string(), parse);
 }
 
 template <typename Field, typename Value>
@@ -105,8 +109,9 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
       {"cluster.server_name", TextField(&target.cluster_tls.server_name), "The name that a node's certificate must carry."},
       {"cluster.api_key_file", TextField(&target.api_key_file), "A file with the API key of the gateway's user."},
 
-      {"kafka.listen", AddressField(&target.listen), "The address of the Kafka listener. Port 0 takes a free port."},
-      {"kafka.advertise", AddressField(&target.advertise), "The address at which clients reach this gateway. Default: kafka.listen."},
+      {"kafka.listen", AddressField(&target.listen, kUsualKafkaPort), "The address of the Kafka listener. Port 0 takes a free port."},
+      {"kafka.advertise", AddressField(&target.advertise, kUsualKafkaPort),
+       "The address at which clients reach this gateway. Default: kafka.listen."},
       {"kafka.broker_id", CountField(&target.broker_id, 0, std::numeric_limits<int32_t>::max()),
        "The broker id that clients see. 0: the cluster assigns one to the advertised address."},
       {"kafka.rack", TextField(&target.rack), "The rack that clients see."},
@@ -141,10 +146,11 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
       {"limits.request_memory", SizeField(&own.request_memory_bytes, kMebibyte, 65'536 * kMebibyte),
        "The memory for requests in flight, over all connections."},
       {"limits.response_memory", SizeField(&own.response_memory_bytes, kMebibyte, 65'536 * kMebibyte),
-       "The memory for Fetch responses that clients have not read yet. Responses get smaller as it fills."},
+       "The memory for responses that clients have not read yet. Fetch responses get smaller as it fills."},
       {"limits.idle_timeout", DurationField(&own.idle_timeout, seconds(1), hours(24)), "How long an idle connection stays open."},
 
-      {"metrics.listen", AddressField(&target.metrics_listen), "The address for /metrics, /healthz and /readyz. Default: none."},
+      {"metrics.listen", AddressField(&target.metrics_listen, kUsualMetricsPort),
+       "The address for /metrics, /healthz and /readyz. Default: none."},
   };
 }
 

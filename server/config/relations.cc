@@ -78,10 +78,7 @@ class RelationCheck {
     const std::vector<Listener> listeners = ListenersOf(config_);
     for (size_t i = 0; i < listeners.size(); ++i) {
       for (size_t j = 0; j < i; ++j) {
-        const Address& a = *listeners[j].address;
-        const Address& b = *listeners[i].address;
-        const bool overlap = a.host == b.host || IsWildcard(a.host) || IsWildcard(b.host) || (IsLoopback(a.host) && IsLoopback(b.host));
-        if (a.port == 0 || a.port != b.port || !overlap) continue;
+        if (!ListenersConflict(*listeners[j].address, *listeners[i].address)) continue;
         Refuse("listen", listeners[i].name, Named(listeners[i]) + " uses the same port as " + Named(listeners[j]) + "; use another port");
       }
     }

@@ -17,8 +17,8 @@ struct Address {
 };
 
 // INVALID_ARGUMENT says what is wrong with `text` and what to write, without repeating it. Port 0 is an address too: who
-// allows it is for the caller to say.
-Result<Address> ParseAddress(std::string_view text);
+// allows it is for the caller to say. The examples in the message have `example_port`.
+Result<Address> ParseAddress(std::string_view text, uint16_t example_port = 9650);
 // As ParseAddress reads it.
 std::string ToString(const Address& address);
 
@@ -26,5 +26,7 @@ std::string ToString(const Address& address);
 bool IsLoopback(std::string_view host);
 // 0.0.0.0 and ::, which mean every address of the machine, and none to connect to.
 bool IsWildcard(std::string_view host);
+// Whether two listeners of one machine may compete for a port. Port 0 never does.
+bool ListenersConflict(const Address& a, const Address& b);
 
 }  // namespace flotilla::config

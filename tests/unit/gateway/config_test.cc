@@ -10,6 +10,7 @@
 namespace flotilla::gateway {
 namespace {
 
+using testing::EndsWith;
 using testing::HasSubstr;
 
 Result<GatewayConfig> LoadYaml(std::string yaml, std::vector<Override> overrides = {}) {
@@ -60,6 +61,33 @@ TEST(GatewayConfigTest, WildcardIsNeverAdvertised) {
   EXPECT_THAT(ProblemsOf(wildcard), HasSubstr("kafka.listen is a wildcard address"));
   EXPECT_THAT(ProblemsOf(wildcard + "  advertise: 0.0.0.0:9092\n"), HasSubstr("g.yaml:5: kafka.advertise is a wildcard address"));
   EXPECT_EQ(ProblemsOf(wildcard + "  advertise: gateway.example.org:9092\n"), "");
+}
+
+TEST(GatewayConfigTest, ExampleAddressHasThePortOfItsListener) {
+  for (const std::string address : {"localhost", "localhost:x", "http://localhost:1", "\"::1:1\"", "\"[a]:1\""}) {
+    EXPECT_THAT(ProblemsOf("kafka:\n  listen: " + address), EndsWith(":9092"));
+    EXPECT_THAT(ProblemsOf("kafka:\n  advertise: " + address), EndsWith(":9092"));
+    EXPECT_THAT(ProblemsOf("metrics:\n  listen: " + address), EndsWith(":9653"));
+  }
+}
+
+TEST(GatewayConfigTest, MetricsNeedAPortOfTheirOwn) {
+  for (const std::string host : {"127.0.0.1", "localhost", "0.0.0.0"}) {
+    EXPECT_EQ(ProblemsOf("metrics:\n  listen: " + host + ":9092\n"),
+              "g.yaml:2: metrics.listen uses the same port as kafka.listen, 127.0.0.1:9092; use another port");
+  }
+  EXPECT_EQ(ProblemsOf("metrics:\n  listen: 192.0.2.1:9092\n"), "");
+  EXPECT_EQ(ProblemsOf("kafka:\n  listen: 127.0.0.1:0\nmetrics:\n  listen: 127.0.0.1:0\n"), "");
+}
+
+TEST(GatewayConfigTest, RequestMemoryProblemNamesTheSettingThatWasChanged) {
+  EXPECT_EQ(
+      ProblemsOf("limits:\n  request_memory: 8MiB\n"),
+      "g.yaml:2: limits.request_memory is 8MiB, too little for the largest request; use at least 32MiB, or lower limits.max_request_size");
+  EXPECT_EQ(ProblemsOf("limits:\n  max_request_size: 100MiB\n"),
+            "g.yaml:2: limits.max_request_size is 100MiB, more than the memory for all requests; use at most 64MiB, or raise "
+            "limits.request_memory");
+  EXPECT_EQ(ProblemsOf("limits:\n  request_memory: 32MiB\n"), "");
 }
 
 TEST(GatewayConfigTest, TlsKeyWithoutACertificateIsRejected) {
