@@ -20,6 +20,7 @@ GROUP_AUTHORIZATION_FAILED = 30
 NON_EMPTY_GROUP = 68
 GROUP_ID_NOT_FOUND = 69
 MEMBER_ID_REQUIRED = 79
+GROUP_MAX_SIZE_REACHED = 81
 FENCED_INSTANCE_ID = 82
 GROUP_SUBSCRIBED_TO_TOPIC = 86
 
@@ -145,6 +146,21 @@ class GroupRequestsTest(GatewayScene):
             self.assertEqual(self.member().join(session_ms=session_ms).error, INVALID_SESSION_TIMEOUT)
         for group in ("", "g" * 256):
             self.assertEqual(changed(member, group=group).join().error, INVALID_GROUP_ID)
+
+    def test_oversized_assignments_fail_the_sync_and_the_next_join(self):
+        leader = self.only_member()
+        for size in (2 << 20, 20 << 20):  # the coordinator rejects the first, and the gateway the second
+            self.assertEqual(leader.join().error, 0)
+            self.assertEqual(leader.sync({leader.id: bytes(size)}), (GROUP_MAX_SIZE_REACHED, b""))
+            self.assertEqual(leader.join().error, GROUP_MAX_SIZE_REACHED)
+        (line,) = [line for line in self.gateway.log().splitlines() if self.group in line]
+        self.assertRegex(line, r'rejected the assignments.* cause="\d+ bytes .*the limit is 2097152.* client_id="raw"')
+        self.assertEqual(leader.join().error, 0)
+        self.assertEqual(leader.sync({leader.id: b"smaller"}), (0, b"smaller"))
+
+    def test_oversized_metadata_fails_the_join(self):
+        for size in (2 << 20, 20 << 20):
+            self.assertEqual(changed(self.member(), metadata=bytes(size)).join().error, GROUP_MAX_SIZE_REACHED)
 
     def test_a_commit_may_go_back_and_replaces_the_metadata(self):
         member = self.only_member()

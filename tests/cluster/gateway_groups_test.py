@@ -3,9 +3,9 @@ import json
 import subprocess
 
 import scene
-from confluent_kafka import KafkaException, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from gateway_scene import GatewayScene, consume
-from kafka_groups import list_groups
+from kafka_groups import Member, list_groups, subscription
 from nodes import spawn, wait_until
 
 FAST_HEARTBEATS = {"heartbeat.interval.ms": 100}
@@ -93,6 +93,19 @@ class GroupsTest(GroupScene):
         self.wait_for_shares(readers, [3, 3])
         poll_until("all records are read", readers, lambda: all(len(each.values) >= 3 for each in readers))
         self.assertEqual(sorted(readers[0].partitions + readers[1].partitions), list(range(6)))
+
+    def test_the_leader_reports_assignments_that_do_not_fit(self):
+        self.create_topic()
+        self.client.create_topic("wide", 500, 1)
+        leader = Reader(self, {"partition.assignment.strategy": "range"})
+        self.wait_for_shares([leader], [1])
+        # The follower's metadata leaves too little of the group's 2 MiB for an assignment of 500 partitions.
+        metadata = subscription("wide").ljust((2 << 20) - 2_000, b"\0")
+        Member(self.raw_connection(), self.topic, version=3, metadata=metadata).start_join()
+
+        error = wait_until("the consumer reports an error", lambda: [each.error() for each in leader.consumer.consume(1, timeout=0.1)])[0]
+        self.assertEqual(error.code(), KafkaError.GROUP_MAX_SIZE_REACHED)
+        self.assertEqual(sum(gateway.log().count("rejected the assignments") for gateway in self.gateways), 1)
 
     def test_a_static_member_restarts_without_a_rebalance(self):
         self.create_topic(partitions=2)

@@ -1,7 +1,6 @@
 // The handlers for topics and configs. Each request is a list of items, and each item succeeds or fails by itself.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <map>
 #include <string>
@@ -35,6 +34,14 @@ struct AdminItem {
   bool repeated = false;
 };
 
+template <typename ItemResponse>
+Task<ItemResponse> ServeUnlessCancelled(Context& context, Task<ItemResponse> serve) {
+  EventLoop& loop = context.loop();
+  co_await Yield(loop);  // items that the gateway refuses never suspend
+  if (context.caller().stop.stop_requested()) co_return ItemResponse();
+  co_return co_await serve;
+}
+
 // Serves each distinct item once, and returns the responses in the order of the request. `context` and `items` outlive the task, and
 // so does `request`, which is passed on to `serve`.
 template <typename Request, typename Item, typename ItemResponse>
@@ -49,18 +56,10 @@ Task<std::vector<ItemResponse>> ServeItems(Context& context, const Request& requ
     distinct[position.first->second].repeated = !position.second;
   }
 
-  std::vector<ItemResponse> responses;
-  EventLoop& loop = context.loop();
-  for (size_t first = 0; first < distinct.size() && !context.caller().stop.stop_requested(); first += kAdminItemsInFlightMax) {
-    const size_t end = std::min(first + kAdminItemsInFlightMax, distinct.size());
-    std::vector<Task<ItemResponse>> tasks;
-    for (size_t i = first; i < end; ++i) tasks.push_back(serve(context, request, *distinct[i].item, distinct[i].repeated));
-    const Task<std::vector<ItemResponse>> all = WhenAll(std::move(tasks));
-    std::vector<ItemResponse> served = co_await all;
-    for (ItemResponse& response : served) responses.push_back(std::move(response));
-    co_await Yield(loop);  // items that are refused here never suspend
-  }
-  co_return std::move(responses);
+  const auto all = MapConcurrently<ItemResponse>(distinct.size(), kAdminItemsInFlightMax, [&](size_t i) {
+    return ServeUnlessCancelled(context, serve(context, request, *distinct[i].item, distinct[i].repeated));
+  });
+  co_return co_await all;
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -195,11 +195,11 @@ std::vector<wire::OffsetFetchResponseTopic> RequestedOffsets(const std::vector<w
 }
 
 // The arguments outlive the task.
-Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const wire::OffsetFetchRequestGroup& group,
-                                                       GroupResponseBudget& budget) {
+Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const wire::OffsetFetchRequestGroup& group) {
   wire::OffsetFetchResponseGroup result;
   result.group_id = group.group_id;
-  result.error_code = IsValidGroupId(group.group_id) ? budget.Admit(context) : wire::ErrorCode::kInvalidGroupId;
+  result.error_code = IsValidGroupId(group.group_id) ? context.AdmitResponseItem(wire::ErrorCode::kCoordinatorLoadInProgress)
+                                                     : wire::ErrorCode::kInvalidGroupId;
   v1::GetOffsetsResponse committed;
   if (result.error_code == wire::ErrorCode::kNone) {
     v1::GetOffsetsRequest call;
@@ -207,7 +207,7 @@ Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const w
     const client::Error error = co_await context.Call(call, committed);
     result.error_code = ToGroupError(context, error, ErrorScope::kCommittedOffsets);
     if (!error.ok()) committed.Clear();
-    budget.Add(committed.ByteSizeLong());
+    context.AddResponseBytes(committed.ByteSizeLong());
   }
   result.topics = group.topics.has_value() ? RequestedOffsets(*group.topics, committed, result.error_code) : AllCommittedOffsets(committed);
   co_return result;
@@ -215,21 +215,18 @@ Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const w
 
 Task<wire::OffsetFetchResponse> HandleOffsetFetch(Context& context, const wire::OffsetFetchRequest& request) {
   wire::OffsetFetchResponse response;
-  GroupResponseBudget budget;
   if (context.version() < kOffsetFetchGroupsSinceVersion) {
     wire::OffsetFetchRequestGroup group;
     group.group_id = request.group_id;
     group.topics = request.topics;
-    wire::OffsetFetchResponseGroup result = co_await FetchGroupOffsets(context, group, budget);
+    wire::OffsetFetchResponseGroup result = co_await FetchGroupOffsets(context, group);
     response.error_code = result.error_code;
     response.topics = std::move(result.topics);
     co_return response;
   }
-  const size_t count = request.groups.size();
-  const std::function<Task<wire::OffsetFetchResponseGroup>(size_t)> fetch = [&](size_t i) {
-    return FetchGroupOffsets(context, request.groups[i], budget);
-  };
-  std::vector<wire::OffsetFetchResponseGroup> groups = co_await ForEachGroup(count, fetch);
+  const auto all = MapConcurrently<wire::OffsetFetchResponseGroup>(request.groups.size(), kConcurrentGroupCallsMax,
+                                                                   [&](size_t i) { return FetchGroupOffsets(context, request.groups[i]); });
+  std::vector<wire::OffsetFetchResponseGroup> groups = co_await all;
   response.groups = std::move(groups);
   co_return response;
 }

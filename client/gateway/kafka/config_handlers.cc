@@ -108,8 +108,9 @@ Task<ConfigDescription> DescribeConfigsOfBroker(Context& context, std::string na
   co_return std::move(configs);
 }
 
-void AddRequestedConfigs(const wire::DescribeConfigsRequest& request, const wire::DescribeConfigsRequestResource& resource,
-                         const std::vector<DescribedConfig>& configs, wire::DescribeConfigsResponseResult& response) {
+void AddRequestedConfigs(Context& context, const wire::DescribeConfigsRequest& request,
+                         const wire::DescribeConfigsRequestResource& resource, const std::vector<DescribedConfig>& configs,
+                         wire::DescribeConfigsResponseResult& response) {
   std::set<std::string_view> wanted;  // empty: all
   if (resource.configuration_keys.has_value()) wanted.insert(resource.configuration_keys->begin(), resource.configuration_keys->end());
   for (const DescribedConfig& config : configs) {
@@ -122,6 +123,9 @@ void AddRequestedConfigs(const wire::DescribeConfigsRequest& request, const wire
     added.config_type = static_cast<int8_t>(config.type);
     if (request.include_synonyms) added.synonyms.push_back({config.name, config.value, added.config_source});
     if (request.include_documentation) added.documentation = config.documentation;
+    const size_t entry_bytes = sizeof added + config.name.size() + config.value.size();
+    context.AddResponseBytes((request.include_synonyms ? 2 : 1) * entry_bytes +
+                             (request.include_documentation ? config.documentation.size() : 0));
   }
 }
 
@@ -135,11 +139,13 @@ Task<wire::DescribeConfigsResponseResult> DescribeOneResource(Context& context, 
     SetItemError(response, wire::ErrorCode::kInvalidRequest, "this is broker " + broker_id + "; ask broker " + Escaped(name) + " itself");
   }
   if (response.error_code != wire::ErrorCode::kNone) co_return std::move(response);
+  SetItemError(response, context.AdmitResponseItem(wire::ErrorCode::kRequestTimedOut), "the response is full; ask for fewer resources");
+  if (response.error_code != wire::ErrorCode::kNone) co_return std::move(response);
 
   const auto describe = is_broker ? &DescribeConfigsOfBroker : &DescribeConfigsOfTopic;
   const ConfigDescription configs = co_await describe(context, name);
   SetItemError(response, ToKafkaError(configs.error(), ErrorScope::kConfigs), configs.error().message());
-  if (configs.ok()) AddRequestedConfigs(request, resource, *configs, response);
+  if (configs.ok()) AddRequestedConfigs(context, request, resource, *configs, response);
   co_return std::move(response);
 }
 

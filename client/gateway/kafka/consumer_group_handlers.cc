@@ -165,11 +165,11 @@ wire::ConsumerGroupDescribeResponseGroup ToDescribedConsumerGroup(const v1::GetG
 }
 
 // The arguments outlive the task.
-Task<wire::ConsumerGroupDescribeResponseGroup> DescribeOneConsumerGroup(Context& context, const std::string& name,
-                                                                        GroupResponseBudget& budget) {
+Task<wire::ConsumerGroupDescribeResponseGroup> DescribeOneConsumerGroup(Context& context, const std::string& name) {
   wire::ConsumerGroupDescribeResponseGroup failed;
   failed.group_id = name;
-  failed.error_code = IsValidGroupId(name) ? budget.Admit(context) : wire::ErrorCode::kInvalidGroupId;
+  failed.error_code =
+      IsValidGroupId(name) ? context.AdmitResponseItem(wire::ErrorCode::kCoordinatorLoadInProgress) : wire::ErrorCode::kInvalidGroupId;
   if (failed.error_code != wire::ErrorCode::kNone) co_return failed;
   v1::GetGroupRequest call;
   call.set_group(name);
@@ -186,17 +186,15 @@ Task<wire::ConsumerGroupDescribeResponseGroup> DescribeOneConsumerGroup(Context&
     failed.error_message = "the group does not use the consumer protocol";
     co_return failed;
   }
-  budget.Add(group.ByteSizeLong());
+  context.AddResponseBytes(group.ByteSizeLong());
   co_return ToDescribedConsumerGroup(group);
 }
 
 Task<wire::ConsumerGroupDescribeResponse> HandleConsumerGroupDescribe(Context& context, const wire::ConsumerGroupDescribeRequest& request) {
-  GroupResponseBudget budget;
-  const size_t count = request.group_ids.size();
-  const std::function<Task<wire::ConsumerGroupDescribeResponseGroup>(size_t)> describe = [&](size_t i) {
-    return DescribeOneConsumerGroup(context, request.group_ids[i], budget);
-  };
-  std::vector<wire::ConsumerGroupDescribeResponseGroup> groups = co_await ForEachGroup(count, describe);
+  const auto all = MapConcurrently<wire::ConsumerGroupDescribeResponseGroup>(
+      request.group_ids.size(), kConcurrentGroupCallsMax,
+      [&](size_t i) { return DescribeOneConsumerGroup(context, request.group_ids[i]); });
+  std::vector<wire::ConsumerGroupDescribeResponseGroup> groups = co_await all;
   wire::ConsumerGroupDescribeResponse response;
   response.groups = std::move(groups);
   co_return response;

@@ -2,6 +2,8 @@
 
 #include <glog/logging.h>
 
+#include "client/gateway/kafka/limits.h"
+
 namespace flotilla::gateway::kafka {
 
 Context::Context(ListenerState& listener, ConnectionState& connection, const wire::RequestHeader& header, std::stop_token stop,
@@ -15,6 +17,21 @@ Context::Context(ListenerState& listener, ConnectionState& connection, const wir
               .credential_id = connection.principal ? connection.principal->credential_id : std::string(),
               .address = config::ToString(connection.peer),
               .stop = std::move(stop)} {}
+
+wire::ErrorCode Context::AdmitResponseItem(wire::ErrorCode retriable) {
+  if (listed_bytes_ >= kListResponseBytesMax) {
+    LogUnsupported("a response of more than " + std::to_string(kListResponseBytesMax) + " bytes; ask for fewer groups or topics");
+    return wire::ErrorCode::kInvalidRequest;
+  }
+  if (listed_bytes_ < kUnbudgetedListResponseBytes || free_response_bytes() > 0) return wire::ErrorCode::kNone;
+  LogWarning("limits.response_memory is exhausted, so a response omits groups or configs");
+  return retriable;
+}
+
+void Context::AddResponseBytes(size_t bytes) {
+  listed_bytes_ += bytes;
+  HoldResponseMemory(listed_bytes_);
+}
 
 void Context::LogUnsupported(std::string_view feature) { LogWarning("not supported: " + std::string(feature)); }
 

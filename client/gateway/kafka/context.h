@@ -18,6 +18,8 @@
 #include "client/gateway/kafka/sasl_state.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/kafka/wire/codec.h"
+#include "client/gateway/kafka/wire/error_code.h"
+#include "client/gateway/kafka/wire/limits.h"
 #include "client/gateway/net/logging.h"
 #include "client/gateway/net/memory_budget.h"
 
@@ -37,11 +39,15 @@ struct ListenerState {
   explicit ListenerState(const Services& parts)
       : services(parts),
         request_memory(parts.loop, parts.settings.request_memory_bytes),
+        decompression_memory(parts.loop, wire::kRequestDecompressedBytesMax + parts.settings.request_memory_bytes / 2),
         response_memory(parts.loop, parts.settings.response_memory_bytes),
         log_limiter(parts.loop.clock()) {}
 
   const Services services;
   MemoryBudget request_memory;
+  // For what Produce requests grow by when they are decompressed. They wait for it while they hold request memory, so it is a budget of
+  // its own. It holds the worst case of one request, and the actual growth of those in flight.
+  MemoryBudget decompression_memory;
   MemoryBudget response_memory;
   LogLimiter log_limiter;
 };
@@ -64,6 +70,8 @@ struct ConnectionState {
   std::set<std::pair<std::string, int32_t>> failed_first_batches;
   // How many partitions of the last Fetch response had more records to read. Nothing: there was no Fetch yet.
   std::optional<size_t> lagging_partitions;
+  // The group whose assignments were too large, until the next JoinGroup for that group.
+  std::string oversized_group;
 };
 
 // What the session does when a request's handler has ended.
@@ -108,11 +116,19 @@ class Context {
 
   // For Produce, once its batches are queued on the streams: the connection's next Produce request may start.
   void AllowNextProduce() const { allow_next_(); }
-  // Accounts for a large response until it is written. A later call replaces the amount. It never waits, so that slow readers cannot block
-  // other clients: a handler sizes its response by free_response_bytes().
+  // Accounts for a large response while it is built; the session accounts for every encoded response. A later call replaces the amount.
+  // It never waits, so that slow readers cannot block other clients: a handler sizes its response by free_response_bytes().
   void HoldResponseMemory(size_t bytes) { reply_.memory = listener_.response_memory.Take(bytes); }
   size_t free_response_bytes() const { return listener_.response_memory.free_bytes(); }
-  // Accounts for what a request has grown by, as after decompression. It never waits; new requests wait while the budget is exceeded.
+  // For a response that lists items of unknown size: call AdmitResponseItem before each item, and AddResponseBytes with its size.
+  // kNone: the item may be added. INVALID_REQUEST: the response has its maximum size. `retriable`: the response memory is exhausted.
+  wire::ErrorCode AdmitResponseItem(wire::ErrorCode retriable);
+  void AddResponseBytes(size_t bytes);
+  // Waits until the request may decompress its batches. Shrink the reservation to the actual growth. Nothing: the wait was cancelled.
+  Task<std::optional<MemoryBudget::Reservation>> ReserveDecompressionMemory() {
+    return listener_.decompression_memory.Reserve(wire::kRequestDecompressedBytesMax, caller_.stop);
+  }
+  // Accounts for what a request has grown by in transcoding. It never waits; new requests wait while the budget is exceeded.
   MemoryBudget::Reservation TakeRequestMemory(size_t bytes) { return listener_.request_memory.Take(bytes); }
 
   // The handler's response is not sent, as for acks=0.
@@ -132,6 +148,7 @@ class Context {
   Reply& reply_;
   const std::function<void()> allow_next_;
   Caller caller_;
+  size_t listed_bytes_ = 0;
 };
 
 // Logs a warning that names the client, at most once a minute for the same event, host and client id. `event` holds no unescaped text

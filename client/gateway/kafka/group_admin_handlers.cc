@@ -90,10 +90,11 @@ wire::DescribeGroupsResponseGroup ToDescribedClassicGroup(const v1::GetGroupResp
 }
 
 // The arguments outlive the task.
-Task<wire::DescribeGroupsResponseGroup> DescribeClassicGroup(Context& context, const std::string& name, GroupResponseBudget& budget) {
+Task<wire::DescribeGroupsResponseGroup> DescribeClassicGroup(Context& context, const std::string& name) {
   wire::DescribeGroupsResponseGroup missing;
   missing.group_id = name;
-  missing.error_code = IsValidGroupId(name) ? budget.Admit(context) : wire::ErrorCode::kInvalidGroupId;
+  missing.error_code =
+      IsValidGroupId(name) ? context.AdmitResponseItem(wire::ErrorCode::kCoordinatorLoadInProgress) : wire::ErrorCode::kInvalidGroupId;
   if (missing.error_code != wire::ErrorCode::kNone) co_return missing;
   v1::GetGroupRequest call;
   call.set_group(name);
@@ -102,7 +103,7 @@ Task<wire::DescribeGroupsResponseGroup> DescribeClassicGroup(Context& context, c
   const client::Error error = co_await context.Call(call, group);
   if (error.ok() && group.type() != v1::GROUP_TYPE_CONSUMER) {
     group.clear_partitions();
-    budget.Add(group.ByteSizeLong());
+    context.AddResponseBytes(group.ByteSizeLong());
     co_return ToDescribedClassicGroup(group);
   }
   const wire::ErrorCode code = ToGroupError(context, error, ErrorScope::kClassicGroup);
@@ -115,12 +116,9 @@ Task<wire::DescribeGroupsResponseGroup> DescribeClassicGroup(Context& context, c
 }
 
 Task<wire::DescribeGroupsResponse> HandleDescribeGroups(Context& context, const wire::DescribeGroupsRequest& request) {
-  GroupResponseBudget budget;
-  const size_t count = request.groups.size();
-  const std::function<Task<wire::DescribeGroupsResponseGroup>(size_t)> describe = [&](size_t i) {
-    return DescribeClassicGroup(context, request.groups[i], budget);
-  };
-  std::vector<wire::DescribeGroupsResponseGroup> groups = co_await ForEachGroup(count, describe);
+  const auto all = MapConcurrently<wire::DescribeGroupsResponseGroup>(
+      request.groups.size(), kConcurrentGroupCallsMax, [&](size_t i) { return DescribeClassicGroup(context, request.groups[i]); });
+  std::vector<wire::DescribeGroupsResponseGroup> groups = co_await all;
   wire::DescribeGroupsResponse response;
   response.groups = std::move(groups);
   co_return response;
@@ -143,11 +141,9 @@ Task<wire::DeleteGroupsResponseResult> DeleteEmptyGroup(Context& context, const 
 }
 
 Task<wire::DeleteGroupsResponse> HandleDeleteGroups(Context& context, const wire::DeleteGroupsRequest& request) {
-  const size_t count = request.groups_names.size();
-  const std::function<Task<wire::DeleteGroupsResponseResult>(size_t)> delete_group = [&](size_t i) {
-    return DeleteEmptyGroup(context, request.groups_names[i]);
-  };
-  std::vector<wire::DeleteGroupsResponseResult> results = co_await ForEachGroup(count, delete_group);
+  const auto all = MapConcurrently<wire::DeleteGroupsResponseResult>(
+      request.groups_names.size(), kConcurrentGroupCallsMax, [&](size_t i) { return DeleteEmptyGroup(context, request.groups_names[i]); });
+  std::vector<wire::DeleteGroupsResponseResult> results = co_await all;
   wire::DeleteGroupsResponse response;
   response.results = std::move(results);
   co_return response;

@@ -41,6 +41,11 @@ CallOptions RebalanceCallOptions() {
   return options;
 }
 
+// The gateway checks the size itself, because a call with far more data would exceed the nodes' limit for a message.
+std::string MemberDataExcess(size_t bytes) {
+  return std::to_string(bytes) + " bytes; the limit for a group is " + std::to_string(kGroupMemberDataBytesMax);
+}
+
 // ---- JoinGroup
 
 wire::ErrorCode CheckJoinGroup(const wire::JoinGroupRequest& request) {
@@ -52,6 +57,18 @@ wire::ErrorCode CheckJoinGroup(const wire::JoinGroupRequest& request) {
   const bool has_type = !request.protocol_type.empty() && client::IsUtf8(request.protocol_type);
   const bool has_protocols = !request.protocols.empty() && std::all_of(request.protocols.begin(), request.protocols.end(), has_utf8_name);
   return has_type && has_protocols ? wire::ErrorCode::kNone : wire::ErrorCode::kInconsistentGroupProtocol;
+}
+
+wire::ErrorCode CheckJoinSize(Context& context, const wire::JoinGroupRequest& request) {
+  if (context.connection().oversized_group == request.group_id) {
+    context.connection().oversized_group.clear();
+    return wire::ErrorCode::kGroupMaxSizeReached;
+  }
+  size_t bytes = 0;
+  for (const wire::JoinGroupRequestProtocol& protocol : request.protocols) bytes += protocol.metadata.size();
+  if (bytes <= kGroupMemberDataBytesMax) return wire::ErrorCode::kNone;
+  context.LogWarning("rejected a member's metadata: group=" + Escaped(request.group_id), MemberDataExcess(bytes));
+  return wire::ErrorCode::kGroupMaxSizeReached;
 }
 
 // Nothing: the subscription is not known. A consumer lists the same topics in each of its protocols.
@@ -115,6 +132,9 @@ wire::JoinGroupResponse CompletedJoin(const v1::JoinClassicResponse& joined, con
 Task<wire::JoinGroupResponse> HandleJoinGroup(Context& context, const wire::JoinGroupRequest& request) {
   const wire::ErrorCode invalid = CheckJoinGroup(request);
   if (invalid != wire::ErrorCode::kNone) co_return FailedJoin(invalid, request.member_id);
+  if (const wire::ErrorCode code = CheckJoinSize(context, request); code != wire::ErrorCode::kNone) {
+    co_return FailedJoin(code, request.member_id);
+  }
   v1::JoinClassicRequest call = ToJoinClassic(context, request);
   const CallOptions options = RebalanceCallOptions();
   v1::JoinClassicResponse joined;
@@ -172,15 +192,28 @@ wire::ErrorCode CheckSyncGroup(const wire::SyncGroupRequest& request) {
   return utf8 ? CheckClassicMember(request) : wire::ErrorCode::kInconsistentGroupProtocol;
 }
 
+// librdkafka rejoins silently after a SyncGroup error, and reports only JoinGroup errors. So the leader's next JoinGroup fails too.
+wire::SyncGroupResponse RejectAssignments(Context& context, const std::string& group, std::string_view cause) {
+  context.LogWarning("rejected the assignments, so the rebalance cannot complete: group=" + Escaped(group), cause);
+  context.connection().oversized_group = group;
+  wire::SyncGroupResponse response;
+  response.error_code = wire::ErrorCode::kGroupMaxSizeReached;
+  return response;
+}
+
 Task<wire::SyncGroupResponse> HandleSyncGroup(Context& context, const wire::SyncGroupRequest& request) {
   wire::SyncGroupResponse response;
   response.error_code = CheckSyncGroup(request);
   if (response.error_code != wire::ErrorCode::kNone) co_return response;
+  size_t bytes = 0;
+  for (const wire::SyncGroupRequestAssignment& assignment : request.assignments) bytes += assignment.assignment.size();
+  if (bytes > kGroupMemberDataBytesMax) co_return RejectAssignments(context, request.group_id, MemberDataExcess(bytes));
   const v1::SyncClassicRequest call = ToSyncClassic(request);
   const CallOptions options = RebalanceCallOptions();
   v1::SyncClassicResponse synced;
   do {
     const client::Error error = co_await context.Call(call, synced, options);
+    if (error.reason() == client::reasons::kLimitExceeded) co_return RejectAssignments(context, request.group_id, error.message());
     response.error_code = ToGroupError(context, error, ErrorScope::kClassicGroup);
     if (!error.ok()) co_return response;
   } while (synced.pending());

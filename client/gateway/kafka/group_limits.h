@@ -16,6 +16,8 @@ inline constexpr size_t kClientIdBytesMax = 255;
 inline constexpr size_t kOffsetMetadataBytesMax = 4'096;
 inline constexpr size_t kSubscribedTopicsMax = 10'000;
 inline constexpr size_t kGroupPartitionsMax = 10'000;
+// The metadata and the assignments of all members.
+inline constexpr size_t kGroupMemberDataBytesMax = size_t{2} << 20;
 // The offsets of a commit, the members of a leave, and the groups of a page.
 inline constexpr size_t kGroupCallItemsMax = 1'000;
 
@@ -24,7 +26,5 @@ inline constexpr std::chrono::milliseconds kRebalanceCallWait = std::chrono::sec
 
 // A request for many groups has this many calls in flight.
 inline constexpr size_t kConcurrentGroupCallsMax = 8;
-// The data of all groups in one DescribeGroups or OffsetFetch response. A group's name in the request can stand for megabytes.
-inline constexpr size_t kGroupResponseBytesMax = size_t{32} << 20;
 
 }  // namespace flotilla::gateway::kafka

@@ -21,6 +21,11 @@ inline constexpr size_t kInFlightBytesMax = size_t{16} << 20;
 inline constexpr size_t kPipelinedGrowthBytesMax = size_t{4} << 20;
 static_assert(kInFlightRequestsMax >= 5, "an idempotent producer keeps five requests in flight");
 
+// A response that lists groups or configs takes no further item beyond this size. A name in the request can stand for megabytes.
+inline constexpr size_t kListResponseBytesMax = size_t{32} << 20;
+// Such a response may grow to this size even without free memory.
+inline constexpr size_t kUnbudgetedListResponseBytes = size_t{128} << 10;
+
 // The records of one Fetch response, however many the client asks for. It is also at most this fraction of the free response memory.
 inline constexpr size_t kFetchBytesMax = size_t{16} << 20;
 inline constexpr size_t kFetchShareOfFreeMemory = 4;

@@ -17,8 +17,17 @@ namespace {
 // In DeleteRecords: delete up to the high watermark.
 constexpr int64_t kDeleteAllRecords = -1;
 
-// `topic` and `result` outlive the task.
-Task<void> DeleteRecordsBefore(Context& context, const std::string& topic, int64_t offset, wire::DeleteRecordsResponsePartition& result) {
+// Points into the request and the response.
+struct RecordDeletion {
+  const std::string* topic = nullptr;
+  int64_t before_offset = 0;
+  wire::DeleteRecordsResponsePartition* result = nullptr;
+};
+
+Task<void> DeleteRecordsBefore(Context& context, RecordDeletion deletion) {
+  const std::string& topic = *deletion.topic;
+  const int64_t offset = deletion.before_offset;
+  wire::DeleteRecordsResponsePartition& result = *deletion.result;
   OffsetLookup end{.topic = topic, .partition = result.partition_index, .offset = offset};
   if (!IsLegalTopicName(topic)) {
     end.error = wire::ErrorCode::kUnknownTopicOrPartition;
@@ -98,8 +107,8 @@ Task<wire::OffsetForLeaderEpochResponse> HandleOffsetForLeaderEpoch(Context& con
 
 Task<wire::DeleteRecordsResponse> HandleDeleteRecords(Context& context, const wire::DeleteRecordsRequest& request) {
   wire::DeleteRecordsResponse response;
-  response.topics.reserve(request.topics.size());  // the tasks refer to their results
-  TaskGroup trims(context.loop());
+  response.topics.reserve(request.topics.size());  // the deletions refer to their results
+  std::vector<RecordDeletion> deletions;
   for (const wire::DeleteRecordsRequestTopic& topic : request.topics) {
     wire::DeleteRecordsResponseTopic& results = response.topics.emplace_back();
     results.name = topic.name;
@@ -108,13 +117,12 @@ Task<wire::DeleteRecordsResponse> HandleDeleteRecords(Context& context, const wi
       wire::DeleteRecordsResponsePartition& result = results.partitions.emplace_back();
       result.partition_index = partition.partition_index;
       result.low_watermark = -1;
-      trims.Spawn(DeleteRecordsBefore(context, topic.name, partition.offset, result));
-      if (trims.size() == kConcurrentCallsMax) {
-        co_await trims.Join();
-      }
+      deletions.push_back({.topic = &topic.name, .before_offset = partition.offset, .result = &result});
     }
   }
-  co_await trims.Join();
+  const Task<void> all =
+      ForEachConcurrently(deletions.size(), kConcurrentCallsMax, [&](size_t i) { return DeleteRecordsBefore(context, deletions[i]); });
+  co_await all;
   co_return std::move(response);
 }
 

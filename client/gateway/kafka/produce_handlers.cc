@@ -1,6 +1,7 @@
 // Produce and InitProducerId.
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -50,13 +51,30 @@ bool UsesLogAppendTime(const v1::TopicMetadata& topic) {
   return entry != topic.topic().config().end() && entry->second == "append";
 }
 
+bool HasCompressedBatch(const wire::ProduceRequest& request) {
+  for (const wire::ProduceRequestTopic& topic : request.topic_data) {
+    for (const wire::ProduceRequestPartition& partition : topic.partition_data) {
+      if (wire::IsCompressedBatch(partition.records.view())) return true;
+    }
+  }
+  return false;
+}
+
 class ProduceOperation {
  public:
   // The arguments outlive the operation.
   ProduceOperation(Context& context, const wire::ProduceRequest& request) : context_(context), request_(request) {}
 
   Task<wire::ProduceResponse> Run() {
+    MemoryBudget::Reservation decompressed;
+    if (HasCompressedBatch(request_)) {
+      Context& context = context_;
+      std::optional<MemoryBudget::Reservation> reserved = co_await context.ReserveDecompressionMemory();
+      if (!reserved.has_value()) co_return std::move(response_);  // the session drops the response of a cancelled request
+      decompressed = std::move(*reserved);
+    }
     co_await Transcode();
+    decompressed.ShrinkTo(grown_bytes_);
     const MemoryBudget::Reservation growth = context_.TakeRequestMemory(grown_bytes_);
     ProduceStreams& streams = context_.connection().produce_streams;
     const auto has_moved = [&streams](const Batch& batch) { return streams.HasMoved(*batch.topic, batch.item.partition); };

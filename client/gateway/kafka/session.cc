@@ -229,7 +229,7 @@ Task<void> Session::Handle(const wire::RequestFrame& request, Slot slot, Reply& 
   }
   if (!status.ok()) reply.close_reason = RequestName(request.header) + ": " + std::string(status.message());
   if (!context.caller().rejection.ok()) reply.close_reason = context.caller().rejection.ToString();
-  reply.memory.ShrinkTo(SizeOf(reply.frame));
+  context.HoldResponseMemory(SizeOf(reply.frame));
   if (reply.close_reason.empty()) context.AllowNextProduce();
   else reply.client_id = context.client_id();
 }

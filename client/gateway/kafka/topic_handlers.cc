@@ -44,9 +44,11 @@ client::Result<SettingsChange> SettingsOfNewTopic(Context& context, const wire::
   return TranslateAndLog(context, {}, edits);
 }
 
-std::vector<wire::CreateTopicsResponseConfig> ToCreatedConfigs(const LayeredSettings& settings, int32_t replication_factor) {
+std::vector<wire::CreateTopicsResponseConfig> ToCreatedConfigs(Context& context, const LayeredSettings& settings,
+                                                               int32_t replication_factor) {
   std::vector<wire::CreateTopicsResponseConfig> configs;
   for (DescribedConfig& config : DescribeTopicConfigs(settings, replication_factor)) {
+    context.AddResponseBytes(sizeof(wire::CreateTopicsResponseConfig) + config.name.size() + config.value.size());
     configs.push_back(
         {.name = std::move(config.name), .value = std::move(config.value), .config_source = static_cast<int8_t>(config.source)});
   }
@@ -55,16 +57,21 @@ std::vector<wire::CreateTopicsResponseConfig> ToCreatedConfigs(const LayeredSett
 
 // `topic` and `response` outlive the task.
 Task<void> AddCreatedConfigs(Context& context, const v1::Topic& topic, bool validate_only, wire::CreateTopicsResponseTopic& response) {
+  const wire::ErrorCode full = context.AdmitResponseItem(wire::ErrorCode::kRequestTimedOut);
+  if (full != wire::ErrorCode::kNone) {
+    response.topic_config_error_code = full;  // the creation itself has succeeded
+    co_return;
+  }
   if (validate_only) {
     LayeredSettings own;
     own.topic.insert(topic.config().begin(), topic.config().end());
-    response.configs = ToCreatedConfigs(own, topic.replication_factor());
+    response.configs = ToCreatedConfigs(context, own, topic.replication_factor());
     co_return;
   }
   const std::string name = response.name;
   const client::Result<TopicSettings> read = co_await ReadTopicSettings(context, name);
   if (read.ok()) {
-    response.configs = ToCreatedConfigs(read->settings, topic.replication_factor());
+    response.configs = ToCreatedConfigs(context, read->settings, topic.replication_factor());
   } else {
     response.topic_config_error_code = ToKafkaError(read.error(), ErrorScope::kConfigs);
   }

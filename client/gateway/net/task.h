@@ -1,8 +1,7 @@
 // The gateway's coroutine type. Event loop thread only.
 //
 //   Task<int> Sum(Cluster& cluster) {
-//     std::vector<Task<int>> tasks = ...;
-//     const Task<std::vector<int>> all = WhenAll(std::move(tasks));
+//     const Task<std::vector<int>> all = MapConcurrently<int>(100, 8, [&cluster](size_t i) { return Count(cluster, i); });
 //     const std::vector<int> counts = co_await all;
 //     co_return std::accumulate(counts.begin(), counts.end(), 0);
 //   }
@@ -16,7 +15,9 @@
 #include <coroutine>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <exception>
+#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -102,27 +103,43 @@ class [[nodiscard]] Task {
   Handle handle_;
 };
 
-// Starts the tasks in order, and returns their results in the same order when all have ended.
-template <typename T>
-Task<std::vector<T>> WhenAll(std::vector<Task<T>> tasks) {
-  for (const Task<T>& task : tasks) task.Start();
-  std::vector<T> results;
-  results.reserve(tasks.size());
-  for (const Task<T>& task : tasks) {
-    T result = co_await task;
-    results.push_back(std::move(result));
+// Runs make_task(0) to make_task(count - 1), at most `concurrency_max` at a time; it is not 0. The tasks start in order. Each is made
+// when it starts, so a request with many items does not allocate a task for each at once.
+inline Task<void> ForEachConcurrently(size_t count, size_t concurrency_max, std::function<Task<void>(size_t)> make_task) {
+  std::deque<Task<void>> in_flight;
+  size_t started = 0;
+  for (size_t ended = 0; ended < count; ++ended) {
+    for (; started < count && in_flight.size() < concurrency_max; ++started) in_flight.emplace_back(make_task(started)).Start();
+    const Task<void>& oldest = in_flight.front();
+    co_await oldest;
+    in_flight.pop_front();
   }
+}
+
+namespace task_internal {
+
+template <typename T>
+Task<void> AwaitInto(Task<T> task, T* result) {
+  T value = co_await task;
+  *result = std::move(value);
+}
+
+}  // namespace task_internal
+
+// ForEachConcurrently for tasks with results, which it returns in order.
+template <typename T>
+Task<std::vector<T>> MapConcurrently(size_t count, size_t concurrency_max, std::function<Task<T>(size_t)> make_task) {
+  std::vector<T> results(count);
+  const Task<void> all =
+      ForEachConcurrently(count, concurrency_max, [&](size_t i) { return task_internal::AwaitInto(make_task(i), &results[i]); });
+  co_await all;
   co_return std::move(results);
 }
 
-// At most `concurrency_max` tasks run at a time; it is not 0.
+// ForEachConcurrently for tasks that are already made.
 inline Task<void> WhenAll(std::vector<Task<void>> tasks, size_t concurrency_max = SIZE_MAX) {
-  size_t started = 0;
-  for (size_t ended = 0; ended < tasks.size(); ++ended) {
-    for (; started < tasks.size() && started - ended < concurrency_max; ++started) tasks[started].Start();
-    const Task<void>& oldest = tasks[ended];
-    co_await oldest;
-  }
+  const Task<void> all = ForEachConcurrently(tasks.size(), concurrency_max, [&tasks](size_t i) { return std::move(tasks[i]); });
+  co_await all;
 }
 
 }  // namespace flotilla::gateway

@@ -56,12 +56,23 @@ class TaskTest : public testing::Test {
 
 TEST_F(TaskTest, TasksThatNeverSuspendDoNotGrowTheStack) { EXPECT_EQ(Await(AddOnes(200'000)), 200'000); }
 
-TEST_F(TaskTest, WhenAllRunsTasksConcurrentlyAndKeepsTheirOrder) {
+TEST_F(TaskTest, MapRunsTasksConcurrentlyAndKeepsTheirOrder) {
   std::vector<int> ended;
-  std::vector<Task<int>> tasks;
-  for (const int yields : {9, 0, 4}) tasks.push_back(EndAfterYields(loop_, yields, &ended));
-  EXPECT_THAT(Await(WhenAll(std::move(tasks))), ElementsAre(9, 0, 4));
+  const std::vector<int> yields = {9, 0, 4};
+  EXPECT_EQ(Await(MapConcurrently<int>(3, 3, [&](size_t i) { return EndAfterYields(loop_, yields[i], &ended); })), yields);
   EXPECT_THAT(ended, ElementsAre(0, 4, 9));
+}
+
+TEST_F(TaskTest, TaskIsMadeOnlyWhenItMayStart) {
+  size_t made = 0;
+  Task<void> all = ForEachConcurrently(1'000, 8, [&](size_t /*index*/) {
+    ++made;
+    return Yield(loop_);
+  });
+  all.Start();
+  EXPECT_EQ(made, 8U);
+  RunUntilDone(loop_, std::move(all));
+  EXPECT_EQ(made, 1'000U);
 }
 
 TEST_F(TaskTest, WhenAllLimitsHowManyTasksRunAtATime) {

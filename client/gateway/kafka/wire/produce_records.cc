@@ -116,6 +116,11 @@ ProducedBatch MakeProducedBatch(const BatchHeader& header, Bytes record_set, boo
 
 }  // namespace
 
+bool IsCompressedBatch(std::string_view records) {
+  Reader reader(records);
+  return (ReadBatchHeader(reader).attributes & BatchHeader::kCompressionMask) != 0;
+}
+
 ProduceResult TranscodeProduced(std::string_view records, const ProduceOptions& options, DecompressionBudget& budget) {
   Reader reader(records);
   const BatchHeader header = ReadBatchHeader(reader);

@@ -41,6 +41,9 @@ struct BatchError {
 
 using ProduceResult = std::variant<ProducedBatch, BatchError>;
 
+// Reads only the header, and does not validate it.
+bool IsCompressedBatch(std::string_view records);
+
 // The same records and options give the same content. The README lists the errors.
 ProduceResult TranscodeProduced(std::string_view records, const ProduceOptions& options, DecompressionBudget& budget);
 
