@@ -40,7 +40,7 @@ flotilla_library(
   SOURCES kafka/context.cc kafka/dispatch_table.cc kafka/errors.cc kafka/ids.cc kafka/server.cc kafka/session.cc
 
           kafka/data_handlers.cc kafka/fetch_handler.cc kafka/fetch_plan.cc kafka/log_offset_handlers.cc kafka/metadata_handlers.cc
-          kafka/offset_lookup.cc kafka/produce_handlers.cc
+          kafka/fetch_encoder.cc kafka/fetch_read_ahead.cc kafka/offset_lookup.cc kafka/produce_handlers.cc
 
           kafka/committed_offset_handlers.cc kafka/group_admin_handlers.cc kafka/group_fields.cc kafka/group_handlers.cc
           kafka/consumer_group_handlers.cc

@@ -6,8 +6,8 @@ from confluent_kafka import KafkaError
 from calls import TIMEOUT_S
 from flotilla.v1 import produce_pb2
 from gateway_scene import GatewayScene, SecuredGatewayScene
-from kafka_records import batches_in, init_producer_id, raw_fetch, raw_produce, receive_fetch, receive_produce, record_batch
-from kafka_records import send_fetch, send_produce
+from kafka_records import batches_in, delete_records, init_producer_id, raw_fetch, raw_produce, receive_fetch, receive_produce
+from kafka_records import record_batch, send_fetch, send_produce
 from kafka_wire import NO_TAGS, Api, array, int8, int32, int64, string
 from nodes import wait_until
 from scene import long_scene, main
@@ -39,13 +39,6 @@ def list_offsets(connection, queries):
     topics = [string(topic) + array([int32(0) + int64(timestamp)]) for topic, timestamp in queries]
     response = connection.call(Api.ListOffsets, 1, int32(-1) + array(topics))
     return response.array(lambda: (response.string(), response.take(8), response.int16(), response.int64(), response.int64())[2:])
-
-
-def delete_records(connection, topic, offset):
-    """The low watermark and the error."""
-    response = connection.call(Api.DeleteRecords, 0, array([string(topic) + array([int32(0) + int64(offset)])]) + int32(30_000))
-    response.take(8), response.string(), response.take(8)
-    return response.int64(), response.int16()
 
 
 class RequestsTest(GatewayScene):

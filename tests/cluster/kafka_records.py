@@ -1,4 +1,4 @@
-"""Raw Produce and Fetch requests, with record batches that a test controls field by field."""
+"""Raw Produce, Fetch and DeleteRecords requests, with record batches that a test controls field by field."""
 import collections
 
 from kafka_wire import Api, Reader, array, byte_string, int8, int16, int32, int64, string, unsigned_varint
@@ -87,3 +87,10 @@ def receive_fetch(connection):
 def raw_fetch(connection, offsets, **options):
     send_fetch(connection, offsets, **options)
     return receive_fetch(connection)
+
+
+def delete_records(connection, topic, offset):
+    """The low watermark and the error."""
+    response = connection.call(Api.DeleteRecords, 0, array([string(topic) + array([int32(0) + int64(offset)])]) + int32(30_000))
+    response.take(8), response.string(), response.take(8)
+    return response.int64(), response.int16()

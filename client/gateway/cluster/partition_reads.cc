@@ -40,10 +40,19 @@ RawRequest EncodeFetchCall(const FetchCall& call) {
     v1::FetchPartition& partition = *request.add_partitions();
     partition.mutable_topic()->set_name(std::string(read->topic));
     partition.set_partition(read->partition);
-    partition.mutable_start()->set_offset(read->offset);
+    if (read->offsets_only) partition.mutable_start()->set_point(v1::START_POINT_LATEST);
+    else partition.mutable_start()->set_offset(read->offset);
     partition.set_max_bytes(ByteLimit(read->bytes_max));
   }
   return {.method = "/flotilla.v1.ConsumeService/Fetch", .pieces = {Bytes(request.SerializeAsString())}};
+}
+
+// Empty if `message` has no such field.
+std::string_view BytesField(std::string_view message, uint32_t field) {
+  for (client::WireWalk walk(message); walk.Next();) {
+    if (walk.field() == field && walk.is_bytes()) return walk.bytes();
+  }
+  return {};
 }
 
 // Sets the results of `reads`, and appends the response's leader hints.
@@ -58,7 +67,9 @@ client::Error DecodeFetchResponse(const Bytes& response, std::span<PartitionRead
     } else if (walk.field() == v1::FetchResponse::kPartitionsFieldNumber && count < reads.size()) {
       const Bytes slice = response.Slice(static_cast<size_t>(field.data() - response.data()), field.size());
       client::Result<client::FetchedMessage> message = client::ParseFetchedPartition(slice, /*verify_crc=*/true);
-      reads[count++]->result = message.ok() ? *std::move(message) : client::FetchedMessage{.error = message.error()};
+      PartitionRead& read = *reads[count++];
+      read.result = message.ok() ? *std::move(message) : client::FetchedMessage{.error = message.error()};
+      read.topic_id = BytesField(BytesField(field, v1::FetchedPartition::kTopicFieldNumber), v1::TopicRef::kTopicIdFieldNumber);
     }
   }
   if (walk.ok() && count == reads.size()) return {};
@@ -148,6 +159,12 @@ class ConcurrentFetchCalls {
 };
 
 }  // namespace
+
+size_t ReadBytesMax(std::span<const PartitionRead> reads, size_t bytes_max) {
+  size_t bytes = 0;
+  for (const PartitionRead& read : reads) bytes += read.offsets_only ? 0 : read.bytes_max;
+  return std::min(bytes, bytes_max);
+}
 
 Task<void> PartitionReader::ReadAvailable(std::span<PartitionRead> reads, size_t bytes_max) {
   std::map<std::string, FetchCall> leaders;

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "client/cpp/record_cursor.h"
@@ -22,9 +23,15 @@ struct PartitionRead {
   int64_t offset = 0;  // not negative
   // Limits count bytes as they are stored. The first record of a call may exceed them.
   size_t bytes_max = 1;
+  // Reads no records. The result has the partition's current offsets, or the error that a read would get. `offset` is not checked.
+  bool offsets_only = false;
   // Replaced by each read. An error of a whole call is in the results of its partitions.
   client::FetchedMessage result;
+  std::string topic_id;  // of a result without an error
 };
+
+// The most that `reads` can return, if `bytes_max` limits their sum.
+size_t ReadBytesMax(std::span<const PartitionRead> reads, size_t bytes_max);
 
 struct LongPoll {
   size_t bytes_min = 1;

@@ -15,6 +15,7 @@
 #include "client/gateway/cluster/gateway_registry.h"
 #include "client/gateway/cluster/metadata_cache.h"
 #include "client/gateway/cluster/produce_streams.h"
+#include "client/gateway/kafka/fetch_read_ahead.h"
 #include "client/gateway/kafka/sasl_state.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/kafka/wire/codec.h"
@@ -50,6 +51,7 @@ struct ListenerState {
   MemoryBudget decompression_memory;
   MemoryBudget response_memory;
   LogLimiter log_limiter;
+  ReadAheadCounters read_ahead;
 };
 
 struct Principal {
@@ -72,6 +74,7 @@ struct ConnectionState {
   std::optional<size_t> lagging_partitions;
   // The group whose assignments were too large, until the next JoinGroup for that group.
   std::string oversized_group;
+  ReadAhead read_ahead;
 };
 
 // What the session does when a request's handler has ended.
@@ -120,6 +123,7 @@ class Context {
   // It never waits, so that slow readers cannot block other clients: a handler sizes its response by free_response_bytes().
   void HoldResponseMemory(size_t bytes) { reply_.memory = listener_.response_memory.Take(bytes); }
   size_t free_response_bytes() const { return listener_.response_memory.free_bytes(); }
+  size_t used_response_bytes() const { return listener_.response_memory.used_bytes(); }
   // For a response that lists items of unknown size: call AdmitResponseItem before each item, and AddResponseBytes with its size.
   // kNone: the item may be added. INVALID_REQUEST: the response has its maximum size. `retriable`: the response memory is exhausted.
   wire::ErrorCode AdmitResponseItem(wire::ErrorCode retriable);

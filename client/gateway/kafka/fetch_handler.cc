@@ -1,13 +1,19 @@
-// Fetch. A lagging consumer gets one large read from each leader. A consumer that has caught up gets a long poll.
+// Fetch: plan, read, encode. A lagging consumer gets one large read from each leader, and a read-ahead. A consumer that has caught up
+// gets a long poll.
 #include <algorithm>
+#include <map>
+#include <optional>
 #include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "client/gateway/cluster/partition_reads.h"
 #include "client/gateway/kafka/data_handlers.h"
 #include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/fetch_encoder.h"
 #include "client/gateway/kafka/fetch_plan.h"
+#include "client/gateway/kafka/fetch_read_ahead.h"
 #include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
@@ -28,16 +34,30 @@ class FetchOperation {
   }
 
   Task<wire::FetchResponse> Run() {
+    co_await TakeReadAhead();
     const FetchConditions conditions{.partitions = reads_.size(),
                                      .lagging_partitions = context_.connection().lagging_partitions,
                                      .free_memory_bytes = context_.free_response_bytes()};
     plan_ = PlanFetch(request_, conditions);
+    if (PrefetchedBytes() < plan_.poll.bytes_min) prefetched_.clear();
     co_await Read();
-    co_await Transcode();
+    if (HasStalePrefetchedRecords()) {
+      prefetched_.clear();
+      co_await Read();
+    }
+    co_await Encode();
+    StartReadAhead();
     co_return std::move(response_);
   }
 
  private:
+  struct Partition {
+    const wire::FetchRequestPartition* request = nullptr;
+    wire::FetchResponsePartition* response = nullptr;
+    // Set if the partition has more records than the response holds.
+    std::optional<int64_t> next_offset;
+  };
+
   void AddTopic(const wire::FetchRequestTopic& topic) {
     wire::FetchResponseTopic& results = response_.responses.emplace_back();
     results.topic = topic.topic;
@@ -52,30 +72,31 @@ class FetchOperation {
         has_invalid_partition_ = true;
         continue;
       }
-      reads_.push_back({.topic = topic.topic,
-                        .partition = partition.partition,
-                        .offset = partition.fetch_offset,
-                        .bytes_max = static_cast<size_t>(std::max(partition.partition_max_bytes, 1))});
-      results_.push_back(&result);
+      reads_.push_back({.topic = topic.topic, .partition = partition.partition, .offset = partition.fetch_offset});
+      partitions_.push_back({.request = &partition, .response = &result});
     }
   }
 
+  // ---- Reading
+
+  // A partition with prefetched records is read too, without records. That checks the user's grants and the partition's offsets.
   Task<void> Read() {
     PartitionReader reader(context_.loop(), context_.cluster(), context_.metadata(), context_.caller());
     const std::span<PartitionRead> reads(reads_);
     const MonotonicTime wait_end = context_.loop().Now() + plan_.poll.wait;
-    size_t bytes_wanted = 0;
-    for (PartitionRead& read : reads) {
-      read.bytes_max = std::min(read.bytes_max, plan_.partition_bytes_max);
-      bytes_wanted += read.bytes_max;
+    for (size_t i = 0; i < reads_.size(); ++i) {
+      reads_[i].bytes_max = plan_.PartitionBytesMax(partitions_[i].request->partition_max_bytes);
+      reads_[i].offsets_only = prefetched_.contains(i);
     }
     LongPoll poll = plan_.poll;
-    if (plan_.reads_first || has_invalid_partition_) {
-      const size_t bytes_max = plan_.bytes_max;
-      context_.HoldResponseMemory(std::min(bytes_wanted, bytes_max));
+    const bool must_not_wait = has_invalid_partition_ || !prefetched_.empty();
+    if (plan_.reads_first || must_not_wait) {
+      const size_t prefetched_bytes = PrefetchedBytes();
+      const size_t bytes_max = plan_.bytes_max - std::min(plan_.bytes_max, prefetched_bytes);
+      context_.HoldResponseMemory(prefetched_bytes + ReadBytesMax(reads, bytes_max));
       co_await reader.ReadAvailable(reads, bytes_max);
       poll.wait = wait_end - context_.loop().Now();
-      if (poll.wait <= Duration::zero() || has_invalid_partition_ || NeedsNoWait()) co_return;
+      if (poll.wait <= Duration::zero() || must_not_wait || NeedsNoWait()) co_return;
       for (PartitionRead& read : reads) read.result = {};
       context_.HoldResponseMemory(0);
     }
@@ -99,57 +120,112 @@ class FetchOperation {
     return bytes;
   }
 
-  Task<void> Transcode() {
-    EventLoop& loop = context_.loop();
-    context_.connection().lagging_partitions = 0;
-    size_t next_yield = kTranscodedBytesPerYield;
+  // ---- Encoding
+
+  Task<void> Encode() {
+    FetchEncoder encoder(
+        context_.loop(),
+        {.bytes_max = plan_.bytes_max, .initial_bytes = PrefetchedBytes(), .compression = context_.settings().fetch_compression});
     for (size_t i = 0; i < reads_.size(); ++i) {
-      if (response_bytes_ >= next_yield) {
-        next_yield = response_bytes_ + kTranscodedBytesPerYield;
-        co_await Yield(loop);
+      PartitionRead& read = reads_[i];
+      if (!read.result.error.ok()) {
+        partitions_[i].response->error_code = ToKafkaError(read.result.error, ErrorScope::kFetch);
+      } else if (read.offsets_only) {
+        const wire::FetchedRecords& transcoded = prefetched_.at(i).transcoded;
+        context_.connection().read_ahead.CountUsed(transcoded.records.size());
+        FillResponse(read, transcoded, partitions_[i]);
+      } else {
+        const Result<wire::FetchedRecords> transcoded = co_await encoder.Encode(read);
+        if (transcoded.ok()) FillResponse(read, *transcoded, partitions_[i]);
+        else ReportCorruption(read, transcoded.status(), partitions_[i]);
       }
-      TranscodePartition(reads_[i], *results_[i]);
     }
     context_.HoldResponseMemory(response_bytes_);
+    context_.connection().lagging_partitions = lagging_partitions_;
   }
 
-  // Releases the node's response.
-  void TranscodePartition(PartitionRead& read, wire::FetchResponsePartition& result) {
-    const client::FetchedMessage fetched = std::exchange(read.result, {});
-    result.error_code = ToKafkaError(fetched.error, ErrorScope::kFetch);
-    if (!fetched.error.ok()) return;
-    const wire::FetchOptions options{.fetch_offset = read.offset,
-                                     .end_offset = fetched.next_offset,
-                                     .bytes_max = plan_.bytes_max - std::min(plan_.bytes_max, response_bytes_),
-                                     .at_least_one = response_bytes_ == 0,
-                                     .compress_lz4 = context_.settings().fetch_compression == FetchCompression::kLz4};
-    wire::FetchedRecords transcoded{.next_offset = read.offset};
-    if (fetched.next_offset > read.offset && options.bytes_max > 0) {
-      Result<wire::FetchedRecords> records = wire::TranscodeFetched(fetched.batches, options);
-      if (!records.ok()) {
-        context_.LogWarning("cannot serve topic " + Escaped(read.topic) + " partition " + std::to_string(read.partition) + ": " +
-                            std::string(records.status().message()));
-        result.error_code = wire::ErrorCode::kCorruptMessage;
-        return;
-      }
-      transcoded = *std::move(records);
+  void FillResponse(const PartitionRead& read, const wire::FetchedRecords& transcoded, Partition& partition) {
+    partition.response->high_watermark = read.result.high_watermark;
+    partition.response->last_stable_offset = read.result.high_watermark;
+    partition.response->log_start_offset = read.result.log_start_offset;
+    partition.response->records = transcoded.records;
+    response_bytes_ += transcoded.records.size();
+    if (transcoded.next_offset >= read.result.high_watermark) return;
+    partition.next_offset = transcoded.next_offset;
+    ++lagging_partitions_;
+  }
+
+  void ReportCorruption(const PartitionRead& read, const Status& status, Partition& partition) {
+    context_.LogWarning("cannot serve topic " + Escaped(read.topic) + " partition " + std::to_string(read.partition) + ": " +
+                        std::string(status.message()));
+    partition.response->error_code = wire::ErrorCode::kCorruptMessage;
+  }
+
+  // ---- Read-ahead
+
+  FetchKey KeyAt(size_t index, int64_t offset) const {
+    return {.topic = std::string(reads_[index].topic),
+            .partition = reads_[index].partition,
+            .offset = offset,
+            .partition_max_bytes = partitions_[index].request->partition_max_bytes,
+            .max_bytes = request_.max_bytes,
+            .isolation_level = request_.isolation_level};
+  }
+
+  Task<void> TakeReadAhead() {
+    std::vector<FetchKey> keys;
+    if (reads_.size() <= kReadAheadPartitionsMax) {
+      keys.reserve(reads_.size());
+      for (size_t i = 0; i < reads_.size(); ++i) keys.push_back(KeyAt(i, reads_[i].offset));
     }
-    result.high_watermark = fetched.high_watermark;
-    result.last_stable_offset = fetched.high_watermark;
-    result.log_start_offset = fetched.log_start_offset;
-    result.records = std::move(transcoded.records);
-    response_bytes_ += result.records.size();
-    if (transcoded.next_offset < fetched.high_watermark) ++*context_.connection().lagging_partitions;
+    ReadAhead& read_ahead = context_.connection().read_ahead;
+    ReadAhead::Taken taken = co_await read_ahead.Take(keys);
+    sequential_ = taken.sequential;
+    prefetched_ = std::move(taken.records);
+  }
+
+  size_t PrefetchedBytes() const {
+    size_t bytes = 0;
+    for (const auto& [index, prefetched] : prefetched_) bytes += prefetched.transcoded.records.size();
+    return bytes;
+  }
+
+  // A partition whose check failed is not stale: it gets the error.
+  bool HasStalePrefetchedRecords() const {
+    for (const auto& [index, prefetched] : prefetched_) {
+      if (reads_[index].result.error.ok() && !prefetched.IsCurrent(reads_[index])) return true;
+    }
+    return false;
+  }
+
+  void StartReadAhead() {
+    if (reads_.size() > kReadAheadPartitionsMax) return;
+    std::vector<FetchKey> keys;
+    for (size_t i = 0; i < partitions_.size(); ++i) {
+      if (partitions_[i].next_offset.has_value()) keys.push_back(KeyAt(i, *partitions_[i].next_offset));
+    }
+    ReadAhead& read_ahead = context_.connection().read_ahead;
+    const ReadAheadConditions conditions{.sequential = sequential_,
+                                         .lagging_partitions = lagging_partitions_,
+                                         .response_bytes = response_bytes_,
+                                         .free_memory_bytes = context_.free_response_bytes(),
+                                         .used_memory_bytes = context_.used_response_bytes()};
+    if (!ShouldReadAhead(conditions)) return read_ahead.Expect(keys);
+    const FetchPlan plan = PlanFetch(request_, {.partitions = keys.size(), .free_memory_bytes = conditions.free_memory_bytes});
+    read_ahead.Start(std::move(keys), plan, context_.caller());
   }
 
   Context& context_;
   const wire::FetchRequest& request_;
   wire::FetchResponse response_;
   std::vector<PartitionRead> reads_;
-  std::vector<wire::FetchResponsePartition*> results_;  // in `response_`, one per read
+  std::vector<Partition> partitions_;               // one per read
+  std::map<size_t, PrefetchedRecords> prefetched_;  // by index in `reads_`
+  bool sequential_ = false;
   bool has_invalid_partition_ = false;
   FetchPlan plan_;
   size_t response_bytes_ = 0;
+  size_t lagging_partitions_ = 0;
 };
 
 }  // namespace

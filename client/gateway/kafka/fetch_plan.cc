@@ -6,6 +6,10 @@
 
 namespace flotilla::gateway::kafka {
 
+size_t FetchPlan::PartitionBytesMax(int32_t requested) const {
+  return std::min(static_cast<size_t>(std::max(requested, 1)), partition_bytes_max);
+}
+
 FetchPlan PlanFetch(const wire::FetchRequest& request, const FetchConditions& conditions) {
   FetchPlan plan;
   const size_t affordable = std::clamp(conditions.free_memory_bytes / kFetchShareOfFreeMemory, kUnbudgetedFetchBytes, kFetchBytesMax);
@@ -19,6 +23,11 @@ FetchPlan PlanFetch(const wire::FetchRequest& request, const FetchConditions& co
   plan.poll.bytes_min = std::min({static_cast<size_t>(request.min_bytes), kFetchMinBytesMax, plan.bytes_max});
   plan.poll.bytes_max = std::min(std::max(plan.poll.bytes_min, kUnbudgetedFetchBytes), plan.bytes_max);
   return plan;
+}
+
+bool ShouldReadAhead(const ReadAheadConditions& conditions) {
+  return conditions.sequential && conditions.lagging_partitions > 0 && conditions.response_bytes >= kReadAheadResponseBytesMin &&
+         conditions.free_memory_bytes >= conditions.used_memory_bytes;
 }
 
 }  // namespace flotilla::gateway::kafka

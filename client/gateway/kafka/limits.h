@@ -33,6 +33,12 @@ inline constexpr size_t kFetchShareOfFreeMemory = 4;
 inline constexpr size_t kUnbudgetedFetchBytes = size_t{128} << 10;
 // A larger fetch.min.bytes counts as this. It raises what a long poll reads.
 inline constexpr size_t kFetchMinBytesMax = size_t{1} << 20;
+// Only a response of this size is followed by a read-ahead. For a smaller one, checking the records costs as much as reading them.
+inline constexpr size_t kReadAheadResponseBytesMin = size_t{512} << 10;
+// A request with more partitions gets no read-ahead, because a connection keeps their names between requests.
+inline constexpr size_t kReadAheadPartitionsMax = 1'000;
+// A read-ahead is discarded if the client has not asked for it after this time.
+inline constexpr Duration kReadAheadTimeout = std::chrono::seconds(2);
 // The nodes' limit for a long poll.
 inline constexpr Duration kFetchWaitMax = std::chrono::seconds(60);
 // The entries of ConnectionState::failed_first_batches. A client chooses their names.

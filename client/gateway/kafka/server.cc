@@ -20,6 +20,10 @@ void Server::Collect(http::MetricWriter& writer) const {
   writer.Counter("flotilla_gateway_kafka_sent_bytes_total", "Bytes of responses.", {}, static_cast<double>(metrics_.sent_bytes));
   writer.Counter("flotilla_gateway_kafka_connection_errors_total", "Connections that the gateway closed because of an error.", {},
                  static_cast<double>(metrics_.closed_on_error));
+  writer.Counter("flotilla_gateway_kafka_read_ahead_bytes_total", "Bytes of records that were read before a Fetch request asked for them.",
+                 {}, static_cast<double>(state_.read_ahead.read_bytes));
+  writer.Counter("flotilla_gateway_kafka_read_ahead_used_bytes_total", "Bytes of read-ahead that Fetch responses returned.", {},
+                 static_cast<double>(state_.read_ahead.used_bytes));
   writer.Gauge("flotilla_gateway_kafka_request_memory_bytes", "The used part of limits.request_memory.", {},
                static_cast<double>(state_.request_memory.used_bytes()));
   writer.Gauge("flotilla_gateway_kafka_response_memory_bytes", "The used part of limits.response_memory.", {},

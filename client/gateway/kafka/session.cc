@@ -50,7 +50,14 @@ Session::Session(ListenerState& listener, const DispatchTable& table, RequestMet
       table_(table),
       metrics_(metrics),
       socket_(socket),
-      connection_{.peer = socket.peer(), .produce_streams = ProduceStreams(loop_, listener.services.cluster.nodes())},
+      connection_{.peer = socket.peer(),
+                  .produce_streams = ProduceStreams(loop_, listener.services.cluster.nodes()),
+                  .read_ahead = ReadAhead({.loop = loop_,
+                                           .settings = listener.services.settings,
+                                           .cluster = listener.services.cluster,
+                                           .metadata = listener.services.metadata,
+                                           .memory = listener.response_memory,
+                                           .counters = listener.read_ahead})},
       authentication_deadline_(loop_.Now() + kAuthenticationTimeout),
       last_active_(loop_.Now()),
       request_ended_(loop_) {}
@@ -71,6 +78,8 @@ Task<void> Session::Run(std::stop_token stop) {
   reading_.request_stop();
   const Timer drain_timeout(loop_, loop_.Now() + kDrainTimeout, RequestStop{&draining_});
   co_await requests.Join();
+  ReadAhead& read_ahead = connection_.read_ahead;
+  co_await read_ahead.Close();
 }
 
 // A certificate that maps to no user leaves the connection unauthenticated: the client may still use SASL.

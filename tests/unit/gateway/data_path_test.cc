@@ -54,6 +54,24 @@ TEST(FetchPlanTest, ALongPollWaitsForAtMostOneMebibyte) {
   EXPECT_EQ(plan.poll.bytes_max, kOneMiB);
 }
 
+TEST(FetchPlanTest, OnlyALaggingSequentialConsumerOfLargeResponsesGetsAReadAhead) {
+  EXPECT_TRUE(ShouldReadAhead({.sequential = true, .lagging_partitions = 1, .response_bytes = kOneMiB}));
+  EXPECT_FALSE(ShouldReadAhead({.sequential = false, .lagging_partitions = 1, .response_bytes = kOneMiB}));
+  EXPECT_FALSE(ShouldReadAhead({.sequential = true, .lagging_partitions = 0, .response_bytes = kOneMiB}));
+  EXPECT_FALSE(ShouldReadAhead({.sequential = true, .lagging_partitions = 1, .response_bytes = 128 * kOneKiB}));
+}
+
+TEST(FetchPlanTest, AReadAheadNeedsHalfOfTheResponseMemoryToBeFree) {
+  ReadAheadConditions conditions{.sequential = true,
+                                 .lagging_partitions = 1,
+                                 .response_bytes = kOneMiB,
+                                 .free_memory_bytes = 32 * kOneMiB,
+                                 .used_memory_bytes = 32 * kOneMiB};
+  EXPECT_TRUE(ShouldReadAhead(conditions));
+  ++conditions.used_memory_bytes;
+  EXPECT_FALSE(ShouldReadAhead(conditions));
+}
+
 TEST(ProduceEncodingTest, ProtobufParsesThePieces) {
   v1::RecordSet records;
   records.add_records()->set_value(std::string(300, 'v'));
