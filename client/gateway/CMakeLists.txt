@@ -12,6 +12,7 @@ flotilla_library(
           net/logging.cc
           net/memory_budget.cc
           net/peer_certificate.cc
+          net/port_monitor.cc
           net/socket.cc
           net/status_server.cc
           net/tls_context.cc

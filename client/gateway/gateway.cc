@@ -136,7 +136,7 @@ std::string Gateway::ReadyLine() const {
 void Gateway::Collect(http::MetricWriter& writer) {
   const http::Labels labels = {{.name = "listener", .value = "kafka"}};
   const ListenerCounters& counters = kafka_listener_->counters();
-  writer.Gauge("flotilla_gateway_connections", "Open client connections.", labels, static_cast<double>(kafka_listener_->connections()));
+  writer.Gauge("flotilla_gateway_connections", "Open client connections.", labels, static_cast<double>(counters.open));
   writer.Counter("flotilla_gateway_connections_accepted_total", "Accepted connections.", labels, static_cast<double>(counters.accepted));
   writer.Counter("flotilla_gateway_connections_rejected_total", "Connections closed at limits.max_connections.", labels,
                  static_cast<double>(counters.rejected));

@@ -1,5 +1,6 @@
 """Several gateways are one Kafka cluster: broker ids, the cluster id, and gateways that start, stop and die."""
 import base64
+import socket
 import subprocess
 import unittest
 import urllib.error
@@ -7,7 +8,7 @@ import uuid
 
 from flotilla.v1 import cluster_pb2
 from gateway_scene import GatewayCluster, GatewayScene, consume, produce
-from kafka_wire import Api, KafkaConnection, array
+from kafka_wire import Api, KafkaConnection, array, string
 from nodes import PATIENCE_S, gateway_program, wait_until
 from ports import free_ports
 from scene import long_scene, main
@@ -26,12 +27,50 @@ def wait_until_it_lists(gateway, listed):
     wait_until(f"gateway {gateway.number} lists {expected}", lambda: describe_cluster(gateway)[0] == expected)
 
 
+def coordinator_ids(gateway):
+    """The brokers that FindCoordinator v0 names for 32 groups."""
+    with KafkaConnection(gateway.address) as connection:
+        responses = [connection.call(Api.FindCoordinator, 0, string(f"group{number}")) for number in range(32)]
+    return {broker_id for error, broker_id in ((response.int16(), response.int32()) for response in responses) if error == 0}
+
+
+def wait_until_it_monitors(gateway, address):
+    wait_until(f"gateway {gateway.number} monitors {address}", lambda: f"accepts connections: address={address}\n" in gateway.log())
+
+
 class DiscoveryTest(GatewayScene):
     GATEWAYS = 2
 
     def setUp(self):
         super().setUp()
         self.addCleanup(self.cluster.heal)
+
+    def register(self, broker_id, address):
+        """Without a session, so the registration never expires."""
+        key = f"/flotilla.gateways/live/{broker_id}"
+        self.flotilla("kv", "put", key, address)
+        self.addCleanup(self.flotilla, "kv", "delete", key)
+
+    def test_a_killed_gateway_is_omitted_while_it_is_still_registered(self):
+        victim = self.extra_gateway({"kafka": {"broker_id": 80}})
+        self.register(80, victim.address)
+        wait_until_it_monitors(self.gateway, victim.address)
+        self.assertEqual(coordinator_ids(self.gateway), {1, 2, 80})
+        victim.kill()
+        wait_until_it_lists(self.gateway, self.gateways[:2])
+        self.assertEqual(coordinator_ids(self.gateway), {1, 2})
+        self.assertIn(victim.address, self.flotilla("kv", "list", "/flotilla.gateways/live/"))
+        victim.start()
+        wait_until_it_lists(self.gateway, self.gateways)
+
+    def test_a_gateway_that_was_never_reachable_is_listed(self):
+        refusing, accepting = self.enterContext(socket.socket()), self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        refusing.bind(("127.0.0.1", 0))
+        unreachable, reachable = ("%s:%d" % port.getsockname() for port in (refusing, accepting))
+        self.register(81, unreachable)
+        self.register(82, reachable)
+        wait_until_it_monitors(self.gateway, reachable)  # the other monitor started earlier
+        self.assertEqual(describe_cluster(self.gateway)[0].get(81), unreachable)
 
     def test_all_gateways_report_the_same_brokers_and_cluster_id(self):
         first, second = self.gateways

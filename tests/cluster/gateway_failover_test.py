@@ -1,7 +1,9 @@
 """Gateways and nodes fail under an idempotent producer and a consumer. Every record is written once and read once, in order."""
-from confluent_kafka import TopicPartition
+from confluent_kafka import KafkaError, TopicPartition
 
+from flotilla.v1 import cluster_pb2
 from gateway_scene import GatewayScene, consume, produce
+from kafka_wire import Api, array, string
 from nodes import PATIENCE_S, wait_until
 from scene import long_scene, main
 
@@ -83,6 +85,39 @@ class ClusterFailoverTest(FailoverScene):
 @long_scene
 class LeaderlessPartitionTest(GatewayScene):
     NODES = 3
+
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(self.cluster.heal)
+
+    def kafka_partition(self):
+        """(error, leader, replicas, ISR) of the topic's first partition, from Metadata v0."""
+        response = self.raw_connection().call(Api.Metadata, 0, array([string(self.topic)]))
+        response.array(lambda: (response.int32(), response.string(), response.int32()))
+        self.assertEqual((response.int32(), response.int16(), response.string()), (1, 0, self.topic))
+        _count, error, _index = response.int32(), response.int16(), response.int32()
+        return error, response.int32(), response.array(response.int32), response.array(response.int32)
+
+    def test_metadata_reports_a_missing_leader_only_after_the_time_of_an_election(self):
+        self.create_topic(replication_factor=1)
+        lost = self.cluster.leader_of(self.topic)
+        lost.kill()
+        request = cluster_pb2.GetMetadataRequest(topics=[{"name": self.topic}])
+        for node in self.cluster.others(lost):
+            wait_until(
+                f"node {node.number} knows no leader",
+                lambda: node.client.cluster.GetMetadata(request, timeout=2).topics[0].partitions[0].leader_node_id == 0,
+            )
+        self.assertEqual(self.kafka_partition(), (0, 1, [1], [1]))
+        wait_until("the partition is offline", lambda: self.kafka_partition() == (KafkaError.LEADER_NOT_AVAILABLE, -1, [1], []))
+
+    def test_the_isr_shrinks_while_a_node_is_dead(self):
+        self.create_topic(replication_factor=3)
+        self.assertEqual(self.kafka_partition(), (0, 1, [1, 1, 1], [1, 1, 1]))
+        self.nodes[2].kill()
+        wait_until("the ISR has two entries", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1]))
+        self.cluster.heal()
+        wait_until("the ISR is complete", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1, 1]))
 
     def test_a_partition_without_a_leader_stops_no_other_partition(self):
         self.create_topic(partitions=3, replication_factor=1)

@@ -114,6 +114,8 @@ class GatewayTopicsTest(GatewayScene):
         self.assertEqual(self.create(replication_factor=2), 0)
         self.assertEqual(self.native_topic().replication_factor, 3)
         self.assertEqual(self.described()["min.insync.replicas"].value, "2")
+        partition = self.producer().list_topics(self.topic, PATIENCE_S).topics[self.topic].partitions[0]
+        self.assertEqual((partition.replicas, partition.isrs), ([partition.leader] * 3, [partition.leader] * 3))
 
     def test_a_refused_or_validated_topic_is_not_created(self):
         self.assertEqual(self.create(replication_factor=5), INVALID_REPLICATION_FACTOR)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <set>
 #include <utility>
 
 #include "client/cpp/coordination.h"
@@ -16,8 +17,10 @@ namespace {
 constexpr char kRegistryRoot[] = "/flotilla.gateways";
 constexpr std::string_view kIdsPrefix = "/flotilla.gateways/ids/";
 constexpr std::string_view kLivePrefix = "/flotilla.gateways/live/";
-// Clients are sent to a dead gateway for this long. A session survives two lost renewals.
+// Clients are sent to a frozen gateway, or to one on a failed host, for this long. A session survives two lost renewals.
 constexpr int32_t kRegistrationTtlMs = 8'000;
+// A gateway that is still registered this long after its port closed is renewing its session, so it is alive behind a firewall.
+constexpr Duration kClosedPortTimeout = 4 * std::chrono::milliseconds(kRegistrationTtlMs);
 constexpr Duration kRefreshInterval = std::chrono::seconds(1);
 constexpr Duration kRegistryCallTimeout = std::chrono::seconds(2);
 
@@ -71,13 +74,17 @@ Task<client::Error> GatewayRegistry::Register(std::stop_token stop) {
 
 Task<void> GatewayRegistry::Maintain(std::stop_token stop) {
   Caller caller = Caller::Gateway(stop);
+  TaskGroup monitor_tasks(loop_);
   while (true) {
+    UpdateMonitors(monitor_tasks);
     const bool running = co_await Sleep(loop_, kRefreshInterval, stop);
     if (!running) break;
     const client::Error error = co_await Refresh(caller);
     LOG_IF(WARNING, !error.ok() && !stop.stop_requested() && log_limiter_.Allow(std::string(error.reason())))
         << "cannot refresh the list of gateways: " << error;
   }
+  for (auto& row : monitors_) row.second.stop.request_stop();
+  co_await monitor_tasks.Join();
   co_await Deregister();
 }
 
@@ -118,7 +125,7 @@ Task<client::Error> GatewayRegistry::Refresh(Caller& caller) {
   if (!renewed.ok()) co_return renewed;
   const client::Result<Entries> entries = co_await Read(caller, kLivePrefix);
   if (!entries.ok()) co_return entries.error();
-  SetLive(*entries);
+  SetPeers(*entries);
   // A key from before a restart belongs to the old session, and is replaced.
   if (registered_ && entries->contains(self_.broker_id)) co_return client::Error();
   co_return co_await PutLiveKey(caller);
@@ -183,8 +190,8 @@ Task<void> GatewayRegistry::Deregister() {
   LOG_IF(WARNING, !error.ok()) << "cannot deregister; the registration will expire: " << error;
 }
 
-void GatewayRegistry::SetLive(const Entries& entries) {
-  std::vector<GatewayInfo> gateways(1, self_);
+void GatewayRegistry::SetPeers(const Entries& entries) {
+  peers_.clear();
   for (const auto& [id, value] : entries) {
     const std::optional<GatewayInfo> other = ParseRegistration(id, value);
     if (!other.has_value()) continue;
@@ -196,7 +203,40 @@ void GatewayRegistry::SetLive(const Entries& entries) {
     }
     // Remote clients cannot reach a gateway that somebody runs on loopback against the same cluster.
     if (config::IsLoopback(other->address.host) && !config::IsLoopback(self_.address.host)) continue;
-    gateways.push_back(*other);
+    peers_.push_back(*other);
+  }
+  UpdateLive();
+}
+
+void GatewayRegistry::UpdateMonitors(TaskGroup& tasks) {
+  std::set<std::string> addresses;
+  for (const GatewayInfo& peer : peers_) {
+    const std::string address = config::ToString(peer.address);
+    addresses.insert(address);
+    if (monitors_.contains(address)) continue;
+    PortMonitorOptions options{.address = peer.address,
+                               .closed_timeout = kClosedPortTimeout,
+                               .on_change = [this, address](PortState state) { OnPortChange(address, state); }};
+    tasks.Spawn(MonitorPort(loop_, std::move(options), monitors_[address].stop.get_token()));
+  }
+  for (auto& [address, monitor] : monitors_) {
+    if (!addresses.contains(address)) monitor.stop.request_stop();
+  }
+  std::erase_if(monitors_, [](const auto& row) { return row.second.stop.stop_requested(); });
+}
+
+void GatewayRegistry::OnPortChange(const std::string& address, PortState state) {
+  LOG_IF(INFO, state == PortState::kOpen) << "another gateway accepts connections: address=" << address;
+  LOG_IF(INFO, state == PortState::kClosed) << "another gateway refuses connections: address=" << address;
+  monitors_.at(address).state = state;
+  UpdateLive();
+}
+
+void GatewayRegistry::UpdateLive() {
+  std::vector<GatewayInfo> gateways(1, self_);
+  for (const GatewayInfo& peer : peers_) {
+    const auto monitor = monitors_.find(config::ToString(peer.address));
+    if (monitor == monitors_.end() || monitor->second.state != PortState::kClosed) gateways.push_back(peer);
   }
   std::sort(gateways.begin(), gateways.end(), [](const GatewayInfo& a, const GatewayInfo& b) { return a.broker_id < b.broker_id; });
   LOG_IF(INFO, gateways != live_) << "the live gateways changed: count=" << gateways.size();

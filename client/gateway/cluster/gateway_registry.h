@@ -4,6 +4,9 @@
 //
 //   /flotilla.gateways/ids/ID    persistent: the advertised address that has this broker id
 //   /flotilla.gateways/live/ID   ephemeral: the advertised address, then optionally a space and the rack
+//
+// A killed gateway stays registered until its session expires. Each gateway therefore monitors the advertised ports of the others, and
+// omits a gateway whose port has closed.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +18,7 @@
 #include <vector>
 
 #include "client/gateway/cluster/cluster.h"
+#include "client/gateway/net/port_monitor.h"
 #include "storage/service/address.h"
 
 namespace flotilla::gateway {
@@ -50,6 +54,10 @@ class GatewayRegistry {
 
  private:
   using Entries = std::map<int32_t, std::string>;  // values by broker id
+  struct Monitor {
+    std::stop_source stop;
+    PortState state = PortState::kUnknown;
+  };
 
   Task<client::Error> ClaimBrokerId(Caller& caller);
   Task<client::Error> Refresh(Caller& caller);
@@ -57,14 +65,19 @@ class GatewayRegistry {
   Task<client::Error> PutLiveKey(Caller& caller);
   Task<client::Result<Entries>> Read(Caller& caller, std::string_view prefix);
   Task<void> Deregister();
-  void SetLive(const Entries& entries);
+  void SetPeers(const Entries& entries);
+  void UpdateMonitors(TaskGroup& tasks);
+  void OnPortChange(const std::string& address, PortState state);
+  void UpdateLive();
 
   EventLoop& loop_;
   Cluster& cluster_;
   GatewayInfo self_;
   CallOptions call_options_;
-  std::string session_;      // "": none
-  bool registered_ = false;  // the live key was put under `session_`
+  std::string session_;                      // "": none
+  bool registered_ = false;                  // the live key was put under `session_`
+  std::vector<GatewayInfo> peers_;           // the other registered gateways
+  std::map<std::string, Monitor> monitors_;  // by advertised address
   std::vector<GatewayInfo> live_;
   LogLimiter log_limiter_;
 };

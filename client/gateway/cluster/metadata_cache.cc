@@ -1,6 +1,7 @@
 #include "client/gateway/cluster/metadata_cache.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 namespace flotilla::gateway {
@@ -10,11 +11,21 @@ constexpr Duration kMetadataMaxAge = std::chrono::seconds(5);
 // A stale entry is kept this long for its leader epochs. That is far longer than a node's metadata lags.
 constexpr Duration kMetadataRetention = std::chrono::minutes(10);
 constexpr int32_t kTopicsPerPage = 1'000;
+// An election takes one to two seconds, and twice that after a split vote.
+constexpr Duration kElectionTimeMax = std::chrono::seconds(5);
 
 void KeepNewerEpochs(const v1::TopicMetadata& known, v1::TopicMetadata* topic) {
   if (known.topic().topic().topic_id() != topic->topic().topic().topic_id()) return;
   for (int i = 0; i < std::min(known.partitions_size(), topic->partitions_size()); ++i) {
     topic->mutable_partitions(i)->set_leader_epoch(std::max(known.partitions(i).leader_epoch(), topic->partitions(i).leader_epoch()));
+  }
+}
+
+void MarkUnreachableReplicas(const std::set<int32_t>& dead_nodes, v1::TopicMetadata* topic) {
+  for (v1::Partition& partition : *topic->mutable_partitions()) {
+    for (v1::Replica& replica : *partition.mutable_replicas()) {
+      if (dead_nodes.contains(replica.node_id())) replica.set_state(v1::REPLICA_STATE_UNREACHABLE);
+    }
   }
 }
 
@@ -26,12 +37,19 @@ Task<client::Result<std::vector<TopicPointer>>> MetadataCache::Describe(Caller& 
   request.set_min_version(min_version_);
   request.set_page_size(kTopicsPerPage);
   std::vector<TopicPointer> found;
+  std::set<int32_t> dead_nodes;  // only the first page lists the nodes
   do {
     v1::GetMetadataResponse response;
     const client::Error error = co_await cluster_.Call(caller, request, response);
     if (!error.ok()) co_return error;
     cluster_.nodes().view().Learn(response);
-    for (v1::TopicMetadata& topic : *response.mutable_topics()) found.push_back(Store(std::move(topic), response.version()));
+    for (const v1::Node& node : response.nodes()) {
+      if (node.state() == v1::NODE_STATE_DEAD) dead_nodes.insert(node.node_id());
+    }
+    for (v1::TopicMetadata& topic : *response.mutable_topics()) {
+      MarkUnreachableReplicas(dead_nodes, &topic);
+      found.push_back(Store(std::move(topic), response.version()));
+    }
     request.set_page_token(response.next_page_token());
   } while (!request.page_token().empty());
   EvictUnused();
@@ -59,6 +77,13 @@ Task<void> MetadataCache::LearnLeaders(const std::vector<v1::LeaderHint>& hints,
   for (const v1::LeaderHint& hint : hints) cluster_.nodes().view().Learn(hint);
 }
 
+bool MetadataCache::IsOffline(const std::string& topic, int32_t partition) const {
+  const auto entry = entries_.find(topic);
+  if (entry == entries_.end()) return false;
+  const auto election = entry->second.elections.find(partition);
+  return election != entry->second.elections.end() && loop_.Now() >= election->second.deadline;
+}
+
 void MetadataCache::Invalidate(const std::string& name, int64_t metadata_version) {
   min_version_ = std::max(min_version_, metadata_version);
   if (const auto entry = entries_.find(name); entry != entries_.end()) entry->second.fresh_until = loop_.Now();
@@ -80,9 +105,22 @@ TopicPointer MetadataCache::Store(v1::TopicMetadata topic, int64_t metadata_vers
   }
   names_[topic.topic().topic().topic_id()] = topic.topic().topic().name();
   entry.topic = std::make_shared<const v1::TopicMetadata>(std::move(topic));
+  TrackElections(entry);
   // The call may have been in flight during an Invalidate.
   entry.fresh_until = loop_.Now() + (metadata_version >= min_version_ ? kMetadataMaxAge : Duration::zero());
   return entry.topic;
+}
+
+// A new epoch means that the partition had a leader in between, even if no response showed it.
+void MetadataCache::TrackElections(Entry& entry) const {
+  std::map<int32_t, Election> elections;
+  for (const v1::Partition& partition : entry.topic->partitions()) {
+    if (partition.leader_node_id() != 0) continue;
+    const auto known = entry.elections.find(partition.partition());
+    const bool continues = known != entry.elections.end() && known->second.leader_epoch == partition.leader_epoch();
+    elections[partition.partition()] = continues ? known->second : Election{partition.leader_epoch(), loop_.Now() + kElectionTimeMax};
+  }
+  entry.elections = std::move(elections);
 }
 
 void MetadataCache::EvictUnused() {

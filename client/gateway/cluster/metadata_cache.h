@@ -1,5 +1,6 @@
 // Topics and their partitions. Every answer also teaches the NodePool the partitions' leaders. Event loop thread only.
 // A partition's `leader_epoch` never decreases here, although a node's copy of the metadata may lag.
+// A replica on a dead node has the state UNREACHABLE.
 #pragma once
 
 #include <cstdint>
@@ -32,17 +33,26 @@ class MetadataCache {
   // `hints` outlives the task.
   Task<void> LearnLeaders(const std::vector<v1::LeaderHint>& hints, std::stop_token stop);
 
+  // True if the partition has had no leader for longer than an election takes, counted from the first response that showed none.
+  bool IsOffline(const std::string& topic, int32_t partition) const;
+
   // Call after creating, changing or deleting a topic, with the response's metadata version. Later answers include the change.
   void Invalidate(const std::string& name, int64_t metadata_version);
 
  private:
+  struct Election {
+    int64_t leader_epoch = 0;  // of the last leader
+    MonotonicTime deadline;
+  };
   struct Entry {
     TopicPointer topic;
     MonotonicTime fresh_until;
+    std::map<int32_t, Election> elections;  // of the partitions without a leader
   };
 
   TopicPointer Cached(const v1::TopicRef& topic) const;
   TopicPointer Store(v1::TopicMetadata topic, int64_t metadata_version);
+  void TrackElections(Entry& entry) const;
   void EvictUnused();
 
   EventLoop& loop_;

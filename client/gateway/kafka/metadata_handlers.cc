@@ -27,17 +27,32 @@ std::optional<std::string> RackOf(const GatewayInfo& gateway) {
   return gateway.rack.empty() ? std::nullopt : std::optional<std::string>(gateway.rack);
 }
 
-// A partition that has no leader among the nodes is reported so. Producers and consumers then avoid it, and it delays no other partition.
-wire::MetadataResponsePartition ToPartitionMetadata(const v1::Partition& partition, int32_t broker_id) {
+// Only a partition's leader knows which followers lag, so every voter on a live node counts.
+int32_t CountInSyncReplicas(const v1::Partition& partition) {
+  const auto in_sync = [](const v1::Replica& replica) {
+    return replica.role() == v1::REPLICA_ROLE_VOTER && replica.state() != v1::REPLICA_STATE_UNREACHABLE;
+  };
+  return static_cast<int32_t>(std::count_if(partition.replicas().begin(), partition.replicas().end(), in_sync));
+}
+
+// The leader's broker id is repeated for each replica. Tools compare the lengths of the lists with the replication factor and with
+// min.insync.replicas, and every id must be a listed broker. Other gateways' ids would be too few, and would mislead rack-aware assignors.
+//
+// During an election the gateway stays the leader: the nodes hold a request until the election ends, whereas LEADER_NOT_AVAILABLE uses up
+// a client's retries. An offline partition does get that error, so that clients avoid it and it delays no other partition.
+wire::MetadataResponsePartition DescribeKafkaPartition(Context& context, const v1::Topic& topic, const v1::Partition& partition) {
+  const std::string& name = topic.topic().name();
+  const int32_t broker_id = context.gateways().Pick(name, partition.partition()).broker_id;
+  const int32_t replicas = std::max(topic.replication_factor(), 1);
   wire::MetadataResponsePartition result{.partition_index = partition.partition(),
                                          .leader_id = broker_id,
-                                         .leader_epoch = static_cast<int32_t>(std::min<int64_t>(partition.leader_epoch(), INT32_MAX)),
-                                         .replica_nodes = {broker_id},
-                                         .isr_nodes = {broker_id}};
-  if (partition.leader_node_id() == 0) {
+                                         .leader_epoch = static_cast<int32_t>(std::min<int64_t>(partition.leader_epoch(), INT32_MAX))};
+  result.replica_nodes.assign(static_cast<size_t>(replicas), broker_id);
+  if (context.metadata().IsOffline(name, partition.partition())) {
     result.error_code = wire::ErrorCode::kLeaderNotAvailable;
     result.leader_id = -1;
-    result.isr_nodes.clear();
+  } else {
+    result.isr_nodes.assign(static_cast<size_t>(std::clamp(CountInSyncReplicas(partition), 1, replicas)), broker_id);
   }
   return result;
 }
@@ -182,8 +197,7 @@ class MetadataOperation {
     result.topic_id = ToKafkaUuid(reference.topic_id());
     result.partitions.reserve(static_cast<size_t>(topic.partitions_size()));
     for (const v1::Partition& partition : topic.partitions()) {
-      result.partitions.push_back(
-          ToPartitionMetadata(partition, context_.gateways().Pick(reference.name(), partition.partition()).broker_id));
+      result.partitions.push_back(DescribeKafkaPartition(context_, topic.topic(), partition));
     }
   }
 

@@ -11,6 +11,7 @@
 // Boost 1.74 uses std::exchange without including <utility>, so these follow the standard headers.
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
@@ -59,6 +60,31 @@ Timer::Timer(EventLoop& loop, MonotonicTime deadline, std::function<void()> call
   state_->timer.async_wait([weak = std::weak_ptr<State>(state_)](const boost::system::error_code& /*cancelled*/) {
     if (const std::shared_ptr<State> state = weak.lock()) state->callback();
   });
+}
+
+struct HostLookup::State {
+  using Resolver = boost::asio::ip::tcp::resolver;
+
+  State(boost::asio::io_context& io, std::function<void(const std::string&)> on_result) : resolver(io), callback(std::move(on_result)) {}
+
+  void Finish(const Resolver::results_type& results) const {
+    for (const auto& result : results) {
+      if (result.endpoint().address().is_v4()) return callback(result.endpoint().address().to_string());
+    }
+    callback(results.empty() ? std::string() : results.begin()->endpoint().address().to_string());
+  }
+
+  Resolver resolver;
+  const std::function<void(const std::string&)> callback;
+};
+
+HostLookup::HostLookup(EventLoop& loop, const std::string& host, std::function<void(const std::string&)> callback)
+    : state_(std::make_shared<State>(loop.state_->io, std::move(callback))) {
+  state_->resolver.async_resolve(
+      host, "0",
+      [weak = std::weak_ptr<State>(state_)](const boost::system::error_code& /*error*/, const State::Resolver::results_type& results) {
+        if (const std::shared_ptr<State> state = weak.lock()) state->Finish(results);
+      });
 }
 
 struct Descriptor::State {

@@ -1,10 +1,11 @@
-// The event loop, with its timers and descriptors. event_loop.cc is the only file that includes Boost.Asio.
+// The event loop, with its timers, descriptors and DNS lookups. event_loop.cc is the only file that includes Boost.Asio.
 // Everything here runs on the thread that calls Run, except Post.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "storage/base/clock.h"
 
@@ -12,7 +13,7 @@ namespace flotilla::gateway {
 
 inline constexpr MonotonicTime kNoDeadline = MonotonicTime::max();
 
-// Outlives its timers and descriptors, and every thread that posts to it.
+// Outlives its timers, descriptors and lookups, and every thread that posts to it.
 class EventLoop {
  public:
   EventLoop();
@@ -33,6 +34,7 @@ class EventLoop {
 
  private:
   friend class Descriptor;
+  friend class HostLookup;
   friend class Timer;
   struct State;
 
@@ -46,6 +48,19 @@ class Timer {
   Timer(EventLoop& loop, MonotonicTime deadline, std::function<void()> callback);
   Timer(const Timer&) = delete;
   Timer& operator=(const Timer&) = delete;
+
+ private:
+  struct State;
+  const std::shared_ptr<State> state_;
+};
+
+// Resolves a host on a background thread. Calls `callback` with its first IPv4 address, else its first IPv6 address, else "", unless
+// the lookup is destroyed first.
+class HostLookup {
+ public:
+  HostLookup(EventLoop& loop, const std::string& host, std::function<void(const std::string&)> callback);
+  HostLookup(const HostLookup&) = delete;
+  HostLookup& operator=(const HostLookup&) = delete;
 
  private:
   struct State;

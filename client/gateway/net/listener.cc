@@ -120,27 +120,35 @@ int Listener::AcceptOne(Protocol& protocol, const std::stop_token& stop) {
         << "rejecting connections at the limit: listener=" << config::ToString(address()) << " limit=" << options_.connections_max;
     return 0;
   }
-  ++counters_.accepted;
   SetConnectionOptions(fd);
   connections_.Spawn(Serve(protocol, fd, AddressOf(peer, length), stop));
   return 0;
 }
 
 Task<void> Listener::Serve(Protocol& protocol, int fd, config::Address peer, std::stop_token stop) {
-  Socket socket(loop_, fd, peer);
-  if (options_.tls != nullptr) {
-    TlsContext& context = *options_.tls;
-    const MonotonicTime deadline = loop_.Now() + options_.handshake_timeout;
-    const Status handshake = co_await socket.AcceptTls(context, stop, deadline);
-    if (handshake.reason() == Reason::kCancelled) co_return;
-    if (!handshake.ok()) {
-      ++counters_.failed_handshakes;
-      LOG_IF(WARNING, log_limiter_.Allow(peer.host))
-          << "TLS handshake failed: client=" << config::ToString(peer) << " error=" << Escaped(handshake.message());
-      co_return;
-    }
+  Socket socket(loop_, fd, std::move(peer));
+  const MonotonicTime first_byte_deadline = loop_.Now() + kFirstByteTimeout;
+  const MonotonicTime handshake_deadline = loop_.Now() + options_.handshake_timeout;
+  const IoStatus first_byte = co_await socket.AwaitFirstByte(stop, first_byte_deadline);
+  if (first_byte == IoStatus::kClosed || first_byte == IoStatus::kCancelled) co_return;
+  ++counters_.accepted;
+  ++counters_.open;
+  const bool established = co_await Handshake(socket, stop, handshake_deadline);
+  if (established) {
+    co_await protocol.Serve(socket, stop);
   }
-  co_await protocol.Serve(socket, stop);
+  --counters_.open;
+}
+
+Task<bool> Listener::Handshake(Socket& socket, std::stop_token stop, MonotonicTime deadline) {
+  if (options_.tls == nullptr) co_return true;
+  TlsContext& context = *options_.tls;
+  const Status status = co_await socket.AcceptTls(context, stop, deadline);
+  if (status.ok() || status.reason() == Reason::kCancelled) co_return status.ok();
+  ++counters_.failed_handshakes;
+  LOG_IF(WARNING, log_limiter_.Allow(socket.peer().host))
+      << "TLS handshake failed: client=" << config::ToString(socket.peer()) << " error=" << Escaped(status.message());
+  co_return false;
 }
 
 }  // namespace flotilla::gateway

@@ -11,6 +11,9 @@
 
 namespace flotilla::gateway {
 
+// A connection is counted and served from its first byte, or after this time. One that closes earlier is a TCP health check.
+inline constexpr Duration kFirstByteTimeout = std::chrono::seconds(5);
+
 class Protocol {
  public:
   virtual ~Protocol() = default;
@@ -29,6 +32,7 @@ struct ListenerOptions {
 };
 
 struct ListenerCounters {
+  uint64_t open = 0;
   uint64_t accepted = 0;
   uint64_t rejected = 0;
   uint64_t failed_handshakes = 0;
@@ -44,7 +48,6 @@ class Listener {
 
   // With the bound port.
   const config::Address& address() const { return options_.address; }
-  size_t connections() const { return connections_.size(); }
   const ListenerCounters& counters() const { return counters_; }
 
  private:
@@ -52,6 +55,8 @@ class Listener {
   // Returns accept's errno, or 0.
   int AcceptOne(Protocol& protocol, const std::stop_token& stop);
   Task<void> Serve(Protocol& protocol, int fd, config::Address peer, std::stop_token stop);
+  // False: the connection has to be closed. `socket` outlives the task.
+  Task<bool> Handshake(Socket& socket, std::stop_token stop, MonotonicTime deadline);
 
   EventLoop& loop_;
   const ListenerOptions options_;

@@ -42,6 +42,17 @@ Socket::~Socket() {
   ERR_clear_error();
 }
 
+Task<IoStatus> Socket::AwaitFirstByte(std::stop_token stop, MonotonicTime deadline) {
+  while (true) {
+    char byte = 0;
+    const ssize_t result = ::recv(descriptor_.fd(), &byte, 1, MSG_PEEK);
+    if (result > 0) co_return IoStatus::kOk;
+    const Attempt attempt{.closed = !WouldBlock(result)};
+    const IoStatus status = co_await AwaitRetry(attempt, stop, deadline);
+    if (status != IoStatus::kOk) co_return status;
+  }
+}
+
 Task<Status> Socket::AcceptTls(TlsContext& context, std::stop_token stop, MonotonicTime deadline) {
   trust_ = &context.trust();
   ssl_ = context.NewConnection();

@@ -35,6 +35,8 @@ class Socket {
   Socket(EventLoop& loop, int fd, config::Address peer);
   ~Socket();
 
+  // Waits until the peer has sent a byte, and does not consume it. For use before the first read or the TLS handshake.
+  Task<IoStatus> AwaitFirstByte(std::stop_token stop, MonotonicTime deadline);
   // Performs the TLS handshake. `context` outlives the socket. CANCELLED: the peer left, or `stop` was requested.
   Task<Status> AcceptTls(TlsContext& context, std::stop_token stop, MonotonicTime deadline);
 

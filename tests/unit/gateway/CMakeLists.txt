@@ -11,3 +11,4 @@ flotilla_test(
   LIBRARIES flotilla_gateway_program)
 
 flotilla_test(kafka_topic_configs_test SOURCES topic_configs_test.cc LIBRARIES flotilla_gateway_kafka)
+flotilla_test(gateway_port_monitor_test SOURCES port_monitor_test.cc LIBRARIES flotilla_gateway_net)
