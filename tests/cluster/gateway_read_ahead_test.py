@@ -11,9 +11,9 @@ from nodes import wait_until
 from scene import long_scene, main
 
 READ_AHEAD_TIMEOUT_S = 2
-RECORD_BYTES = 100_000
+RECORD_BYTES = 400_000
 BATCH_RECORDS = 6
-ONE_BATCH_BYTES = 650_000
+ONE_BATCH_BYTES = 2_600_000  # only responses of 2 MiB are followed by a read-ahead
 READ_AHEAD_OFFSET = 2 * BATCH_RECORDS
 
 
@@ -76,10 +76,10 @@ class ReadAheadTest(ReadAheadSteps, GatewayScene):
 
     def test_a_lower_limit_applies_at_once(self):
         self.start_read_ahead()
-        self.assertEqual(offsets_in(self.fetch(READ_AHEAD_OFFSET, max_bytes=250_000)), [12, 13])
+        self.assertEqual(offsets_in(self.fetch(READ_AHEAD_OFFSET, max_bytes=1_000_000)), [12, 13])
 
     def test_other_partitions_share_the_limit_with_the_read_ahead(self):
-        self.client.write(self.topic, *[b"b" * 30_000] * 3, partition=1)
+        self.client.write(self.topic, *[b"b" * 120_000] * 3, partition=1)
         self.start_read_ahead()
         first, second = raw_fetch(self.connection, [(self.topic, 0, READ_AHEAD_OFFSET), (self.topic, 1, 0)], max_bytes=ONE_BATCH_BYTES)
         self.assertEqual(offsets_in(first), list(range(12, 18)))

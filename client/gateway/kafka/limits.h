@@ -33,8 +33,8 @@ inline constexpr size_t kFetchShareOfFreeMemory = 4;
 inline constexpr size_t kUnbudgetedFetchBytes = size_t{128} << 10;
 // A larger fetch.min.bytes counts as this. It raises what a long poll reads.
 inline constexpr size_t kFetchMinBytesMax = size_t{1} << 20;
-// Only a response of this size is followed by a read-ahead. For a smaller one, checking the records costs as much as reading them.
-inline constexpr size_t kReadAheadResponseBytesMin = size_t{512} << 10;
+// Only a response of this size is followed by a read-ahead. Checking the records later costs the leader a round trip to a follower.
+inline constexpr size_t kReadAheadResponseBytesMin = size_t{2} << 20;
 // A request with more partitions gets no read-ahead, because a connection keeps their names between requests.
 inline constexpr size_t kReadAheadPartitionsMax = 1'000;
 // A read-ahead is discarded if the client has not asked for it after this time.

@@ -55,16 +55,16 @@ TEST(FetchPlanTest, ALongPollWaitsForAtMostOneMebibyte) {
 }
 
 TEST(FetchPlanTest, OnlyALaggingSequentialConsumerOfLargeResponsesGetsAReadAhead) {
-  EXPECT_TRUE(ShouldReadAhead({.sequential = true, .lagging_partitions = 1, .response_bytes = kOneMiB}));
-  EXPECT_FALSE(ShouldReadAhead({.sequential = false, .lagging_partitions = 1, .response_bytes = kOneMiB}));
-  EXPECT_FALSE(ShouldReadAhead({.sequential = true, .lagging_partitions = 0, .response_bytes = kOneMiB}));
-  EXPECT_FALSE(ShouldReadAhead({.sequential = true, .lagging_partitions = 1, .response_bytes = 128 * kOneKiB}));
+  EXPECT_TRUE(ShouldReadAhead({.sequential = true, .lagging_partitions = 1, .response_bytes = 2 * kOneMiB}));
+  EXPECT_FALSE(ShouldReadAhead({.sequential = false, .lagging_partitions = 1, .response_bytes = 2 * kOneMiB}));
+  EXPECT_FALSE(ShouldReadAhead({.sequential = true, .lagging_partitions = 0, .response_bytes = 2 * kOneMiB}));
+  EXPECT_FALSE(ShouldReadAhead({.sequential = true, .lagging_partitions = 1, .response_bytes = kOneMiB}));
 }
 
 TEST(FetchPlanTest, AReadAheadNeedsHalfOfTheResponseMemoryToBeFree) {
   ReadAheadConditions conditions{.sequential = true,
                                  .lagging_partitions = 1,
-                                 .response_bytes = kOneMiB,
+                                 .response_bytes = 2 * kOneMiB,
                                  .free_memory_bytes = 32 * kOneMiB,
                                  .used_memory_bytes = 32 * kOneMiB};
   EXPECT_TRUE(ShouldReadAhead(conditions));
