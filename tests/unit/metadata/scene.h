@@ -94,7 +94,7 @@ std::string Told(const Partition& partition);
 std::string ReasonOf(const Status& status);
 template <typename T>
 std::string ReasonOf(const Result<T>& result) {
-  return ReasonOf(result.status());
+  return metadata::ReasonOf(result.status());
 }
 template <typename T>
 std::string TextOf(const Result<T>& result) {
