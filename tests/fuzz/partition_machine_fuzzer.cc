@@ -97,7 +97,9 @@ FLOTILLA_FUZZ(input) {
     CHECK_GE(machine.last_stable_offset(), stable);
     CHECK_LE(machine.last_stable_offset(), machine.high_watermark());
   }
-  for (const storage::StateWrite& row : rows) CHECK(row.key != "checkpoint" || DecodeCheckpoint(row.value.view(), {}).ok());
+  for (const storage::StateWrite& row : rows) {
+    if (row.kind == storage::StateWrite::Kind::kPut && row.key == "checkpoint") CHECK(DecodeCheckpoint(row.value.view(), {}).ok());
+  }
   if (machine.fault().ok()) CHECK_LE(machine.log_start(), std::max(machine.high_watermark(), machine.log_start()));
   CheckTravels(machine, end);
 }
