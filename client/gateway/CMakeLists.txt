@@ -46,6 +46,8 @@ flotilla_library(
           kafka/committed_offset_handlers.cc kafka/group_admin_handlers.cc kafka/group_fields.cc kafka/group_handlers.cc
           kafka/consumer_group_handlers.cc
 
+          kafka/delayed_request_filter.cc kafka/transaction_admin_handlers.cc kafka/transaction_calls.cc kafka/transaction_handlers.cc
+
           kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_configs.cc kafka/topic_creation.cc kafka/topic_handlers.cc
           kafka/topic_settings.cc
 

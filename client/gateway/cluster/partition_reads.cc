@@ -28,8 +28,9 @@ struct FetchCall {
 
 int32_t ByteLimit(size_t bytes) { return static_cast<int32_t>(std::clamp<size_t>(bytes, 1, INT32_MAX)); }
 
-RawRequest EncodeFetchCall(const FetchCall& call) {
+RawRequest EncodeFetchCall(const FetchCall& call, bool read_committed) {
   v1::FetchRequest request;
+  request.set_isolation_level(read_committed ? v1::ISOLATION_LEVEL_READ_COMMITTED : v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
   request.set_min_bytes(ByteLimit(call.limits.bytes_min));
   request.set_max_bytes(ByteLimit(call.limits.bytes_max));
   request.set_max_wait_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(call.limits.wait).count()));
@@ -55,6 +56,13 @@ std::string_view BytesField(std::string_view message, uint32_t field) {
   return {};
 }
 
+std::optional<int64_t> NumberField(std::string_view message, uint32_t field) {
+  for (client::WireWalk walk(message); walk.Next();) {
+    if (walk.field() == field && !walk.is_bytes()) return walk.number();
+  }
+  return std::nullopt;
+}
+
 // Sets the results of `reads`, and appends the response's leader hints.
 client::Error DecodeFetchResponse(const Bytes& response, std::span<PartitionRead* const> reads, std::vector<v1::LeaderHint>& hints) {
   size_t count = 0;
@@ -70,6 +78,7 @@ client::Error DecodeFetchResponse(const Bytes& response, std::span<PartitionRead
       PartitionRead& read = *reads[count++];
       read.result = message.ok() ? *std::move(message) : client::FetchedMessage{.error = message.error()};
       read.topic_id = BytesField(BytesField(field, v1::FetchedPartition::kTopicFieldNumber), v1::TopicRef::kTopicIdFieldNumber);
+      read.last_stable_offset = NumberField(field, v1::FetchedPartition::kLastStableOffsetFieldNumber).value_or(read.result.high_watermark);
     }
   }
   if (walk.ok() && count == reads.size()) return {};
@@ -104,8 +113,13 @@ std::vector<FetchCall> CallsPerTopic(const FetchCall& call) {
 // Calls that run concurrently. The first to end a long poll, or to return records, limits how long the others may take.
 class ConcurrentFetchCalls {
  public:
-  ConcurrentFetchCalls(EventLoop& loop, Cluster& cluster, Caller& caller)
-      : loop_(loop), cluster_(cluster), client_(caller), caller_(caller), on_stop_(caller.stop, RequestStop{&cancel_}) {
+  ConcurrentFetchCalls(EventLoop& loop, Cluster& cluster, Caller& caller, bool read_committed)
+      : loop_(loop),
+        cluster_(cluster),
+        read_committed_(read_committed),
+        client_(caller),
+        caller_(caller),
+        on_stop_(caller.stop, RequestStop{&cancel_}) {
     caller_.stop = cancel_.get_token();
   }
 
@@ -121,7 +135,7 @@ class ConcurrentFetchCalls {
 
  private:
   Task<void> RunOne(FetchCall call) {
-    const RawRequest request = EncodeFetchCall(call);
+    const RawRequest request = EncodeFetchCall(call, read_committed_);
     const CallOptions options{.timeout = kFetchCallTimeout, .wait = call.limits.wait, .address = call.address};
     Caller& caller = caller_;
     const client::Result<Bytes> response = co_await cluster_.CallRaw(caller, request, options);
@@ -150,6 +164,7 @@ class ConcurrentFetchCalls {
 
   EventLoop& loop_;
   Cluster& cluster_;
+  const bool read_committed_;
   Caller& client_;
   Caller caller_;  // the client, cancelled by `cancel_`
   std::stop_source cancel_;
@@ -174,7 +189,7 @@ Task<void> PartitionReader::ReadAvailable(std::span<PartitionRead> reads, size_t
     group.address = address;
     group.reads.push_back(&read);
   }
-  ConcurrentFetchCalls calls(loop_, cluster_, caller_);
+  ConcurrentFetchCalls calls(loop_, cluster_, caller_, read_committed_);
   const LongPoll limits{.bytes_max = bytes_max};
   const Task<void> run = calls.Run(CallsForGroups(leaders, limits));
   co_await run;
@@ -190,7 +205,7 @@ Task<void> PartitionReader::Poll(std::span<PartitionRead> reads, LongPoll poll) 
   FetchCall& group = node[address];
   group.address = address;
   for (PartitionRead& read : reads) group.reads.push_back(&read);
-  ConcurrentFetchCalls calls(loop_, cluster_, caller_);
+  ConcurrentFetchCalls calls(loop_, cluster_, caller_, read_committed_);
   const Task<void> run = calls.Run(CallsForGroups(node, poll));
   co_await run;
   const Task<void> learn = metadata_.LearnLeaders(calls.hints(), caller_.stop);

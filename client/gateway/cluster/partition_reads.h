@@ -15,8 +15,10 @@
 namespace flotilla::gateway {
 
 struct PartitionRead {
-  // True if the result has records, or skips offsets that compaction removed.
+  // True if the result has records, or skips offsets that were compacted or aborted.
   bool advances() const { return result.error.ok() && result.next_offset > offset; }
+  // The end of what the reader's isolation level shows.
+  int64_t end_offset(bool read_committed) const { return read_committed ? last_stable_offset : result.high_watermark; }
 
   std::string_view topic;  // UTF-8
   int32_t partition = 0;
@@ -27,7 +29,9 @@ struct PartitionRead {
   bool offsets_only = false;
   // Replaced by each read. An error of a whole call is in the results of its partitions.
   client::FetchedMessage result;
-  std::string topic_id;  // of a result without an error
+  // Of a result without an error.
+  std::string topic_id;
+  int64_t last_stable_offset = 0;
 };
 
 // The most that `reads` can return, if `bytes_max` limits their sum.
@@ -41,9 +45,9 @@ struct LongPoll {
 
 class PartitionReader {
  public:
-  // The arguments outlive the reader.
-  PartitionReader(EventLoop& loop, Cluster& cluster, MetadataCache& metadata, Caller& caller)
-      : loop_(loop), cluster_(cluster), metadata_(metadata), caller_(caller) {}
+  // The references outlive the reader. Without `read_committed` it also reads the records of open and aborted transactions.
+  PartitionReader(EventLoop& loop, Cluster& cluster, MetadataCache& metadata, Caller& caller, bool read_committed)
+      : loop_(loop), cluster_(cluster), metadata_(metadata), caller_(caller), read_committed_(read_committed) {}
 
   // Reads what is there, with one concurrent call per leader. Once a call has returned records, a slow node's call is soon cancelled.
   Task<void> ReadAvailable(std::span<PartitionRead> reads, size_t bytes_max);
@@ -55,6 +59,7 @@ class PartitionReader {
   Cluster& cluster_;
   MetadataCache& metadata_;
   Caller& caller_;
+  const bool read_committed_;
 };
 
 }  // namespace flotilla::gateway

@@ -36,6 +36,7 @@ std::vector<Bytes> EncodeProduceCall(int64_t correlation_id, const ProduceCall& 
   v1::ProduceRequest request;
   request.mutable_topic()->set_name(call.topic);
   request.set_acks(call.acks);
+  request.set_transaction_id(call.transaction_id);
   const std::string request_fields = request.SerializeAsString();
   size_t request_bytes = request_fields.size();
 

@@ -22,6 +22,7 @@ struct ProduceItem {
 struct ProduceCall {
   std::string topic;  // UTF-8
   v1::Acks acks = v1::ACKS_QUORUM;
+  int64_t transaction_id = 0;  // 0: none
   std::vector<ProduceItem> items;
 };
 

@@ -27,6 +27,18 @@ constexpr OperationMapping kOperationMappings[] = {
     {acl_operation::kAlterConfigs, v1::ACTION_ALTER},
 };
 
+struct ResourceMapping {
+  int8_t resource_type;
+  v1::ResourceKind kind;
+};
+
+constexpr ResourceMapping kResourceMappings[] = {
+    {acl_resource::kTopic, v1::RESOURCE_KIND_TOPIC},
+    {acl_resource::kGroup, v1::RESOURCE_KIND_GROUP},
+    {acl_resource::kCluster, v1::RESOURCE_KIND_CLUSTER},
+    {acl_resource::kTransactionalId, v1::RESOURCE_KIND_TRANSACTIONAL_ID},
+};
+
 Status UnmappedAcl(const std::string& problem) { return Status(Reason::kInvalidArgument, problem); }
 
 std::optional<v1::Action> ActionOf(int8_t operation) {
@@ -39,6 +51,20 @@ std::optional<v1::Action> ActionOf(int8_t operation) {
 std::optional<int8_t> OperationOf(v1::Action action) {
   for (const OperationMapping& row : kOperationMappings) {
     if (row.action == action) return row.operation;
+  }
+  return std::nullopt;
+}
+
+std::optional<v1::ResourceKind> ResourceKindOf(int8_t resource_type) {
+  for (const ResourceMapping& row : kResourceMappings) {
+    if (row.resource_type == resource_type) return row.kind;
+  }
+  return std::nullopt;
+}
+
+std::optional<int8_t> ResourceTypeOf(v1::ResourceKind kind) {
+  for (const ResourceMapping& row : kResourceMappings) {
+    if (row.kind == kind) return row.resource_type;
   }
   return std::nullopt;
 }
@@ -70,14 +96,13 @@ Status SetClusterResource(const Acl& acl, v1::Grant* grant) {
 
 Status SetGrantResource(const Acl& acl, v1::Grant* grant) {
   if (acl.resource_type == acl_resource::kCluster) return SetClusterResource(acl, grant);
-  if (acl.resource_type != acl_resource::kTopic && acl.resource_type != acl_resource::kGroup) {
-    return UnmappedAcl("only ACLs on topics, groups and the cluster are supported");
-  }
+  const std::optional<v1::ResourceKind> kind = ResourceKindOf(acl.resource_type);
+  if (!kind.has_value()) return UnmappedAcl("only ACLs on topics, groups, transactional ids and the cluster are supported");
   const bool prefixed = acl.resource_pattern_type == acl_pattern::kPrefixed;
   if (!prefixed && acl.resource_pattern_type != acl_pattern::kLiteral) return UnmappedAcl("the pattern type must be LITERAL or PREFIXED");
   if (acl.resource_name.empty()) return UnmappedAcl("the resource name is empty; use the literal name * for all resources");
   const bool wildcard = !prefixed && acl.resource_name == kAclWildcard;
-  grant->set_kind(acl.resource_type == acl_resource::kTopic ? v1::RESOURCE_KIND_TOPIC : v1::RESOURCE_KIND_GROUP);
+  grant->set_kind(*kind);
   grant->set_name(wildcard ? "" : acl.resource_name);
   grant->set_prefix(prefixed || wildcard);
   return {};
@@ -85,24 +110,18 @@ Status SetGrantResource(const Acl& acl, v1::Grant* grant) {
 
 std::optional<Acl> ToAcl(const std::string& subject, const v1::Grant& grant) {
   const std::optional<int8_t> operation = OperationOf(grant.action());
+  const std::optional<int8_t> resource_type = ResourceTypeOf(grant.kind());
   // A grant on the one group whose name is "*" would read as a grant on all groups.
-  if (!operation.has_value() || (!grant.prefix() && grant.name() == kAclWildcard)) return std::nullopt;
+  if (!operation.has_value() || !resource_type.has_value() || (!grant.prefix() && grant.name() == kAclWildcard)) return std::nullopt;
   const bool wildcard = grant.prefix() && grant.name().empty();
-  Acl acl{.resource_type = acl_resource::kTopic,
+  Acl acl{.resource_type = *resource_type,
           .resource_name = wildcard ? std::string(kAclWildcard) : grant.name(),
           .resource_pattern_type = grant.prefix() && !wildcard ? acl_pattern::kPrefixed : acl_pattern::kLiteral,
           .principal = PrincipalOf(subject),
           .host = std::string(kAclWildcard),
           .operation = *operation,
           .permission_type = grant.deny() ? acl_permission::kDeny : acl_permission::kAllow};
-  if (grant.kind() == v1::RESOURCE_KIND_GROUP) {
-    acl.resource_type = acl_resource::kGroup;
-  } else if (grant.kind() == v1::RESOURCE_KIND_CLUSTER) {
-    acl.resource_type = acl_resource::kCluster;
-    acl.resource_name = kAclClusterName;
-  } else if (grant.kind() != v1::RESOURCE_KIND_TOPIC) {
-    return std::nullopt;
-  }
+  if (grant.kind() == v1::RESOURCE_KIND_CLUSTER) acl.resource_name = kAclClusterName;
   return acl;
 }
 

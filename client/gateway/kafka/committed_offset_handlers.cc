@@ -1,4 +1,4 @@
-// A group's committed offsets: OffsetCommit, OffsetFetch and OffsetDelete.
+// A group's committed offsets: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -13,7 +13,9 @@
 #include "client/gateway/kafka/group_fields.h"
 #include "client/gateway/kafka/handlers.h"
 #include "client/gateway/kafka/topic_creation.h"
+#include "client/gateway/kafka/transaction_calls.h"
 #include "client/gateway/kafka/wire/offset_messages.h"
+#include "client/gateway/kafka/wire/transaction_messages.h"
 #include "flotilla/v1/group.pb.h"
 #include "storage/service/values.h"
 
@@ -21,6 +23,8 @@ namespace flotilla::gateway::kafka {
 namespace {
 
 constexpr int16_t kOffsetFetchGroupsSinceVersion = 8;
+// KafkaJS sends this version, and retries it only after UNKNOWN_TOPIC_OR_PARTITION.
+constexpr int16_t kKafkaJsTxnOffsetCommitVersion = 1;
 constexpr int64_t kNoCommittedOffset = -1;
 // Kafka accepts a negative offset, and clients treat it as no committed offset. KafkaJS commits one to recover from OFFSET_OUT_OF_RANGE.
 // The nodes accept none, so it is stored as offset 0 with this metadata. Kafka's metadata is UTF-8, and this is not.
@@ -49,6 +53,13 @@ struct PendingCommit {
 };
 // The offsets of one CommitOffsets call, which is atomic.
 using CommitBatch = std::vector<PendingCommit>;
+
+struct CommitOptions {
+  ErrorScope scope = ErrorScope::kCommittedOffsets;
+  int64_t transaction_id = 0;  // 0: none
+  // Not kNone: nothing is committed, and the valid partitions get this error.
+  wire::ErrorCode rejection = wire::ErrorCode::kNone;
+};
 
 // With a negative generation the caller is a standalone consumer or an administrator, who may commit only while the group is empty.
 bool CommitsAsMember(const wire::OffsetCommitRequest& request) { return request.generation_id_or_member_epoch >= 0; }
@@ -103,10 +114,10 @@ v1::CommitOffsetsRequest ToCommitOffsets(const wire::OffsetCommitRequest& reques
   return call;
 }
 
-wire::ErrorCode ToCommitError(Context& context, const wire::OffsetCommitRequest& request, const client::Error& error) {
+wire::ErrorCode ToCommitError(Context& context, const wire::OffsetCommitRequest& request, const client::Error& error, ErrorScope scope) {
   // UNKNOWN_MEMBER_ID would make a member that is between two generations give up its id.
   if (error.reason() == "CONSUMER_GROUP_ACTIVE" && !request.member_id.empty()) return wire::ErrorCode::kIllegalGeneration;
-  return ToGroupError(context, error, ErrorScope::kCommittedOffsets);
+  return ToGroupError(context, error, scope);
 }
 
 void SetCommitResults(const CommitBatch& batch, wire::ErrorCode code) {
@@ -129,18 +140,19 @@ std::vector<CommitBatch> NarrowCommit(const CommitBatch& batch, const client::Er
 }
 
 // The batches are committed in order, and the session starts the connection's next request only afterwards. A retry therefore never
-// follows a newer commit.
-Task<wire::OffsetCommitResponse> HandleOffsetCommit(Context& context, const wire::OffsetCommitRequest& request) {
+// follows a newer commit. The arguments outlive the task.
+Task<wire::OffsetCommitResponse> CommitOffsets(Context& context, const wire::OffsetCommitRequest& request, const CommitOptions& options) {
   wire::OffsetCommitResponse response;
   std::deque<CommitBatch> batches = PlanCommits(request, &response);
-  wire::ErrorCode group_error = CheckCommitter(request);
+  wire::ErrorCode group_error = options.rejection == wire::ErrorCode::kNone ? CheckCommitter(request) : options.rejection;
   while (!batches.empty() && group_error == wire::ErrorCode::kNone) {
     const CommitBatch batch = std::move(batches.front());
     batches.pop_front();
-    const v1::CommitOffsetsRequest call = ToCommitOffsets(request, batch);
+    v1::CommitOffsetsRequest call = ToCommitOffsets(request, batch);
+    call.set_transaction_id(options.transaction_id);
     v1::CommitOffsetsResponse committed;
     const client::Error error = co_await context.Call(call, committed);
-    const wire::ErrorCode code = ToCommitError(context, request, error);
+    const wire::ErrorCode code = ToCommitError(context, request, error, options.scope);
     SetCommitResults(batch, code);
     if (ConcernsOneTopic(code)) {
       const std::vector<CommitBatch> narrowed = NarrowCommit(batch, error);
@@ -151,6 +163,60 @@ Task<wire::OffsetCommitResponse> HandleOffsetCommit(Context& context, const wire
   }
   for (const CommitBatch& batch : batches) SetCommitResults(batch, group_error);
   co_return response;
+}
+
+Task<wire::OffsetCommitResponse> HandleOffsetCommit(Context& context, const wire::OffsetCommitRequest& request) {
+  const CommitOptions options;
+  co_return co_await CommitOffsets(context, request, options);
+}
+
+// ---- TxnOffsetCommit
+
+wire::OffsetCommitRequest ToOffsetCommit(const wire::TxnOffsetCommitRequest& request) {
+  wire::OffsetCommitRequest commit{.group_id = request.group_id,
+                                   .generation_id_or_member_epoch = request.generation_id,
+                                   .member_id = request.member_id,
+                                   .group_instance_id = request.group_instance_id};
+  for (const wire::TxnOffsetCommitRequestTopic& topic : request.topics) {
+    wire::OffsetCommitRequestTopic& added = commit.topics.emplace_back();
+    added.name = topic.name;
+    for (const wire::TxnOffsetCommitRequestPartition& partition : topic.partitions) {
+      added.partitions.push_back({.partition_index = partition.partition_index,
+                                  .committed_offset = partition.committed_offset,
+                                  .committed_metadata = partition.committed_metadata});
+    }
+  }
+  return commit;
+}
+
+TransactionalRequest ToTransactionalWrite(const wire::TxnOffsetCommitRequest& request) {
+  TransactionalRequest write{
+      .transactional_id = request.transactional_id, .producer_id = request.producer_id, .producer_epoch = request.producer_epoch};
+  for (const wire::TxnOffsetCommitRequestTopic& topic : request.topics) {
+    for (const wire::TxnOffsetCommitRequestPartition& partition : topic.partitions) {
+      write.items.push_back(FingerprintOf("TxnOffsetCommit", topic.name, partition.partition_index, partition.committed_offset));
+    }
+  }
+  return write;
+}
+
+Task<wire::TxnOffsetCommitResponse> HandleTxnOffsetCommit(Context& context, const wire::TxnOffsetCommitRequest& request) {
+  const TransactionalRequest write = ToTransactionalWrite(request);
+  const client::Result<ProducerState> current = co_await AdmitTransactionalRequest(context, write);
+  CommitOptions options;
+  options.scope = ErrorScope::kTxnOffsetCommit;
+  options.rejection = ToKafkaError(current.error(), options.scope);
+  if (options.rejection == wire::ErrorCode::kCoordinatorLoadInProgress && context.version() <= kKafkaJsTxnOffsetCommitVersion) {
+    options.rejection = wire::ErrorCode::kUnknownTopicOrPartition;
+  }
+  if (current.ok()) options.transaction_id = current->transaction_id;
+  // The nodes do not fence a transactional commit that names no member, so a member between two generations must not make one.
+  if (current.ok() && request.generation_id < 0 && !request.member_id.empty()) options.rejection = wire::ErrorCode::kIllegalGeneration;
+  const wire::OffsetCommitRequest commit = ToOffsetCommit(request);
+  wire::OffsetCommitResponse committed = co_await CommitOffsets(context, commit, options);
+  wire::TxnOffsetCommitResponse response;
+  response.topics = std::move(committed.topics);
+  co_return std::move(response);
 }
 
 // ---- OffsetFetch
@@ -194,8 +260,24 @@ std::vector<wire::OffsetFetchResponseTopic> RequestedOffsets(const std::vector<w
   return topics;
 }
 
+// The consumer asks again until the transaction with the pending offsets has ended (KIP-447).
+void MarkUnstableOffsets(const v1::GetOffsetsResponse& committed, std::vector<wire::OffsetFetchResponseTopic>& topics) {
+  std::set<std::pair<std::string_view, int32_t>> pending;
+  for (const v1::TopicPartitions& topic : committed.pending()) {
+    for (const int32_t partition : topic.partitions()) pending.emplace(topic.topic().name(), partition);
+  }
+  for (wire::OffsetFetchResponseTopic& topic : topics) {
+    for (wire::OffsetFetchResponsePartition& partition : topic.partitions) {
+      if (!pending.contains({topic.name, partition.partition_index})) continue;
+      partition.committed_offset = kNoCommittedOffset;
+      partition.metadata.clear();
+      partition.error_code = wire::ErrorCode::kUnstableOffsetCommit;
+    }
+  }
+}
+
 // The arguments outlive the task.
-Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const wire::OffsetFetchRequestGroup& group) {
+Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const wire::OffsetFetchRequestGroup& group, bool require_stable) {
   wire::OffsetFetchResponseGroup result;
   result.group_id = group.group_id;
   result.error_code = IsValidGroupId(group.group_id) ? context.AdmitResponseItem(wire::ErrorCode::kCoordinatorLoadInProgress)
@@ -210,22 +292,24 @@ Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const w
     context.AddResponseBytes(committed.ByteSizeLong());
   }
   result.topics = group.topics.has_value() ? RequestedOffsets(*group.topics, committed, result.error_code) : AllCommittedOffsets(committed);
+  if (require_stable) MarkUnstableOffsets(committed, result.topics);
   co_return result;
 }
 
 Task<wire::OffsetFetchResponse> HandleOffsetFetch(Context& context, const wire::OffsetFetchRequest& request) {
+  const bool require_stable = request.require_stable;
   wire::OffsetFetchResponse response;
   if (context.version() < kOffsetFetchGroupsSinceVersion) {
     wire::OffsetFetchRequestGroup group;
     group.group_id = request.group_id;
     group.topics = request.topics;
-    wire::OffsetFetchResponseGroup result = co_await FetchGroupOffsets(context, group);
+    wire::OffsetFetchResponseGroup result = co_await FetchGroupOffsets(context, group, require_stable);
     response.error_code = result.error_code;
     response.topics = std::move(result.topics);
     co_return response;
   }
-  const auto all = MapConcurrently<wire::OffsetFetchResponseGroup>(request.groups.size(), kConcurrentGroupCallsMax,
-                                                                   [&](size_t i) { return FetchGroupOffsets(context, request.groups[i]); });
+  const auto fetch = [&](size_t i) { return FetchGroupOffsets(context, request.groups[i], require_stable); };
+  const auto all = MapConcurrently<wire::OffsetFetchResponseGroup>(request.groups.size(), kConcurrentGroupCallsMax, fetch);
   std::vector<wire::OffsetFetchResponseGroup> groups = co_await all;
   response.groups = std::move(groups);
   co_return response;
@@ -281,6 +365,7 @@ Task<wire::OffsetDeleteResponse> HandleOffsetDelete(Context& context, const wire
 
 void RegisterCommittedOffsetHandlers(DispatchTable& table) {
   table.Add(&HandleOffsetCommit);
+  table.Add(&HandleTxnOffsetCommit);
   table.Add(&HandleOffsetFetch);
   table.Add(&HandleOffsetDelete);
 }

@@ -15,6 +15,7 @@
 #include "client/gateway/cluster/gateway_registry.h"
 #include "client/gateway/cluster/metadata_cache.h"
 #include "client/gateway/cluster/produce_streams.h"
+#include "client/gateway/kafka/delayed_request_filter.h"
 #include "client/gateway/kafka/fetch_read_ahead.h"
 #include "client/gateway/kafka/sasl_state.h"
 #include "client/gateway/kafka/settings.h"
@@ -70,6 +71,7 @@ struct ConnectionState {
   ProduceStreams produce_streams;
   // The topics and partitions in which a batch with sequence 0 failed, and no batch has succeeded since.
   std::set<std::pair<std::string, int32_t>> failed_first_batches;
+  DelayedRequestFilter delayed_requests;
   // How many partitions of the last Fetch response had more records to read. Nothing: there was no Fetch yet.
   std::optional<size_t> lagging_partitions;
   // The group whose assignments were too large, until the next JoinGroup for that group.

@@ -8,7 +8,6 @@ void RegisterDataHandlers(DispatchTable& table) {
   table.Add(&HandleMetadata);
   table.Add(&HandleDescribeCluster);
   table.Add(&HandleFindCoordinator);
-  table.Add(&HandleInitProducerId);
   table.Add(&HandleProduce);
   table.Add(&HandleFetch);
   table.Add(&HandleListOffsets);

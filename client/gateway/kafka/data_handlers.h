@@ -14,7 +14,6 @@ Task<wire::DescribeClusterResponse> HandleDescribeCluster(Context& context, cons
 Task<wire::FindCoordinatorResponse> HandleFindCoordinator(Context& context, const wire::FindCoordinatorRequest& request);
 
 // produce_handlers.cc
-Task<wire::InitProducerIdResponse> HandleInitProducerId(Context& context, const wire::InitProducerIdRequest& request);
 Task<wire::ProduceResponse> HandleProduce(Context& context, const wire::ProduceRequest& request);
 
 // fetch_handler.cc

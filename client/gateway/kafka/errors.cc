@@ -32,11 +32,31 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"TIMESTAMP_OUT_OF_RANGE", KafkaCode::kInvalidTimestamp},
     {"OUT_OF_ORDER", KafkaCode::kOutOfOrderSequenceNumber},
     {"SEQUENCE_REUSED", KafkaCode::kOutOfOrderSequenceNumber},
+    {"FENCED", KafkaCode::kProducerFenced, ErrorScope::kTransaction},
     {"FENCED", KafkaCode::kInvalidProducerEpoch},
     {"UNKNOWN_PRODUCER", KafkaCode::kUnknownProducerId},
     {"DISK_FULL", KafkaCode::kKafkaStorageError, ErrorScope::kProduce},
     {"DATA_LOSS", KafkaCode::kKafkaStorageError},
     {"REPLICA_FAULTED", KafkaCode::kKafkaStorageError},
+
+    // Clients retry these three codes on the same connection, as DelayedRequestFilter requires.
+    {gateway_reasons::kPossiblyDelayed, KafkaCode::kNotEnoughReplicas, ErrorScope::kProduce},
+    {gateway_reasons::kPossiblyDelayed, KafkaCode::kCoordinatorLoadInProgress, ErrorScope::kTxnOffsetCommit},
+    {gateway_reasons::kPossiblyDelayed, KafkaCode::kConcurrentTransactions},
+    {gateway_reasons::kUnmappedProducer, KafkaCode::kInvalidProducerIdMapping},
+    {gateway_reasons::kNoOpenTransaction, KafkaCode::kInvalidTxnState},
+    // The transaction ended while the write was in flight. The retry finds out whether the producer is fenced.
+    {"TRANSACTION_ENDED", KafkaCode::kNotEnoughReplicas, ErrorScope::kProduce},
+    {"TRANSACTION_ENDED", KafkaCode::kCoordinatorLoadInProgress, ErrorScope::kTxnOffsetCommit},
+    {"TRANSACTION_ENDED", KafkaCode::kInvalidTxnState},
+    {"TRANSACTION_NOT_FOUND", KafkaCode::kInvalidProducerIdMapping},
+    {"TRANSACTIONS_DISABLED", KafkaCode::kInvalidRecord},
+    {"CONCURRENT_TRANSACTIONS", KafkaCode::kConcurrentTransactions},
+    {"VERSION_MISMATCH", KafkaCode::kConcurrentTransactions, ErrorScope::kTransaction},
+    // Producers abort after ILLEGAL_GENERATION. They treat the usual codes of these two as fatal.
+    {"REBALANCE_IN_PROGRESS", KafkaCode::kIllegalGeneration, ErrorScope::kTxnOffsetCommit},
+    {"STALE_MEMBER_EPOCH", KafkaCode::kIllegalGeneration, ErrorScope::kTxnOffsetCommit},
+    {"LIMIT_EXCEEDED", KafkaCode::kInvalidCommitOffsetSize, ErrorScope::kTxnOffsetCommit},
 
     {"UNKNOWN_MEMBER", KafkaCode::kUnknownMemberId},
     {"ILLEGAL_GENERATION", KafkaCode::kIllegalGeneration},
@@ -76,6 +96,7 @@ constexpr ErrorMapping kErrorMappings[] = {
 std::optional<KafkaCode> CodeForField(std::string_view field) {
   if (field == "group") return KafkaCode::kInvalidGroupId;
   if (field == "session_ms") return KafkaCode::kInvalidSessionTimeout;
+  if (field == "timeout_ms") return KafkaCode::kInvalidTransactionTimeout;
   if (field == "metadata") return KafkaCode::kOffsetMetadataTooLarge;
   if (field == "topic_regex") return KafkaCode::kInvalidRegularExpression;
   if (field == "partition_count") return KafkaCode::kInvalidPartitions;
@@ -86,6 +107,7 @@ std::optional<KafkaCode> CodeForField(std::string_view field) {
 KafkaCode CodeForDenial(std::string_view resource_kind) {
   if (resource_kind == "topic") return KafkaCode::kTopicAuthorizationFailed;
   if (resource_kind == "group") return KafkaCode::kGroupAuthorizationFailed;
+  if (resource_kind == "transactional_id") return KafkaCode::kTransactionalIdAuthorizationFailed;
   return KafkaCode::kClusterAuthorizationFailed;
 }
 
@@ -96,6 +118,8 @@ KafkaCode CodeForTransientError(client::Retry retry, ErrorScope scope) {
     case ErrorScope::kMetadata: return KafkaCode::kLeaderNotAvailable;
     // Every client looks up the coordinator again and retries. KafkaJS stops its consumer after COORDINATOR_NOT_AVAILABLE.
     case ErrorScope::kClassicGroup:
+    case ErrorScope::kTransaction:
+    case ErrorScope::kTxnOffsetCommit:
     case ErrorScope::kCommittedOffsets: return KafkaCode::kNotCoordinator;
     case ErrorScope::kGroup:
     case ErrorScope::kConsumerGroupHeartbeat:

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 #include "client/cpp/error.h"
 #include "client/gateway/kafka/wire/error_code.h"
@@ -13,15 +14,24 @@ enum class ErrorScope : uint8_t {
   kProduce,
   kFetch,  // also ListOffsets and OffsetForLeaderEpoch
   kMetadata,
-  kGroup,  // ListGroups, FindCoordinator and InitProducerId
+  kGroup,  // ListGroups and ListTransactions
   kClassicGroup,
   kCommittedOffsets,
   kConsumerGroupHeartbeat,
   kDeleteGroups,
   kOffsetDelete,
+  kTransaction,  // the requests to a transaction coordinator
+  kTxnOffsetCommit,
   kAdmin,
   kConfigs,
 };
+
+// The reasons of the errors that the gateway finds itself.
+namespace gateway_reasons {
+inline constexpr std::string_view kUnmappedProducer = "UNMAPPED_PRODUCER";
+inline constexpr std::string_view kNoOpenTransaction = "NO_OPEN_TRANSACTION";
+inline constexpr std::string_view kPossiblyDelayed = "POSSIBLY_DELAYED";
+}  // namespace gateway_reasons
 
 // kNone for OK.
 wire::ErrorCode ToKafkaError(const client::Error& error, ErrorScope scope);

@@ -58,6 +58,8 @@ class FetchOperation {
     std::optional<int64_t> next_offset;
   };
 
+  bool read_committed() const { return request_.isolation_level == wire::kReadCommitted; }
+
   void AddTopic(const wire::FetchRequestTopic& topic) {
     wire::FetchResponseTopic& results = response_.responses.emplace_back();
     results.topic = topic.topic;
@@ -81,7 +83,7 @@ class FetchOperation {
 
   // A partition with prefetched records is read too, without records. That checks the user's grants and the partition's offsets.
   Task<void> Read() {
-    PartitionReader reader(context_.loop(), context_.cluster(), context_.metadata(), context_.caller());
+    PartitionReader reader(context_.loop(), context_.cluster(), context_.metadata(), context_.caller(), read_committed());
     const std::span<PartitionRead> reads(reads_);
     const MonotonicTime wait_end = context_.loop().Now() + plan_.poll.wait;
     for (size_t i = 0; i < reads_.size(); ++i) {
@@ -105,9 +107,9 @@ class FetchOperation {
   }
 
   bool NeedsNoWait() const {
-    const auto is_urgent = [](const PartitionRead& read) {
+    const auto is_urgent = [this](const PartitionRead& read) {
       const client::FetchedMessage& result = read.result;
-      return !result.error.ok() || result.next_offset < result.high_watermark || (read.advances() && result.batches.empty());
+      return !result.error.ok() || result.next_offset < read.end_offset(read_committed()) || (read.advances() && result.batches.empty());
     };
     return FetchedBytes() >= plan_.poll.bytes_min || std::any_of(reads_.begin(), reads_.end(), is_urgent);
   }
@@ -146,11 +148,11 @@ class FetchOperation {
 
   void FillResponse(const PartitionRead& read, const wire::FetchedRecords& transcoded, Partition& partition) {
     partition.response->high_watermark = read.result.high_watermark;
-    partition.response->last_stable_offset = read.result.high_watermark;
+    partition.response->last_stable_offset = read.last_stable_offset;
     partition.response->log_start_offset = read.result.log_start_offset;
     partition.response->records = transcoded.records;
     response_bytes_ += transcoded.records.size();
-    if (transcoded.next_offset >= read.result.high_watermark) return;
+    if (transcoded.next_offset >= read.end_offset(read_committed())) return;
     partition.next_offset = transcoded.next_offset;
     ++lagging_partitions_;
   }

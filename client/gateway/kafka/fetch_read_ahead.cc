@@ -56,7 +56,8 @@ Task<void> ReadAhead::Read(std::vector<FetchKey> keys, FetchPlan plan, Caller ca
   const std::span<PartitionRead> all(reads);
   const size_t bytes_max = plan.bytes_max;
   const MemoryBudget::Reservation in_flight = dependencies_.memory.Take(ReadBytesMax(all, bytes_max));
-  PartitionReader reader(dependencies_.loop, dependencies_.cluster, dependencies_.metadata, caller);
+  const bool read_committed = !keys.empty() && keys.front().isolation_level == wire::kReadCommitted;  // all are of one request
+  PartitionReader reader(dependencies_.loop, dependencies_.cluster, dependencies_.metadata, caller, read_committed);
   co_await reader.ReadAvailable(all, bytes_max);
 
   FetchEncoder encoder(dependencies_.loop, {.bytes_max = bytes_max, .compression = dependencies_.settings.fetch_compression});

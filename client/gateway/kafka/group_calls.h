@@ -1,4 +1,4 @@
-// What the group handlers share when they call a group's coordinator. Event loop thread only.
+// What the handlers share that call a coordinator. Event loop thread only.
 #pragma once
 
 #include "client/gateway/kafka/context.h"

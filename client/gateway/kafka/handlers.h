@@ -15,6 +15,9 @@ void RegisterCommittedOffsetHandlers(DispatchTable& table);  // committed_offset
 void RegisterConsumerGroupHandlers(DispatchTable& table);    // consumer_group_handlers.cc
 void RegisterGroupAdminHandlers(DispatchTable& table);       // group_admin_handlers.cc
 
+void RegisterTransactionHandlers(DispatchTable& table);       // transaction_handlers.cc
+void RegisterTransactionAdminHandlers(DispatchTable& table);  // transaction_admin_handlers.cc
+
 inline DispatchTable AllHandlers() {
   DispatchTable table;
   RegisterDataHandlers(table);
@@ -22,6 +25,8 @@ inline DispatchTable AllHandlers() {
   RegisterCommittedOffsetHandlers(table);
   RegisterConsumerGroupHandlers(table);
   RegisterGroupAdminHandlers(table);
+  RegisterTransactionHandlers(table);
+  RegisterTransactionAdminHandlers(table);
   RegisterAdminHandlers(table);
   RegisterSaslHandlers(table);
   RegisterAclHandlers(table);

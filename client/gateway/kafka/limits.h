@@ -43,6 +43,13 @@ inline constexpr Duration kReadAheadTimeout = std::chrono::seconds(2);
 inline constexpr Duration kFetchWaitMax = std::chrono::seconds(60);
 // The entries of ConnectionState::failed_first_batches. A client chooses their names.
 inline constexpr size_t kFailedFirstBatchesMax = 4'096;
+// The nodes' limits (flotilla/v1/transaction.proto).
+inline constexpr size_t kTransactionalIdBytesMax = 255;
+inline constexpr size_t kListedProducerIdsMax = 10'000;
+// The transactional ids that a connection's DelayedRequestFilter remembers. Flink uses a new one for each checkpoint.
+inline constexpr size_t kConnectionTransactionalIdsMax = 1'024;
+// The refused items that it remembers for each. The retry of one item is enough.
+inline constexpr size_t kRefusedItemsMax = 16;
 // A handler yields to other connections after it has transcoded this many bytes.
 inline constexpr size_t kTranscodedBytesPerYield = size_t{1} << 20;
 

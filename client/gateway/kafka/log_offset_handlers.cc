@@ -61,7 +61,8 @@ Task<wire::ListOffsetsResponse> HandleListOffsets(Context& context, const wire::
     }
   }
   const std::span<OffsetLookup> all(lookups);
-  co_await LookUpOffsets(context, all);
+  const bool read_committed = request.isolation_level == wire::kReadCommitted;
+  co_await LookUpOffsets(context, all, read_committed);
 
   wire::ListOffsetsResponse response;
   auto lookup = lookups.begin();

@@ -98,14 +98,9 @@ class MetadataOperation {
       const std::span<const v1::TopicRef> part = std::span(topics).subspan(first, std::min(kCallItemsMax, topics.size() - first));
       co_await DescribeByBisection(part);
     }
-    TaskGroup creations(context_.loop());
-    for (const v1::TopicRef* topic : missing_) {
-      creations.Spawn(CreateMissingTopic(topic));
-      if (creations.size() == kConcurrentCallsMax) {
-        co_await creations.Join();
-      }
-    }
-    co_await creations.Join();
+    const Task<void> creations =
+        ForEachConcurrently(missing_.size(), kConcurrentCallsMax, [this](size_t i) { return CreateMissingTopic(missing_[i]); });
+    co_await creations;
   }
 
   // Without duplicates.
@@ -211,20 +206,15 @@ class MetadataOperation {
 
 wire::FindCoordinatorResponseCoordinator LocateCoordinator(Context& context, int8_t key_type, const std::string& key) {
   wire::FindCoordinatorResponseCoordinator result{.key = key, .node_id = -1, .port = -1};
-  if (key_type == kGroupKeyType) {
+  if (key_type == kGroupKeyType || key_type == kTransactionKeyType) {
     const GatewayInfo& gateway = context.gateways().Pick(key, 0);
     result.node_id = gateway.broker_id;
     result.host = gateway.address.host;
     result.port = gateway.address.port;
-  } else if (key_type == kTransactionKeyType) {
-    // Every client treats this code as fatal. librdkafka would retry UNSUPPORTED_VERSION for ever.
-    context.LogUnsupported("transactions");
-    result.error_code = wire::ErrorCode::kTransactionalIdAuthorizationFailed;
-    result.error_message = "Flotilla does not support transactions; unset transactional.id";
   } else {
     context.LogUnsupported("coordinators of type " + std::to_string(key_type));
     result.error_code = wire::ErrorCode::kInvalidRequest;
-    result.error_message = "Flotilla has coordinators only for consumer groups";
+    result.error_message = "Flotilla has coordinators only for consumer groups and transactions";
   }
   return result;
 }

@@ -36,8 +36,9 @@ void SetLookupResult(const v1::ListOffsetsResult& result, OffsetLookup& lookup) 
 }
 
 // One call. A denied topic fails the whole call, so each topic is then asked for separately.
-Task<void> CallListOffsets(Context& context, std::vector<OffsetLookup*> lookups) {
+Task<void> CallListOffsets(Context& context, std::vector<OffsetLookup*> lookups, bool read_committed) {
   v1::ListOffsetsRequest request;
+  request.set_isolation_level(read_committed ? v1::ISOLATION_LEVEL_READ_COMMITTED : v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
   std::map<std::string_view, std::vector<OffsetLookup*>> by_topic;
   for (OffsetLookup* lookup : lookups) {
     AddLookupItem(*lookup, request);
@@ -52,7 +53,7 @@ Task<void> CallListOffsets(Context& context, std::vector<OffsetLookup*> lookups)
   if (error.code() == client::ErrorCode::kPermissionDenied && by_topic.size() > 1) {
     std::vector<Task<void>> calls;
     calls.reserve(by_topic.size());
-    for (auto& topic : by_topic) calls.push_back(CallListOffsets(context, std::move(topic.second)));
+    for (auto& topic : by_topic) calls.push_back(CallListOffsets(context, std::move(topic.second), read_committed));
     const Task<void> all = WhenAll(std::move(calls), kConcurrentCallsMax);
     co_await all;
   } else if (error.ok() && std::cmp_equal(response.results_size(), lookups.size())) {
@@ -65,7 +66,7 @@ Task<void> CallListOffsets(Context& context, std::vector<OffsetLookup*> lookups)
 
 }  // namespace
 
-Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups) {
+Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups, bool read_committed) {
   std::vector<OffsetLookup*> pending;
   for (OffsetLookup& lookup : lookups) {
     if (!IsLegalTopicName(lookup.topic)) lookup.error = wire::ErrorCode::kUnknownTopicOrPartition;
@@ -73,7 +74,7 @@ Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups) {
     else pending.push_back(&lookup);
     const bool is_last = &lookup == &lookups.back();
     if (pending.empty() || (pending.size() < kCallItemsMax && !is_last)) continue;
-    const Task<void> call = CallListOffsets(context, std::exchange(pending, {}));
+    const Task<void> call = CallListOffsets(context, std::exchange(pending, {}), read_committed);
     co_await call;
   }
 }

@@ -10,7 +10,7 @@
 
 namespace flotilla::gateway::kafka {
 
-// The timestamps with which ListOffsets asks for the high watermark and the log start offset.
+// The timestamps with which ListOffsets asks for the end offset and the log start offset.
 inline constexpr int64_t kLatestTimestamp = -1;
 inline constexpr int64_t kEarliestTimestamp = -2;
 
@@ -25,7 +25,8 @@ struct OffsetLookup {
   int64_t record_timestamp = -1;
 };
 
-// Sets the results. `context` and `lookups` outlive the task.
-Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups);
+// Sets the results. With `read_committed` a partition ends at its last stable offset, and otherwise at its high watermark. `context` and
+// `lookups` outlive the task.
+Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups, bool read_committed = false);
 
 }  // namespace flotilla::gateway::kafka

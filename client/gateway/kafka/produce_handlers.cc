@@ -1,4 +1,4 @@
-// Produce and InitProducerId.
+// Produce.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -14,6 +14,7 @@
 #include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/offset_lookup.h"
 #include "client/gateway/kafka/topic_creation.h"
+#include "client/gateway/kafka/transaction_calls.h"
 #include "client/gateway/kafka/wire/produce_records.h"
 
 namespace flotilla::gateway::kafka {
@@ -40,6 +41,17 @@ ProduceItem ToProduceItem(int32_t partition, wire::ProducedBatch batch) {
   return item;
 }
 
+bool IsFirstBatch(const ProduceItem& item) { return item.header.producer_id() != 0 && item.header.base_sequence() == 0; }
+
+bool HasProducerOf(const ProduceItem& item, const wire::ProducedBatch& batch) {
+  return item.header.producer_id() == batch.producer_id && item.header.producer_epoch() == batch.producer_epoch;
+}
+
+void SetProduceError(const client::Error& error, wire::ProduceResponsePartition& result) {
+  result.error_code = ToKafkaError(error, ErrorScope::kProduce);
+  result.error_message = std::string(error.message());
+}
+
 void SetBatchError(const wire::BatchError& error, wire::ProduceResponsePartition& result) {
   result.error_code = error.code;
   result.error_message = error.message;
@@ -63,7 +75,8 @@ bool HasCompressedBatch(const wire::ProduceRequest& request) {
 class ProduceOperation {
  public:
   // The arguments outlive the operation.
-  ProduceOperation(Context& context, const wire::ProduceRequest& request) : context_(context), request_(request) {}
+  ProduceOperation(Context& context, const wire::ProduceRequest& request)
+      : context_(context), request_(request), transactional_(!request.transactional_id.value_or("").empty()) {}
 
   Task<wire::ProduceResponse> Run() {
     MemoryBudget::Reservation decompressed;
@@ -76,6 +89,9 @@ class ProduceOperation {
     co_await Transcode();
     decompressed.ShrinkTo(grown_bytes_);
     const MemoryBudget::Reservation growth = context_.TakeRequestMemory(grown_bytes_);
+    if (transactional_ && !batches_.empty()) {
+      co_await FindTransaction();
+    }
     ProduceStreams& streams = context_.connection().produce_streams;
     const auto has_moved = [&streams](const Batch& batch) { return streams.HasMoved(*batch.topic, batch.item.partition); };
     if (std::any_of(batches_.begin(), batches_.end(), has_moved)) {
@@ -129,12 +145,16 @@ class ProduceOperation {
     result.base_offset = -1;
     result.error_code = CheckRequest(topic);
     if (result.error_code != wire::ErrorCode::kNone) return;
-    wire::ProduceResult transcoded = wire::TranscodeProduced(partition.records.view(), {.api_version = context_.version()}, decompression_);
+    const wire::ProduceOptions options{.api_version = context_.version(), .transactional = transactional_};
+    wire::ProduceResult transcoded = wire::TranscodeProduced(partition.records.view(), options, decompression_);
     if (const auto* error = std::get_if<wire::BatchError>(&transcoded)) return SetBatchError(*error, result);
     auto& batch = std::get<wire::ProducedBatch>(transcoded);
     if (batch.content.size() > kProduceCallBytesMax) {
       const std::string message = "the batch has more than " + std::to_string(kProduceCallBytesMax) + " bytes; send smaller batches";
       return SetBatchError({.code = wire::ErrorCode::kMessageTooLarge, .message = message}, result);
+    }
+    if (transactional_ && !batches_.empty() && !HasProducerOf(batches_.front().item, batch)) {
+      return SetBatchError({.message = "the batches of a transactional request must have the same producer id and epoch"}, result);
     }
     grown_bytes_ += batch.content.size() - std::min(batch.content.size(), partition.records.size());
     batches_.push_back({.topic = &topic, .item = ToProduceItem(partition.index, std::move(batch)), .result = &result});
@@ -142,8 +162,31 @@ class ProduceOperation {
 
   wire::ErrorCode CheckRequest(const std::string& topic) const {
     if (request_.acks < -1 || request_.acks > 1) return wire::ErrorCode::kInvalidRequiredAcks;
-    if (!request_.transactional_id.value_or("").empty()) return wire::ErrorCode::kTransactionalIdAuthorizationFailed;
+    if (transactional_ && request_.acks == 0) return wire::ErrorCode::kInvalidRequiredAcks;
     return IsLegalTopicName(topic) ? wire::ErrorCode::kNone : wire::ErrorCode::kUnknownTopicOrPartition;
+  }
+
+  // Sets `transaction_id_`, or fails all batches. A fingerprint ignores the records, because KafkaJS gives a retry new timestamps.
+  Task<void> FindTransaction() {
+    TransactionalRequest write;
+    write.transactional_id = request_.transactional_id.value_or("");
+    write.producer_id = batches_.front().item.header.producer_id();
+    write.producer_epoch = batches_.front().item.header.producer_epoch();
+    for (const Batch& batch : batches_) {
+      if (IsFirstBatch(batch.item)) write.step = TransactionStep::kFirstWrite;
+      write.items.push_back(FingerprintOf("Produce", *batch.topic, batch.item.partition, batch.item.header.base_sequence()));
+    }
+    Context& context = context_;
+    const client::Result<ProducerState> current = co_await AdmitTransactionalRequest(context, write);
+    if (current.ok()) {
+      transaction_id_ = current->transaction_id;
+      co_return;
+    }
+    for (const Batch& batch : batches_) {
+      SetProduceError(current.error(), *batch.result);
+      TrackFirstBatch(*batch.topic, IsFirstBatch(batch.item), *batch.result);
+    }
+    batches_.clear();
   }
 
   // One call per topic and leader, or more if the batches exceed the limits of a call. acks=1 waits for the quorum too: it costs little
@@ -158,7 +201,7 @@ class ProduceOperation {
       size_t& index = open_calls.try_emplace({batch.topic, address}, calls.size()).first->second;
       if (index == calls.size() || calls[index].results.size() == kCallItemsMax || calls[index].bytes + bytes > kProduceCallBytesMax) {
         index = calls.size();
-        calls.push_back({.address = address, .call = {.topic = *batch.topic, .acks = acks}});
+        calls.push_back({.address = address, .call = {.topic = *batch.topic, .acks = acks, .transaction_id = transaction_id_}});
       }
       calls[index].bytes += bytes;
       calls[index].call.items.push_back(std::move(batch.item));
@@ -172,9 +215,7 @@ class ProduceOperation {
     const std::string topic = node_call.call.topic;
     std::vector<bool> is_first_batch;
     is_first_batch.reserve(node_call.call.items.size());
-    for (const ProduceItem& item : node_call.call.items) {
-      is_first_batch.push_back(item.header.producer_id() != 0 && item.header.base_sequence() == 0);
-    }
+    for (const ProduceItem& item : node_call.call.items) is_first_batch.push_back(IsFirstBatch(item));
     const Duration timeout = std::clamp<Duration>(std::chrono::milliseconds(request_.timeout_ms), kProduceTimeoutMin, kProduceTimeoutMax);
     const Task<ProduceOutcome> sent =
         context_.connection().produce_streams.Send(context_.caller(), node_call.address, std::move(node_call.call), timeout);
@@ -192,11 +233,7 @@ class ProduceOperation {
   static void SetResult(const ProduceOutcome& outcome, int index, wire::ProduceResponsePartition& result) {
     client::Error error = outcome.error;
     if (error.ok() && outcome.response.results(index).has_error()) error = client::Error::From(outcome.response.results(index).error());
-    if (!error.ok()) {
-      result.error_code = ToKafkaError(error, ErrorScope::kProduce);
-      result.error_message = std::string(error.message());
-      return;
-    }
+    if (!error.ok()) return SetProduceError(error, result);
     result.log_start_offset = 0;  // the nodes do not report it, and clients use it only with UNKNOWN_PRODUCER_ID
     for (const v1::Placement& placement : outcome.response.results(index).placements()) {
       result.base_offset = placement.base_offset();
@@ -244,6 +281,8 @@ class ProduceOperation {
 
   Context& context_;
   const wire::ProduceRequest& request_;
+  const bool transactional_;
+  int64_t transaction_id_ = 0;
   wire::ProduceResponse response_;
   wire::DecompressionBudget decompression_;
   std::vector<Batch> batches_;
@@ -279,7 +318,6 @@ void CloseOnProduceError(Context& context, const wire::ProduceResponse& response
 }  // namespace
 
 Task<wire::ProduceResponse> HandleProduce(Context& context, const wire::ProduceRequest& request) {
-  if (!request.transactional_id.value_or("").empty()) context.LogUnsupported("transactions");
   ProduceOperation operation(context, request);
   wire::ProduceResponse response = co_await operation.Run();
   LogRejectedBatches(context, response);
@@ -288,31 +326,6 @@ Task<wire::ProduceResponse> HandleProduce(Context& context, const wire::ProduceR
     CloseOnProduceError(context, response);
   }
   co_return std::move(response);
-}
-
-// As in Kafka, a producer without a transactional id always gets a new producer id.
-Task<wire::InitProducerIdResponse> HandleInitProducerId(Context& context, const wire::InitProducerIdRequest& request) {
-  wire::InitProducerIdResponse response;
-  response.producer_epoch = -1;
-  if (!request.transactional_id.value_or("").empty()) {
-    context.LogUnsupported("transactions");
-    response.error_code = wire::ErrorCode::kTransactionalIdAuthorizationFailed;
-    co_return response;
-  }
-  const v1::InitProducerRequest call;
-  v1::InitProducerResponse producer;
-  const client::Error error = co_await context.Call(call, producer);
-  if (error.ok()) {
-    response.producer_id = producer.producer_id();
-    response.producer_epoch = static_cast<int16_t>(producer.producer_epoch());
-  } else if (error.code() == client::ErrorCode::kPermissionDenied) {
-    response.error_code = wire::ErrorCode::kClusterAuthorizationFailed;
-  } else {
-    // After COORDINATOR_NOT_AVAILABLE the Java client would look for a transaction coordinator.
-    const bool transient = error.retry() != client::Retry::kNever;
-    response.error_code = transient ? wire::ErrorCode::kCoordinatorLoadInProgress : wire::ErrorCode::kUnknownServerError;
-  }
-  co_return response;
 }
 
 }  // namespace flotilla::gateway::kafka

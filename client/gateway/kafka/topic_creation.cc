@@ -34,6 +34,7 @@ v1::CreateTopicRequest ToCreateTopicCall(const NewTopic& topic, const Settings& 
   }
   call.mutable_config()->insert(topic.settings.begin(), topic.settings.end());
   (*call.mutable_config())["key_placement"] = "free";
+  (*call.mutable_config())["transactions"] = "true";
   call.set_validate_only(topic.validate_only);
   call.set_request_id(client::NewRequestId());
   return call;

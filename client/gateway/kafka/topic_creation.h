@@ -30,8 +30,8 @@ struct NewTopic {
 // Kafka's rule, which is also Flotilla's. A legal name is ASCII, and therefore fit for a protobuf string.
 bool IsLegalTopicName(std::string_view name);
 
-// Creates the topic as the client, with key_placement=free, and waits for its leaders. Replication factor 2 becomes 3. Later answers of
-// the metadata cache include the topic. `context` outlives the task.
+// Creates the topic as the client, with key_placement=free and transactions=true, and waits for its leaders. Replication factor 2 becomes
+// 3. Later answers of the metadata cache include the topic. `context` outlives the task.
 Task<client::Result<v1::Topic>> CreateTopic(Context& context, NewTopic topic);
 
 // ToKafkaError for the errors of CreateTopic. `scope` chooses the code for a transient error. kTopicAlreadyExists is not a failure for

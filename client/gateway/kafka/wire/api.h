@@ -29,6 +29,10 @@
   API(DeleteRecords, 21, 0, 2, 2)           \
   API(InitProducerId, 22, 0, 4, 2)          \
   API(OffsetForLeaderEpoch, 23, 2, 4, 4)    \
+  API(AddPartitionsToTxn, 24, 0, 3, 3)      \
+  API(AddOffsetsToTxn, 25, 0, 3, 3)         \
+  API(EndTxn, 26, 0, 3, 3)                  \
+  API(TxnOffsetCommit, 28, 0, 3, 3)         \
   API(DescribeAcls, 29, 1, 3, 2)            \
   API(CreateAcls, 30, 1, 3, 2)              \
   API(DeleteAcls, 31, 1, 3, 2)              \
@@ -40,6 +44,9 @@
   API(IncrementalAlterConfigs, 44, 0, 1, 1) \
   API(OffsetDelete, 47, 0, 0, kNever)       \
   API(DescribeCluster, 60, 0, 2, 0)         \
+  API(DescribeProducers, 61, 0, 0, 0)       \
+  API(DescribeTransactions, 65, 0, 0, 0)    \
+  API(ListTransactions, 66, 0, 1, 0)        \
   API(ConsumerGroupHeartbeat, 68, 0, 1, 0)  \
   API(ConsumerGroupDescribe, 69, 0, 1, 0)
 

@@ -9,3 +9,4 @@
 #include "client/gateway/kafka/wire/offset_messages.h"
 #include "client/gateway/kafka/wire/record_messages.h"
 #include "client/gateway/kafka/wire/topic_messages.h"
+#include "client/gateway/kafka/wire/transaction_messages.h"

@@ -36,10 +36,10 @@ std::optional<BatchError> CheckFraming(std::string_view batch, const BatchHeader
   return std::nullopt;
 }
 
-std::optional<BatchError> CheckBatchHeader(const BatchHeader& header) {
+std::optional<BatchError> CheckBatchHeader(const BatchHeader& header, bool transactional) {
   if ((header.attributes & BatchHeader::kControl) != 0) return InvalidRecord("clients may not write control batches");
-  if ((header.attributes & BatchHeader::kTransactional) != 0) {
-    return BatchError{.code = ErrorCode::kUnsupportedVersion, .message = "transactions are not supported; unset transactional.id"};
+  if (((header.attributes & BatchHeader::kTransactional) != 0) != transactional) {
+    return InvalidRecord("a batch must be transactional if and only if its request has a transactional id");
   }
   if ((header.attributes & BatchHeader::kLogAppendTime) != 0) {
     return BatchError{.code = ErrorCode::kInvalidTimestamp, .message = "producers may not set the timestamp type LogAppendTime"};
@@ -126,7 +126,7 @@ ProduceResult TranscodeProduced(std::string_view records, const ProduceOptions& 
   const BatchHeader header = ReadBatchHeader(reader);
   const auto compression = static_cast<Compression>(header.attributes & BatchHeader::kCompressionMask);
   if (auto error = CheckFraming(records, header)) return *std::move(error);
-  if (auto error = CheckBatchHeader(header)) return *std::move(error);
+  if (auto error = CheckBatchHeader(header, options.transactional)) return *std::move(error);
   if (auto error = CheckCompression(compression, options.api_version)) return *std::move(error);
 
   const bool compressed = compression != Compression::kNone;

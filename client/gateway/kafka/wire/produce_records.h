@@ -15,7 +15,8 @@
 namespace flotilla::gateway::wire {
 
 struct ProduceOptions {
-  int16_t api_version = 0;  // zstd needs v7
+  int16_t api_version = 0;     // zstd needs v7
+  bool transactional = false;  // the request has a transactional id
 };
 
 // The parts of a flotilla.v1.RecordBatch.

@@ -12,6 +12,9 @@
 
 namespace flotilla::gateway::wire {
 
+// The isolation level of Fetch and ListOffsets. 0 is read uncommitted.
+inline constexpr int8_t kReadCommitted = 1;
+
 // ---- Produce
 
 struct ProduceRequestPartition {

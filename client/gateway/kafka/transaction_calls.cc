@@ -1,0 +1,58 @@
+#include "client/gateway/kafka/transaction_calls.h"
+
+#include "client/cpp/utf8.h"
+#include "client/gateway/kafka/limits.h"
+#include "flotilla/v1/transaction.pb.h"
+
+namespace flotilla::gateway::kafka {
+namespace {
+
+client::Error Rejected(std::string_view reason, const TransactionalRequest& request, const std::string& problem) {
+  return {client::ErrorCode::kFailedPrecondition, reason, client::Retry::kNever,
+          "transactional id " + Escaped(request.transactional_id) + " " + problem};
+}
+
+client::Error CheckProducer(const TransactionalRequest& request, const v1::TransactionalProducer& current) {
+  if (request.step == TransactionStep::kInit) return {};
+  if (current.producer_id() == 0 || current.producer_id() != request.producer_id) {
+    return Rejected(gateway_reasons::kUnmappedProducer, request, "has expired, or has another producer id; initialize the producer again");
+  }
+  if (current.awaits_init()) return Rejected(client::reasons::kFenced, request, "had a transaction aborted by a timeout or an operator");
+  if (current.producer_epoch() != request.producer_epoch) return Rejected(client::reasons::kFenced, request, "has a newer producer");
+  const bool writes = request.step == TransactionStep::kWrite || request.step == TransactionStep::kFirstWrite;
+  if ((writes && current.state() != v1::TRANSACTION_STATE_ONGOING) ||
+      (request.step == TransactionStep::kEnd && current.transaction_id() == 0)) {
+    return Rejected(gateway_reasons::kNoOpenTransaction, request, "has no open transaction");
+  }
+  return {};
+}
+
+}  // namespace
+
+bool IsValidTransactionalId(std::string_view id) { return !id.empty() && id.size() <= kTransactionalIdBytesMax && client::IsUtf8(id); }
+
+ProducerState ToProducerState(const v1::TransactionalProducer& producer) {
+  return {.producer_id = producer.producer_id(),
+          .epoch = producer.producer_epoch(),
+          .transaction_id = producer.transaction_id(),
+          .open = producer.state() == v1::TRANSACTION_STATE_ONGOING,
+          .transaction_count = producer.transaction_count(),
+          .abort_count = producer.abort_count()};
+}
+
+Task<client::Result<ProducerState>> AdmitTransactionalRequest(Context& context, const TransactionalRequest& request) {
+  v1::GetTransactionResponse found;
+  if (IsValidTransactionalId(request.transactional_id)) {
+    v1::GetTransactionRequest call;
+    call.set_transactional_id(request.transactional_id);
+    const client::Error error = co_await context.Call(call, found);
+    if (!error.ok() && error.reason() != "TRANSACTION_NOT_FOUND") co_return error;
+  }
+  const client::Error rejection = CheckProducer(request, found.producer());
+  if (!rejection.ok()) co_return rejection;
+  const ProducerState current = ToProducerState(found.producer());
+  if (context.connection().delayed_requests.Admit(request.transactional_id, request.step, request.items, current)) co_return current;
+  co_return Rejected(gateway_reasons::kPossiblyDelayed, request, "may have had another transaction since this request was sent; retry it");
+}
+
+}  // namespace flotilla::gateway::kafka
