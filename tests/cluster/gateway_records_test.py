@@ -128,13 +128,6 @@ class RecordsTest(GatewayScene):
         self.assertEqual(produce(producer, self.topic, b"new")[0].offset(), 0)
         self.assertEqual(self.kcat_values(), [b"new"])
 
-    def test_a_transactional_producer_fails_at_once(self):
-        producer = self.producer({"transactional.id": "t", "client.id": "payments"})
-        with self.assertRaises(KafkaException) as raised:
-            producer.init_transactions(PATIENCE_S)
-        self.assertEqual(raised.exception.args[0].code(), KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-        self.assertRegex(self.gateway.log(), 'not supported: transactions;.* client_id="payments"')
-
 
 if __name__ == "__main__":
     main()

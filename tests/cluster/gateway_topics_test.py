@@ -17,6 +17,7 @@ TOPIC, BROKER, GROUP = 2, 4, 32
 SET, DELETE, APPEND = 0, 1, 2
 TOPIC_SOURCE = 1
 NO_ID = bytes(16)
+GATEWAY_DEFAULTS = {"key_placement": "free", "transactions": "true"}
 
 # What MirrorMaker sends for each copy when Kafka is the source.
 MIRRORED_CONFIGS = """
@@ -107,7 +108,7 @@ class GatewayTopicsTest(GatewayScene):
         configs["segment.bytes"] = "52428800"
         self.assertEqual(self.create(config=configs), 0)
         self.assertEqual(self.configs_set(), configs)
-        settings = {"cleanup": "compact,delete", "retention_ms": "90000000", "timestamp_type": "create", "key_placement": "free"}
+        settings = {"cleanup": "compact,delete", "retention_ms": "90000000", "timestamp_type": "create", **GATEWAY_DEFAULTS}
         self.assertEqual(dict(self.native_topic().config), {**settings, "kafka.segment.bytes": "52428800"})
 
     def test_replication_factor_two_becomes_three(self):
@@ -174,7 +175,7 @@ class GatewayTopicsTest(GatewayScene):
         self.assertEqual(self.configs_set(), {"segment.ms": "5", "retention.ms": "5000"})
         self.assertEqual(code_of(self.kafka.alter_configs([resource])), 0)
         self.assertEqual(self.configs_set(), {"max.message.bytes": "2048"})
-        self.assertEqual(dict(self.native_topic().config), {"record_bytes_max": "2048", "key_placement": "free"})
+        self.assertEqual(dict(self.native_topic().config), {"record_bytes_max": "2048", **GATEWAY_DEFAULTS})
 
     def test_a_refused_edit_changes_nothing(self):
         self.assertEqual(self.create(), 0)

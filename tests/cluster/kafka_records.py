@@ -4,7 +4,7 @@ import collections
 from kafka_wire import Api, Reader, array, byte_string, int8, int16, int32, int64, string, unsigned_varint
 
 Produced = collections.namedtuple("Produced", "error base_offset log_append_time log_start_offset")
-Fetched = collections.namedtuple("Fetched", "error high_watermark log_start_offset records")
+Fetched = collections.namedtuple("Fetched", "error high_watermark last_stable_offset log_start_offset records")
 Batch = collections.namedtuple("Batch", "base_offset last_offset count is_control")
 
 TIMESTAMP_MS = 1_700_000_000_000
@@ -23,10 +23,11 @@ def varint(value):
     return unsigned_varint(value << 1 if value >= 0 else ~(value << 1))
 
 
-def record_batch(*values, producer_id=-1, epoch=-1, sequence=-1):
+def record_batch(*values, producer_id=-1, epoch=-1, sequence=-1, transactional=False):
     """Uncompressed, without keys and headers."""
     records = (b"\0\0" + varint(delta) + varint(-1) + varint(len(value)) + value + b"\0" for delta, value in enumerate(values))
-    checked = int16(0) + int32(len(values) - 1) + int64(TIMESTAMP_MS) * 2 + int64(producer_id) + int16(epoch) + int32(sequence)
+    checked = int16(0x10 if transactional else 0) + int32(len(values) - 1) + int64(TIMESTAMP_MS) * 2
+    checked += int64(producer_id) + int16(epoch) + int32(sequence)
     checked += array([varint(len(record)) + record for record in records])
     return int64(0) + byte_string(int32(-1) + int8(2) + crc32c(checked).to_bytes(4, "big") + checked)
 
@@ -48,8 +49,8 @@ def init_producer_id(connection):
     return producer_id
 
 
-def send_produce(connection, topic, batch, partition=0, acks=-1):
-    body = string(None) + int16(acks) + int32(30_000) + array([string(topic) + array([int32(partition) + byte_string(batch)])])
+def send_produce(connection, topic, batch, partition=0, acks=-1, transactional_id=None):
+    body = string(transactional_id) + int16(acks) + int32(30_000) + array([string(topic) + array([int32(partition) + byte_string(batch)])])
     connection.send(Api.Produce, 7, body, expects_response=acks != 0)
 
 
@@ -64,10 +65,11 @@ def raw_produce(connection, topic, batch, **options):
     return receive_produce(connection)
 
 
-def send_fetch(connection, offsets, max_wait_ms=0, min_bytes=1, max_bytes=50 << 20):
+def send_fetch(connection, offsets, max_wait_ms=0, min_bytes=1, max_bytes=50 << 20, read_committed=False):
     """`offsets` is a list of (topic, partition, offset). Each partition may take `max_bytes`."""
     topics = [string(topic) + array([int32(number) + int64(offset) + int64(-1) + int32(max_bytes)]) for topic, number, offset in offsets]
-    connection.send(Api.Fetch, 5, int32(-1) + int32(max_wait_ms) + int32(min_bytes) + int32(max_bytes) + int8(0) + array(topics))
+    limits = int32(max_wait_ms) + int32(min_bytes) + int32(max_bytes)
+    connection.send(Api.Fetch, 5, int32(-1) + limits + int8(read_committed) + array(topics))
 
 
 def receive_fetch(connection):
@@ -76,9 +78,9 @@ def receive_fetch(connection):
 
     def topic():
         response.string(), response.int32(), response.int32()  # one partition
-        error, high_watermark, _, log_start_offset = response.int16(), response.int64(), response.int64(), response.int64()
+        error, offsets = response.int16(), [response.int64() for _ in range(3)]
         response.array(lambda: response.take(16))  # aborted transactions
-        return Fetched(error, high_watermark, log_start_offset, response.byte_string())
+        return Fetched(error, *offsets, response.byte_string())
 
     response.int32()  # throttle time
     return response.array(topic)

@@ -36,6 +36,10 @@ class Api(enum.IntEnum):
     DeleteRecords = 21
     InitProducerId = 22
     OffsetForLeaderEpoch = 23
+    AddPartitionsToTxn = 24
+    AddOffsetsToTxn = 25
+    EndTxn = 26
+    TxnOffsetCommit = 28
     DescribeAcls = 29
     CreateAcls = 30
     DeleteAcls = 31
@@ -47,6 +51,9 @@ class Api(enum.IntEnum):
     IncrementalAlterConfigs = 44
     OffsetDelete = 47
     DescribeCluster = 60
+    DescribeProducers = 61
+    DescribeTransactions = 65
+    ListTransactions = 66
     ConsumerGroupHeartbeat = 68
     ConsumerGroupDescribe = 69
 

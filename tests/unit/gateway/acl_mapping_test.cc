@@ -55,6 +55,8 @@ TEST_F(AclMappingTest, AclsBecomeGrantsAndComeBackUnchanged) {
       {orders_, "ann ACTION_READ RESOURCE_KIND_TOPIC:orders"},
       {AnnReads("*"), "ann ACTION_READ RESOURCE_KIND_TOPIC:*"},
       {AnnReads("shop.", acl_pattern::kPrefixed, acl_resource::kGroup), "ann ACTION_READ RESOURCE_KIND_GROUP:shop.*"},
+      {AnnReads("billing", acl_pattern::kLiteral, acl_resource::kTransactionalId),
+       "ann ACTION_READ RESOURCE_KIND_TRANSACTIONAL_ID:billing"},
       {With(cluster_, &Acl::operation, acl_operation::kAll), "ann ACTION_ADMIN RESOURCE_KIND_CLUSTER:"},
       {With(orders_, &Acl::principal, "User:*"), "* ACTION_READ RESOURCE_KIND_TOPIC:orders"},
       {With(orders_, &Acl::principal, "Role:readers"), "role:readers ACTION_READ RESOURCE_KIND_TOPIC:orders"},
@@ -72,7 +74,7 @@ TEST_F(AclMappingTest, AnAclThatWouldChangeItsMeaningIsRejected) {
   for (const Acl& acl :
        {With(orders_, &Acl::host, "10.0.0.7"), With(orders_, &Acl::principal, "Group:ops"),
         With(orders_, &Acl::principal, "User:role:readers"), With(orders_, &Acl::permission_type, acl_permission::kAny),
-        With(orders_, &Acl::operation, acl_operation::kAny), With(orders_, &Acl::resource_type, acl_resource::kTransactionalId),
+        With(orders_, &Acl::operation, acl_operation::kAny), With(orders_, &Acl::resource_type, acl_resource::kAny),
         With(cluster_, &Acl::operation, acl_operation::kCreate), With(cluster_, &Acl::operation, acl_operation::kClusterAction),
         AnnReads("", acl_pattern::kPrefixed), AnnReads("orders", acl_pattern::kMatch), AnnReads("\xff")}) {
     EXPECT_EQ(GrantText(acl), "unmapped");

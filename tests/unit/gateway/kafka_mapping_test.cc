@@ -30,6 +30,12 @@ TEST(ErrorMappingTest, ScopeSelectsBetweenCodes) {
   EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_STALE_MEMBER_EPOCH), ErrorScope::kGroup), 113);
 }
 
+TEST(ErrorMappingTest, AWriteIsRetriedIfItsTransactionEndedMeanwhile) {
+  EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_TRANSACTION_ENDED), ErrorScope::kProduce), 19);
+  EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_TRANSACTION_ENDED), ErrorScope::kTxnOffsetCommit), 14);
+  EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_TRANSACTION_ENDED), ErrorScope::kTransaction), 48);
+}
+
 TEST(ErrorMappingTest, DenialNamesTheKindOfResource) {
   v1::Error denied = NodeError(v1::ERROR_REASON_PERMISSION_DENIED);
   (*denied.mutable_metadata())["resource_kind"] = "topic";

@@ -98,6 +98,13 @@ TEST(KafkaRecordsTest, EveryCodecIsRecompressedWithLz4WithinTheBudget) {
   }
 }
 
+TEST(KafkaRecordsTest, ATransactionalRequestTakesOnlyTransactionalBatches) {
+  const std::string record = Hex("0c 00 00 00 01 01 00");
+  const std::string transactional = KafkaBatch(record, {.attributes = BatchHeader::kTransactional, .records_count = 1});
+  EXPECT_EQ(CodeOfResult(Transcode(transactional, {.transactional = true})), ErrorCode::kNone);
+  EXPECT_EQ(CodeOfResult(Transcode(KafkaBatch(record), {.transactional = true})), ErrorCode::kInvalidRecord);
+}
+
 TEST(KafkaRecordsTest, InvalidBatchesGetKafkasErrorCodes) {
   const std::string record = Hex("0c 00 00 00 01 01 00");
   const std::string batch = KafkaBatch(record);
@@ -110,7 +117,7 @@ TEST(KafkaRecordsTest, InvalidBatchesGetKafkasErrorCodes) {
       {KafkaBatch(record, {.last_offset_delta = 1, .records_count = 1}), ErrorCode::kInvalidRecord},
       {KafkaBatch(record, {.last_offset_delta = INT32_MAX - 1, .records_count = INT32_MAX}), ErrorCode::kMessageTooLarge},
       {KafkaBatch(record, {.attributes = BatchHeader::kControl, .records_count = 1}), ErrorCode::kInvalidRecord},
-      {KafkaBatch(record, {.attributes = BatchHeader::kTransactional, .records_count = 1}), ErrorCode::kUnsupportedVersion},
+      {KafkaBatch(record, {.attributes = BatchHeader::kTransactional, .records_count = 1}), ErrorCode::kInvalidRecord},
       {KafkaBatch(record, {.attributes = 4, .records_count = 1}), ErrorCode::kUnsupportedCompressionType},
       {KafkaBatch(record, {.base_timestamp = -2, .records_count = 1}), ErrorCode::kInvalidTimestamp},
       {KafkaBatch(record, {.producer_id = 1, .producer_epoch = 0, .records_count = 1}), ErrorCode::kInvalidRecord},

@@ -49,7 +49,13 @@ class MemoryLimitsTest : public testing::Test {
   GatewayRegistry registry_{loop_, cluster_, GatewayInfo()};
   const Services services_{.loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = registry_};
   ListenerState listener_{services_};
-  ConnectionState connection_{.produce_streams = ProduceStreams(loop_, nodes_)};
+  ConnectionState connection_{.produce_streams = ProduceStreams(loop_, nodes_),
+                              .read_ahead = ReadAhead({.loop = loop_,
+                                                       .settings = settings_,
+                                                       .cluster = cluster_,
+                                                       .metadata = metadata_,
+                                                       .memory = listener_.response_memory,
+                                                       .counters = listener_.read_ahead})};
   wire::RequestHeader header_{.api_version = 7};
   std::stop_source stop_;
   Reply reply_;
