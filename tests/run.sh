@@ -16,7 +16,7 @@ usage: tests/run.sh [--label SET] [--jobs N]
                   sim      whole clusters in one thread, thousands of seeds
                   crash    processes that are killed while they write
                   clients  the client packages as users install them, where their tools are (needs their registries)
-                  kafka    Kafka Connect and Debezium through the gateway, where Java and Maven are (needs Maven's registry)
+                  kafka    Connect, Debezium, Streams and Flink through the gateway, where Java and Maven are (needs Maven's registry)
                   torture  real nodes, killed, frozen, cut off and filled up for 20 minutes (links and disks only as root)
                   abuse    real nodes and clients that want too much, take too long, or mean harm
                   deploy   three machines with systemd, as containers: the package, power cuts, full disks (root)

@@ -7,6 +7,7 @@ from calls import TIMEOUT_S
 from flotilla.v1 import admin_pb2
 from gateway_scene import GatewayScene, SecuredGatewayScene, consume
 from kafka_records import batches_in, delete_records, raw_fetch
+from kafka_transactions import TransactionalProducer
 from nodes import wait_until
 from scene import long_scene, main
 
@@ -28,8 +29,8 @@ class ReadAheadSteps:
         for _ in range(count):
             self.assert_written(self.client.write(self.topic, *[fill * RECORD_BYTES] * BATCH_RECORDS, partition=partition))
 
-    def fetch(self, offset, max_bytes=ONE_BATCH_BYTES):
-        return raw_fetch(self.connection, [(self.topic, 0, offset)], max_bytes=max_bytes)[0]
+    def fetch(self, offset, max_bytes=ONE_BATCH_BYTES, **options):
+        return raw_fetch(self.connection, [(self.topic, 0, offset)], max_bytes=max_bytes, **options)[0]
 
     def metric(self, name):
         return self.gateway.metric(f"flotilla_gateway_kafka_{name}")
@@ -56,6 +57,17 @@ class ReadAheadTest(ReadAheadSteps, GatewayScene):
 
     def delete_topic(self):
         self.client.admin.DeleteTopic(admin_pb2.DeleteTopicRequest(topic={"name": self.topic}, now=True), timeout=TIMEOUT_S)
+
+    def test_a_read_committed_consumer_gets_no_records_of_an_open_transaction(self):
+        self.flotilla("topic", "alter", self.topic, "--set", "transactions=true", "--yes")
+        producer = TransactionalProducer(self.raw_connection(), self.topic, self.topic)
+        self.assertEqual((producer.init(), producer.add_partition(), producer.produce(b"open", 0)), (0, 0, 0))
+        stable = 4 * BATCH_RECORDS
+        for read_committed, expected in ((True, stable), (False, stable + 1)):
+            offsets = []
+            while records := offsets_in(self.fetch(len(offsets), read_committed=read_committed)):
+                offsets += records
+            self.assertEqual(offsets, list(range(expected)))
 
     def test_the_next_fetch_gets_the_records_with_the_current_offsets(self):
         expected = self.fetch(READ_AHEAD_OFFSET).records

@@ -1,5 +1,5 @@
-# The set `kafka`: Kafka Connect and Debezium against gateways. A test whose tools are missing is reported as skipped.
-foreach(test connect debezium)
+# The set `kafka`: Kafka Connect, Debezium, Kafka Streams and Flink against gateways. A test whose tools are missing is reported as skipped.
+foreach(test connect debezium stream_processing)
   flotilla_python_test(
     kafka_${test}_test
     SCRIPT ${test}_test.py

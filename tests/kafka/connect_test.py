@@ -1,21 +1,6 @@
 """Kafka Connect copies a file through a topic to another file."""
-import contextlib
-import os
-import pathlib
-import re
-import signal
-import subprocess
-
-from connect_scene import ENGINE_TIMEOUT_S, HERE, JVM_OPTIONS, ConnectScene, free_ports, log_tail, main
-from nodes import cli
-
-MANUAL = HERE.parents[1] / "client/docs/kafka.md"
-
-
-def kill_process_group(process):
-    with contextlib.suppress(ProcessLookupError):
-        os.killpg(process.pid, signal.SIGKILL)
-    process.wait()
+from connect_scene import ConnectScene
+from engine_scene import code_blocks, free_address, main, manual_section
 
 
 class ConnectTest(ConnectScene):
@@ -26,23 +11,13 @@ class ConnectTest(ConnectScene):
         self.addCleanup(self.cluster.heal)
 
     def test_the_pipeline_of_the_manual(self):
-        section = MANUAL.read_text().split("\n## Kafka Connect")[1].split("\n## ")[0]
-        script = "\n".join(re.findall(r"^    (.*)$", section, re.M))
-        for documented, free in (("127.0.0.1:9092", self.gateway.address), ("127.0.0.1:8083", f"127.0.0.1:{free_ports(1)[0]}")):
+        script = code_blocks(manual_section("kafka.md", "Kafka Connect"))
+        for documented, free in (("127.0.0.1:9092", self.gateway.address), ("127.0.0.1:8083", free_address())):
             self.assertIn(documented, script)
             script = script.replace(documented, free)
-        work = self.folder / "manual"
-        work.mkdir()
-        environment = {**os.environ, "KAFKA_HOME": str(self.folder), "FLOTILLA_BROKERS": self.cluster.addresses(),
-                       "PATH": f"{pathlib.Path(cli()).parent}:{os.environ['PATH']}", "JAVA_TOOL_OPTIONS": JVM_OPTIONS}
-        with open(work / "log", "w") as log:
-            shell = subprocess.Popen(["bash", "-ec", script], cwd=work, env=environment, stdout=log, stderr=log, start_new_session=True)
-        self.addCleanup(kill_process_group, shell)
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            shell.wait(timeout=ENGINE_TIMEOUT_S)
-        self.assertEqual(shell.returncode, 0, log_tail(work / "log"))
+        self.run_script(script)
         lines = [str(number) for number in range(1, 1001)]
-        self.assertEqual((work / "out.txt").read_text().splitlines(), lines)
+        self.assertEqual((self.work / "out.txt").read_text().splitlines(), lines)
         self.assertEqual([value.decode() for value in self.client.values("lines")], lines)
 
     def test_no_line_is_lost_when_a_gateway_and_a_node_die_and_the_worker_restarts(self):

@@ -10,7 +10,8 @@ import tempfile
 
 import grpc
 
-from connect_scene import ENGINE_TIMEOUT_S, ConnectScene, download_jars, free_ports, main
+from connect_scene import ConnectScene
+from engine_scene import ENGINE_TIMEOUT_S, download_jars, free_ports, main
 from nodes import wait_until
 
 # Debian keeps the server's programs off the PATH.

@@ -1,0 +1,89 @@
+"""The Kafka Streams program and the Flink job of the manual, exactly-once while processes are killed."""
+import collections
+import shutil
+
+from engine_scene import HERE, JVM_OPTIONS, EngineScene, code_blocks, download_jars, main, manual_section
+
+MANUAL = "stream-processing.md"
+
+
+class StreamProcessingTest(EngineScene):
+    NODES, GATEWAYS = 3, 2
+
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(self.cluster.heal)
+
+    def section(self, title):
+        section = manual_section(MANUAL, title)
+        self.assertIn("127.0.0.1:9092", section)
+        return section.replace("127.0.0.1:9092", self.client_config()["bootstrap.servers"])
+
+    def java(self, libs, *arguments):
+        return self.start_process(["java", *JVM_OPTIONS.split(), "-cp", self.folder / libs / "*", *arguments])
+
+    def write(self, topic, lines):
+        for partition in (0, 1):
+            self.assert_written(self.client.write(topic, *(line.encode() for line in lines[partition::2]), partition=partition))
+
+    def committed(self, topic):
+        """Does not wait for open transactions."""
+        return self.kcat("-C", "-t", topic, "-e", "-q", config={"isolation.level": "read_committed"}).decode().splitlines()
+
+    def test_streams_counts_each_word_once(self):
+        download_jars("streams", self.folder / "libs")
+        self.run_script(code_blocks(self.section("Kafka Streams")))
+        expected = collections.Counter("to be or not to be".split())
+
+        def counts():
+            return {word: int(count) for word, count in map(str.split, self.committed("counts"))}
+
+        def add_words():
+            words = [f"word{number % 20}" for number in range(1000)]
+            expected.update(words)
+            self.write("text", words)
+
+        application = self.java("libs", "WordCount.java")
+        add_words()
+        application.wait_until("the words are counted", lambda: counts() == expected)
+        add_words()
+        self.gateways[0].kill()
+        self.nodes[2].kill()
+        application.wait_until("the words are counted without a gateway and a node", lambda: counts() == expected)
+        add_words()
+        application.kill()
+        shutil.rmtree(self.work / "state")
+        self.cluster.heal()
+        add_words()
+        application = self.java("libs", "WordCount.java")
+        application.wait_until("the counts are restored from the changelog", lambda: counts() == expected)
+
+    def test_flink_copies_each_event_once(self):
+        download_jars("flink", self.folder / "flink")
+        before, sql = self.section("Flink").split("```")[:2]
+        self.run_script(code_blocks(before))
+        (self.work / "job.sql").write_text(sql.removeprefix("sql"))
+        events = ["one", "two", "three"]
+
+        def add_events():
+            added = [f"event {len(events) + number}" for number in range(1000)]
+            events.extend(added)
+            self.write("events", added)
+
+        def copied():
+            return set(self.committed("capitals")) == {event.upper() for event in events}
+
+        job = self.java("flink", HERE / "RunSql.java", "job.sql")
+        job.wait_until("the first checkpoint is committed", copied)
+        add_events()
+        self.gateways[0].kill()
+        self.nodes[2].kill()
+        job.wait_until("the events are copied without a gateway and a node", copied)
+        self.cluster.heal()
+        add_events()
+        job.wait_until("the events are copied", copied)
+        self.assertCountEqual(self.committed("capitals"), [event.upper() for event in events])
+
+
+if __name__ == "__main__":
+    main()
