@@ -1,5 +1,6 @@
 """Consumer groups in transactions: pending offsets in each group protocol, transactional tokens, and lag."""
 import itertools
+import queue
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
@@ -132,6 +133,19 @@ class GroupTransactionsTest(ClusterTest):
             waiting = pool.submit(self.call, "JoinGroup", member="new", **{**join, "max_wait_ms": 30_000})
             self.end(commit=True)
             self.assertEqual([assigned.offset for assigned in waiting.result().partitions], [5])
+
+    def test_consume_starts_at_the_offset_that_the_transaction_commits(self):
+        self.assert_written(self.client.write(self.topic, b"0", b"1", b"2"))
+        self.begin()
+        self.add_offset(2)
+        requests = queue.SimpleQueue()
+        self.addCleanup(requests.put, None)
+        requests.put(group_pb2.ConsumeRequest(start={"group": self.group, "member": "a", "topics": [self.topic]}))
+        events = group_pb2_grpc.GroupServiceStub(self.channel()).Consume(iter(requests.get, None), timeout=TIMEOUT_S)
+        self.addCleanup(events.cancel)
+        wait_until("the member owns the partition", lambda: self.described().member == "a")
+        self.end(commit=True)
+        self.assertEqual(next(event.assigned.offset for event in events if event.HasField("assigned")), 2)
 
     def test_poll_waits_for_pending_offsets_even_in_a_new_group(self):
         self.assert_written(self.client.write(self.topic, b"0", b"1", b"2"))
