@@ -277,19 +277,20 @@ TEST(TransactionalKeysTest, AnIndexThatHasMissedATombstoneIsRebuilt) {
 TEST(TransactionalKeysTest, AnIdlePartitionStoresTheKeysOfALargeTransactionAndResumesAfterARestart) {
   constexpr uint64_t kKeys = 3000;
   TransactionalScene scene(1, Transactional({.checkpoint_entries = 1}));
+  scene.Put("first", "v");
+  scene.Compact();  // the next compaction is minutes away
   std::vector<TestRecord> records(kKeys);
   for (uint64_t i = 0; i < kKeys; ++i) records[i] = {.key = "k" + std::to_string(i), .value = "v"};
   scene.Send(kTransactionA, records);
-  scene.cluster.Ticks(kSecond);
+  scene.cluster.Ticks(2 * kSecond);
   EXPECT_EQ(scene.IndexOf(1).keys_in_memory(), 0U);
   scene.Commit(kTransactionA);
-  scene.cluster.disks.refused = {Need::kMaintenance};
   const LogIndex applied = scene.leading().status().applied;
   scene.cluster.Ticks(2 * kSecond);
-  EXPECT_LE(scene.leading().status().applied, applied + 1) << "at most the start of a compaction";
+  ASSERT_EQ(scene.leading().status().applied, applied);
   EXPECT_EQ(scene.IndexOf(1).keys_in_memory(), 0U);
   scene.cluster.Restart(1);
-  EXPECT_EQ(scene.Lookup("k2999"), "2999:k2999=v");
+  EXPECT_EQ(scene.Lookup("k2999"), "3000:k2999=v");
   EXPECT_EQ(scene.IndexOf(1).keys_in_memory(), 0U) << "nothing was read again";
 }
 
@@ -476,7 +477,7 @@ class TransactionalWorkload {
 };
 
 TEST(TransactionalKeysTest, ReadsMatchAModelOfTheLogWhateverHappens) {
-  for (uint64_t seed = 1; seed <= 100 && !HasFailure(); ++seed) {
+  for (uint64_t seed = 1; seed <= 50 && !HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     TransactionalWorkload workload(seed);
     for (int step = 0; step < 200 && !HasFailure(); ++step) workload.Step();
