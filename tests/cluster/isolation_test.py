@@ -107,6 +107,18 @@ class IsolationTest(ClusterTest):
             self.assert_error(self.producer.write(self.topic, b"late", partition=partition).error, "TRANSACTION_ENDED")
         self.assertEqual([details.high_watermark for details in self.op.partitions(self.topic)], [1, 0])
 
+    def test_a_commit_of_nearly_8_mib_passes_through_any_node(self):
+        values = [bytes([number]) * 1_000_000 for number in range(9)]
+        items = [{"partition": 1, "batch": {"records": {"records": [{"value": value}]}}} for value in values]
+        writes = [{"topic": {"name": self.topic}, "items": [item]} for item in items]
+        for number, node in enumerate(self.nodes):
+            self.producer.client = node.client
+            response = self.producer.call("Commit", writes=writes[:8], transactional_id=self.topic + "-large", sequence=number + 1)
+            offsets = [write.results[0].placements[0].base_offset for write in response.results]
+            self.assertEqual(offsets, list(range(8 * number, 8 * number + 8)))
+        self.assert_error(self.error(self.producer.call, "Commit", writes=writes), "LIMIT_EXCEEDED")
+        self.assertTrue(self.client.values(self.topic, 1) == values[:8] * len(self.nodes))
+
     def test_bad_requests(self):
         write = self.producer.write
         self.assert_error(self.error(write, self.topic, b"a", acks="ACKS_LEADER"), "INVALID_ARGUMENT", field="acks")
