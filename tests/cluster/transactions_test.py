@@ -4,7 +4,7 @@ import uuid
 
 from access_scene import AccessScene
 from calls import TIMEOUT_S, failing
-from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc, transaction_pb2 as pb, transaction_pb2_grpc
+from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc, security_pb2, security_pb2_grpc, transaction_pb2 as pb, transaction_pb2_grpc
 from nodes import wait_until
 from open_transactions import TransactionalProducer
 from scene import ClusterTest, long_scene, main
@@ -247,11 +247,18 @@ class FailoverTest(TransactionScene):
 
 
 class PermissionsTest(AccessScene):
+    def user_with(self, user, action, transactional_id, *other_grants):
+        client = self.connect(self.make_user(user, *other_grants))
+        grant = {"action": action, "kind": "RESOURCE_KIND_TRANSACTIONAL_ID", "name": transactional_id}
+        request = security_pb2.AddGrantsRequest(subject=user, grants=[grant])
+        security_pb2_grpc.SecurityServiceStub(self.client.channel).AddGrants(request, timeout=TIMEOUT_S)
+        return client
+
     def test_a_transaction_is_visible_only_with_a_grant(self):
         self.create_topic(config=TRANSACTIONAL)
-        owner = self.connect(self.make_user("owner", "write transactional_id:job", f"write topic:{self.topic}"))
-        watcher = self.connect(self.make_user("watcher", "describe transactional_id:job"))
-        stranger = self.connect(self.make_user("stranger", "admin transactional_id:other"))
+        owner = self.user_with("owner", "ACTION_WRITE", "job", f"write topic:{self.topic}")
+        watcher = self.user_with("watcher", "ACTION_DESCRIBE", "job")
+        stranger = self.user_with("stranger", "ACTION_ADMIN", "other")
         producer = TransactionalProducer(owner, "job")
         producer.begin()
         self.assert_written(producer.write(self.topic, b"a"))
