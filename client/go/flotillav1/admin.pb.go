@@ -1379,8 +1379,14 @@ type PartitionDetails struct {
 	NextExpiryTimeMs int64 `protobuf:"varint,9,opt,name=next_expiry_time_ms,json=nextExpiryTimeMs,proto3" json:"next_expiry_time_ms,omitempty"`
 	// Approximate bytes that expire at that time and within the following hour.
 	NextExpiryBytes int64 `protobuf:"varint,10,opt,name=next_expiry_bytes,json=nextExpiryBytes,proto3" json:"next_expiry_bytes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The first offset of the oldest open transaction. Absent: none is open, so it equals `high_watermark`.
+	LastStableOffset *int64 `protobuf:"varint,11,opt,name=last_stable_offset,json=lastStableOffset,proto3,oneof" json:"last_stable_offset,omitempty"`
+	// How many transactions are open in the partition.
+	OpenTransactionCount int32 `protobuf:"varint,12,opt,name=open_transaction_count,json=openTransactionCount,proto3" json:"open_transaction_count,omitempty"`
+	// The one that holds readers back. Absent: none is open.
+	OldestOpenTransaction *OpenTransaction `protobuf:"bytes,13,opt,name=oldest_open_transaction,json=oldestOpenTransaction,proto3" json:"oldest_open_transaction,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *PartitionDetails) Reset() {
@@ -1481,6 +1487,27 @@ func (x *PartitionDetails) GetNextExpiryBytes() int64 {
 		return x.NextExpiryBytes
 	}
 	return 0
+}
+
+func (x *PartitionDetails) GetLastStableOffset() int64 {
+	if x != nil && x.LastStableOffset != nil {
+		return *x.LastStableOffset
+	}
+	return 0
+}
+
+func (x *PartitionDetails) GetOpenTransactionCount() int32 {
+	if x != nil {
+		return x.OpenTransactionCount
+	}
+	return 0
+}
+
+func (x *PartitionDetails) GetOldestOpenTransaction() *OpenTransaction {
+	if x != nil {
+		return x.OldestOpenTransaction
+	}
+	return nil
 }
 
 // What was given up with a majority of a partition's replicas.
@@ -3138,7 +3165,7 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1d.flotilla.v1.PartitionDetailsR\n" +
 	"partitions\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe2\x03\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xb8\x05\n" +
 	"\x10PartitionDetails\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x124\n" +
 	"\tpartition\x18\x02 \x01(\v2\x16.flotilla.v1.PartitionR\tpartition\x12'\n" +
@@ -3151,7 +3178,11 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x15oldest_append_time_ms\x18\b \x01(\x03R\x12oldestAppendTimeMs\x12-\n" +
 	"\x13next_expiry_time_ms\x18\t \x01(\x03R\x10nextExpiryTimeMs\x12*\n" +
 	"\x11next_expiry_bytes\x18\n" +
-	" \x01(\x03R\x0fnextExpiryBytes\"\xcd\x01\n" +
+	" \x01(\x03R\x0fnextExpiryBytes\x121\n" +
+	"\x12last_stable_offset\x18\v \x01(\x03H\x00R\x10lastStableOffset\x88\x01\x01\x124\n" +
+	"\x16open_transaction_count\x18\f \x01(\x05R\x14openTransactionCount\x12T\n" +
+	"\x17oldest_open_transaction\x18\r \x01(\v2\x1c.flotilla.v1.OpenTransactionR\x15oldestOpenTransactionB\x15\n" +
+	"\x13_last_stable_offset\"\xcd\x01\n" +
 	"\x0eUnsafeRecovery\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12 \n" +
 	"\fkept_node_id\x18\x02 \x01(\x05R\n" +
@@ -3397,7 +3428,8 @@ var file_flotilla_v1_admin_proto_goTypes = []any{
 	(*TopicRef)(nil),                       // 45: flotilla.v1.TopicRef
 	(*Topic)(nil),                          // 46: flotilla.v1.Topic
 	(*Partition)(nil),                      // 47: flotilla.v1.Partition
-	(*PartitionRef)(nil),                   // 48: flotilla.v1.PartitionRef
+	(*OpenTransaction)(nil),                // 48: flotilla.v1.OpenTransaction
+	(*PartitionRef)(nil),                   // 49: flotilla.v1.PartitionRef
 }
 var file_flotilla_v1_admin_proto_depIdxs = []int32{
 	45, // 0: flotilla.v1.CreateTopicRequest.topic:type_name -> flotilla.v1.TopicRef
@@ -3420,65 +3452,66 @@ var file_flotilla_v1_admin_proto_depIdxs = []int32{
 	45, // 17: flotilla.v1.PartitionDetails.topic:type_name -> flotilla.v1.TopicRef
 	47, // 18: flotilla.v1.PartitionDetails.partition:type_name -> flotilla.v1.Partition
 	22, // 19: flotilla.v1.PartitionDetails.unsafe_recovery:type_name -> flotilla.v1.UnsafeRecovery
-	48, // 20: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	48, // 21: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	36, // 22: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
-	48, // 23: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
-	36, // 24: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
-	48, // 25: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	22, // 26: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
-	31, // 27: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
-	48, // 28: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
-	36, // 29: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
-	36, // 30: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
-	48, // 31: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
-	1,  // 32: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
-	2,  // 33: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
-	45, // 34: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
-	3,  // 35: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
-	4,  // 36: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
-	37, // 37: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	38, // 38: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	37, // 39: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	44, // 40: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
-	38, // 41: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	5,  // 42: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
-	7,  // 43: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
-	9,  // 44: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
-	11, // 45: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
-	13, // 46: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
-	15, // 47: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
-	17, // 48: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
-	19, // 49: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
-	23, // 50: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
-	25, // 51: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
-	27, // 52: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
-	29, // 53: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
-	32, // 54: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
-	34, // 55: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
-	39, // 56: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
-	41, // 57: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
-	6,  // 58: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
-	8,  // 59: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
-	10, // 60: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
-	12, // 61: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
-	14, // 62: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
-	16, // 63: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
-	18, // 64: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
-	20, // 65: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
-	24, // 66: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
-	26, // 67: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
-	28, // 68: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
-	30, // 69: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
-	33, // 70: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
-	35, // 71: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
-	40, // 72: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
-	42, // 73: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
-	58, // [58:74] is the sub-list for method output_type
-	42, // [42:58] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	48, // 20: flotilla.v1.PartitionDetails.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
+	49, // 21: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	49, // 22: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	36, // 23: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
+	49, // 24: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
+	36, // 25: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
+	49, // 26: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	22, // 27: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
+	31, // 28: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
+	49, // 29: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
+	36, // 30: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
+	36, // 31: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
+	49, // 32: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
+	1,  // 33: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
+	2,  // 34: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
+	45, // 35: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
+	3,  // 36: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
+	4,  // 37: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
+	37, // 38: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	38, // 39: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	37, // 40: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	44, // 41: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
+	38, // 42: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	5,  // 43: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
+	7,  // 44: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
+	9,  // 45: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
+	11, // 46: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
+	13, // 47: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
+	15, // 48: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
+	17, // 49: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
+	19, // 50: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
+	23, // 51: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
+	25, // 52: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
+	27, // 53: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
+	29, // 54: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
+	32, // 55: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
+	34, // 56: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
+	39, // 57: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
+	41, // 58: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
+	6,  // 59: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
+	8,  // 60: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
+	10, // 61: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
+	12, // 62: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
+	14, // 63: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
+	16, // 64: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
+	18, // 65: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
+	20, // 66: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
+	24, // 67: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
+	26, // 68: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
+	28, // 69: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
+	30, // 70: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
+	33, // 71: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
+	35, // 72: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
+	40, // 73: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
+	42, // 74: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
+	59, // [59:75] is the sub-list for method output_type
+	43, // [43:59] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_admin_proto_init() }
@@ -3490,6 +3523,7 @@ func file_flotilla_v1_admin_proto_init() {
 	file_flotilla_v1_metadata_proto_init()
 	file_flotilla_v1_admin_proto_msgTypes[0].OneofWrappers = []any{}
 	file_flotilla_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
+	file_flotilla_v1_admin_proto_msgTypes[16].OneofWrappers = []any{}
 	file_flotilla_v1_admin_proto_msgTypes[32].OneofWrappers = []any{
 		(*ConfigResource_Topic)(nil),
 		(*ConfigResource_Cluster)(nil),

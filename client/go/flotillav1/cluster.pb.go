@@ -2217,7 +2217,7 @@ type HealthProblem struct {
 	Severity HealthStatus `protobuf:"varint,1,opt,name=severity,proto3,enum=flotilla.v1.HealthStatus" json:"severity,omitempty"`
 	// What kind of problem, for programs, such as "NODE_DEAD", "LEADERLESS", "UNDER_REPLICATED", "REPLICA_STOPPED",
 	// "DISK_NEARLY_FULL", "DISK_SICK", "DISK_FULL", "MOVE_STALLED", "DECOMMISSION_STALLED", "NODE_DRAINING", "NODE_DECOMMISSIONING",
-	// "INSECURE", "NO_CONTROLLER", "NOT_INITIALIZED". There may be others.
+	// "INSECURE", "NO_CONTROLLER", "NOT_INITIALIZED", "TRANSACTION_OPEN_LONG". There may be others.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// What is wrong and what to do, for people.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`

@@ -75,6 +75,61 @@ func (StartPoint) EnumDescriptor() ([]byte, []int) {
 	return file_flotilla_v1_common_proto_rawDescGZIP(), []int{0}
 }
 
+// Which records of transactions a reader sees. It matters only in topics with the setting `transactions`.
+type IsolationLevel int32
+
+const (
+	// Not chosen: READ_COMMITTED.
+	IsolationLevel_ISOLATION_LEVEL_UNSPECIFIED IsolationLevel = 0
+	// Reads up to the last stable offset, and skips aborted records. The last stable offset is the first offset of the oldest
+	// open transaction, or else the high watermark. It takes the high watermark's place in a StartPosition, except that an
+	// explicit offset may be above it.
+	IsolationLevel_ISOLATION_LEVEL_READ_COMMITTED IsolationLevel = 1
+	// Reads up to the high watermark, including the records of open and aborted transactions.
+	IsolationLevel_ISOLATION_LEVEL_READ_UNCOMMITTED IsolationLevel = 2
+)
+
+// Enum value maps for IsolationLevel.
+var (
+	IsolationLevel_name = map[int32]string{
+		0: "ISOLATION_LEVEL_UNSPECIFIED",
+		1: "ISOLATION_LEVEL_READ_COMMITTED",
+		2: "ISOLATION_LEVEL_READ_UNCOMMITTED",
+	}
+	IsolationLevel_value = map[string]int32{
+		"ISOLATION_LEVEL_UNSPECIFIED":      0,
+		"ISOLATION_LEVEL_READ_COMMITTED":   1,
+		"ISOLATION_LEVEL_READ_UNCOMMITTED": 2,
+	}
+)
+
+func (x IsolationLevel) Enum() *IsolationLevel {
+	p := new(IsolationLevel)
+	*p = x
+	return p
+}
+
+func (x IsolationLevel) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (IsolationLevel) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_common_proto_enumTypes[1].Descriptor()
+}
+
+func (IsolationLevel) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_common_proto_enumTypes[1]
+}
+
+func (x IsolationLevel) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use IsolationLevel.Descriptor instead.
+func (IsolationLevel) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_common_proto_rawDescGZIP(), []int{1}
+}
+
 // Names a topic: by name, by id, or by both, which then have to belong together.
 type TopicRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -462,6 +517,107 @@ func (*StartPosition_TimestampMs) isStartPosition_Position() {}
 
 func (*StartPosition_LastRecords) isStartPosition_Position() {}
 
+// A transaction that is open in a partition. It holds back readers at its first offset.
+type OpenTransaction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its id, for TransactionService.
+	TransactionId int64 `protobuf:"varint,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// The offset of its first record in the partition.
+	FirstOffset int64 `protobuf:"varint,2,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	// When that record was appended, milliseconds since 1970-01-01 UTC.
+	StartTimeMs int64 `protobuf:"varint,3,opt,name=start_time_ms,json=startTimeMs,proto3" json:"start_time_ms,omitempty"`
+	// The producer id of that record. 0: none.
+	ProducerId int64 `protobuf:"varint,4,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
+	// Its transactional id. Only the coordinator knows this field and the next two. They are empty if the transaction has
+	// none, if the coordinator did not respond in time, or if the caller may not describe the transaction.
+	TransactionalId string `protobuf:"bytes,5,opt,name=transactional_id,json=transactionalId,proto3" json:"transactional_id,omitempty"`
+	// The group, if the transaction is a Commit of a member.
+	Group string `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
+	// The user that began it.
+	User          string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenTransaction) Reset() {
+	*x = OpenTransaction{}
+	mi := &file_flotilla_v1_common_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenTransaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenTransaction) ProtoMessage() {}
+
+func (x *OpenTransaction) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_common_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenTransaction.ProtoReflect.Descriptor instead.
+func (*OpenTransaction) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_common_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *OpenTransaction) GetTransactionId() int64 {
+	if x != nil {
+		return x.TransactionId
+	}
+	return 0
+}
+
+func (x *OpenTransaction) GetFirstOffset() int64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
+func (x *OpenTransaction) GetStartTimeMs() int64 {
+	if x != nil {
+		return x.StartTimeMs
+	}
+	return 0
+}
+
+func (x *OpenTransaction) GetProducerId() int64 {
+	if x != nil {
+		return x.ProducerId
+	}
+	return 0
+}
+
+func (x *OpenTransaction) GetTransactionalId() string {
+	if x != nil {
+		return x.TransactionalId
+	}
+	return ""
+}
+
+func (x *OpenTransaction) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *OpenTransaction) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 var File_flotilla_v1_common_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_common_proto_rawDesc = "" +
@@ -489,12 +645,25 @@ const file_flotilla_v1_common_proto_rawDesc = "" +
 	"\ftimestamp_ms\x18\x03 \x01(\x03H\x00R\vtimestampMs\x12#\n" +
 	"\flast_records\x18\x04 \x01(\x03H\x00R\vlastRecordsB\n" +
 	"\n" +
-	"\bposition*[\n" +
+	"\bposition\"\xf5\x01\n" +
+	"\x0fOpenTransaction\x12%\n" +
+	"\x0etransaction_id\x18\x01 \x01(\x03R\rtransactionId\x12!\n" +
+	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset\x12\"\n" +
+	"\rstart_time_ms\x18\x03 \x01(\x03R\vstartTimeMs\x12\x1f\n" +
+	"\vproducer_id\x18\x04 \x01(\x03R\n" +
+	"producerId\x12)\n" +
+	"\x10transactional_id\x18\x05 \x01(\tR\x0ftransactionalId\x12\x14\n" +
+	"\x05group\x18\x06 \x01(\tR\x05group\x12\x12\n" +
+	"\x04user\x18\a \x01(\tR\x04user*[\n" +
 	"\n" +
 	"StartPoint\x12\x1b\n" +
 	"\x17START_POINT_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14START_POINT_EARLIEST\x10\x01\x12\x16\n" +
-	"\x12START_POINT_LATEST\x10\x02B4\n" +
+	"\x12START_POINT_LATEST\x10\x02*{\n" +
+	"\x0eIsolationLevel\x12\x1f\n" +
+	"\x1bISOLATION_LEVEL_UNSPECIFIED\x10\x00\x12\"\n" +
+	"\x1eISOLATION_LEVEL_READ_COMMITTED\x10\x01\x12$\n" +
+	" ISOLATION_LEVEL_READ_UNCOMMITTED\x10\x02B4\n" +
 	"\vflotilla.v1B\vCommonProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
 var (
@@ -509,19 +678,21 @@ func file_flotilla_v1_common_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_common_proto_rawDescData
 }
 
-var file_flotilla_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_flotilla_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_flotilla_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_flotilla_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_flotilla_v1_common_proto_goTypes = []any{
-	(StartPoint)(0),       // 0: flotilla.v1.StartPoint
-	(*TopicRef)(nil),      // 1: flotilla.v1.TopicRef
-	(*PartitionRef)(nil),  // 2: flotilla.v1.PartitionRef
-	(*LeaderHint)(nil),    // 3: flotilla.v1.LeaderHint
-	(*Heartbeat)(nil),     // 4: flotilla.v1.Heartbeat
-	(*StartPosition)(nil), // 5: flotilla.v1.StartPosition
+	(StartPoint)(0),         // 0: flotilla.v1.StartPoint
+	(IsolationLevel)(0),     // 1: flotilla.v1.IsolationLevel
+	(*TopicRef)(nil),        // 2: flotilla.v1.TopicRef
+	(*PartitionRef)(nil),    // 3: flotilla.v1.PartitionRef
+	(*LeaderHint)(nil),      // 4: flotilla.v1.LeaderHint
+	(*Heartbeat)(nil),       // 5: flotilla.v1.Heartbeat
+	(*StartPosition)(nil),   // 6: flotilla.v1.StartPosition
+	(*OpenTransaction)(nil), // 7: flotilla.v1.OpenTransaction
 }
 var file_flotilla_v1_common_proto_depIdxs = []int32{
-	1, // 0: flotilla.v1.PartitionRef.topic:type_name -> flotilla.v1.TopicRef
-	1, // 1: flotilla.v1.LeaderHint.topic:type_name -> flotilla.v1.TopicRef
+	2, // 0: flotilla.v1.PartitionRef.topic:type_name -> flotilla.v1.TopicRef
+	2, // 1: flotilla.v1.LeaderHint.topic:type_name -> flotilla.v1.TopicRef
 	0, // 2: flotilla.v1.StartPosition.point:type_name -> flotilla.v1.StartPoint
 	3, // [3:3] is the sub-list for method output_type
 	3, // [3:3] is the sub-list for method input_type
@@ -546,8 +717,8 @@ func file_flotilla_v1_common_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_common_proto_rawDesc), len(file_flotilla_v1_common_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   5,
+			NumEnums:      2,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

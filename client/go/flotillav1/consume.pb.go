@@ -47,9 +47,11 @@ type FetchRequest struct {
 	// Omits `leader_epoch`, `min_timestamp_ms`, `max_timestamp_ms`, `crc32c` and the producer fields from batches, and
 	// also `codec` and `timestamp_type` where they have the default. That saves about 25 bytes a batch, which matters in
 	// a compacted topic, where each offset gap starts a new batch. Default: all fields.
-	BriefBatches  bool `protobuf:"varint,7,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BriefBatches bool `protobuf:"varint,7,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
+	// Whether records of open and aborted transactions are read. Default: READ_COMMITTED.
+	IsolationLevel IsolationLevel `protobuf:"varint,8,opt,name=isolation_level,json=isolationLevel,proto3,enum=flotilla.v1.IsolationLevel" json:"isolation_level,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FetchRequest) Reset() {
@@ -129,6 +131,13 @@ func (x *FetchRequest) GetBriefBatches() bool {
 		return x.BriefBatches
 	}
 	return false
+}
+
+func (x *FetchRequest) GetIsolationLevel() IsolationLevel {
+	if x != nil {
+		return x.IsolationLevel
+	}
+	return IsolationLevel_ISOLATION_LEVEL_UNSPECIFIED
 }
 
 // One partition to read.
@@ -282,11 +291,11 @@ type FetchedPartition struct {
 	// Where this answer begins, now that `start` is looked up. The first batch may begin earlier, as it is
 	// stored: skip the records before.
 	StartOffset int64 `protobuf:"varint,4,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	// Batches in order, without gaps. In a topic that is or was compacted, offsets may be missing between batches, but
-	// never inside one. A batch larger than the client can receive is split into several.
+	// Batches in order, without gaps. In a topic that is or was compacted, or has the setting `transactions`, offsets may be
+	// missing between batches, but never inside one. A batch larger than the client can receive is split into several.
 	Batches []*RecordBatch `protobuf:"bytes,5,rep,name=batches,proto3" json:"batches,omitempty"`
-	// The next offset to fetch: one past the last record of `batches`, or `start_offset`. In a compacted topic it also
-	// skips records that compaction removed.
+	// The next offset to fetch: one past the last record of `batches`, or `start_offset`. It also skips records that
+	// compaction removed, and aborted records.
 	NextOffset int64 `protobuf:"varint,6,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	// The oldest record that is there.
 	LogStartOffset int64 `protobuf:"varint,7,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
@@ -298,9 +307,11 @@ type FetchedPartition struct {
 	// In a compacted topic: when the consumer started reading, milliseconds since 1970-01-01 UTC. Send it with the next
 	// request: a consumer so slow that tombstones were removed before it read them then gets READ_TOO_LONG. 0: not
 	// compacted.
-	ReadSinceMs   int64 `protobuf:"varint,10,opt,name=read_since_ms,json=readSinceMs,proto3" json:"read_since_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReadSinceMs int64 `protobuf:"varint,10,opt,name=read_since_ms,json=readSinceMs,proto3" json:"read_since_ms,omitempty"`
+	// The first offset of the oldest open transaction. Absent: none is open, so it equals `high_watermark`.
+	LastStableOffset *int64 `protobuf:"varint,11,opt,name=last_stable_offset,json=lastStableOffset,proto3,oneof" json:"last_stable_offset,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FetchedPartition) Reset() {
@@ -403,6 +414,13 @@ func (x *FetchedPartition) GetReadSinceMs() int64 {
 	return 0
 }
 
+func (x *FetchedPartition) GetLastStableOffset() int64 {
+	if x != nil && x.LastStableOffset != nil {
+		return *x.LastStableOffset
+	}
+	return 0
+}
+
 // What to subscribe to.
 type SubscribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -433,9 +451,11 @@ type SubscribeRequest struct {
 	// READ_TOO_LONG is detected. Default: such a partition is not checked.
 	CheckReadTime bool `protobuf:"varint,9,opt,name=check_read_time,json=checkReadTime,proto3" json:"check_read_time,omitempty"`
 	// As FetchRequest.brief_batches.
-	BriefBatches  bool `protobuf:"varint,10,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BriefBatches bool `protobuf:"varint,10,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
+	// Whether records of open and aborted transactions are read. Default: READ_COMMITTED.
+	IsolationLevel IsolationLevel `protobuf:"varint,11,opt,name=isolation_level,json=isolationLevel,proto3,enum=flotilla.v1.IsolationLevel" json:"isolation_level,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SubscribeRequest) Reset() {
@@ -536,6 +556,13 @@ func (x *SubscribeRequest) GetBriefBatches() bool {
 		return x.BriefBatches
 	}
 	return false
+}
+
+func (x *SubscribeRequest) GetIsolationLevel() IsolationLevel {
+	if x != nil {
+		return x.IsolationLevel
+	}
+	return IsolationLevel_ISOLATION_LEVEL_UNSPECIFIED
 }
 
 // Partitions of a topic, and where to begin.
@@ -854,8 +881,10 @@ type PartitionOffsets struct {
 	LogStartOffset int64 `protobuf:"varint,4,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	// One past the newest committed record.
 	HighWatermark int64 `protobuf:"varint,5,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The first offset of the oldest open transaction. Absent: none is open, so it equals `high_watermark`.
+	LastStableOffset *int64 `protobuf:"varint,6,opt,name=last_stable_offset,json=lastStableOffset,proto3,oneof" json:"last_stable_offset,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *PartitionOffsets) Reset() {
@@ -919,6 +948,13 @@ func (x *PartitionOffsets) GetLogStartOffset() int64 {
 func (x *PartitionOffsets) GetHighWatermark() int64 {
 	if x != nil {
 		return x.HighWatermark
+	}
+	return 0
+}
+
+func (x *PartitionOffsets) GetLastStableOffset() int64 {
+	if x != nil && x.LastStableOffset != nil {
+		return *x.LastStableOffset
 	}
 	return 0
 }
@@ -1159,9 +1195,11 @@ func (x *GrantCreditResponse) GetTotalBytes() int64 {
 type ListOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 1,000.
-	Items         []*ListOffsetsItem `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Items []*ListOffsetsItem `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	// Whether positions count from the last stable offset or from the high watermark. Default: READ_COMMITTED.
+	IsolationLevel IsolationLevel `protobuf:"varint,2,opt,name=isolation_level,json=isolationLevel,proto3,enum=flotilla.v1.IsolationLevel" json:"isolation_level,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListOffsetsRequest) Reset() {
@@ -1199,6 +1237,13 @@ func (x *ListOffsetsRequest) GetItems() []*ListOffsetsItem {
 		return x.Items
 	}
 	return nil
+}
+
+func (x *ListOffsetsRequest) GetIsolationLevel() IsolationLevel {
+	if x != nil {
+		return x.IsolationLevel
+	}
+	return IsolationLevel_ISOLATION_LEVEL_UNSPECIFIED
 }
 
 // One place to look up.
@@ -1404,7 +1449,11 @@ type LookupRequest struct {
 	// Looks only in this partition, from 0. Required if the topic has `key_placement` free and several partitions. Needs
 	// feature level 6. Absent: each key's partition by the partitioner. Errors: INVALID_ARGUMENT, PARTITION_NOT_FOUND,
 	// UNSUPPORTED.
-	Partition     *int32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *int32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// In a topic with the setting `transactions`, a read waits until the transactions that were open at its arrival have
+	// ended, and fails with NOT_CAUGHT_UP shortly before its deadline. With `stale_ok` it does not wait, and may miss
+	// acknowledged writes. It never returns open or aborted records.
+	StaleOk       bool `protobuf:"varint,4,opt,name=stale_ok,json=staleOk,proto3" json:"stale_ok,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1458,6 +1507,13 @@ func (x *LookupRequest) GetPartition() int32 {
 		return *x.Partition
 	}
 	return 0
+}
+
+func (x *LookupRequest) GetStaleOk() bool {
+	if x != nil {
+		return x.StaleOk
+	}
+	return false
 }
 
 // The results of a lookup.
@@ -1575,7 +1631,9 @@ type ScanRequest struct {
 	// Only keys after this one, in byte order. Default (absent): from the first key.
 	AfterKey []byte `protobuf:"bytes,5,opt,name=after_key,json=afterKey,proto3,oneof" json:"after_key,omitempty"`
 	// Lists only this partition. Otherwise as LookupRequest.partition. Absent: all partitions.
-	Partition     *int32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *int32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// As LookupRequest.stale_ok.
+	StaleOk       bool `protobuf:"varint,7,opt,name=stale_ok,json=staleOk,proto3" json:"stale_ok,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1652,6 +1710,13 @@ func (x *ScanRequest) GetPartition() int32 {
 	return 0
 }
 
+func (x *ScanRequest) GetStaleOk() bool {
+	if x != nil {
+		return x.StaleOk
+	}
+	return false
+}
+
 // A page of records.
 type ScanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1711,7 +1776,7 @@ var File_flotilla_v1_consume_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\n" +
-	"\x19flotilla/v1/consume.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\xc8\x02\n" +
+	"\x19flotilla/v1/consume.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\x8e\x03\n" +
 	"\fFetchRequest\x12;\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1b.flotilla.v1.FetchPartitionR\n" +
@@ -1721,7 +1786,8 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x04 \x01(\x05R\bmaxBytes\x12;\n" +
 	"\x0faccepted_codecs\x18\x05 \x03(\x0e2\x12.flotilla.v1.CodecR\x0eacceptedCodecs\x12*\n" +
 	"\x11receive_bytes_max\x18\x06 \x01(\x05R\x0freceiveBytesMax\x12#\n" +
-	"\rbrief_batches\x18\a \x01(\bR\fbriefBatchesB\x0e\n" +
+	"\rbrief_batches\x18\a \x01(\bR\fbriefBatches\x12D\n" +
+	"\x0fisolation_level\x18\b \x01(\x0e2\x1b.flotilla.v1.IsolationLevelR\x0eisolationLevelB\x0e\n" +
 	"\f_max_wait_ms\"\xce\x01\n" +
 	"\x0eFetchPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
@@ -1733,7 +1799,7 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1d.flotilla.v1.FetchedPartitionR\n" +
 	"partitions\x121\n" +
-	"\aleaders\x18\x02 \x03(\v2\x17.flotilla.v1.LeaderHintR\aleaders\"\x91\x03\n" +
+	"\aleaders\x18\x02 \x03(\v2\x17.flotilla.v1.LeaderHintR\aleaders\"\xdb\x03\n" +
 	"\x10FetchedPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12(\n" +
@@ -1746,7 +1812,9 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\b \x01(\x03R\rhighWatermark\x12\x1b\n" +
 	"\tcaught_up\x18\t \x01(\bR\bcaughtUp\x12\"\n" +
 	"\rread_since_ms\x18\n" +
-	" \x01(\x03R\vreadSinceMs\"\xb3\x03\n" +
+	" \x01(\x03R\vreadSinceMs\x121\n" +
+	"\x12last_stable_offset\x18\v \x01(\x03H\x00R\x10lastStableOffset\x88\x01\x01B\x15\n" +
+	"\x13_last_stable_offset\"\xf9\x03\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1b.flotilla.v1.SubscribeTopicR\x06topics\x12\x1b\n" +
 	"\tuntil_end\x18\x02 \x01(\bR\buntilEnd\x12&\n" +
@@ -1758,7 +1826,8 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\fskip_trimmed\x18\b \x01(\bR\vskipTrimmed\x12&\n" +
 	"\x0fcheck_read_time\x18\t \x01(\bR\rcheckReadTime\x12#\n" +
 	"\rbrief_batches\x18\n" +
-	" \x01(\bR\fbriefBatchesB\x0f\n" +
+	" \x01(\bR\fbriefBatches\x12D\n" +
+	"\x0fisolation_level\x18\v \x01(\x0e2\x1b.flotilla.v1.IsolationLevelR\x0eisolationLevelB\x0f\n" +
 	"\r_credit_bytes\"\xb3\x01\n" +
 	"\x0eSubscribeTopic\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +
@@ -1780,13 +1849,15 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\x0fsubscription_id\x18\x01 \x01(\tR\x0esubscriptionId\x12=\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2\x1d.flotilla.v1.PartitionOffsetsR\n" +
-	"partitions\"\xc6\x01\n" +
+	"partitions\"\x90\x02\n" +
 	"\x10PartitionOffsets\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12(\n" +
 	"\x10log_start_offset\x18\x04 \x01(\x03R\x0elogStartOffset\x12%\n" +
-	"\x0ehigh_watermark\x18\x05 \x01(\x03R\rhighWatermark\"v\n" +
+	"\x0ehigh_watermark\x18\x05 \x01(\x03R\rhighWatermark\x121\n" +
+	"\x12last_stable_offset\x18\x06 \x01(\x03H\x00R\x10lastStableOffset\x88\x01\x01B\x15\n" +
+	"\x13_last_stable_offset\"v\n" +
 	"\bCaughtUp\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1f\n" +
@@ -1802,9 +1873,10 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"totalBytes\"6\n" +
 	"\x13GrantCreditResponse\x12\x1f\n" +
 	"\vtotal_bytes\x18\x01 \x01(\x03R\n" +
-	"totalBytes\"H\n" +
+	"totalBytes\"\x8e\x01\n" +
 	"\x12ListOffsetsRequest\x122\n" +
-	"\x05items\x18\x01 \x03(\v2\x1c.flotilla.v1.ListOffsetsItemR\x05items\"\x94\x01\n" +
+	"\x05items\x18\x01 \x03(\v2\x1c.flotilla.v1.ListOffsetsItemR\x05items\x12D\n" +
+	"\x0fisolation_level\x18\x02 \x01(\x0e2\x1b.flotilla.v1.IsolationLevelR\x0eisolationLevel\"\x94\x01\n" +
 	"\x0fListOffsetsItem\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x126\n" +
@@ -1817,18 +1889,19 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\aoffsets\x18\x02 \x01(\v2\x1d.flotilla.v1.PartitionOffsetsR\aoffsets\x12!\n" +
 	"\fleader_epoch\x18\x03 \x01(\x03R\vleaderEpoch\x12&\n" +
 	"\ftimestamp_ms\x18\x04 \x01(\x03H\x00R\vtimestampMs\x88\x01\x01B\x0f\n" +
-	"\r_timestamp_ms\"\x81\x01\n" +
+	"\r_timestamp_ms\"\x9c\x01\n" +
 	"\rLookupRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12!\n" +
-	"\tpartition\x18\x03 \x01(\x05H\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\tpartition\x18\x03 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x19\n" +
+	"\bstale_ok\x18\x04 \x01(\bR\astaleOkB\f\n" +
 	"\n" +
 	"_partition\"E\n" +
 	"\x0eLookupResponse\x123\n" +
 	"\aresults\x18\x01 \x03(\v2\x19.flotilla.v1.LookupResultR\aresults\"k\n" +
 	"\fLookupResult\x12(\n" +
 	"\x05error\x18\x01 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\x121\n" +
-	"\x06record\x18\x02 \x01(\v2\x19.flotilla.v1.StoredRecordR\x06record\"\xf6\x01\n" +
+	"\x06record\x18\x02 \x01(\v2\x19.flotilla.v1.StoredRecordR\x06record\"\x91\x02\n" +
 	"\vScanRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1d\n" +
 	"\n" +
@@ -1837,7 +1910,8 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12 \n" +
 	"\tafter_key\x18\x05 \x01(\fH\x00R\bafterKey\x88\x01\x01\x12!\n" +
-	"\tpartition\x18\x06 \x01(\x05H\x01R\tpartition\x88\x01\x01B\f\n" +
+	"\tpartition\x18\x06 \x01(\x05H\x01R\tpartition\x88\x01\x01\x12\x19\n" +
+	"\bstale_ok\x18\a \x01(\bR\astaleOkB\f\n" +
 	"\n" +
 	"_after_keyB\f\n" +
 	"\n" +
@@ -1891,70 +1965,74 @@ var file_flotilla_v1_consume_proto_goTypes = []any{
 	(*ScanRequest)(nil),         // 20: flotilla.v1.ScanRequest
 	(*ScanResponse)(nil),        // 21: flotilla.v1.ScanResponse
 	(Codec)(0),                  // 22: flotilla.v1.Codec
-	(*TopicRef)(nil),            // 23: flotilla.v1.TopicRef
-	(*StartPosition)(nil),       // 24: flotilla.v1.StartPosition
-	(*LeaderHint)(nil),          // 25: flotilla.v1.LeaderHint
-	(*Error)(nil),               // 26: flotilla.v1.Error
-	(*RecordBatch)(nil),         // 27: flotilla.v1.RecordBatch
-	(*Heartbeat)(nil),           // 28: flotilla.v1.Heartbeat
-	(*StoredRecord)(nil),        // 29: flotilla.v1.StoredRecord
+	(IsolationLevel)(0),         // 23: flotilla.v1.IsolationLevel
+	(*TopicRef)(nil),            // 24: flotilla.v1.TopicRef
+	(*StartPosition)(nil),       // 25: flotilla.v1.StartPosition
+	(*LeaderHint)(nil),          // 26: flotilla.v1.LeaderHint
+	(*Error)(nil),               // 27: flotilla.v1.Error
+	(*RecordBatch)(nil),         // 28: flotilla.v1.RecordBatch
+	(*Heartbeat)(nil),           // 29: flotilla.v1.Heartbeat
+	(*StoredRecord)(nil),        // 30: flotilla.v1.StoredRecord
 }
 var file_flotilla_v1_consume_proto_depIdxs = []int32{
 	1,  // 0: flotilla.v1.FetchRequest.partitions:type_name -> flotilla.v1.FetchPartition
 	22, // 1: flotilla.v1.FetchRequest.accepted_codecs:type_name -> flotilla.v1.Codec
-	23, // 2: flotilla.v1.FetchPartition.topic:type_name -> flotilla.v1.TopicRef
-	24, // 3: flotilla.v1.FetchPartition.start:type_name -> flotilla.v1.StartPosition
-	3,  // 4: flotilla.v1.FetchResponse.partitions:type_name -> flotilla.v1.FetchedPartition
-	25, // 5: flotilla.v1.FetchResponse.leaders:type_name -> flotilla.v1.LeaderHint
-	23, // 6: flotilla.v1.FetchedPartition.topic:type_name -> flotilla.v1.TopicRef
-	26, // 7: flotilla.v1.FetchedPartition.error:type_name -> flotilla.v1.Error
-	27, // 8: flotilla.v1.FetchedPartition.batches:type_name -> flotilla.v1.RecordBatch
-	5,  // 9: flotilla.v1.SubscribeRequest.topics:type_name -> flotilla.v1.SubscribeTopic
-	22, // 10: flotilla.v1.SubscribeRequest.accepted_codecs:type_name -> flotilla.v1.Codec
-	23, // 11: flotilla.v1.SubscribeTopic.topic:type_name -> flotilla.v1.TopicRef
-	24, // 12: flotilla.v1.SubscribeTopic.start:type_name -> flotilla.v1.StartPosition
-	7,  // 13: flotilla.v1.SubscribeResponse.started:type_name -> flotilla.v1.SubscriptionStarted
-	3,  // 14: flotilla.v1.SubscribeResponse.batches:type_name -> flotilla.v1.FetchedPartition
-	9,  // 15: flotilla.v1.SubscribeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
-	9,  // 16: flotilla.v1.SubscribeResponse.ended:type_name -> flotilla.v1.CaughtUp
-	10, // 17: flotilla.v1.SubscribeResponse.partition_error:type_name -> flotilla.v1.PartitionError
-	25, // 18: flotilla.v1.SubscribeResponse.leader:type_name -> flotilla.v1.LeaderHint
-	28, // 19: flotilla.v1.SubscribeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	8,  // 20: flotilla.v1.SubscriptionStarted.partitions:type_name -> flotilla.v1.PartitionOffsets
-	23, // 21: flotilla.v1.PartitionOffsets.topic:type_name -> flotilla.v1.TopicRef
-	23, // 22: flotilla.v1.CaughtUp.topic:type_name -> flotilla.v1.TopicRef
-	23, // 23: flotilla.v1.PartitionError.topic:type_name -> flotilla.v1.TopicRef
-	26, // 24: flotilla.v1.PartitionError.error:type_name -> flotilla.v1.Error
-	14, // 25: flotilla.v1.ListOffsetsRequest.items:type_name -> flotilla.v1.ListOffsetsItem
-	23, // 26: flotilla.v1.ListOffsetsItem.topic:type_name -> flotilla.v1.TopicRef
-	24, // 27: flotilla.v1.ListOffsetsItem.position:type_name -> flotilla.v1.StartPosition
-	16, // 28: flotilla.v1.ListOffsetsResponse.results:type_name -> flotilla.v1.ListOffsetsResult
-	25, // 29: flotilla.v1.ListOffsetsResponse.leaders:type_name -> flotilla.v1.LeaderHint
-	26, // 30: flotilla.v1.ListOffsetsResult.error:type_name -> flotilla.v1.Error
-	8,  // 31: flotilla.v1.ListOffsetsResult.offsets:type_name -> flotilla.v1.PartitionOffsets
-	23, // 32: flotilla.v1.LookupRequest.topic:type_name -> flotilla.v1.TopicRef
-	19, // 33: flotilla.v1.LookupResponse.results:type_name -> flotilla.v1.LookupResult
-	26, // 34: flotilla.v1.LookupResult.error:type_name -> flotilla.v1.Error
-	29, // 35: flotilla.v1.LookupResult.record:type_name -> flotilla.v1.StoredRecord
-	23, // 36: flotilla.v1.ScanRequest.topic:type_name -> flotilla.v1.TopicRef
-	29, // 37: flotilla.v1.ScanResponse.records:type_name -> flotilla.v1.StoredRecord
-	0,  // 38: flotilla.v1.ConsumeService.Fetch:input_type -> flotilla.v1.FetchRequest
-	4,  // 39: flotilla.v1.ConsumeService.Subscribe:input_type -> flotilla.v1.SubscribeRequest
-	11, // 40: flotilla.v1.ConsumeService.GrantCredit:input_type -> flotilla.v1.GrantCreditRequest
-	13, // 41: flotilla.v1.ConsumeService.ListOffsets:input_type -> flotilla.v1.ListOffsetsRequest
-	17, // 42: flotilla.v1.ConsumeService.Lookup:input_type -> flotilla.v1.LookupRequest
-	20, // 43: flotilla.v1.ConsumeService.Scan:input_type -> flotilla.v1.ScanRequest
-	2,  // 44: flotilla.v1.ConsumeService.Fetch:output_type -> flotilla.v1.FetchResponse
-	6,  // 45: flotilla.v1.ConsumeService.Subscribe:output_type -> flotilla.v1.SubscribeResponse
-	12, // 46: flotilla.v1.ConsumeService.GrantCredit:output_type -> flotilla.v1.GrantCreditResponse
-	15, // 47: flotilla.v1.ConsumeService.ListOffsets:output_type -> flotilla.v1.ListOffsetsResponse
-	18, // 48: flotilla.v1.ConsumeService.Lookup:output_type -> flotilla.v1.LookupResponse
-	21, // 49: flotilla.v1.ConsumeService.Scan:output_type -> flotilla.v1.ScanResponse
-	44, // [44:50] is the sub-list for method output_type
-	38, // [38:44] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	23, // 2: flotilla.v1.FetchRequest.isolation_level:type_name -> flotilla.v1.IsolationLevel
+	24, // 3: flotilla.v1.FetchPartition.topic:type_name -> flotilla.v1.TopicRef
+	25, // 4: flotilla.v1.FetchPartition.start:type_name -> flotilla.v1.StartPosition
+	3,  // 5: flotilla.v1.FetchResponse.partitions:type_name -> flotilla.v1.FetchedPartition
+	26, // 6: flotilla.v1.FetchResponse.leaders:type_name -> flotilla.v1.LeaderHint
+	24, // 7: flotilla.v1.FetchedPartition.topic:type_name -> flotilla.v1.TopicRef
+	27, // 8: flotilla.v1.FetchedPartition.error:type_name -> flotilla.v1.Error
+	28, // 9: flotilla.v1.FetchedPartition.batches:type_name -> flotilla.v1.RecordBatch
+	5,  // 10: flotilla.v1.SubscribeRequest.topics:type_name -> flotilla.v1.SubscribeTopic
+	22, // 11: flotilla.v1.SubscribeRequest.accepted_codecs:type_name -> flotilla.v1.Codec
+	23, // 12: flotilla.v1.SubscribeRequest.isolation_level:type_name -> flotilla.v1.IsolationLevel
+	24, // 13: flotilla.v1.SubscribeTopic.topic:type_name -> flotilla.v1.TopicRef
+	25, // 14: flotilla.v1.SubscribeTopic.start:type_name -> flotilla.v1.StartPosition
+	7,  // 15: flotilla.v1.SubscribeResponse.started:type_name -> flotilla.v1.SubscriptionStarted
+	3,  // 16: flotilla.v1.SubscribeResponse.batches:type_name -> flotilla.v1.FetchedPartition
+	9,  // 17: flotilla.v1.SubscribeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
+	9,  // 18: flotilla.v1.SubscribeResponse.ended:type_name -> flotilla.v1.CaughtUp
+	10, // 19: flotilla.v1.SubscribeResponse.partition_error:type_name -> flotilla.v1.PartitionError
+	26, // 20: flotilla.v1.SubscribeResponse.leader:type_name -> flotilla.v1.LeaderHint
+	29, // 21: flotilla.v1.SubscribeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	8,  // 22: flotilla.v1.SubscriptionStarted.partitions:type_name -> flotilla.v1.PartitionOffsets
+	24, // 23: flotilla.v1.PartitionOffsets.topic:type_name -> flotilla.v1.TopicRef
+	24, // 24: flotilla.v1.CaughtUp.topic:type_name -> flotilla.v1.TopicRef
+	24, // 25: flotilla.v1.PartitionError.topic:type_name -> flotilla.v1.TopicRef
+	27, // 26: flotilla.v1.PartitionError.error:type_name -> flotilla.v1.Error
+	14, // 27: flotilla.v1.ListOffsetsRequest.items:type_name -> flotilla.v1.ListOffsetsItem
+	23, // 28: flotilla.v1.ListOffsetsRequest.isolation_level:type_name -> flotilla.v1.IsolationLevel
+	24, // 29: flotilla.v1.ListOffsetsItem.topic:type_name -> flotilla.v1.TopicRef
+	25, // 30: flotilla.v1.ListOffsetsItem.position:type_name -> flotilla.v1.StartPosition
+	16, // 31: flotilla.v1.ListOffsetsResponse.results:type_name -> flotilla.v1.ListOffsetsResult
+	26, // 32: flotilla.v1.ListOffsetsResponse.leaders:type_name -> flotilla.v1.LeaderHint
+	27, // 33: flotilla.v1.ListOffsetsResult.error:type_name -> flotilla.v1.Error
+	8,  // 34: flotilla.v1.ListOffsetsResult.offsets:type_name -> flotilla.v1.PartitionOffsets
+	24, // 35: flotilla.v1.LookupRequest.topic:type_name -> flotilla.v1.TopicRef
+	19, // 36: flotilla.v1.LookupResponse.results:type_name -> flotilla.v1.LookupResult
+	27, // 37: flotilla.v1.LookupResult.error:type_name -> flotilla.v1.Error
+	30, // 38: flotilla.v1.LookupResult.record:type_name -> flotilla.v1.StoredRecord
+	24, // 39: flotilla.v1.ScanRequest.topic:type_name -> flotilla.v1.TopicRef
+	30, // 40: flotilla.v1.ScanResponse.records:type_name -> flotilla.v1.StoredRecord
+	0,  // 41: flotilla.v1.ConsumeService.Fetch:input_type -> flotilla.v1.FetchRequest
+	4,  // 42: flotilla.v1.ConsumeService.Subscribe:input_type -> flotilla.v1.SubscribeRequest
+	11, // 43: flotilla.v1.ConsumeService.GrantCredit:input_type -> flotilla.v1.GrantCreditRequest
+	13, // 44: flotilla.v1.ConsumeService.ListOffsets:input_type -> flotilla.v1.ListOffsetsRequest
+	17, // 45: flotilla.v1.ConsumeService.Lookup:input_type -> flotilla.v1.LookupRequest
+	20, // 46: flotilla.v1.ConsumeService.Scan:input_type -> flotilla.v1.ScanRequest
+	2,  // 47: flotilla.v1.ConsumeService.Fetch:output_type -> flotilla.v1.FetchResponse
+	6,  // 48: flotilla.v1.ConsumeService.Subscribe:output_type -> flotilla.v1.SubscribeResponse
+	12, // 49: flotilla.v1.ConsumeService.GrantCredit:output_type -> flotilla.v1.GrantCreditResponse
+	15, // 50: flotilla.v1.ConsumeService.ListOffsets:output_type -> flotilla.v1.ListOffsetsResponse
+	18, // 51: flotilla.v1.ConsumeService.Lookup:output_type -> flotilla.v1.LookupResponse
+	21, // 52: flotilla.v1.ConsumeService.Scan:output_type -> flotilla.v1.ScanResponse
+	47, // [47:53] is the sub-list for method output_type
+	41, // [41:47] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_consume_proto_init() }
@@ -1966,6 +2044,7 @@ func file_flotilla_v1_consume_proto_init() {
 	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_records_proto_init()
 	file_flotilla_v1_consume_proto_msgTypes[0].OneofWrappers = []any{}
+	file_flotilla_v1_consume_proto_msgTypes[3].OneofWrappers = []any{}
 	file_flotilla_v1_consume_proto_msgTypes[4].OneofWrappers = []any{}
 	file_flotilla_v1_consume_proto_msgTypes[6].OneofWrappers = []any{
 		(*SubscribeResponse_Started)(nil),
@@ -1976,6 +2055,7 @@ func file_flotilla_v1_consume_proto_init() {
 		(*SubscribeResponse_Leader)(nil),
 		(*SubscribeResponse_Heartbeat)(nil),
 	}
+	file_flotilla_v1_consume_proto_msgTypes[8].OneofWrappers = []any{}
 	file_flotilla_v1_consume_proto_msgTypes[16].OneofWrappers = []any{}
 	file_flotilla_v1_consume_proto_msgTypes[17].OneofWrappers = []any{}
 	file_flotilla_v1_consume_proto_msgTypes[20].OneofWrappers = []any{}

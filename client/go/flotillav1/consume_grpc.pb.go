@@ -41,6 +41,10 @@ const (
 //	    for i, record in enumerate(batch.records.records): ...     # its offset: batch.base_offset + i
 //
 // To resume, start at the `next_offset` of the last message that was dealt with.
+//
+// In a topic with the setting `transactions`, reads stop at the last stable offset by default (IsolationLevel). `caught_up`
+// and `until_end` still refer to the high watermark, so a reader that reads to the end waits for open transactions. If
+// transactions always overlap, `caught_up` may never come; `until_end` always ends.
 type ConsumeServiceClient interface {
 	// Reads once, and waits a while when there is nothing new (long poll). Up to many partitions in one call.
 	//
@@ -175,6 +179,10 @@ func (c *consumeServiceClient) Scan(ctx context.Context, in *ScanRequest, opts .
 //	    for i, record in enumerate(batch.records.records): ...     # its offset: batch.base_offset + i
 //
 // To resume, start at the `next_offset` of the last message that was dealt with.
+//
+// In a topic with the setting `transactions`, reads stop at the last stable offset by default (IsolationLevel). `caught_up`
+// and `until_end` still refer to the high watermark, so a reader that reads to the end waits for open transactions. If
+// transactions always overlap, `caught_up` may never come; `until_end` always ends.
 type ConsumeServiceServer interface {
 	// Reads once, and waits a while when there is nothing new (long poll). Up to many partitions in one call.
 	//

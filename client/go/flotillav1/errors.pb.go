@@ -181,6 +181,17 @@ const (
 	// ABORTED. The key's newest record is not the one that `expected_key_offset` names, or there is one although `expected_key_absent` asks
 	// for none. Nothing was appended. Read again and decide anew. Metadata: expected, actual (offsets; "none").
 	ErrorReason_ERROR_REASON_KEY_CHANGED ErrorReason = 64
+	// FAILED_PRECONDITION. The transaction is not open any more, so the request changed nothing. Metadata: transaction_id;
+	// if they are known, outcome ("committed" or "aborted") and abort_reason (an AbortReason without its prefix).
+	ErrorReason_ERROR_REASON_TRANSACTION_ENDED ErrorReason = 65
+	// NOT_FOUND. The coordinator does not know the transaction or the transactional id, or has forgotten it. Metadata:
+	// transaction_id or transactional_id.
+	ErrorReason_ERROR_REASON_TRANSACTION_NOT_FOUND ErrorReason = 66
+	// FAILED_PRECONDITION. The topic does not have the setting `transactions`; the text names the command. Metadata: topic.
+	ErrorReason_ERROR_REASON_TRANSACTIONS_DISABLED ErrorReason = 67
+	// FAILED_PRECONDITION. The producer's previous transaction is open, or its markers are not all written yet. Metadata:
+	// transactional_id, transaction_id.
+	ErrorReason_ERROR_REASON_CONCURRENT_TRANSACTIONS ErrorReason = 68
 	// OUT_OF_RANGE. Before the start or after the end of the log. Seek to one of the ends. Metadata:
 	// log_start_offset, high_watermark, offset.
 	ErrorReason_ERROR_REASON_OFFSET_OUT_OF_RANGE ErrorReason = 80
@@ -257,7 +268,7 @@ const (
 	// yet. Wait.
 	ErrorReason_ERROR_REASON_CONFIGURATION_PENDING ErrorReason = 125
 	// FAILED_PRECONDITION. The replica lags too far behind. Metadata: node_id, lag. Or compaction was just turned on, and
-	// the partition has not indexed all its older records yet. Metadata: lag.
+	// the partition has not indexed all its older records yet. Or an open transaction holds back a read by key. Metadata: lag.
 	ErrorReason_ERROR_REASON_NOT_CAUGHT_UP ErrorReason = 126
 	// INVALID_ARGUMENT. A change of members that would leave no voter, or names a replica that is not one.
 	ErrorReason_ERROR_REASON_ILLEGAL_CONFIGURATION ErrorReason = 127
@@ -296,7 +307,7 @@ const (
 	// UNAUTHENTICATED. No credentials, or none that this broker accepts.
 	ErrorReason_ERROR_REASON_UNAUTHENTICATED ErrorReason = 143
 	// PERMISSION_DENIED. This principal may not do that. Metadata: principal, action, resource, and from feature
-	// level 6 on resource_kind ("topic", "group", "cluster", "user" or "path").
+	// level 6 on resource_kind ("topic", "group", "cluster", "user", "path" or "transactional_id").
 	ErrorReason_ERROR_REASON_PERMISSION_DENIED ErrorReason = 144
 	// ALREADY_EXISTS. There is a user of that name. Metadata: user.
 	ErrorReason_ERROR_REASON_USER_EXISTS ErrorReason = 150
@@ -359,6 +370,10 @@ var (
 		62:  "ERROR_REASON_UNKNOWN_PRODUCER",
 		63:  "ERROR_REASON_OFFSET_MISMATCH",
 		64:  "ERROR_REASON_KEY_CHANGED",
+		65:  "ERROR_REASON_TRANSACTION_ENDED",
+		66:  "ERROR_REASON_TRANSACTION_NOT_FOUND",
+		67:  "ERROR_REASON_TRANSACTIONS_DISABLED",
+		68:  "ERROR_REASON_CONCURRENT_TRANSACTIONS",
 		80:  "ERROR_REASON_OFFSET_OUT_OF_RANGE",
 		81:  "ERROR_REASON_TRIMMED",
 		82:  "ERROR_REASON_SLOW_CONSUMER",
@@ -451,6 +466,10 @@ var (
 		"ERROR_REASON_UNKNOWN_PRODUCER":            62,
 		"ERROR_REASON_OFFSET_MISMATCH":             63,
 		"ERROR_REASON_KEY_CHANGED":                 64,
+		"ERROR_REASON_TRANSACTION_ENDED":           65,
+		"ERROR_REASON_TRANSACTION_NOT_FOUND":       66,
+		"ERROR_REASON_TRANSACTIONS_DISABLED":       67,
+		"ERROR_REASON_CONCURRENT_TRANSACTIONS":     68,
 		"ERROR_REASON_OFFSET_OUT_OF_RANGE":         80,
 		"ERROR_REASON_TRIMMED":                     81,
 		"ERROR_REASON_SLOW_CONSUMER":               82,
@@ -726,7 +745,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\n" +
 	"RETRY_SAFE\x10\x01\x12\x17\n" +
 	"\x13RETRY_IF_IDEMPOTENT\x10\x02\x12\x0f\n" +
-	"\vRETRY_NEVER\x10\x03*\xae\x1f\n" +
+	"\vRETRY_NEVER\x10\x03*\xf4 \n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -763,7 +782,11 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x1cERROR_REASON_OFFSET_MISMATCH\x10?\x1a\b\x8a\xb5\x18\x04\b\n" +
 	"\x10\x03\x12&\n" +
 	"\x18ERROR_REASON_KEY_CHANGED\x10@\x1a\b\x8a\xb5\x18\x04\b\n" +
-	"\x10\x03\x12.\n" +
+	"\x10\x03\x12,\n" +
+	"\x1eERROR_REASON_TRANSACTION_ENDED\x10A\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x120\n" +
+	"\"ERROR_REASON_TRANSACTION_NOT_FOUND\x10B\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x120\n" +
+	"\"ERROR_REASON_TRANSACTIONS_DISABLED\x10C\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x122\n" +
+	"$ERROR_REASON_CONCURRENT_TRANSACTIONS\x10D\x1a\b\x8a\xb5\x18\x04\b\t\x10\x01\x12.\n" +
 	" ERROR_REASON_OFFSET_OUT_OF_RANGE\x10P\x1a\b\x8a\xb5\x18\x04\b\v\x10\x03\x12\"\n" +
 	"\x14ERROR_REASON_TRIMMED\x10Q\x1a\b\x8a\xb5\x18\x04\b\v\x10\x03\x12(\n" +
 	"\x1aERROR_REASON_SLOW_CONSUMER\x10R\x1a\b\x8a\xb5\x18\x04\b\b\x10\x01\x120\n" +
@@ -823,7 +846,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x10\x03\x12'\n" +
 	"\x18ERROR_REASON_LOCK_FENCED\x10\xa2\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
 	"\x1eERROR_REASON_REVISION_MISMATCH\x10\xa3\x01\x1a\b\x8a\xb5\x18\x04\b\n" +
-	"\x10\x03\"\x04\bA\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
+	"\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
 	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraitsB4\n" +
 	"\vflotilla.v1B\vErrorsProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 

@@ -256,7 +256,10 @@ type PollRequest struct {
 	// without space. Ignored below feature level 4. Default: none.
 	Rack string `protobuf:"bytes,12,opt,name=rack,proto3" json:"rack,omitempty"`
 	// Returns no records. The call still commits `done` and keeps the member's session and partitions.
-	Paused        bool `protobuf:"varint,13,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused bool `protobuf:"varint,13,opt,name=paused,proto3" json:"paused,omitempty"`
+	// The response's token commits offsets only in TransactionService.Commit. As `done` of Poll or LeaveGroup it commits
+	// nothing, so each poll starts at the committed offsets. Level 6.
+	Transactional bool `protobuf:"varint,14,opt,name=transactional,proto3" json:"transactional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +381,13 @@ func (x *PollRequest) GetRack() string {
 func (x *PollRequest) GetPaused() bool {
 	if x != nil {
 		return x.Paused
+	}
+	return false
+}
+
+func (x *PollRequest) GetTransactional() bool {
+	if x != nil {
+		return x.Transactional
 	}
 	return false
 }
@@ -1077,7 +1087,12 @@ type CommitOffsetsRequest struct {
 	// for others. Level 6.
 	Generation *int32 `protobuf:"varint,4,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	// As HeartbeatRequest.instance. Level 6.
-	Instance      string `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
+	Instance string `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
+	// The open transaction that commits the offsets (transaction.proto). They are pending offsets until it ends, and Poll,
+	// Consume and JoinGroup start no new owner in their partitions meanwhile. Such a commit never moves an offset back, and
+	// is accepted without `member` even while the group has members. A reset or deletion of an offset drops its pending
+	// offsets. Default (0): none. Level 6. Errors: TRANSACTION_ENDED, LIMIT_EXCEEDED (1 MiB of pending offsets in a group).
+	TransactionId int64 `protobuf:"varint,6,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1145,6 +1160,13 @@ func (x *CommitOffsetsRequest) GetInstance() string {
 		return x.Instance
 	}
 	return ""
+}
+
+func (x *CommitOffsetsRequest) GetTransactionId() int64 {
+	if x != nil {
+		return x.TransactionId
+	}
+	return 0
 }
 
 // A group's offset in a partition.
@@ -1326,7 +1348,10 @@ func (x *GetOffsetsRequest) GetTopic() *TopicRef {
 type GetOffsetsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Sorted by topic and partition, without epochs. Partitions without a committed offset are omitted.
-	Offsets       []*GroupOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	Offsets []*GroupOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	// The partitions with pending offsets of a transaction. Their committed offsets may be about to change: a consumer that
+	// needs stable offsets asks again.
+	Pending       []*TopicPartitions `protobuf:"bytes,2,rep,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1364,6 +1389,13 @@ func (*GetOffsetsResponse) Descriptor() ([]byte, []int) {
 func (x *GetOffsetsResponse) GetOffsets() []*GroupOffset {
 	if x != nil {
 		return x.Offsets
+	}
+	return nil
+}
+
+func (x *GetOffsetsResponse) GetPending() []*TopicPartitions {
+	if x != nil {
+		return x.Pending
 	}
 	return nil
 }
@@ -1897,9 +1929,16 @@ type GroupPartition struct {
 	// Why `lag_records` is absent although it was asked for, such as NO_LEADER. Absent: the lag is known, or was not asked for.
 	LagError *Error `protobuf:"bytes,11,opt,name=lag_error,json=lagError,proto3" json:"lag_error,omitempty"`
 	// The member that owns the partition once the rebalance is done. Empty: none, or the group is classic.
-	TargetMember  string `protobuf:"bytes,12,opt,name=target_member,json=targetMember,proto3" json:"target_member,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TargetMember string `protobuf:"bytes,12,opt,name=target_member,json=targetMember,proto3" json:"target_member,omitempty"`
+	// The largest pending offset of a transaction. Absent: none.
+	PendingOffset *int64 `protobuf:"varint,13,opt,name=pending_offset,json=pendingOffset,proto3,oneof" json:"pending_offset,omitempty"`
+	// The transaction of `pending_offset`. 0: none.
+	PendingTransactionId int64 `protobuf:"varint,14,opt,name=pending_transaction_id,json=pendingTransactionId,proto3" json:"pending_transaction_id,omitempty"`
+	// The partition's oldest open transaction. The lag counts only up to its first offset, the last stable offset. Absent:
+	// none is open, or the lag is not known.
+	OldestOpenTransaction *OpenTransaction `protobuf:"bytes,15,opt,name=oldest_open_transaction,json=oldestOpenTransaction,proto3" json:"oldest_open_transaction,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *GroupPartition) Reset() {
@@ -2014,6 +2053,27 @@ func (x *GroupPartition) GetTargetMember() string {
 		return x.TargetMember
 	}
 	return ""
+}
+
+func (x *GroupPartition) GetPendingOffset() int64 {
+	if x != nil && x.PendingOffset != nil {
+		return *x.PendingOffset
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetPendingTransactionId() int64 {
+	if x != nil {
+		return x.PendingTransactionId
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetOldestOpenTransaction() *OpenTransaction {
+	if x != nil {
+		return x.OldestOpenTransaction
+	}
+	return nil
 }
 
 // Which groups to list.
@@ -4353,7 +4413,7 @@ var File_flotilla_v1_group_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17flotilla/v1/group.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/consume.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\xb0\x03\n" +
+	"\x17flotilla/v1/group.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/consume.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\xd6\x03\n" +
 	"\vPollRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -4370,7 +4430,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	" \x01(\x05R\x0freceiveBytesMax\x12,\n" +
 	"\x04skip\x18\v \x01(\v2\x18.flotilla.v1.RecordPlaceR\x04skip\x12\x12\n" +
 	"\x04rack\x18\f \x01(\tR\x04rack\x12\x16\n" +
-	"\x06paused\x18\r \x01(\bR\x06pausedB\x0e\n" +
+	"\x06paused\x18\r \x01(\bR\x06paused\x12$\n" +
+	"\rtransactional\x18\x0e \x01(\bR\rtransactionalB\x0e\n" +
 	"\f_max_wait_ms\"Y\n" +
 	"\vRecordPlace\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
@@ -4423,7 +4484,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\vLeaveResult\x12(\n" +
 	"\x05error\x18\x01 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\"H\n" +
 	"\x12LeaveGroupResponse\x122\n" +
-	"\aresults\x18\x01 \x03(\v2\x18.flotilla.v1.LeaveResultR\aresults\"\xc8\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x18.flotilla.v1.LeaveResultR\aresults\"\xef\x01\n" +
 	"\x14CommitOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\aoffsets\x18\x02 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\x12\x16\n" +
@@ -4431,7 +4492,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x04 \x01(\x05H\x00R\n" +
 	"generation\x88\x01\x01\x12\x1a\n" +
-	"\binstance\x18\x05 \x01(\tR\binstanceB\r\n" +
+	"\binstance\x18\x05 \x01(\tR\binstance\x12%\n" +
+	"\x0etransaction_id\x18\x06 \x01(\x03R\rtransactionIdB\r\n" +
 	"\v_generation\"\xa2\x01\n" +
 	"\vGroupOffset\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
@@ -4442,9 +4504,10 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x15CommitOffsetsResponse\"V\n" +
 	"\x11GetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
-	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\"H\n" +
+	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\"\x80\x01\n" +
 	"\x12GetOffsetsResponse\x122\n" +
-	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\"\x9e\x01\n" +
+	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\x126\n" +
+	"\apending\x18\x02 \x03(\v2\x1c.flotilla.v1.TopicPartitionsR\apending\"\x9e\x01\n" +
 	"\x14DeleteOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
 	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +
@@ -4499,7 +4562,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x11protocol_metadata\x18\f \x01(\fR\x10protocolMetadata\x12\x1e\n" +
 	"\n" +
 	"assignment\x18\r \x01(\fR\n" +
-	"assignment\"\x8b\x04\n" +
+	"assignment\"\xd6\x05\n" +
 	"\x0eGroupPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1b\n" +
@@ -4514,11 +4577,15 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x14not_receivable_bytes\x18\n" +
 	" \x01(\x03R\x12notReceivableBytes\x12/\n" +
 	"\tlag_error\x18\v \x01(\v2\x12.flotilla.v1.ErrorR\blagError\x12#\n" +
-	"\rtarget_member\x18\f \x01(\tR\ftargetMemberB\t\n" +
+	"\rtarget_member\x18\f \x01(\tR\ftargetMember\x12*\n" +
+	"\x0epending_offset\x18\r \x01(\x03H\x04R\rpendingOffset\x88\x01\x01\x124\n" +
+	"\x16pending_transaction_id\x18\x0e \x01(\x03R\x14pendingTransactionId\x12T\n" +
+	"\x17oldest_open_transaction\x18\x0f \x01(\v2\x1c.flotilla.v1.OpenTransactionR\x15oldestOpenTransactionB\t\n" +
 	"\a_offsetB\x0e\n" +
 	"\f_lag_recordsB\t\n" +
 	"\a_lag_msB\x10\n" +
-	"\x0e_standstill_ms\"p\n" +
+	"\x0e_standstill_msB\x11\n" +
+	"\x0f_pending_offset\"p\n" +
 	"\x11ListGroupsRequest\x12\x1f\n" +
 	"\vname_prefix\x18\x01 \x01(\tR\n" +
 	"namePrefix\x12\x1b\n" +
@@ -4839,10 +4906,11 @@ var file_flotilla_v1_group_proto_goTypes = []any{
 	(*Header)(nil),                    // 54: flotilla.v1.Header
 	(*Error)(nil),                     // 55: flotilla.v1.Error
 	(*TopicRef)(nil),                  // 56: flotilla.v1.TopicRef
-	(Codec)(0),                        // 57: flotilla.v1.Codec
-	(*FetchedPartition)(nil),          // 58: flotilla.v1.FetchedPartition
-	(*CaughtUp)(nil),                  // 59: flotilla.v1.CaughtUp
-	(*Heartbeat)(nil),                 // 60: flotilla.v1.Heartbeat
+	(*OpenTransaction)(nil),           // 57: flotilla.v1.OpenTransaction
+	(Codec)(0),                        // 58: flotilla.v1.Codec
+	(*FetchedPartition)(nil),          // 59: flotilla.v1.FetchedPartition
+	(*CaughtUp)(nil),                  // 60: flotilla.v1.CaughtUp
+	(*Heartbeat)(nil),                 // 61: flotilla.v1.Heartbeat
 }
 var file_flotilla_v1_group_proto_depIdxs = []int32{
 	53, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
@@ -4858,90 +4926,92 @@ var file_flotilla_v1_group_proto_depIdxs = []int32{
 	56, // 10: flotilla.v1.GroupOffset.topic:type_name -> flotilla.v1.TopicRef
 	56, // 11: flotilla.v1.GetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
 	15, // 12: flotilla.v1.GetOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
-	56, // 13: flotilla.v1.DeleteOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	15, // 14: flotilla.v1.DeleteOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
-	23, // 15: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
-	24, // 16: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
-	1,  // 17: flotilla.v1.GetGroupResponse.type:type_name -> flotilla.v1.GroupType
-	2,  // 18: flotilla.v1.GetGroupResponse.state:type_name -> flotilla.v1.GroupState
-	56, // 19: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
-	55, // 20: flotilla.v1.GroupPartition.lag_error:type_name -> flotilla.v1.Error
-	27, // 21: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
-	1,  // 22: flotilla.v1.GroupSummary.type:type_name -> flotilla.v1.GroupType
-	2,  // 23: flotilla.v1.GroupSummary.state:type_name -> flotilla.v1.GroupState
-	56, // 24: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	53, // 25: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
-	30, // 26: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
-	56, // 27: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
-	53, // 28: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
-	34, // 29: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
-	56, // 30: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
-	36, // 31: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
-	7,  // 32: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
-	56, // 33: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
-	38, // 34: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
-	15, // 35: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
-	34, // 36: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
-	34, // 37: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
-	34, // 38: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
-	15, // 39: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
-	53, // 40: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
-	57, // 41: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
-	36, // 42: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
-	36, // 43: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
-	36, // 44: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
-	58, // 45: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
-	40, // 46: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
-	7,  // 47: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
-	59, // 48: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
-	60, // 49: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	15, // 50: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
-	55, // 51: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
-	56, // 52: flotilla.v1.TopicPartitions.topic:type_name -> flotilla.v1.TopicRef
-	41, // 53: flotilla.v1.PartitionSet.topics:type_name -> flotilla.v1.TopicPartitions
-	43, // 54: flotilla.v1.ConsumerHeartbeatRequest.topics:type_name -> flotilla.v1.TopicNames
-	42, // 55: flotilla.v1.ConsumerHeartbeatRequest.owned:type_name -> flotilla.v1.PartitionSet
-	42, // 56: flotilla.v1.ConsumerHeartbeatResponse.assignment:type_name -> flotilla.v1.PartitionSet
-	47, // 57: flotilla.v1.JoinClassicRequest.protocols:type_name -> flotilla.v1.ClassicProtocol
-	43, // 58: flotilla.v1.JoinClassicRequest.topics:type_name -> flotilla.v1.TopicNames
-	49, // 59: flotilla.v1.JoinClassicResponse.members:type_name -> flotilla.v1.ClassicMember
-	51, // 60: flotilla.v1.SyncClassicRequest.assignments:type_name -> flotilla.v1.ClassicAssignment
-	42, // 61: flotilla.v1.ClassicAssignment.partitions:type_name -> flotilla.v1.PartitionSet
-	3,  // 62: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
-	37, // 63: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
-	33, // 64: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
-	44, // 65: flotilla.v1.GroupService.ConsumerHeartbeat:input_type -> flotilla.v1.ConsumerHeartbeatRequest
-	46, // 66: flotilla.v1.GroupService.JoinClassic:input_type -> flotilla.v1.JoinClassicRequest
-	50, // 67: flotilla.v1.GroupService.SyncClassic:input_type -> flotilla.v1.SyncClassicRequest
-	8,  // 68: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
-	10, // 69: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
-	14, // 70: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
-	17, // 71: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
-	19, // 72: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
-	21, // 73: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
-	25, // 74: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
-	28, // 75: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
-	31, // 76: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
-	5,  // 77: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
-	39, // 78: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
-	35, // 79: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
-	45, // 80: flotilla.v1.GroupService.ConsumerHeartbeat:output_type -> flotilla.v1.ConsumerHeartbeatResponse
-	48, // 81: flotilla.v1.GroupService.JoinClassic:output_type -> flotilla.v1.JoinClassicResponse
-	52, // 82: flotilla.v1.GroupService.SyncClassic:output_type -> flotilla.v1.SyncClassicResponse
-	9,  // 83: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
-	13, // 84: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
-	16, // 85: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
-	18, // 86: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
-	20, // 87: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
-	22, // 88: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
-	26, // 89: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
-	29, // 90: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
-	32, // 91: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
-	77, // [77:92] is the sub-list for method output_type
-	62, // [62:77] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	41, // 13: flotilla.v1.GetOffsetsResponse.pending:type_name -> flotilla.v1.TopicPartitions
+	56, // 14: flotilla.v1.DeleteOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	15, // 15: flotilla.v1.DeleteOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
+	23, // 16: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
+	24, // 17: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
+	1,  // 18: flotilla.v1.GetGroupResponse.type:type_name -> flotilla.v1.GroupType
+	2,  // 19: flotilla.v1.GetGroupResponse.state:type_name -> flotilla.v1.GroupState
+	56, // 20: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
+	55, // 21: flotilla.v1.GroupPartition.lag_error:type_name -> flotilla.v1.Error
+	57, // 22: flotilla.v1.GroupPartition.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
+	27, // 23: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
+	1,  // 24: flotilla.v1.GroupSummary.type:type_name -> flotilla.v1.GroupType
+	2,  // 25: flotilla.v1.GroupSummary.state:type_name -> flotilla.v1.GroupState
+	56, // 26: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	53, // 27: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
+	30, // 28: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
+	56, // 29: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
+	53, // 30: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
+	34, // 31: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
+	56, // 32: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
+	36, // 33: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
+	7,  // 34: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
+	56, // 35: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
+	38, // 36: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
+	15, // 37: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
+	34, // 38: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
+	34, // 39: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
+	34, // 40: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
+	15, // 41: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
+	53, // 42: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
+	58, // 43: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
+	36, // 44: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
+	36, // 45: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
+	36, // 46: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
+	59, // 47: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
+	40, // 48: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
+	7,  // 49: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
+	60, // 50: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
+	61, // 51: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	15, // 52: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
+	55, // 53: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
+	56, // 54: flotilla.v1.TopicPartitions.topic:type_name -> flotilla.v1.TopicRef
+	41, // 55: flotilla.v1.PartitionSet.topics:type_name -> flotilla.v1.TopicPartitions
+	43, // 56: flotilla.v1.ConsumerHeartbeatRequest.topics:type_name -> flotilla.v1.TopicNames
+	42, // 57: flotilla.v1.ConsumerHeartbeatRequest.owned:type_name -> flotilla.v1.PartitionSet
+	42, // 58: flotilla.v1.ConsumerHeartbeatResponse.assignment:type_name -> flotilla.v1.PartitionSet
+	47, // 59: flotilla.v1.JoinClassicRequest.protocols:type_name -> flotilla.v1.ClassicProtocol
+	43, // 60: flotilla.v1.JoinClassicRequest.topics:type_name -> flotilla.v1.TopicNames
+	49, // 61: flotilla.v1.JoinClassicResponse.members:type_name -> flotilla.v1.ClassicMember
+	51, // 62: flotilla.v1.SyncClassicRequest.assignments:type_name -> flotilla.v1.ClassicAssignment
+	42, // 63: flotilla.v1.ClassicAssignment.partitions:type_name -> flotilla.v1.PartitionSet
+	3,  // 64: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
+	37, // 65: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
+	33, // 66: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
+	44, // 67: flotilla.v1.GroupService.ConsumerHeartbeat:input_type -> flotilla.v1.ConsumerHeartbeatRequest
+	46, // 68: flotilla.v1.GroupService.JoinClassic:input_type -> flotilla.v1.JoinClassicRequest
+	50, // 69: flotilla.v1.GroupService.SyncClassic:input_type -> flotilla.v1.SyncClassicRequest
+	8,  // 70: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
+	10, // 71: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
+	14, // 72: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
+	17, // 73: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
+	19, // 74: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
+	21, // 75: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
+	25, // 76: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
+	28, // 77: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
+	31, // 78: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
+	5,  // 79: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
+	39, // 80: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
+	35, // 81: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
+	45, // 82: flotilla.v1.GroupService.ConsumerHeartbeat:output_type -> flotilla.v1.ConsumerHeartbeatResponse
+	48, // 83: flotilla.v1.GroupService.JoinClassic:output_type -> flotilla.v1.JoinClassicResponse
+	52, // 84: flotilla.v1.GroupService.SyncClassic:output_type -> flotilla.v1.SyncClassicResponse
+	9,  // 85: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
+	13, // 86: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
+	16, // 87: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
+	18, // 88: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
+	20, // 89: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
+	22, // 90: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
+	26, // 91: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
+	29, // 92: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
+	32, // 93: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
+	79, // [79:94] is the sub-list for method output_type
+	64, // [64:79] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_group_proto_init() }

@@ -62,6 +62,9 @@ const (
 // without a request per response. JoinGroup is for self-fetching members: it returns the assignment, and the client
 // reads with Fetch or Subscribe.
 //
+// All members read committed records only, unless they fetch by themselves. For exactly-once processing see
+// TransactionService.
+//
 // Kafka's group protocols
 //
 //	ConsumerHeartbeat is Kafka's consumer protocol (KIP-848). Its members are self-fetching members, and can share a
@@ -374,6 +377,9 @@ func (c *groupServiceClient) DeleteGroup(ctx context.Context, in *DeleteGroupReq
 // There are two more ways to join, and all three can be mixed in one group. Consume is a stream for high throughput,
 // without a request per response. JoinGroup is for self-fetching members: it returns the assignment, and the client
 // reads with Fetch or Subscribe.
+//
+// All members read committed records only, unless they fetch by themselves. For exactly-once processing see
+// TransactionService.
 //
 // Kafka's group protocols
 //

@@ -242,7 +242,12 @@ type ProduceRequest struct {
 	// never after the next holder's first record. Duplicates are detected before this check. Needs feature level 4.
 	// Absent: no condition. Errors: LOCK_FENCED, which consumes no sequence number and does not end the producer;
 	// UNSUPPORTED.
-	Fence         *Fence `protobuf:"bytes,32,opt,name=fence,proto3" json:"fence,omitempty"`
+	Fence *Fence `protobuf:"bytes,32,opt,name=fence,proto3" json:"fence,omitempty"`
+	// The open transaction that the records belong to (transaction.proto). Needs `acks` QUORUM. A batch is a duplicate only
+	// within its own transaction; in another one it fails with SEQUENCE_REUSED. Default (0): none. Errors: TRANSACTION_ENDED,
+	// TRANSACTIONS_DISABLED, OVERLOADED (the partition has 1,000 open transactions), LIMIT_EXCEEDED (the transaction has
+	// 10,000 partitions and groups), UNSUPPORTED.
+	TransactionId int64 `protobuf:"varint,33,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,6 +315,13 @@ func (x *ProduceRequest) GetFence() *Fence {
 		return x.Fence
 	}
 	return nil
+}
+
+func (x *ProduceRequest) GetTransactionId() int64 {
+	if x != nil {
+		return x.TransactionId
+	}
+	return 0
 }
 
 // Says under which lock a write is made.
@@ -389,7 +401,8 @@ type ProduceItem struct {
 	// Compare-and-set: appends only if the key's latest record still has this offset, from 0. For an item of one keyed
 	// record in a compacted topic. Needs feature level 3. Errors: KEY_CHANGED, with the latest record in
 	// Placement.current; UNSUPPORTED. In a topic with `key_placement` free and several partitions it needs `partition`,
-	// and checks only that partition (INVALID_ARGUMENT without).
+	// and checks only that partition (INVALID_ARGUMENT without). A topic with the setting `transactions` rejects it with
+	// UNSUPPORTED.
 	ExpectedKeyOffset *int64 `protobuf:"varint,32,opt,name=expected_key_offset,json=expectedKeyOffset,proto3,oneof" json:"expected_key_offset,omitempty"`
 	// Appends only if the key has no record, or was deleted. As `expected_key_offset`.
 	ExpectedKeyAbsent bool `protobuf:"varint,33,opt,name=expected_key_absent,json=expectedKeyAbsent,proto3" json:"expected_key_absent,omitempty"`
@@ -898,13 +911,14 @@ const file_flotilla_v1_produce_proto_rawDesc = "" +
 	"\vproducer_id\x18\x01 \x01(\x03R\n" +
 	"producerId\x12%\n" +
 	"\x0eproducer_epoch\x18\x02 \x01(\x05R\rproducerEpoch\x12'\n" +
-	"\x0fpartition_count\x18\x03 \x01(\x05R\x0epartitionCount\"\xed\x01\n" +
+	"\x0fpartition_count\x18\x03 \x01(\x05R\x0epartitionCount\"\x94\x02\n" +
 	"\x0eProduceRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12.\n" +
 	"\x05items\x18\x02 \x03(\v2\x18.flotilla.v1.ProduceItemR\x05items\x12%\n" +
 	"\x04acks\x18\x03 \x01(\x0e2\x11.flotilla.v1.AcksR\x04acks\x12'\n" +
 	"\x0fpartition_count\x18\x04 \x01(\x05R\x0epartitionCount\x12(\n" +
-	"\x05fence\x18  \x01(\v2\x12.flotilla.v1.FenceR\x05fenceJ\x04\b!\x10@\"1\n" +
+	"\x05fence\x18  \x01(\v2\x12.flotilla.v1.FenceR\x05fence\x12%\n" +
+	"\x0etransaction_id\x18! \x01(\x03R\rtransactionIdJ\x04\b\"\x10@\"1\n" +
 	"\x05Fence\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x03R\x05token\"\xc1\x02\n" +

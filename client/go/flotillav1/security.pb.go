@@ -87,7 +87,7 @@ const (
 	Action_ACTION_UNSPECIFIED Action = 0
 	// Read a topic; join a group and commit its offsets; get and watch a path.
 	Action_ACTION_READ Action = 1
-	// Append to a topic; lock or change a path.
+	// Append to a topic; lock or change a path; run transactions with a transactional id.
 	Action_ACTION_WRITE Action = 2
 	// List and describe the resource.
 	Action_ACTION_DESCRIBE Action = 3
@@ -173,6 +173,8 @@ const (
 	ResourceKind_RESOURCE_KIND_USER ResourceKind = 4
 	// A lock, an election or a key of the key-value store.
 	ResourceKind_RESOURCE_KIND_PATH ResourceKind = 5
+	// A transactional id. From feature level 6 on.
+	ResourceKind_RESOURCE_KIND_TRANSACTIONAL_ID ResourceKind = 6
 )
 
 // Enum value maps for ResourceKind.
@@ -184,14 +186,16 @@ var (
 		3: "RESOURCE_KIND_CLUSTER",
 		4: "RESOURCE_KIND_USER",
 		5: "RESOURCE_KIND_PATH",
+		6: "RESOURCE_KIND_TRANSACTIONAL_ID",
 	}
 	ResourceKind_value = map[string]int32{
-		"RESOURCE_KIND_UNSPECIFIED": 0,
-		"RESOURCE_KIND_TOPIC":       1,
-		"RESOURCE_KIND_GROUP":       2,
-		"RESOURCE_KIND_CLUSTER":     3,
-		"RESOURCE_KIND_USER":        4,
-		"RESOURCE_KIND_PATH":        5,
+		"RESOURCE_KIND_UNSPECIFIED":      0,
+		"RESOURCE_KIND_TOPIC":            1,
+		"RESOURCE_KIND_GROUP":            2,
+		"RESOURCE_KIND_CLUSTER":          3,
+		"RESOURCE_KIND_USER":             4,
+		"RESOURCE_KIND_PATH":             5,
+		"RESOURCE_KIND_TRANSACTIONAL_ID": 6,
 	}
 )
 
@@ -3386,14 +3390,15 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rACTION_DELETE\x10\x05\x12\x10\n" +
 	"\fACTION_ALTER\x10\x06\x12\x10\n" +
 	"\fACTION_ADMIN\x10\a\x12\x16\n" +
-	"\x12ACTION_IMPERSONATE\x10\b*\xaa\x01\n" +
+	"\x12ACTION_IMPERSONATE\x10\b*\xce\x01\n" +
 	"\fResourceKind\x12\x1d\n" +
 	"\x19RESOURCE_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13RESOURCE_KIND_TOPIC\x10\x01\x12\x17\n" +
 	"\x13RESOURCE_KIND_GROUP\x10\x02\x12\x19\n" +
 	"\x15RESOURCE_KIND_CLUSTER\x10\x03\x12\x16\n" +
 	"\x12RESOURCE_KIND_USER\x10\x04\x12\x16\n" +
-	"\x12RESOURCE_KIND_PATH\x10\x05*\x88\x01\n" +
+	"\x12RESOURCE_KIND_PATH\x10\x05\x12\"\n" +
+	"\x1eRESOURCE_KIND_TRANSACTIONAL_ID\x10\x06*\x88\x01\n" +
 	"\tAuditKind\x12\x1a\n" +
 	"\x16AUDIT_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11AUDIT_KIND_CHANGE\x10\x01\x12\x16\n" +
