@@ -64,6 +64,7 @@ type Client struct {
 	Cluster      flotillav1.ClusterServiceClient
 	Groups       flotillav1.GroupServiceClient
 	Coordination flotillav1.CoordinationServiceClient
+	Transactions flotillav1.TransactionServiceClient
 
 	produce flotillav1.ProduceServiceClient
 	consume flotillav1.ConsumeServiceClient
@@ -74,6 +75,8 @@ type Client struct {
 	beginClose context.CancelFunc
 	open       resources
 	producers  sync.Map // the *Producer of Deliver, by topic
+
+	transactionalIDs transactionalIDs // of Transact
 }
 
 // Connect takes one or more addresses, "a:9650,b:9650": one living node among them is enough. Commas, semicolons and
@@ -117,6 +120,7 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	client.Cluster = flotillav1.NewClusterServiceClient(client.Conn())
 	client.Groups = flotillav1.NewGroupServiceClient(client.Conn())
 	client.Coordination = flotillav1.NewCoordinationServiceClient(client.Conn())
+	client.Transactions = flotillav1.NewTransactionServiceClient(client.Conn())
 	client.produce = flotillav1.NewProduceServiceClient(client.Conn())
 	client.consume = flotillav1.NewConsumeServiceClient(client.Conn())
 	return client, nil

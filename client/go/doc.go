@@ -9,7 +9,8 @@
 //	})
 //
 // [Producer] and [Consumer] have the options, batches, manual commit and rebalance callbacks. [Reader] reads without a
-// group, [CompactedTopic] reads and writes by key, and [Lock] is for locks and elections. Warnings go to log/slog.
+// group, [CompactedTopic] reads and writes by key, and [Lock] is for locks and elections. [Client.Process] processes
+// records exactly once, and [Client.Transact] is an atomic write. Warnings go to log/slog.
 //
 // Everything else that a cluster can do is in Client.Admin, Client.Cluster and Client.Groups, the generated stubs of
 // package flotillav1.

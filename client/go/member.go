@@ -38,9 +38,10 @@ type member struct {
 	leftUncommitted bool
 
 	// Poll.
-	pollRecords  int // to ask for
-	fixedBatches bool
-	receiveBytes int32
+	pollRecords   int // to ask for
+	fixedBatches  bool
+	receiveBytes  int32
+	transactional bool // only TransactionService.Commit commits offsets
 
 	// Self-fetching.
 	partitions  map[TopicPartition]*assigned
@@ -223,6 +224,7 @@ func (m *member) pollRequest(wait time.Duration) *flotillav1.PollRequest {
 		Start:           m.options.Start.position,
 		SessionMs:       *milliseconds(m.options.Session),
 		ReceiveBytesMax: m.receiveBytes,
+		Transactional:   m.transactional,
 	}
 }
 

@@ -41,6 +41,8 @@ type ReaderOptions struct {
 	UntilEnd bool
 	// MaxRecords is the most records in a batch. Default: 2,000.
 	MaxRecords int
+	// IsolationLevel READ_UNCOMMITTED also returns the records of open and aborted transactions. Default: READ_COMMITTED.
+	IsolationLevel flotillav1.IsolationLevel
 }
 
 // Reader reads a topic without a consumer group, and commits nothing. One goroutine runs Records, Batches or Poll; any
@@ -204,7 +206,7 @@ func (s *subscription) resolveStart(ctx context.Context, policy callPolicy) erro
 			partitions = append(partitions, partition)
 		}
 	}
-	request := &flotillav1.ListOffsetsRequest{}
+	request := &flotillav1.ListOffsetsRequest{IsolationLevel: s.options.IsolationLevel}
 	for _, partition := range partitions {
 		request.Items = append(request.Items,
 			&flotillav1.ListOffsetsItem{Topic: topic.Topic, Partition: partition, Position: s.options.Start.position})
@@ -309,7 +311,8 @@ func (s *subscription) entries() (entries []*flotillav1.SubscribeTopic) {
 // Opens none while there is no partition to read. The stream outlives the Poll that opens it.
 func (s *subscription) openStream(ctx context.Context) {
 	request := &flotillav1.SubscribeRequest{
-		Topics: s.entries(), UntilEnd: s.options.UntilEnd, ReceiveBytesMax: receiveBytesMax, CheckReadTime: true}
+		Topics: s.entries(), UntilEnd: s.options.UntilEnd, ReceiveBytesMax: receiveBytesMax, CheckReadTime: true,
+		IsolationLevel: s.options.IsolationLevel}
 	if len(request.Topics) == 0 {
 		return
 	}

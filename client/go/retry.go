@@ -124,8 +124,8 @@ func mayRepeat(failure *Error, repeatable bool) bool {
 	return failure.Retry == flotillav1.Retry_RETRY_SAFE || (repeatable && failure.Retry != flotillav1.Retry_RETRY_NEVER)
 }
 
-// Calls of CoordinationService that are safe to repeat, whatever their fields say.
-var safeCalls = []string{"OpenSession", "KeepAlive", "CloseSession", "Lock", "Campaign", "RaiseFence"}
+// Calls of CoordinationService and TransactionService that are safe to repeat, whatever their fields say.
+var safeCalls = []string{"OpenSession", "KeepAlive", "CloseSession", "Lock", "Campaign", "RaiseFence", "Begin", "End"}
 
 // Whether the call is idempotent: it only reads, its comment says so (all of GroupService), or it has a request_id. A
 // request that can have one and has none gets one.
@@ -135,6 +135,12 @@ func withRequestID(method string, request any) (any, bool) {
 		if strings.HasPrefix(name, reads) {
 			return request, true
 		}
+	}
+	switch typed := request.(type) {
+	case *flotillav1.CommitRequest:
+		return request, typed.GetGroup() != "" || typed.GetTransactionalId() != ""
+	case *flotillav1.AbortTransactionRequest:
+		return request, typed.GetTransactionId() != 0
 	}
 	message, ok := request.(proto.Message)
 	if !ok {

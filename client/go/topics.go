@@ -59,8 +59,9 @@ func (c *Client) describeTopic(ctx context.Context, name string, options ...grpc
 // CompactedTopic reads and writes a compacted topic by key. Any number of goroutines may use it, and it needs no Close.
 // Keep it for later writes: the first one of each CompactedTopic takes a producer id.
 type CompactedTopic struct {
-	client *Client
-	topic  *flotillav1.TopicRef
+	client  *Client
+	topic   *flotillav1.TopicRef
+	staleOK bool
 
 	mu      sync.Mutex
 	writers []*keyWriter // that are idle
@@ -91,10 +92,15 @@ func (c *Client) Compacted(topic string) *CompactedTopic {
 	return &CompactedTopic{client: c, topic: &flotillav1.TopicRef{Name: topic}}
 }
 
+// StaleOK returns the same topic, whose Get and Scan do not wait for open transactions. They may miss acknowledged writes.
+func (t *CompactedTopic) StaleOK() *CompactedTopic {
+	return &CompactedTopic{client: t.client, topic: t.topic, staleOK: true}
+}
+
 // Get returns the newest record of a key, and whether there is one. It sees all writes that were acknowledged before.
 func (t *CompactedTopic) Get(ctx context.Context, key []byte) (record Record, found bool, err error) {
 	resultError := func(response any) *Error { return firstError(response.(*flotillav1.LookupResponse).Results) }
-	response, err := t.client.consume.Lookup(ctx, &flotillav1.LookupRequest{Topic: t.topic, Keys: [][]byte{key}},
+	response, err := t.client.consume.Lookup(ctx, &flotillav1.LookupRequest{Topic: t.topic, Keys: [][]byte{key}, StaleOk: t.staleOK},
 		callPolicy{resultError: resultError})
 	if err != nil {
 		return Record{}, false, err
@@ -111,7 +117,7 @@ func (t *CompactedTopic) Get(ctx context.Context, key []byte) (record Record, fo
 // Scan yields the newest record of each key that begins with prefix, in key order. An error ends the loop.
 func (t *CompactedTopic) Scan(ctx context.Context, prefix []byte) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		request := &flotillav1.ScanRequest{Topic: t.topic, KeyPrefix: prefix, PageSize: scanPageSize}
+		request := &flotillav1.ScanRequest{Topic: t.topic, KeyPrefix: prefix, PageSize: scanPageSize, StaleOk: t.staleOK}
 		for {
 			page, err := t.client.consume.Scan(ctx, request)
 			if err != nil {

@@ -56,6 +56,19 @@ export function within(type: string, field: string, message: object, ...contents
   return Buffer.concat([encode(typeNamed(type), message), ...contents.flatMap((content) => [head(content), content])]);
 }
 
+export function explicitPartitionOf(record: RecordInput): number | undefined {
+  const { partition } = record;
+  if (partition === undefined || partition === null || "offset" in record) return undefined;
+  if (!Number.isInteger(partition) || partition < 0) {
+    throw invalid(`the record's partition is ${show(partition)}; it has to be an integer, 0 or more`);
+  }
+  return partition;
+}
+
+export function keyOf(record: RecordInput): Uint8Array | undefined {
+  return record?.key === undefined || record.key === null ? undefined : bytesOf(record.key, "the record's key");
+}
+
 export function serialize(record: RecordInput, key: Uint8Array | undefined): Uint8Array {
   if (typeof record !== "object" || record === null) throw invalid(`the record is ${show(record)}; write { key, value }`);
   const message: { [name: string]: unknown } = {};

@@ -27,8 +27,12 @@ export type Input<T> = T extends bigint
         ? (T extends TopicRef ? string : never) | { [Name in keyof T]?: Input<T[Name]> | undefined }
         : T;
 
-// Not safe to retry when the outcome is unknown: without a producer id, records would be duplicated.
-const ONCE = new Set(["produce"]);
+// Whether a call is safe to retry when its outcome is unknown. Produce is not: without a producer id, records would be duplicated.
+function isIdempotent(name: string, request: { group?: unknown; transactionalId?: unknown; transactionId?: unknown }): boolean {
+  if (name === "commit") return Boolean(request.group || request.transactionalId);
+  if (name === "abortTransaction") return Number(request.transactionId ?? 0) !== 0;
+  return name !== "produce";
+}
 
 /** @internal */
 export function makeCalls(brokers: Brokers): Calls {
@@ -43,8 +47,9 @@ function unary(brokers: Brokers, method: Method) {
   return async (request: object = {}, options: CallOptions = {}): Promise<unknown> => {
     // With it a repeated call gets the answer of the first one.
     const sure = method.request.fields["requestId"] === undefined ? request : { requestId: randomUUID(), ...request };
-    const how = { timeoutMs: options.timeoutMs ?? brokers.timeoutMs, repeatable: !ONCE.has(method.name), signal: options.signal };
-    return brokers.call(method, encode(method.request, sure), how, (answer) => decode(method.response, answer));
+    const bytes = encode(method.request, sure);
+    const how = { timeoutMs: options.timeoutMs ?? brokers.timeoutMs, repeatable: isIdempotent(method.name, sure), signal: options.signal };
+    return brokers.call(method, bytes, how, (answer) => decode(method.response, answer));
   };
 }
 

@@ -8,6 +8,11 @@ import type { InitProducerResponse, LookupResponse, ScanResponse, StoredRecord }
 import type { RecordPlace } from "./producer";
 import { consumed, type ConsumedRecord } from "./records";
 
+export interface KeyReadOptions {
+  /** Does not wait for open transactions, and so may miss acknowledged writes. Default: false. */
+  staleOk?: boolean;
+}
+
 /** A write whose condition does not hold fails with KEY_CHANGED. */
 export interface DeleteOptions {
   /** Only if the key's newest record still has this offset. */
@@ -43,8 +48,8 @@ export class CompactedTopic {
   }
 
   /** The key's newest record. null: it has none, or a tombstone. */
-  async get(key: string | Uint8Array): Promise<ConsumedRecord | null> {
-    const request = { topic: this.topic, keys: [bytesOf(key, "the key")] };
+  async get(key: string | Uint8Array, options: KeyReadOptions = {}): Promise<ConsumedRecord | null> {
+    const request = { topic: this.topic, keys: [bytesOf(key, "the key")], staleOk: options.staleOk };
     const { results } = await this.brokers.ask<LookupResponse>("lookup", request, { ...this.how, largeResponse: true }, (answer) => {
       for (const { error } of answer.results) if (error) throw fromBroker(error as BrokerError);
     });
@@ -52,8 +57,9 @@ export class CompactedTopic {
   }
 
   /** The newest record of each key that begins with the prefix, in the order of the keys' bytes. */
-  async *scan(prefix: string | Uint8Array = ""): AsyncGenerator<ConsumedRecord, void, undefined> {
-    const request = { topic: this.topic, keyPrefix: bytesOf(prefix, "the prefix"), pageSize: SCAN_PAGE_RECORDS, pageToken: "" };
+  async *scan(prefix: string | Uint8Array = "", options: KeyReadOptions = {}): AsyncGenerator<ConsumedRecord, void, undefined> {
+    const keyPrefix = bytesOf(prefix, "the prefix");
+    const request = { topic: this.topic, keyPrefix, pageSize: SCAN_PAGE_RECORDS, pageToken: "", staleOk: options.staleOk };
     do {
       const page = await this.brokers.ask<ScanResponse>("scan", request, { ...this.how, largeResponse: true });
       for (const stored of page.records) yield this.recordOf(stored);

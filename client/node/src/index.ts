@@ -11,20 +11,23 @@ import { FlotillaError } from "./errors";
 import type * as messages from "./generated";
 import { type ElectOptions, type HeldLock, hold, type LockOptions } from "./lock";
 import { warnOfUnknownOptions } from "./options";
+import { type ProcessBody, type ProcessOptions, Processor } from "./processor";
 import { Producer, type ProducerOptions } from "./producer";
 import { Reader, type ReadOptions } from "./reader";
+import { AtomicWriter, Transaction, type TransactOptions } from "./transaction";
 
 export type { ConnectOptions } from "./brokers";
 export type { CallOptions, Input } from "./calls";
-export type { CompactedTopic, DeleteOptions, PutOptions } from "./compacted";
+export type { CompactedTopic, DeleteOptions, KeyReadOptions, PutOptions } from "./compacted";
 export type { ConsumeOptions, Consumer, RebalanceCallback } from "./consumer";
 export { FlotillaError, type Retry } from "./errors";
 export type { ElectOptions, HeldLock, LockOptions } from "./lock";
+export type { ProcessBody, ProcessOptions } from "./processor";
 export type { HeadersInput, Producer, ProducerOptions, RecordInput, RecordPlace } from "./producer";
 export type { Reader, ReadOptions } from "./reader";
 export type { ConsumedRecord, TopicPartition } from "./records";
 export { inTrace } from "./tracing";
-export type { Client, messages };
+export type { Client, messages, Transaction, TransactOptions };
 
 export interface TopicOptions {
   /** Default: the cluster's. */
@@ -46,10 +49,12 @@ export function connect(addresses: string | readonly string[], options: ConnectO
 class Client {
   /** Every call of the brokers, by its name: `await client.admin.createTopic({ topic: "orders" })`. */
   readonly admin: messages.Calls;
+  private readonly atomicWriter: AtomicWriter;
 
   /** @internal */
   constructor(private readonly brokers: Brokers) {
     this.admin = makeCalls(brokers);
+    this.atomicWriter = new AtomicWriter(brokers);
   }
 
   /** Make one for each topic, and use it from everywhere. */
@@ -62,6 +67,25 @@ class Client {
   consume(topics: string | readonly string[], options: ConsumeOptions): Consumer {
     warnOfUnknownOptions("consume", options);
     return new Consumer(this.brokers, typeof topics === "string" ? [topics] : topics, options);
+  }
+
+  /**
+   * Exactly-once processing as a member of a group, until `signal` fires or the client is closed. The records that the body sends and the
+   * batch's offsets are committed in one transaction. A batch that was not committed is redelivered, so the body may run more than once for
+   * a record. Rejects with an error of the body, or a permanent error of a commit; nothing of that batch is committed.
+   */
+  async process(options: ProcessOptions, body: ProcessBody): Promise<void> {
+    warnOfUnknownOptions("process", options);
+    await new Processor(this.brokers, options).run(body);
+  }
+
+  /**
+   * An atomic write: commits all records that the body sends, or none. An error of the body commits nothing. After an error whose `retry`
+   * is IF_IDEMPOTENT the outcome is unknown.
+   */
+  async transact(body: (transaction: Transaction) => unknown, options: TransactOptions = {}): Promise<void> {
+    warnOfUnknownOptions("transact", options);
+    await this.atomicWriter.commit(await Transaction.collectWrites(body), options.transactionalId);
   }
 
   /** Reads without a group: from an end, an offset or a time, and for ever or to the end. */

@@ -6,7 +6,7 @@ import { type Brokers, RECEIVE_BYTES_MAX } from "./brokers";
 import type { ConsumeOptions } from "./consumer";
 import { CallbackError, Fetcher, type Progress } from "./fetcher";
 import type { PollResponse } from "./generated";
-import { LEAVE_TIMEOUT_MS, Membership } from "./membership";
+import { LEAVE_TIMEOUT_MS, Membership, type Mode } from "./membership";
 import { consumed, type ConsumedRecord, nameOf, namesOf, type TopicPartition } from "./records";
 import { type Feed, maxRecordsOf } from "./source";
 import { atMost, Outage } from "./waiting";
@@ -33,11 +33,12 @@ export class Member implements Feed {
     topics: readonly string[],
     private readonly options: ConsumeOptions,
     private readonly stopping: AbortSignal,
+    private readonly transactional?: true, // only TransactionService.Commit commits offsets
   ) {
     this.membership = new Membership(brokers, topics, options, stopping);
     this.outage = new Outage(`group ${options.group}`);
     const { autoCommit = true, onAssigned, onRevoked, onLost } = options;
-    if (!autoCommit || onAssigned || onRevoked || onLost) this.fetcher = new Fetcher(this.membership);
+    if (!transactional && (!autoCommit || onAssigned || onRevoked || onLost)) this.fetcher = new Fetcher(this.membership);
   }
 
   take(): ConsumedRecord | undefined {
@@ -79,6 +80,11 @@ export class Member implements Feed {
     await (this.fetcher ?? (await this.selfFetching())).commit();
   }
 
+  /** The fields of a CommitRequest for the offsets of the current response. */
+  commitFields(): object {
+    return { ...this.membership.who(), done: this.token };
+  }
+
   async seek(partition: TopicPartition, offset: bigint): Promise<void> {
     (await this.assigned()).get(partition).seek(offset);
   }
@@ -112,7 +118,7 @@ export class Member implements Feed {
     const maxWaitMs = this.token.length === 0 ? 0 : Math.ceil(Math.min(waitMs, POLL_WAIT_MS));
     const request = { done: this.done, maxWaitMs, maxRecords: maxRecordsOf(this.options), receiveBytesMax: RECEIVE_BYTES_MAX };
     this.responseLost = true;
-    const { token, records } = await this.membership.join<PollResponse>("poll", request, "poll");
+    const { token, records } = await this.callPoll(request, "poll");
     this.responseLost = false;
     this.token = token;
     if (records.length === 0) this.done = token;
@@ -124,7 +130,11 @@ export class Member implements Feed {
   private async returnRecords(): Promise<void> {
     const delivered = this.responseLost || this.processedCount < this.records.length;
     if (!this.options.instance && (!delivered || this.membership.expired)) return;
-    this.done = (await this.membership.join<PollResponse>("poll", { done: this.done, paused: true, maxWaitMs: 0 }, "retry")).token;
+    this.done = (await this.callPoll({ done: this.done, paused: true, maxWaitMs: 0 }, "retry")).token;
+  }
+
+  private callPoll(fields: object, mode: Mode): Promise<PollResponse> {
+    return this.membership.join<PollResponse>("poll", { ...fields, transactional: this.transactional }, mode);
   }
 
   private async assigned(): Promise<Fetcher["partitions"]> {

@@ -3,15 +3,18 @@ import type { ConnectOptions } from "./brokers";
 import type { ConsumeOptions } from "./consumer";
 import type { TopicOptions } from "./index";
 import type { ElectOptions, LockOptions } from "./lock";
+import type { ProcessOptions } from "./processor";
 import type { ProducerOptions } from "./producer";
 import type { ReadOptions } from "./reader";
 import type { SourceOptions } from "./source";
+import type { TransactOptions } from "./transaction";
 import { warn } from "./waiting";
 
 // The compiler checks that each list is complete.
 type Names<T> = Record<keyof T, true>;
 
 const SOURCE: Names<SourceOptions> = { maxRecords: true, patienceMs: true, closeTimeoutMs: true, signal: true };
+const MEMBER = { group: true, start: true, instance: true, sessionMs: true, handlerTimeoutMs: true, onNotice: true, ...SOURCE } as const;
 const ELECT: Names<ElectOptions> = { ttlMs: true, waitMs: true, owner: true, signal: true };
 
 const KNOWN = {
@@ -24,20 +27,10 @@ const KNOWN = {
     compression: true,
     fence: true,
   } satisfies Names<ProducerOptions>,
-  consume: {
-    group: true,
-    start: true,
-    autoCommit: true,
-    instance: true,
-    sessionMs: true,
-    handlerTimeoutMs: true,
-    onAssigned: true,
-    onRevoked: true,
-    onLost: true,
-    onNotice: true,
-    ...SOURCE,
-  } satisfies Names<ConsumeOptions>,
-  read: { start: true, partitions: true, untilEnd: true, ...SOURCE } satisfies Names<ReadOptions>,
+  consume: { ...MEMBER, autoCommit: true, onAssigned: true, onRevoked: true, onLost: true } satisfies Names<ConsumeOptions>,
+  process: { topics: true, ...MEMBER } satisfies Names<ProcessOptions>,
+  transact: { transactionalId: true } satisfies Names<TransactOptions>,
+  read: { start: true, partitions: true, untilEnd: true, isolationLevel: true, ...SOURCE } satisfies Names<ReadOptions>,
   createTopic: { partitions: true, replicationFactor: true, compacted: true, config: true } satisfies Names<TopicOptions>,
   lock: { shared: true, permits: true, ...ELECT } satisfies Names<LockOptions>,
   elect: ELECT,

@@ -9,9 +9,9 @@ import { randomUUID } from "node:crypto";
 import { writeSync } from "node:fs";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
-import { type Compressor, compressorOf, serialize, serializeItem, throwIfTransient, within } from "./batches";
+import { type Compressor, compressorOf, explicitPartitionOf, keyOf, serialize, serializeItem, throwIfTransient, within } from "./batches";
 import { type Attempts, type Brokers, timedOut } from "./brokers";
-import { bytesOf, decode, methodNamed, show } from "./codec";
+import { decode, methodNamed, show } from "./codec";
 import { type BrokerError, FlotillaError, fromBroker, invalid, isTransient } from "./errors";
 import type { InitProducerResponse, ProduceResponse, ProduceResult, ProduceStreamResponse } from "./generated";
 import { hashOfItem, murmur2 } from "./placing";
@@ -177,7 +177,7 @@ export class Producer {
   send(record: RecordInput): Promise<RecordPlace> {
     return new Promise((resolve, reject) => {
       if (this.closed) throw new FlotillaError("CLOSED", `the producer for ${this.topic} was closed`);
-      const key = record?.key === undefined || record.key === null ? undefined : bytesOf(record.key, "the record's key");
+      const key = keyOf(record);
       const bytes = serialize(record, key);
       const partition = explicitPartitionOf(record);
       if (bytes.length > REQUEST_BYTES_MAX - 1024) {
@@ -507,13 +507,4 @@ function byPartition(records: Waiting[], withoutKey: number, partitionCount: num
     else parts.set(partition, [waiting]);
   }
   return parts;
-}
-
-function explicitPartitionOf(record: RecordInput): number | undefined {
-  const { partition } = record;
-  if (partition === undefined || partition === null || "offset" in record) return undefined;
-  if (!Number.isInteger(partition) || partition < 0) {
-    throw invalid(`the record's partition is ${show(partition)}; it has to be an integer, 0 or more`);
-  }
-  return partition;
 }

@@ -4,7 +4,7 @@ import { type Brokers, RECEIVE_BYTES_MAX } from "./brokers";
 import type { Input } from "./calls";
 import { decode, encode, methodNamed, show } from "./codec";
 import { type BrokerError, fromBroker, invalid } from "./errors";
-import type { GetMetadataResponse, ListOffsetsResponse, StartPosition, SubscribeResponse } from "./generated";
+import type { GetMetadataResponse, IsolationLevel, ListOffsetsResponse, StartPosition, SubscribeResponse } from "./generated";
 import { Assignment, type ConsumedRecord, namesOf, offsetOf, PartitionBuffer, startOf, type TopicPartition } from "./records";
 import { type Feed, outageTimeoutOf, RecordSource, type SourceOptions } from "./source";
 import { atMost, Outage, pause } from "./waiting";
@@ -16,6 +16,8 @@ export interface ReadOptions extends SourceOptions {
   partitions?: readonly number[];
   /** The loops end at the end of the topic. Default: they wait for more records. */
   untilEnd?: boolean;
+  /** "read_uncommitted" also returns the records of open and aborted transactions. Default: "read_committed". */
+  isolationLevel?: "read_committed" | "read_uncommitted";
 }
 
 const SUBSCRIBE = methodNamed("subscribe");
@@ -63,6 +65,7 @@ interface Stream {
 class Subscription implements Feed {
   private readonly partitions = new Assignment<Position>();
   private readonly start: Input<StartPosition>;
+  private readonly isolationLevel: IsolationLevel | undefined;
   private readonly outage: Outage;
   private topicId: string | undefined; // known once the start offsets are
   private locating: Promise<void> | undefined;
@@ -78,6 +81,7 @@ class Subscription implements Feed {
     const { start } = options;
     const isOffset = typeof start === "bigint" || typeof start === "number";
     this.start = isOffset ? { offset: offsetOf(start, "start") } : startOf(start, '"earliest", "latest", an offset or a Date');
+    this.isolationLevel = isolationLevelOf(options.isolationLevel);
     this.outage = new Outage(`reader of ${topic}`);
     stopping.addEventListener("abort", () => this.closeStream());
   }
@@ -150,7 +154,8 @@ class Subscription implements Feed {
     const { topic, partitionCount } = topics[0]!.topic!;
     const numbers = new Set(this.options.partitions ?? Array(partitionCount).keys());
     const items = [...numbers].map((partition) => ({ topic, partition, position: this.start }));
-    const { results } = await this.brokers.ask<ListOffsetsResponse>("listOffsets", { items }, how, (answer) => {
+    const request = { items, isolationLevel: this.isolationLevel };
+    const { results } = await this.brokers.ask<ListOffsetsResponse>("listOffsets", request, how, (answer) => {
       for (const { error } of answer.results) if (error) throw fromBroker(error as BrokerError);
     });
     for (const { offsets } of results) this.partitions.add(new Position(this.topic, offsets!.partition, offsets!.offset));
@@ -168,7 +173,7 @@ class Subscription implements Feed {
     });
     // An entry without partitions stands for all that the others do not name: those that are added later.
     if (!partitions && !untilEnd && wanted.length === all.length) topics.push({ topic });
-    const request = encode(SUBSCRIBE.request, { topics, untilEnd, receiveBytesMax: RECEIVE_BYTES_MAX });
+    const request = encode(SUBSCRIBE.request, { topics, untilEnd, isolationLevel: this.isolationLevel, receiveBytesMax: RECEIVE_BYTES_MAX });
     const cancel = new AbortController();
     return { cancel, events: this.brokers.stream(SUBSCRIBE, [request], cancel.signal) };
   }
@@ -193,6 +198,13 @@ class Subscription implements Feed {
   private positionOf(partition: number, offset: bigint): Position {
     return this.partitions.find({ topic: this.topic, partition }) ?? this.partitions.add(new Position(this.topic, partition, offset));
   }
+}
+
+// Undefined: the broker's default, which is read committed.
+function isolationLevelOf(name: unknown): IsolationLevel | undefined {
+  if (name === undefined || name === "read_committed") return undefined;
+  if (name === "read_uncommitted") return "ISOLATION_LEVEL_READ_UNCOMMITTED";
+  throw invalid(`isolationLevel is ${show(name)}; it has to be "read_committed" or "read_uncommitted"`);
 }
 
 // A stream may fail between two polls, while nobody awaits it.

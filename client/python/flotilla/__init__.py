@@ -19,9 +19,11 @@ from flotilla.consumer import Consumer  # noqa: E402
 from flotilla.delivery import Delivery  # noqa: E402
 from flotilla.errors import Error, Retry  # noqa: E402
 from flotilla.lock import Lock  # noqa: E402
+from flotilla.processor import Processor  # noqa: E402
 from flotilla.producer import Producer  # noqa: E402
 from flotilla.reader import Reader  # noqa: E402
 from flotilla.records import Record, RecordMetadata, TopicPartition  # noqa: E402
+from flotilla.transaction import Transaction  # noqa: E402
 
 __all__ = [
     "Client",
@@ -30,12 +32,14 @@ __all__ = [
     "Delivery",
     "Error",
     "Lock",
+    "Processor",
     "Producer",
     "Reader",
     "Record",
     "RecordMetadata",
     "Retry",
     "TopicPartition",
+    "Transaction",
     "aio",
     "connect",
 ]

@@ -15,15 +15,16 @@ import functools
 from typing import Any, AsyncContextManager, AsyncIterator, Awaitable, Callable, Iterable
 
 from flotilla import client as blocking
-from flotilla.aio_sources import AsyncConsumer, AsyncReader, on_thread
+from flotilla.aio_sources import AsyncConsumer, AsyncProcessor, AsyncReader, on_thread
 from flotilla.compacted import CompactedTopic
 from flotilla.delivery import Delivery
 from flotilla.errors import Error
 from flotilla.lock import Lock
 from flotilla.producer import Producer
 from flotilla.records import Record, RecordMetadata
+from flotilla.transaction import Transaction
 
-__all__ = ["AsyncClient", "AsyncCompactedTopic", "AsyncConsumer", "AsyncProducer", "AsyncReader", "connect"]
+__all__ = ["AsyncClient", "AsyncCompactedTopic", "AsyncConsumer", "AsyncProcessor", "AsyncProducer", "AsyncReader", "connect"]
 
 
 def connect(addresses: str | Iterable[str] = f"127.0.0.1:{blocking.PORT}", **options: Any) -> AsyncClient:
@@ -50,6 +51,7 @@ class AsyncClient:
         self.cluster = _Stub(client.cluster)
         self.groups = _Stub(client.groups)
         self.coordination = _Stub(client.coordination)
+        self.transactions = _Stub(client.transactions)
 
     @contextlib.asynccontextmanager
     async def producer(self, topic: str, **options: Any) -> AsyncIterator[AsyncProducer]:
@@ -61,6 +63,20 @@ class AsyncClient:
     def consume(self, topics: str | Iterable[str], group: str, **options: Any) -> AsyncConsumer:
         """Rebalance callbacks run in the event loop, and may be coroutine functions."""
         return AsyncConsumer(functools.partial(self._client.consume, topics, group), options)
+
+    def process(self, group: str, topics: str | Iterable[str], **options: Any) -> AsyncProcessor:
+        """`async for batch, transaction in client.process(...)`. Transaction.send() only buffers, and is not awaited."""
+        return AsyncProcessor(self._client.process(group, topics, **options))
+
+    @contextlib.asynccontextmanager
+    async def transaction(self, transactional_id: str | None = None) -> AsyncIterator[Transaction]:
+        """The end of the `async with` commits. If the task is cancelled during the commit, the outcome is unknown."""
+        transaction = Transaction()
+        try:
+            yield transaction
+        finally:
+            transaction.end()
+        await on_thread(self._client.commit_atomic_write, transaction, transactional_id)
 
     def read(self, topic: str, **options: Any) -> AsyncReader:
         """`start` is looked up at the reader's first use, or by `async with`."""
@@ -132,11 +148,11 @@ class AsyncCompactedTopic:
     def __init__(self, topic: CompactedTopic) -> None:
         self._topic = topic
 
-    async def get(self, key: bytes | str) -> Record | None:
-        return await on_thread(self._topic.get, key)
+    async def get(self, key: bytes | str, *, stale_ok: bool = False) -> Record | None:
+        return await on_thread(self._topic.get, key, stale_ok=stale_ok)
 
-    async def scan(self, prefix: bytes | str = b"") -> AsyncIterator[Record]:
-        pages = self._topic.pages(prefix)
+    async def scan(self, prefix: bytes | str = b"", *, stale_ok: bool = False) -> AsyncIterator[Record]:
+        pages = self._topic.pages(prefix, stale_ok)
         while (page := await on_thread(lambda: next(pages, None))) is not None:
             for record in page:
                 yield record

@@ -15,9 +15,12 @@ from typing import Any, AsyncIterator, Awaitable, Callable, Generic, TypeVar
 
 from flotilla import tracing
 from flotilla.consumer import Consumer
+from flotilla.processor import Processor
 from flotilla.reader import Reader
 from flotilla.records import Record, TopicPartition
 from flotilla.source import WAIT_S, Loop, RecordSource
+from flotilla.transaction import Transaction
+from flotilla.v1 import transaction_pb2
 
 T = TypeVar("T")
 S = TypeVar("S", bound="_AsyncSource")
@@ -154,6 +157,35 @@ class _Cursor:
         return StopAsyncIteration()
 
 
+class _TransactionCursor(_Cursor):
+    """Takes batches for one `async for` over a processor, and commits each when the loop asks for the next."""
+
+    def __init__(self, processor: Processor, calls: _Calls) -> None:
+        super().__init__(processor.consumer, calls)
+        self._processor = processor
+        self._open: tuple[transaction_pb2.CommitRequest, Transaction] | None = None
+
+    async def next_transaction(self) -> tuple[list[Record], Transaction]:
+        if (finished := self._end_transaction()) is not None:
+            await self._calls.run(self._processor.commit, *finished)
+        batch = await self.next_batch()
+        if (request := self._processor.consumer.commit_request(batch)) is None:
+            raise await self._end()
+        transaction = Transaction()
+        self._open = request, transaction
+        return batch, transaction
+
+    def abandon(self) -> None:
+        self._end_transaction()
+        super().abandon()
+
+    def _end_transaction(self) -> tuple[transaction_pb2.CommitRequest, Transaction] | None:
+        finished, self._open = self._open, None
+        if finished is not None:
+            finished[1].end()
+        return finished
+
+
 class _Iterator(Generic[T]):
     """Only the `async for` refers to it, so it is dropped the moment that the loop is left or cancelled.
 
@@ -244,6 +276,31 @@ class AsyncConsumer(_AsyncSource):
 
     async def commit(self) -> None:
         await self._calls.run(self._consumer.commit)
+
+
+class AsyncProcessor:
+    """Made by AsyncClient.process(). As flotilla.Processor."""
+
+    def __init__(self, processor: Processor) -> None:
+        self._processor = processor
+        self._calls = _Calls()
+        self._source = _AsyncSource(processor.consumer, self._calls)
+
+    def __aiter__(self) -> AsyncIterator[tuple[list[Record], Transaction]]:
+        cursor = _TransactionCursor(self._processor, self._calls)
+        return _Iterator(cursor, cursor.next_transaction)
+
+    def stop(self) -> None:
+        self._source.stop()
+
+    async def close(self) -> None:
+        await self._source.close()
+
+    async def __aenter__(self) -> AsyncProcessor:
+        return self
+
+    async def __aexit__(self, *_: Any) -> None:
+        await self.close()
 
 
 class AsyncReader(_AsyncSource):

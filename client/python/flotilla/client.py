@@ -10,7 +10,7 @@ import re
 import threading
 import time
 import weakref
-from typing import Any, Callable, Iterable, Mapping, TypeVar
+from typing import Any, Callable, Iterable, Iterator, Mapping, TypeVar
 
 import grpc
 
@@ -20,9 +20,11 @@ from flotilla.consumer import Consumer
 from flotilla.errors import Error
 from flotilla.lock import Lock
 from flotilla.process import cooperate_with_gevent, in_process, log
+from flotilla.processor import Processor
 from flotilla.producer import Producer
 from flotilla.reader import Reader
 from flotilla.source import RecordSource
+from flotilla.transaction import AtomicWriter, Transaction
 from flotilla.transport import Transport
 from flotilla.v1 import admin_pb2, admin_pb2_grpc, coordination_pb2
 
@@ -117,11 +119,13 @@ class Client:
         self._sources: weakref.WeakSet[RecordSource] = weakref.WeakSet()
         self._producers: weakref.WeakSet[Producer] = weakref.WeakSet()
         self._locks: weakref.WeakSet[Lock] = weakref.WeakSet()
+        self._atomic_writer = AtomicWriter(transport)
         #: Generated stubs, connected. Calls are repeated where that is safe, and raise flotilla.Error.
         self.admin: Any = self.stub(admin_pb2_grpc.AdminServiceStub)
         self.cluster: Any = transport.cluster
         self.groups: Any = transport.groups
         self.coordination: Any = transport.coordination
+        self.transactions: Any = transport.transactions
 
     def stub(self, kind: Callable[[Any], T]) -> T:
         """Any generated stub, connected: client.stub(ConsumeServiceStub). Streams are plain gRPC: they end with their
@@ -203,6 +207,49 @@ class Client:
         self._sources.add(consumer)
         return consumer
 
+    def process(
+        self,
+        group: str,
+        topics: str | Iterable[str],
+        *,
+        start: str | datetime.datetime = "earliest",
+        session: float = 30.0,
+        handling_max: float = 300.0,
+        max_records: int = 500,
+        instance: str = "",
+    ) -> Processor:
+        """Exactly-once processing: `for batch, transaction in client.process("billing", ["orders"])`. The records that the body
+        sends and the batch's offsets are committed together. See Processor; the options are explained at Consumer."""
+        consumer = Consumer(
+            self._transport,
+            [topics] if isinstance(topics, str) else list(topics),
+            group,
+            start=start,
+            session=session,
+            handling_max=handling_max,
+            max_records=max_records,
+            instance=instance,
+            auto_commit=True,
+            callbacks=Callbacks(None, None, None),
+            transactional=True,
+        )
+        self._sources.add(consumer)
+        return Processor(self._transport, consumer)
+
+    @contextlib.contextmanager
+    def transaction(self, transactional_id: str | None = None) -> Iterator[Transaction]:
+        """An atomic write: the end of the `with` block commits all records that were sent, and an exception commits none.
+        After an Error whose `retry` is IF_IDEMPOTENT the outcome is unknown.
+
+        transactional_id  only one caller may use it at a time. Default: a generated one with the prefix "atomic-"
+        """
+        transaction = Transaction()
+        try:
+            yield transaction
+        finally:
+            transaction.end()
+        self.commit_atomic_write(transaction, transactional_id)
+
     def read(
         self,
         topic: str,
@@ -211,9 +258,12 @@ class Client:
         partitions: Iterable[int] | None = None,
         until_end: bool = False,
         max_records: int = 500,
+        isolation_level: str = "read_committed",
     ) -> Reader:
         """Reads a topic without a group. The options are explained at Reader."""
-        reader = self.new_reader(topic, start=start, partitions=partitions, until_end=until_end, max_records=max_records)
+        reader = self.new_reader(
+            topic, start=start, partitions=partitions, until_end=until_end, max_records=max_records, isolation_level=isolation_level
+        )
         reader.assignment()  # "latest" means now, and a topic that does not exist is reported here
         return reader
 
@@ -272,6 +322,9 @@ class Client:
         reader = Reader(self._transport, topic, **options)
         self._sources.add(reader)
         return reader
+
+    def commit_atomic_write(self, transaction: Transaction, transactional_id: str | None) -> None:
+        self._atomic_writer.commit(transaction, transactional_id)
 
     def shut_down(self, caller: object, failure: tuple[Any, ...] = (None, None, None), defer: bool = False) -> None:
         """`caller`: a thread or a task, whose own loops cannot be waited for. `failure`: as for __exit__."""

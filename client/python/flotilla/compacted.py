@@ -32,14 +32,17 @@ class CompactedTopic:
         self.after_fork()
         in_process.add(self)
 
-    def get(self, key: bytes | str) -> Record | None:
-        """The newest record of the key. None: it has none, or a tombstone."""
-        request = consume_pb2.LookupRequest(topic={"name": self.topic}, keys=[_key_bytes(key)])
+    def get(self, key: bytes | str, *, stale_ok: bool = False) -> Record | None:
+        """The newest record of the key. None: it has none, or a tombstone.
+
+        stale_ok  does not wait for open transactions, and so may miss acknowledged writes
+        """
+        request = consume_pb2.LookupRequest(topic={"name": self.topic}, keys=[_key_bytes(key)], stale_ok=stale_ok)
         return self._transport.repeat(functools.partial(self._look_up, request), self._transport.timeout)
 
-    def scan(self, prefix: bytes | str = b"") -> Iterator[Record]:
-        """The newest records of all keys with this prefix, in key order."""
-        for page in self.pages(prefix):
+    def scan(self, prefix: bytes | str = b"", *, stale_ok: bool = False) -> Iterator[Record]:
+        """The newest records of all keys with this prefix, in key order. `stale_ok` is as for get()."""
+        for page in self.pages(prefix, stale_ok):
             yield from page
 
     def put(self, key: bytes | str, value: bytes | str, *, if_offset: int | None = None, if_absent: bool = False) -> RecordMetadata:
@@ -58,8 +61,9 @@ class CompactedTopic:
 
     # --- For the other modules
 
-    def pages(self, prefix: bytes | str) -> Iterator[list[Record]]:
+    def pages(self, prefix: bytes | str, stale_ok: bool = False) -> Iterator[list[Record]]:
         request = consume_pb2.ScanRequest(topic={"name": self.topic}, key_prefix=as_bytes(prefix, "prefix"), page_size=PAGE_RECORDS)
+        request.stale_ok = stale_ok
         while True:
             page = self._transport.consume.Scan(request)
             yield [self._record(stored) for stored in page.records]

@@ -17,6 +17,7 @@ from flotilla.process import in_process, log
 from flotilla.records import Record, TopicPartition, start_position
 from flotilla.source import CallbackFailed, RecordSource, drop_buffered
 from flotilla.transport import Transport
+from flotilla.v1 import transaction_pb2
 
 __all__ = ["Consumer", "Record"]
 
@@ -54,12 +55,15 @@ class Consumer(RecordSource):
         instance: str,
         auto_commit: bool,
         callbacks: Callbacks,
+        transactional: bool = False,
     ) -> None:
         if isinstance(start, int):
             raise ValueError("a group cannot start at an offset, because partitions differ; seek() in on_assigned instead")
         self.group = group
         self._transport = transport
         self._fields = dict(group=group, topics=topics, instance=instance, start=start_position(start), session_ms=int(session * 1000))
+        if transactional:
+            self._fields["transactional"] = True
         self._handling_max = handling_max
         self._auto_commit = auto_commit
         self._callbacks = callbacks
@@ -105,6 +109,12 @@ class Consumer(RecordSource):
         drop_buffered(self._buffer, key)
         for records in (self._processed, self._returned):
             records[:] = [record for record in records if record[:2] != key or record.offset < offset]
+
+    # --- For the other modules
+
+    def commit_request(self, batch: list[Record]) -> transaction_pb2.CommitRequest | None:
+        """For the offsets of the current batch, in a transaction. None: stop() or close() has cut the batch short."""
+        return self._member.commit_request(len(batch))
 
     def after_fork(self) -> None:
         """The child is a member of its own."""

@@ -13,7 +13,7 @@ from flotilla.errors import Error, Retry
 from flotilla.process import log
 from flotilla.records import Record, record_of
 from flotilla.transport import RECEIVE_BYTES_MAX, Transport
-from flotilla.v1 import group_pb2
+from flotilla.v1 import group_pb2, transaction_pb2
 
 LEAVE_S = 5.0
 _WAITS = (group_pb2.POLL_NOTICE_KIND_NOTHING_ASSIGNED, group_pb2.POLL_NOTICE_KIND_TOPIC_MISSING)
@@ -73,6 +73,12 @@ class Member:
             self._retried(done, max_records=1, max_wait_ms=0)
             return done
         return self._retried(done, paused=True, max_wait_ms=0).token
+
+    def commit_request(self, record_count: int) -> transaction_pb2.CommitRequest | None:
+        """For the offsets of the last Poll response. None unless that has `record_count` records: its token commits them all."""
+        if record_count != self._polled:
+            return None
+        return transaction_pb2.CommitRequest(group=self.group, member=self.id, done=self._token)
 
     def leave(self, done: bytes) -> None:
         """A static member keeps its partitions for its successor."""

@@ -19,9 +19,8 @@ import sys
 import threading
 import time
 from collections import deque
-from typing import Any, Mapping
+from typing import Any
 
-from flotilla import tracing
 from flotilla.backoff import Backoff
 from flotilla.batch import Batch, Pending, Sequences, locator
 from flotilla.compression import codec_named
@@ -29,9 +28,9 @@ from flotilla.delivery import Delivery, Outcome
 from flotilla.errors import Error, Retry, error_of
 from flotilla.lock import Lock
 from flotilla.process import in_process
-from flotilla.records import Headers, as_bytes
+from flotilla.records import Headers, as_bytes, check_partition, record_set_of
 from flotilla.transport import Transport
-from flotilla.v1 import coordination_pb2, produce_pb2, records_pb2
+from flotilla.v1 import coordination_pb2, produce_pb2
 
 __all__ = ["Delivery", "Headers", "Producer"]
 
@@ -109,15 +108,8 @@ class Producer:
         """Returns at once unless the buffer is full; then it waits, or without `wait` raises BUFFER_FULL. Records with
         one key stay in order. The value None is a tombstone. `partition` overrides the choice by key."""
         since, key_bytes = time.monotonic(), None if key is None else as_bytes(key, "key")
-        if partition is not None and not isinstance(partition, int):
-            raise TypeError(f"the partition is of type {type(partition).__name__}; it has to be int")
-        alone = records_pb2.RecordSet()
-        record = alone.records.add(key=key_bytes, value=as_bytes(value, "value"), timestamp_ms=timestamp_ms)
-        if headers:
-            for name, content in headers.items() if isinstance(headers, Mapping) else headers:
-                record.headers.add(key=name, value=as_bytes(content, "header"), value_is_null=content is None)
-        tracing.stamp(record)
-        data = alone.SerializeToString()  # concatenated, these form one RecordSet
+        check_partition(partition)
+        data = record_set_of(value, key_bytes, headers, timestamp_ms).SerializeToString()  # concatenated, these form one RecordSet
         size = len(data)
         if size > RECORD_BYTES_MAX:
             raise Error("RECORD_TOO_LARGE", f"the record has {size} bytes; a request carries {RECORD_BYTES_MAX}")

@@ -24,6 +24,11 @@ from flotilla.v1 import cluster_pb2, common_pb2, consume_pb2, consume_pb2_grpc
 SILENCE_S = 12.0
 READ_AHEAD = 4  # messages
 
+_ISOLATION_LEVELS = {
+    "read_committed": common_pb2.ISOLATION_LEVEL_UNSPECIFIED,  # the broker's default
+    "read_uncommitted": common_pb2.ISOLATION_LEVEL_READ_UNCOMMITTED,
+}
+
 
 class _Subscription:
     """A Subscribe stream, and the thread that reads it ahead."""
@@ -95,10 +100,11 @@ class _Partition:
 class Reader(RecordSource):
     """Made by Client.read(). It commits nothing. A new loop goes on after the last record that was returned.
 
-    start        "earliest", "latest", an offset, or a datetime: where it begins in each partition
-    partitions   their numbers. Default: all, and those that are added later
-    until_end    loops end at the end of the partitions
-    max_records  in a batch
+    start            "earliest", "latest", an offset, or a datetime: where it begins in each partition
+    partitions       their numbers. Default: all, and those that are added later
+    until_end        loops end at the end of the partitions
+    max_records      in a batch
+    isolation_level  "read_committed", or "read_uncommitted", which also returns records of open and aborted transactions
     """
 
     def __init__(
@@ -110,7 +116,11 @@ class Reader(RecordSource):
         partitions: Iterable[int] | None = None,
         until_end: bool = False,
         max_records: int = 500,
+        isolation_level: str = "read_committed",
     ) -> None:
+        if isolation_level not in _ISOLATION_LEVELS:
+            raise ValueError(f"isolation_level is {isolation_level!r}; it has to be 'read_committed' or 'read_uncommitted'")
+        self._isolation_level = _ISOLATION_LEVELS[isolation_level]
         self.topic = topic
         self._transport = transport
         self._start = start_position(start)
@@ -182,7 +192,8 @@ class Reader(RecordSource):
             self._ref = topic.topic
             numbers = self._chosen or range(topic.partition_count)
             items = [{"topic": self._ref, "partition": number, "position": self._start} for number in numbers]
-            look_up = functools.partial(self._list_offsets, consume_pb2.ListOffsetsRequest(items=items))
+            request = consume_pb2.ListOffsetsRequest(items=items, isolation_level=self._isolation_level)
+            look_up = functools.partial(self._list_offsets, request)
             offsets = self._transport.repeat(look_up, self._transport.timeout)
             self._partitions = {number: _Partition(offset) for number, offset in zip(numbers, offsets)}
         return self._partitions
@@ -219,7 +230,9 @@ class Reader(RecordSource):
 
     def _subscribe(self) -> bool:
         """False: there is nothing to read."""
-        request = consume_pb2.SubscribeRequest(until_end=self._until_end, receive_bytes_max=RECEIVE_BYTES_MAX)
+        request = consume_pb2.SubscribeRequest(
+            until_end=self._until_end, receive_bytes_max=RECEIVE_BYTES_MAX, isolation_level=self._isolation_level
+        )
         for number, one in self._located().items():
             if not one.paused and not one.ended:
                 request.topics.add(topic=self._ref, partitions=[number], start={"offset": one.position}, read_since_ms=one.read_since_ms)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import datetime
 from typing import Any, Iterable, Mapping, NamedTuple, Tuple, Union
 
-from flotilla.v1 import common_pb2, consume_pb2
+from flotilla import tracing
+from flotilla.v1 import common_pb2, consume_pb2, records_pb2
 
 Headers = Union[Mapping[str, Union[bytes, str, None]], Iterable[Tuple[str, Union[bytes, str, None]]]]
 
@@ -60,6 +61,24 @@ def records_of(fetched: consume_pb2.FetchedPartition) -> list[Record]:
         for offset, message in enumerate(batch.records.records, batch.base_offset)
         if offset >= start  # the first batch may begin earlier
     ]
+
+
+def record_set_of(
+    value: bytes | str | None, key: bytes | str | None, headers: Headers, timestamp_ms: int | None
+) -> records_pb2.RecordSet:
+    """A set of one record, in the current trace."""
+    alone = records_pb2.RecordSet()
+    record = alone.records.add(key=as_bytes(key, "key"), value=as_bytes(value, "value"), timestamp_ms=timestamp_ms)
+    if headers:
+        for name, content in headers.items() if isinstance(headers, Mapping) else headers:
+            record.headers.add(key=name, value=as_bytes(content, "header"), value_is_null=content is None)
+    tracing.stamp(record)
+    return alone
+
+
+def check_partition(partition: object) -> None:
+    if partition is not None and not isinstance(partition, int):
+        raise TypeError(f"the partition is of type {type(partition).__name__}; it has to be int")
 
 
 def start_position(start: str | int | datetime.datetime) -> common_pb2.StartPosition:

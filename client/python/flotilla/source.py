@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from collections import deque
-from typing import Any, Callable, Iterable, Iterator, TypeVar
+from typing import Any, Callable, Generator, Iterable, Iterator, TypeVar
 
 from flotilla import tracing
 from flotilla.backoff import ATTEMPT_S, Backoff
@@ -75,7 +75,7 @@ class RecordSource(abc.ABC):
                     trace.leave()
                 self.mark_processed()
 
-    def batches(self) -> Iterator[list[Record]]:
+    def batches(self) -> Generator[list[Record], None, None]:
         """A loop over batches of 1 to `max_records` records. A batch is processed when the loop asks for the next."""
         with self._looping():
             while not self.finished:

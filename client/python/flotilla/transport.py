@@ -23,6 +23,8 @@ from flotilla.v1 import (
     group_pb2_grpc,
     produce_pb2,
     produce_pb2_grpc,
+    transaction_pb2,
+    transaction_pb2_grpc,
 )
 
 T = TypeVar("T")
@@ -71,6 +73,7 @@ class Transport:
         self.coordination: Any = self.stub(coordination_pb2_grpc.CoordinationServiceStub)
         self.groups: Any = self.stub(group_pb2_grpc.GroupServiceStub)
         self.produce: Any = self.stub(produce_pb2_grpc.ProduceServiceStub)
+        self.transactions: Any = self.stub(transaction_pb2_grpc.TransactionServiceStub)
         in_process.add(self)
 
     def stub(self, kind: Callable[[Any], T]) -> T:
@@ -207,6 +210,16 @@ def _dial(
     return Connection(address, grpc.secure_channel(address, credentials, [*options, ("grpc.ssl_target_name_override", tls_name)]))
 
 
+def _is_idempotent(request: Any) -> bool:
+    if isinstance(request, produce_pb2.ProduceRequest):
+        return all(item.batch.producer_id for item in request.items)
+    if isinstance(request, transaction_pb2.CommitRequest):
+        return bool(request.group or request.transactional_id)
+    if isinstance(request, transaction_pb2.AbortTransactionRequest):
+        return bool(request.transaction_id)
+    return True
+
+
 class _Channel:
     """The channel that generated stubs use."""
 
@@ -224,9 +237,8 @@ class _Channel:
                 asked, request = request, type(request)()
                 request.CopyFrom(asked)
                 request.request_id = uuid.uuid4().hex  # it makes the call idempotent
-            numbered = not isinstance(request, produce_pb2.ProduceRequest) or all(i.batch.producer_id for i in request.items)
             seconds = transport.timeout if timeout is None else timeout
-            return transport.repeat(functools.partial(once, request), seconds, idempotent=numbered)
+            return transport.repeat(functools.partial(once, request), seconds, idempotent=_is_idempotent(request))
 
         return call
 

@@ -38,6 +38,7 @@ public final class CompactedTopic {
 
   private final Brokers brokers;
   private final TopicRef topic;
+  private final boolean staleOk;
   /** The producer ids without a write in flight. */
   private final Deque<Writer> idleWriters = new ConcurrentLinkedDeque<>();
 
@@ -66,8 +67,18 @@ public final class CompactedTopic {
   private record Writer(InitProducerResponse identity, long sequence) {}
 
   CompactedTopic(Brokers brokers, String name) {
+    this(brokers, TopicRef.newBuilder().setName(name).build(), false);
+  }
+
+  private CompactedTopic(Brokers brokers, TopicRef topic, boolean staleOk) {
     this.brokers = brokers;
-    topic = TopicRef.newBuilder().setName(name).build();
+    this.topic = topic;
+    this.staleOk = staleOk;
+  }
+
+  /** The same topic, whose reads do not wait for open transactions. They may miss acknowledged writes. */
+  public CompactedTopic staleOk() {
+    return new CompactedTopic(brokers, topic, true);
   }
 
   /** The key's newest record. Empty if it has none or is deleted. */
@@ -133,7 +144,7 @@ public final class CompactedTopic {
   }
 
   private Optional<ConsumedRecord> get(ByteString key) {
-    LookupRequest request = LookupRequest.newBuilder().setTopic(topic).addKeys(key).build();
+    LookupRequest request = LookupRequest.newBuilder().setTopic(topic).addKeys(key).setStaleOk(staleOk).build();
     LookupResult result = brokers.call(ConsumeServiceGrpc.getLookupMethod(), request,
         Attempts.downloadWithin(brokers.timeout),
         response -> throwIf(response.getResults(0).hasError(), response.getResults(0).getError())).getResults(0);
@@ -189,7 +200,8 @@ public final class CompactedTopic {
     private Iterator<StoredRecord> page = Collections.emptyIterator();
 
     Scan(ByteString prefix) {
-      nextPage = ScanRequest.newBuilder().setTopic(topic).setKeyPrefix(prefix).setPageSize(PAGE_SIZE).build();
+      nextPage = ScanRequest.newBuilder()
+          .setTopic(topic).setKeyPrefix(prefix).setPageSize(PAGE_SIZE).setStaleOk(staleOk).build();
     }
 
     @Override

@@ -92,6 +92,12 @@ public final class ConsumeOptions {
     return this;
   }
 
+  /** Only TransactionService.Commit commits the offsets. */
+  ConsumeOptions transactional() {
+    request.setTransactional(true);
+    return this;
+  }
+
   ConsumeOptions copy() {
     ConsumeOptions copy = new ConsumeOptions().handlingMax(handlingMax).autoCommit(autoCommit)
         .onAssigned(onAssigned).onRevoked(onRevoked).onLost(onLost);

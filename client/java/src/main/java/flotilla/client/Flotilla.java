@@ -5,6 +5,7 @@ import flotilla.v1.ClusterServiceGrpc;
 import flotilla.v1.CreateTopicRequest;
 import flotilla.v1.GroupServiceGrpc;
 import flotilla.v1.TopicRef;
+import flotilla.v1.TransactionServiceGrpc;
 import io.grpc.Channel;
 import io.grpc.Deadline;
 import io.grpc.StatusRuntimeException;
@@ -41,10 +42,12 @@ public final class Flotilla implements AutoCloseable {
   }
 
   private final Brokers brokers;
+  private final AtomicWriter atomicWriter;
   private final Map<String, CompactedTopic> compactedTopics = new ConcurrentHashMap<>();
 
   private Flotilla(Brokers brokers) {
     this.brokers = brokers;
+    atomicWriter = new AtomicWriter(brokers);
     OPEN.add(brokers);
   }
 
@@ -84,6 +87,32 @@ public final class Flotilla implements AutoCloseable {
   /** Reads topics as a member of a group. Topics are names, or prefixes followed by "*". */
   public GroupConsumer consume(List<String> topics, String group, ConsumeOptions options) {
     return new GroupConsumer(brokers, topics, group, options);
+  }
+
+  /**
+   * Exactly-once processing as a member of a group, until {@link #close}. When the body returns, the records that it
+   * has sent and the batch's offsets are committed in one transaction. A batch that was not committed is redelivered,
+   * so the body may run more than once for a record. An exception of the body, or a permanent error of a commit, is
+   * thrown; nothing of that batch is committed.
+   */
+  public <E extends Exception> void process(ProcessOptions options, Transaction.BatchBody<E> body) throws E {
+    try (GroupConsumer consumer = consume(options.topics, options.group, options.consumer)) {
+      consumer.runBatches(batch -> consumer.transact(transaction -> body.run(batch, transaction)));
+    }
+  }
+
+  /**
+   * An atomic write: commits all records that the body sends, or none. An exception of the body commits nothing. After
+   * a failure with RETRY_IF_IDEMPOTENT the outcome is unknown. It uses a generated transactional id with the prefix
+   * "atomic-".
+   */
+  public <E extends Exception> void transact(Transaction.Body<E> body) throws E {
+    atomicWriter.commit(Transaction.collectWrites(body));
+  }
+
+  /** As {@link #transact(Transaction.Body)}, with a transactional id that only one caller may use at a time. */
+  public <E extends Exception> void transact(String transactionalId, Transaction.Body<E> body) throws E {
+    atomicWriter.commit(transactionalId, Transaction.collectWrites(body));
   }
 
   /** Reads a topic without a group, from its earliest record. Fails with TOPIC_NOT_FOUND. */
@@ -154,6 +183,11 @@ public final class Flotilla implements AutoCloseable {
   /** Consumer groups: their lag, resets. */
   public GroupServiceGrpc.GroupServiceBlockingStub groups() {
     return GroupServiceGrpc.newBlockingStub(channel());
+  }
+
+  /** Transactions of several calls, and their outcomes. */
+  public TransactionServiceGrpc.TransactionServiceBlockingStub transactions() {
+    return TransactionServiceGrpc.newBlockingStub(channel());
   }
 
   /** For any other generated stub. Unary calls are repeated where that is safe. */

@@ -1,5 +1,8 @@
 package flotilla.client;
 
+import flotilla.client.Brokers.Attempts;
+import flotilla.v1.CommitRequest;
+import flotilla.v1.TransactionServiceGrpc;
 import java.util.List;
 
 /**
@@ -47,6 +50,30 @@ public final class GroupConsumer extends RecordSource {
       selfFetching = true;
     } else {
       fetchingMember().commit();
+    }
+  }
+
+  /**
+   * Commits the current batch, which is a whole Poll response, together with what the body sends. Whatever the outcome,
+   * the next Poll starts at the committed offsets, so a transient error is only logged.
+   */
+  <E extends Exception> void transact(Transaction.Body<E> body) throws E {
+    CommitRequest.Builder request;
+    synchronized (this) {
+      if (!(member instanceof PollingMember polling)) {
+        return; // closed meanwhile
+      }
+      request = polling.commitRequest();
+    }
+    request.addAllWrites(Transaction.collectWrites(body));
+    Brokers brokers = calls.brokers;
+    try {
+      brokers.call(TransactionServiceGrpc.getCommitMethod(), request.build(), Attempts.within(brokers.timeout));
+    } catch (FlotillaException failure) {
+      if (!failure.isTransient() || Thread.currentThread().isInterrupted()) {
+        throw failure;
+      }
+      calls.warn("a commit timed out; its batch is redelivered unless it was committed: " + failure.getMessage());
     }
   }
 

@@ -1,6 +1,7 @@
 package flotilla.client;
 
 import com.google.protobuf.ByteString;
+import flotilla.v1.CommitRequest;
 import flotilla.v1.GroupServiceGrpc;
 import flotilla.v1.PollRequest;
 import flotilla.v1.PollResponse;
@@ -50,6 +51,12 @@ final class PollingMember extends Member {
   /** The records of the last response that are processed, and not known to be committed. */
   List<ConsumedRecord> processed() {
     return response.getRecordsList().subList(0, records.processedCount).stream().map(ConsumedRecord::new).toList();
+  }
+
+  /** For the offsets of the last response, in a transaction. */
+  CommitRequest.Builder commitRequest() {
+    return CommitRequest.newBuilder()
+        .setGroup(session.settings.getGroup()).setMember(session.settings.getMember()).setDone(response.getToken());
   }
 
   @Override

@@ -1,5 +1,6 @@
 package flotilla.client;
 
+import flotilla.v1.IsolationLevel;
 import flotilla.v1.StartPoint;
 import flotilla.v1.StartPosition;
 import java.time.Instant;
@@ -12,6 +13,7 @@ public final class ReadOptions {
   List<Integer> partitions = List.of();
   boolean untilEnd;
   int maxRecords = 500;
+  IsolationLevel isolationLevel = IsolationLevel.ISOLATION_LEVEL_UNSPECIFIED;
 
   /** Reads only the records that are written after the reader was created. */
   public ReadOptions fromLatest() {
@@ -43,6 +45,12 @@ public final class ReadOptions {
   /** Stops at the end that each partition has when reading begins. */
   public ReadOptions untilEnd() {
     untilEnd = true;
+    return this;
+  }
+
+  /** Also returns the records of open and aborted transactions. Default: the isolation level read committed. */
+  public ReadOptions readUncommitted() {
+    isolationLevel = IsolationLevel.ISOLATION_LEVEL_READ_UNCOMMITTED;
     return this;
   }
 

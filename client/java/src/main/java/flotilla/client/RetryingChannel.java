@@ -2,6 +2,8 @@ package flotilla.client;
 
 import com.google.protobuf.Descriptors.FieldDescriptor;
 import com.google.protobuf.Message;
+import flotilla.v1.AbortTransactionRequest;
+import flotilla.v1.CommitRequest;
 import flotilla.v1.ProduceRequest;
 import io.grpc.CallOptions;
 import io.grpc.Channel;
@@ -53,6 +55,12 @@ final class RetryingChannel extends Channel {
   }
 
   private static boolean isRepeatable(Object request) {
+    if (request instanceof CommitRequest commit) {
+      return !commit.getGroup().isEmpty() || !commit.getTransactionalId().isEmpty();
+    }
+    if (request instanceof AbortTransactionRequest abort) {
+      return abort.getTransactionId() != 0;
+    }
     return !(request instanceof ProduceRequest produce)
         || produce.getItemsList().stream().allMatch(item -> item.getBatch().getProducerId() != 0);
   }

@@ -5,6 +5,7 @@ import flotilla.v1.ClusterServiceGrpc;
 import flotilla.v1.ConsumeServiceGrpc;
 import flotilla.v1.FetchedPartition;
 import flotilla.v1.GetMetadataRequest;
+import flotilla.v1.IsolationLevel;
 import flotilla.v1.ListOffsetsRequest;
 import flotilla.v1.ListOffsetsResponse;
 import flotilla.v1.ListOffsetsResult;
@@ -34,6 +35,7 @@ public final class TopicReader extends RecordSource {
 
   private final TopicRef topic;
   private final boolean untilEnd;
+  private final IsolationLevel isolationLevel;
   private final boolean allPartitions;
   /** Guarded by this. Null: the next refill subscribes at the current positions. */
   private Subscription subscription;
@@ -41,6 +43,7 @@ public final class TopicReader extends RecordSource {
   TopicReader(Brokers brokers, String name, ReadOptions options) {
     super(brokers, "reader of " + name, options.maxRecords);
     untilEnd = options.untilEnd;
+    isolationLevel = options.isolationLevel;
     allPartitions = options.partitions.isEmpty();
     var request = GetMetadataRequest.newBuilder().addTopics(TopicRef.newBuilder().setName(name)).build();
     Topic found = brokers.call(ClusterServiceGrpc.getGetMetadataMethod(), request, Attempts.within(brokers.timeout))
@@ -115,7 +118,7 @@ public final class TopicReader extends RecordSource {
 
   /** Fixes the start offsets once, so that "latest" does not move when the stream is reopened. */
   private void locate(List<Integer> partitions, StartPosition start) {
-    ListOffsetsRequest.Builder request = ListOffsetsRequest.newBuilder();
+    ListOffsetsRequest.Builder request = ListOffsetsRequest.newBuilder().setIsolationLevel(isolationLevel);
     partitions.forEach(number -> request.addItemsBuilder().setTopic(topic).setPartition(number).setPosition(start));
     ListOffsetsResponse response = calls.brokers.call(ConsumeServiceGrpc.getListOffsetsMethod(), request.build(),
         Attempts.within(calls.brokers.timeout), TopicReader::throwFirstError);
@@ -138,7 +141,8 @@ public final class TopicReader extends RecordSource {
 
   private SubscribeRequest subscribeRequest() {
     SubscribeRequest.Builder request = SubscribeRequest.newBuilder().setUntilEnd(untilEnd)
-        .setReceiveBytesMax(Brokers.RECEIVE_BYTES_MAX).setCheckReadTime(true).setBriefBatches(true);
+        .setReceiveBytesMax(Brokers.RECEIVE_BYTES_MAX).setCheckReadTime(true).setBriefBatches(true)
+        .setIsolationLevel(isolationLevel);
     records.partitions.values().stream().filter(TopicReader::isWanted).forEach(state -> request.addTopicsBuilder()
         .setTopic(topic).addPartitions(state.id.partition()).setReadSinceMs(state.readSinceMs)
         .getStartBuilder().setOffset(state.fetchOffset));
