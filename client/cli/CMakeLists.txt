@@ -61,6 +61,8 @@ flotilla_library(
           topic_commands.cc
           topic_delete_command.cc
           tracked_output.cc
+          transaction_commands.cc
+          transaction_text.cc
           unsafe_recover_command.cc
           upgrade_command.cc
           usage_errors.cc

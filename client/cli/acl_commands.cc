@@ -25,8 +25,11 @@ struct AclOptions {
   bool force = false;
 };
 
-// "read" of ACTION_READ, "topic" of RESOURCE_KIND_TOPIC.
-std::string AclWord(const std::string& value) { return LowerCase(value.substr(value.rfind('_') + 1)); }
+// "read" of ACTION_READ, "transactional_id" of RESOURCE_KIND_TRANSACTIONAL_ID.
+std::string AclWord(const std::string& value) {
+  constexpr std::string_view kKindPrefix = "RESOURCE_KIND_";
+  return LowerCase(value.substr(value.starts_with(kKindPrefix) ? kKindPrefix.size() : value.rfind('_') + 1));
+}
 
 // 0: the enum has no value of this name.
 int AclNumber(const google::protobuf::EnumDescriptor& values, const std::string& word) {
@@ -47,7 +50,8 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     grant.set_kind(static_cast<v1::ResourceKind>(AclNumber(*v1::ResourceKind_descriptor(), resource.substr(0, colon))));
     if (colon != std::string::npos) grant.set_name(resource.substr(colon + 1));
     if (grant.kind() == v1::RESOURCE_KIND_UNSPECIFIED || grant.name().empty() != (grant.kind() == v1::RESOURCE_KIND_CLUSTER)) {
-      return "'" + Excerpt(resource) + "' is not a resource; write cluster, topic:NAME, group:NAME, user:NAME or path:NAME";
+      return "'" + Excerpt(resource) +
+             "' is not a resource; write cluster, topic:NAME, group:NAME, user:NAME, path:NAME or transactional_id:NAME";
     }
     grant.set_prefix(grant.name().ends_with('*'));
     if (grant.prefix()) grant.mutable_name()->pop_back();
@@ -182,7 +186,9 @@ void AddAclCommands(Command app, Session& session) {
   for (const Command verb : {grant, revoke, check}) {
     verb.AddOption("ACTIONS", options->actions, "Comma-separated: read, write, describe, create, delete, alter, admin, impersonate")
         .Required();
-    verb.AddOption("RESOURCE", options->resources, "cluster, or topic:, group:, user: or path: with NAME, 'PREFIX*' or '*'").Required();
+    verb.AddOption("RESOURCE", options->resources,
+                   "cluster, or topic:, group:, user:, path: or transactional_id: with NAME, 'PREFIX*' or '*'")
+        .Required();
   }
   grant.AddFlag("--force", options->force, "Apply it even if no administrator remains");
 }

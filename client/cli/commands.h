@@ -22,6 +22,7 @@ void AddUnsafeRecoverCommand(Command partition, Session& session);
 void AddGroupCommands(Command app, Session& session);
 void AddGroupResetCommand(Command group, Session& session);
 void AddGroupSkipCommand(Command group, Session& session);
+void AddTransactionCommands(Command app, Session& session);
 void AddProduceCommand(Command app, Session& session);
 void AddConsumeCommand(Command app, Session& session);
 void AddKeyCommands(Command app, Session& session);

@@ -26,6 +26,7 @@ struct ConsumeOptions {
   std::optional<uint64_t> count;
   bool until_end = false;
   bool skip_trimmed = false;
+  client::IsolationLevel isolation = client::IsolationLevel::kReadCommitted;
   std::string format = "%v\\n";
   bool json = false;
   std::string group;
@@ -88,6 +89,9 @@ int Consume(Session& session, const ConsumeOptions& options) {
   const bool names_places = !starts->places.empty();
   if (names_places && !options.group.empty())
     return session.FailUsage("--from names partitions, but a group starts at its committed offsets");
+  if (!options.group.empty() && options.isolation == client::IsolationLevel::kReadUncommitted) {
+    return session.FailUsage("a group reads only committed records; leave out --group or --isolation");
+  }
   if (names_places && !options.partitions.empty()) return session.FailUsage("name the partitions in --from or with -p, not in both");
   const auto format = RecordFormat::Parse(options.format);
   if (!format.ok()) return session.Fail(format.error());
@@ -117,7 +121,8 @@ int Consume(Session& session, const ConsumeOptions& options) {
                                                             .resume = starts->places,
                                                             .until_end = options.until_end,
                                                             .give_up_after = session.timeout(),
-                                                            .skip_trimmed = options.skip_trimmed});
+                                                            .skip_trimmed = options.skip_trimmed,
+                                                            .isolation_level = options.isolation});
   if (!consumer.ok()) return session.Fail(consumer.error());
   const bool as_json = options.json || session.json();
   uint64_t records = 0;
@@ -140,7 +145,8 @@ int Consume(Session& session, const ConsumeOptions& options) {
     if (options.until_end && std::chrono::steady_clock::now() - last_news > session.timeout()) {
       end(0);
       const client::Error timeout(client::ErrorCode::kDeadlineExceeded, client::reasons::kNoLeader, client::Retry::kSafe,
-                                  "no record came within --timeout, and the end is not reached; a partition may have no leader");
+                                  "no record came within --timeout, and the end is not reached; a partition may have no leader, "
+                                  "or an open transaction (see `flotilla transaction list`)");
       const int code = session.Fail(WithLeaderlessPartitions(session, timeout, options.topic));
       return records > 0 ? kExitPartial : code;
     }
@@ -199,6 +205,15 @@ void AddConsumeCommand(Command app, Session& session) {
       .Needs("--group");
   command.AddFlag("--skip-trimmed", options->skip_trimmed, "Continue at the log start offset if the next records were deleted")
       .Excludes("--group");
+  command
+      .AddChoice(
+          "--isolation", options->isolation,
+          {{.name = "read-committed", .value = static_cast<int>(client::IsolationLevel::kReadCommitted), .kafka_names = {"read_committed"}},
+           {.name = "read-uncommitted",
+            .value = static_cast<int>(client::IsolationLevel::kReadUncommitted),
+            .kafka_names = {"read_uncommitted"}}},
+          "Isolation level: read-committed, or read-uncommitted, which includes open and aborted transactions")
+      .ValueName("LEVEL");
   command.SetFooter(
       "With --group, a record is committed once the next program has read it from the pipe, or once it is written to anything else.\n"
       "That does not mean that it was processed. If that program dies, the record it was working on and all that it has buffered\n"

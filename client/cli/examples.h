@@ -34,6 +34,8 @@ inline constexpr std::array kExamples = {
     Example{"group describe", "billing"},
     Example{"group lag", "billing"},
     Example{"group reset", "billing --topic orders --to earliest --dry-run"},
+    Example{"transaction list", "--topic orders --older-than 1m"},
+    Example{"transaction abort", "billing-1 --dry-run"},
     Example{"lock run", "/billing/nightly --wait 1m -- ./nightly.sh"},
     Example{"user create", "billing --key"},
     Example{"acl grant", "billing read topic:orders group:billing"},

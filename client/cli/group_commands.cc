@@ -14,6 +14,7 @@
 #include "client/cli/session.h"
 #include "client/cli/table.h"
 #include "client/cli/text.h"
+#include "client/cli/transaction_text.h"
 #include "flotilla/v1/group.pb.h"
 
 namespace flotilla::cli {
@@ -79,6 +80,16 @@ void ReportBlockingRecord(Session& session, const std::string& group, const v1::
               "; to inspect and skip it: flotilla group skip " + NameText(group) + " " + GroupPartitionText(partition));
 }
 
+void ReportTransactions(Session& session, const v1::GroupPartition& partition) {
+  if (partition.has_oldest_open_transaction()) {
+    session.Say(GroupPartitionText(partition) + ": " + HeldBackText(partition.oldest_open_transaction(), SystemClock().WallMillis()));
+  }
+  if (partition.has_pending_offset()) {
+    session.Say(GroupPartitionText(partition) + ": pending offset " + std::to_string(partition.pending_offset()) + " of transaction " +
+                std::to_string(partition.pending_transaction_id()));
+  }
+}
+
 // A single word, so that the columns can be split at spaces.
 std::string LagText(const v1::GroupPartition& partition) {
   if (partition.has_lag_records()) return std::to_string(partition.lag_records());
@@ -114,7 +125,10 @@ void PrintPartitions(Session& session, const v1::GetGroupResponse& group) {
   }
   table.Print(session.out());
   ReportUnknownLag(session, group);
-  for (const v1::GroupPartition& partition : group.partitions()) ReportBlockingRecord(session, group.group(), partition);
+  for (const v1::GroupPartition& partition : group.partitions()) {
+    ReportBlockingRecord(session, group.group(), partition);
+    ReportTransactions(session, partition);
+  }
 }
 
 std::string ClassicGroupText(const v1::GetGroupResponse& group) {

@@ -184,7 +184,8 @@ void GiveReaderGrace(Session& session, TrackedOutput& output, const std::functio
 
 client::Error EndNotReached(const GroupConsumeOptions& options, bool has_partitions) {
   const std::string why = has_partitions
-                              ? "no record came within --timeout, and the end is not reached; a partition may have no leader"
+                              ? "no record came within --timeout, and the end is not reached; a partition may have no leader, "
+                                "or an open transaction (see `flotilla transaction list`)"
                               : "no partition was assigned within --timeout; other members of group " + options.group + " have them all";
   return client::Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kDeadlineExceeded, client::Retry::kSafe, why);
 }

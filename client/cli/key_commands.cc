@@ -22,6 +22,7 @@ struct KeyOptions {
   std::optional<uint64_t> count;
   std::string format;
   bool json = false;
+  bool stale_ok = false;
 };
 
 // Prints a stored record as `consume` would.
@@ -53,6 +54,7 @@ int GetKey(Session& session, const KeyOptions& options) {
   v1::LookupRequest request;
   request.mutable_topic()->set_name(options.topic);
   request.add_keys(options.key);
+  request.set_stale_ok(options.stale_ok);
   if (options.partition) request.set_partition(*options.partition);
   v1::LookupResponse response;
   if (client::Error error = session.Call("/flotilla.v1.ConsumeService/Lookup", request, &response); !error.ok()) return session.Fail(error);
@@ -78,6 +80,7 @@ int ScanKeys(Session& session, const KeyOptions& options) {
   v1::ScanRequest request;
   request.mutable_topic()->set_name(options.topic);
   request.set_key_prefix(options.key);
+  request.set_stale_ok(options.stale_ok);
   if (options.partition) request.set_partition(*options.partition);
   if (options.after) request.set_after_key(*options.after);
   while (left > 0 && !session.ShouldEnd()) {
@@ -95,7 +98,8 @@ int ScanKeys(Session& session, const KeyOptions& options) {
   return left == 0 ? kExitOk : kExitInterrupted;
 }
 
-void AddFormat(Command command, KeyOptions& options) {
+void AddKeyReadOptions(Command command, KeyOptions& options) {
+  command.AddFlag("--stale-ok", options.stale_ok, "Do not wait for open transactions; the result may miss acknowledged writes");
   const Option format =
       command.AddOption("-f,--format", options.format,
                         "Output template: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %d timestamp, %s value size");
@@ -111,7 +115,7 @@ void AddKeyCommands(Command app, Session& session) {
   get.AddOption("TOPIC", wanted->topic, "Topic name").Required();
   get.AddOption("KEY", wanted->key, "Record key").Required();
   get.AddOption("-p,--partition", wanted->partition, "Look only in this partition, as key_placement=free requires; default: the key's own");
-  AddFormat(get, *wanted);
+  AddKeyReadOptions(get, *wanted);
   get.OnParsed([&session, wanted] { session.action = [&session, wanted] { return GetKey(session, *wanted); }; });
 
   const Command scan = app.AddCommand("scan", "Print the latest record of every key in a compacted topic, in key order");
@@ -122,7 +126,7 @@ void AddKeyCommands(Command app, Session& session) {
   scan.AddOption("--prefix", all->key, "Only keys with this prefix; default: all keys");
   scan.AddOption("--after", all->after, "Only keys that sort after this one; default: from the first key");
   scan.AddOption("-n,--count", all->count, "Exit after this many records; default: no limit");
-  AddFormat(scan, *all);
+  AddKeyReadOptions(scan, *all);
   scan.OnParsed([&session, all] { session.action = [&session, all] { return ScanKeys(session, *all); }; });
 }
 

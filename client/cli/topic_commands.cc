@@ -13,6 +13,7 @@
 #include "client/cli/session.h"
 #include "client/cli/table.h"
 #include "client/cli/text.h"
+#include "client/cli/transaction_text.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {
@@ -134,6 +135,16 @@ std::string KeptText(const v1::ListPartitionsResponse& partitions, int64_t now_m
   return text + "; " + ByteText(goes) + " expire in " + SpanText(next_ms - now_ms) + " and the hour after it";
 }
 
+void PrintOpenTransactions(Session& session, const v1::ListPartitionsResponse& partitions) {
+  for (const v1::PartitionDetails& details : partitions.partitions()) {
+    if (!details.has_oldest_open_transaction()) continue;
+    session.out() << "partition " << details.partition().partition() << ": "
+                  << HeldBackText(details.oldest_open_transaction(), SystemClock().WallMillis());
+    if (details.open_transaction_count() > 1) session.out() << "; " << details.open_transaction_count() << " transactions are open";
+    session.out() << "\n";
+  }
+}
+
 int Describe(Session& session, const TopicOptions& options) {
   v1::GetTopicRequest topic_request;
   topic_request.mutable_topic()->set_name(options.topic);
@@ -172,6 +183,7 @@ int Describe(Session& session, const TopicOptions& options) {
                details.leader_answered() ? ByteText(details.size_bytes()) : ""});
   }
   table.Print(session.out());
+  PrintOpenTransactions(session, partitions);
   session.out() << KeptText(partitions, SystemClock().WallMillis()) << "\n\n";
   PrintConfig(session, config.entries());
   PrintTopicUsage(session, usage);

@@ -31,6 +31,9 @@ flotilla_library(
           record_size.cc
           tls.cc
           topics.cc
+          transaction.cc
+          transactional_ids.cc
+          transactional_member.cc
   HEADERS services
   PUBLIC flotilla_base flotilla_tls
   PRIVATE flotilla_proto flotilla_partitioner ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

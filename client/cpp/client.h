@@ -23,6 +23,7 @@
 #include "client/cpp/connection.h"
 #include "client/cpp/error.h"
 #include "client/cpp/tls.h"
+#include "client/cpp/transactional_ids.h"
 #include "storage/base/clock.h"
 
 namespace google::protobuf {
@@ -98,6 +99,7 @@ class Client {
   // --- for producers and consumers
   ClusterView& view() { return view_; }
   Discovery& discovery() { return *discovery_; }
+  TransactionalIds& transactional_ids() { return transactional_ids_; }
   const Clock& clock() const { return clock_; }
   std::shared_ptr<Connection> ConnectionTo(const std::string& address);
   // A connection that is not shared, for callers with more calls in flight than a broker allows on one. The client outlives it.
@@ -115,6 +117,7 @@ class Client {
   ClusterView view_;
   const std::shared_ptr<Identity> identity_;  // null: no secret
   const std::shared_ptr<Discovery> discovery_;
+  TransactionalIds transactional_ids_;
 
   std::mutex mutex_;
   std::map<std::string, std::shared_ptr<Connection>> connections_;  // guarded by mutex_

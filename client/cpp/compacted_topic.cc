@@ -46,23 +46,25 @@ Error CallForResult(Client& client, const std::string& method, const google::pro
 
 }  // namespace
 
-Result<std::optional<KeyedRecord>> CompactedTopic::Get(std::string_view key) {
+Result<std::optional<KeyedRecord>> CompactedTopic::Get(std::string_view key, KeyReadOptions options) {
   if (const Result<int32_t> known = client_.PartitionCount(topic_); !known.ok()) return known.error();  // discovers the nodes
   v1::LookupRequest request;
   request.mutable_topic()->set_name(topic_);
   request.add_keys(std::string(key));
+  request.set_stale_ok(options.stale_ok);
   v1::LookupResponse response;
   if (Error error = CallForResult(client_, "/flotilla.v1.ConsumeService/Lookup", request, &response); !error.ok()) return error;
   if (!response.results(0).has_record()) return std::optional<KeyedRecord>();
   return std::optional(KeyedRecordOf(response.results(0).record()));
 }
 
-Error CompactedTopic::Scan(std::string_view prefix, const std::function<bool(const KeyedRecord&)>& visit) {
+Error CompactedTopic::Scan(std::string_view prefix, const std::function<bool(const KeyedRecord&)>& visit, KeyReadOptions options) {
   if (const Result<int32_t> known = client_.PartitionCount(topic_); !known.ok()) return known.error();
   v1::ScanRequest request;
   request.mutable_topic()->set_name(topic_);
   request.set_key_prefix(std::string(prefix));
   request.set_page_size(kScanPageRecords);
+  request.set_stale_ok(options.stale_ok);
   do {
     v1::ScanResponse page;
     if (Error error = client_.Call("/flotilla.v1.ConsumeService/Scan", request, &page); !error.ok()) return error;

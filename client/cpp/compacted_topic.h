@@ -49,6 +49,11 @@ struct KeyCondition {
   static KeyCondition Offset(int64_t offset) { return {.kind = Kind::kOffset, .offset = offset}; }
 };
 
+struct KeyReadOptions {
+  // Does not wait for open transactions, and so may miss acknowledged writes.
+  bool stale_ok = false;
+};
+
 struct RecordMetadata {
   int32_t partition = 0;
   int64_t offset = 0;
@@ -60,9 +65,9 @@ class CompactedTopic {
   CompactedTopic(Client& client, std::string topic) : client_(client), topic_(std::move(topic)) {}
 
   // Absent: the key has no record, or a tombstone. UNSUPPORTED: the topic is not compacted.
-  Result<std::optional<KeyedRecord>> Get(std::string_view key);
+  Result<std::optional<KeyedRecord>> Get(std::string_view key, KeyReadOptions options = {});
   // Visits the newest records of all keys with this prefix, in key order, until `visit` returns false.
-  Error Scan(std::string_view prefix, const std::function<bool(const KeyedRecord&)>& visit);
+  Error Scan(std::string_view prefix, const std::function<bool(const KeyedRecord&)>& visit, KeyReadOptions options = {});
 
   // KEY_CHANGED: the condition does not hold, and nothing was written. A retry after a lost response is deduplicated.
   Result<RecordMetadata> Put(std::string_view key, std::string_view value, KeyCondition condition = {});

@@ -41,6 +41,12 @@ struct StartAt {
   static StartAt Last(int64_t records) { return {.kind = Kind::kLast, .value = records}; }
 };
 
+// Which records of transactions a reader sees.
+enum class IsolationLevel {
+  kReadCommitted,    // stops at the last stable offset, and skips aborted records
+  kReadUncommitted,  // also returns the records of open and aborted transactions
+};
+
 struct ConsumerOptions {
   std::string topic;
   // Empty: all there are; those added later join in from their beginning.
@@ -59,6 +65,7 @@ struct ConsumerOptions {
   Duration give_up_after = std::chrono::seconds(30);
   // Continue at the log start offset when the position is below it. Otherwise the partition ends with OFFSET_OUT_OF_RANGE.
   bool skip_trimmed = false;
+  IsolationLevel isolation_level = IsolationLevel::kReadCommitted;
 };
 
 struct ConsumerEvent {

@@ -258,6 +258,7 @@ void ConsumerCore::Subscribe(MonotonicTime now) {
 v1::SubscribeRequest ConsumerCore::RequestFor(const std::vector<TopicPartition>& places) const {
   v1::SubscribeRequest request;
   request.set_until_end(options_.until_end);
+  if (options_.isolation_level == IsolationLevel::kReadUncommitted) request.set_isolation_level(v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
   request.set_skip_trimmed(options_.skip_trimmed);
   // A group member cannot restart from the earliest offset on its own.
   request.set_check_read_time(!options_.topic.empty());

@@ -24,15 +24,6 @@ constexpr Duration kBackoffMax = std::chrono::seconds(1);
 constexpr size_t kCommitsMax = 1000;  // in a request
 constexpr std::string_view kMemberReplaced = "MEMBER_REPLACED";
 
-GroupNotice NoticeOf(const v1::PollNotice& notice) {
-  return {.kind = static_cast<GroupNotice::Kind>(notice.kind()),
-          .topic = notice.topic(),
-          .partition = notice.partition(),
-          .offset = notice.offset(),
-          .next_offset = notice.next_offset(),
-          .message = notice.message()};
-}
-
 Error Silent(const std::string& address) {
   return Error(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kSafe, address + ": no response from the group coordinator");
 }

@@ -1,4 +1,4 @@
-// What the two files of GroupConsumerCore share.
+// What the files of GroupConsumerCore and TransactionalMember share.
 #pragma once
 
 #include <charconv>
@@ -8,6 +8,7 @@
 
 #include "client/cpp/consumer_core.h"
 #include "client/cpp/group_consumer.h"
+#include "flotilla/v1/group.pb.h"
 
 namespace flotilla::client::group_support {
 
@@ -24,6 +25,15 @@ inline std::optional<int64_t> NumberIn(const Error& error, std::string_view key)
   int64_t number = 0;
   if (!text || std::from_chars(text->data(), text->data() + text->size(), number).ec != std::errc()) return std::nullopt;
   return number;
+}
+
+inline GroupNotice NoticeOf(const v1::PollNotice& notice) {
+  return {.kind = static_cast<GroupNotice::Kind>(notice.kind()),
+          .topic = notice.topic(),
+          .partition = notice.partition(),
+          .offset = notice.offset(),
+          .next_offset = notice.next_offset(),
+          .message = notice.message()};
 }
 
 inline bool IsDenial(const Error& error) {
