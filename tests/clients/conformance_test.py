@@ -17,6 +17,7 @@ from conformance_locks import LocksTest  # noqa: F401
 from conformance_producers import KeysTest, ProducersTest  # noqa: F401
 from conformance_readers import ReadersTest  # noqa: F401
 from conformance_records import RecordsTest  # noqa: F401
+from conformance_transactions import TransactionFaultsTest, TransactionsTest  # noqa: F401
 from conformance_wire import OutageTest, PermissionsTest, WireTest  # noqa: F401
 from scene import main
 

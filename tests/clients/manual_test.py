@@ -16,6 +16,7 @@ import manual
 from calls import TIMEOUT_S
 from drivers import Driver, run
 from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc
+from nodes import wait_until
 from scene import ClusterTest, main
 from tls_test import Certificates
 
@@ -61,8 +62,9 @@ class ManualTest(ClusterTest):
             group_pb2_grpc.GroupServiceStub(self.client.channel).DeleteGroup(group_pb2.DeleteGroupRequest(group="billing", force=True))
         except grpc.RpcError as failure:
             self.assertEqual(failure.code(), grpc.StatusCode.NOT_FOUND)
+        config = {"transactions": "true"} if self._testMethodName.startswith("test_transactions_") else {}
         for topic in ("orders", "invoices"):
-            self.client.create_topic(topic, 1, 1)
+            self.client.create_topic(topic, 1, 1, config=config)
         self.assert_written(self.client.write("orders", b"two apples"))
 
     def check(self, example):
@@ -72,6 +74,8 @@ class ManualTest(ClusterTest):
                 program.expect(line)
             if not example.prints:
                 program.finish()
+            if example.name == "transactions_process_each_record_exactly_once":  # it prints before its commit
+                wait_until("the invoice is committed", lambda: self.client.values("invoices") == [b"paid: two apples"])
 
 
 if __name__ == "__main__":

@@ -7,16 +7,17 @@ import time
 
 import grpc
 
-from flotilla.v1 import admin_pb2, admin_pb2_grpc, produce_pb2, produce_pb2_grpc
+from flotilla.v1 import admin_pb2, admin_pb2_grpc, produce_pb2, produce_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 
 
-class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer):
+class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer, transaction_pb2_grpc.TransactionServiceServicer):
     """`refusals`: the error with which a batch is answered the first time, by its sequence."""
 
     def __init__(self, credentials=None, refusals=None, delay_s=0.0, host="127.0.0.1", port=0):
         self.calls = []  # (name, the value of `authorization`)
         self.arrivals = []  # (sequence, time, request)
         self.written = []  # sequences
+        self.commits = []  # requests; the response to the first one is lost
         self.refused_at = None
         self.unanswered_most = 0
         self._refusals = dict(refusals or {})
@@ -24,6 +25,7 @@ class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminSe
         self._server = grpc.server(concurrent.futures.ThreadPoolExecutor(8))
         produce_pb2_grpc.add_ProduceServiceServicer_to_server(self, self._server)
         admin_pb2_grpc.add_AdminServiceServicer_to_server(self, self._server)
+        transaction_pb2_grpc.add_TransactionServiceServicer_to_server(self, self._server)
         if credentials is None:
             port = self._server.add_insecure_port(f"{host}:{port}")
         else:
@@ -64,6 +66,12 @@ class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminSe
             yield produce_pb2.ProduceStreamResponse(correlation_id=one.correlation_id, response=response)
             if response.results[0].HasField("error"):
                 return
+
+    def Commit(self, request, context):
+        self.commits.append(request)
+        if len(self.commits) == 1:
+            context.abort(grpc.StatusCode.UNAVAILABLE, "the connection broke")
+        return transaction_pb2.CommitResponse(committed=True)
 
     def _read(self, requests, waiting):
         try:

@@ -19,6 +19,7 @@
 #include "client/cpp/group_consumer.h"
 #include "client/cpp/producer.h"
 #include "client/cpp/topics.h"
+#include "client/cpp/transaction.h"
 
 namespace flotilla::client {
 namespace {
@@ -29,6 +30,7 @@ using std::chrono::steady_clock;
 using Words = std::vector<std::string>;
 
 constexpr milliseconds kPollTimeout(500);
+constexpr IsolationLevel kUncommitted = IsolationLevel::kReadUncommitted;
 
 void Check(const Error& error) {
   if (error.ok()) return;
@@ -223,14 +225,18 @@ StartAt StartOf(const std::string& word) {
   return word == "latest" ? StartAt::Latest() : StartAt::Earliest();
 }
 
-void Read(Client& client, const std::string& topic, const std::string& start, const std::string& partition) {
-  ConsumerOptions options{.topic = topic, .start = StartOf(start), .until_end = true};
-  if (!partition.empty()) options.partitions = {std::stoi(partition)};
+void ReadToEnd(Client& client, const ConsumerOptions& options) {
   const auto consumer = Must(Consumer::Open(client, options));
   for (ConsumerEvent event; event.kind != ConsumerEvent::Kind::kEnded; event = Must(consumer->Next(seconds(1)))) {
     Check(event.error);
     SayRecords(event.message);
   }
+}
+
+void Read(Client& client, const std::string& topic, const std::string& start, const std::string& partition) {
+  ConsumerOptions options{.topic = topic, .start = StartOf(start), .until_end = true};
+  if (!partition.empty()) options.partitions = {std::stoi(partition)};
+  ReadToEnd(client, options);
 }
 
 // --- Dialogs
@@ -312,6 +318,51 @@ void Keys(Client& client, const std::string& topic) {
   });
 }
 
+// --- Transactions
+
+Error BodyFailed() { return Error(ErrorCode::kAborted, "failed", Retry::kNever, "the body has failed"); }
+
+void SayOutcomeOfBody(const Error& error) { Say(error.ok() ? "written" : std::string(error.reason())); }
+
+void CopyExactlyOnce(Client& client, const std::string& topic, const std::string& failing) {
+  const ProcessOptions options{.group = topic, .topics = {topic}, .session = seconds(5), .records_max = 10};
+  SayOutcomeOfBody(Process(client, options, [&](Batch batch, Transaction& transaction) {
+    for (const ConsumedRecord& record : batch) {
+      const std::string value(record.value.value_or(""));
+      transaction.Send(topic + ".out", {.value = value});
+      Say(value);
+      if (value == "wait") ReadWords();
+      if (value == failing) return BodyFailed();
+    }
+    return Error();
+  }));
+}
+
+void WriteAtomically(Client& client, const std::string& topic) {
+  for (Words words = ReadWords(); !words.empty(); words = ReadWords()) {
+    const auto send = [&](Transaction& transaction) {
+      for (size_t i = 1; i < words.size(); ++i) {
+        if (words[i] == "fail") return BodyFailed();
+        const std::string value(std::stoul(words[i]), '\0');
+        transaction.Send(topic, {.key = "key", .value = value});
+        transaction.Send(topic + ".out", {.value = value}, 1);
+      }
+      return Error();
+    };
+    SayOutcomeOfBody(Transact(client, send, {.transactional_id = words[0] == "-" ? "" : words[0]}));
+  }
+}
+
+void ReadStale(Client& client, const std::string& topic, const std::string& key) {
+  const auto say = [](const KeyedRecord& record) {
+    Say(std::to_string(record.partition) + " " + std::to_string(record.offset) + " " + record.value);
+    return true;
+  };
+  CompactedTopic keys(client, topic);
+  if (const std::optional<KeyedRecord> found = Must(keys.Get(key, {.stale_ok = true}))) say(*found);
+  Check(keys.Scan(key, say, {.stale_ok = true}));
+}
+
 int Run(Words words) {
   if (words.size() < 3) return 2;
   words.resize(5);
@@ -332,6 +383,10 @@ int Run(Words words) {
   else if (command == "member") Member(client, topic, words[3], words[4]);
   else if (command == "reader") Reader(client, topic, words[3]);
   else if (command == "keys") Keys(client, topic);
+  else if (command == "process") CopyExactlyOnce(client, topic, words[3]);
+  else if (command == "transact") WriteAtomically(client, topic);
+  else if (command == "uncommitted") ReadToEnd(client, {.topic = topic, .until_end = true, .isolation_level = kUncommitted});
+  else if (command == "stale") ReadStale(client, topic, words[3]);
   else return 2;
   return 0;
 }

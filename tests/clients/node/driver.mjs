@@ -14,6 +14,7 @@ const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const say = (line) => process.stdout.write(`${line}\n`);
 const reasonOf = (error) => error.reason ?? Promise.reject(error);
 const outcome = (promise) => promise.then(() => "written", reasonOf);
+const BODY_FAILED = { reason: "failed" };
 const together = (count, work) => Promise.all(Array.from({ length: count }, (_, task) => work(task)));
 
 async function writeUnder(lock) {
@@ -194,6 +195,42 @@ const commands = {
         for await (const record of table.scan(prefix)) say(`${record.key} ${record.value}`);
       },
     });
+  },
+
+  async process(failing) {
+    async function copy(batch, transaction) {
+      for (const { value } of batch) {
+        transaction.send(`${topic}.out`, { value });
+        say(value);
+        if (String(value) === "wait") await input.next();
+        if (String(value) === failing) throw BODY_FAILED;
+      }
+    }
+    say(await outcome(client.process({ group: topic, topics: [topic], sessionMs: 5000, maxRecords: 10 }, copy)));
+  },
+
+  async transact() {
+    for await (const line of input) {
+      const [name, ...sizes] = line.split(" ");
+      const send = (transaction) => {
+        for (const size of sizes) {
+          if (size === "fail") throw BODY_FAILED;
+          transaction.send(topic, { key: "key", value: Buffer.alloc(Number(size)) });
+          transaction.send(`${topic}.out`, { value: Buffer.alloc(Number(size)), partition: 1 });
+        }
+      };
+      say(await outcome(client.transact(send, name === "-" ? {} : { transactionalId: name })));
+    }
+  },
+
+  async uncommitted() {
+    for await (const record of client.read(topic, { untilEnd: true, isolationLevel: "read_uncommitted" })) sayRecord(record);
+  },
+
+  async stale(key) {
+    const table = client.compacted(topic);
+    sayRecord(await table.get(key, { staleOk: true }));
+    for await (const record of table.scan(key, { staleOk: true })) sayRecord(record);
   },
 
   lock: (waitMs) => client.lock(`${topic}/lock`, writeUnder, { ttlMs: 5000, waitMs: waitMs && Number(waitMs) }),

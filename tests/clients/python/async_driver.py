@@ -5,7 +5,7 @@ import sys
 import time
 
 import flotilla
-from driver import CODECS, OPTIONS, condition, member_options, record_in, say, show, start_at, steering
+from driver import CODECS, OPTIONS, condition, copy_batch, member_options, outcome_of_body, record_in, say, send_sizes, show, start_at, steering
 from flotilla.v1 import admin_pb2
 
 
@@ -199,6 +199,28 @@ async def keys(client, topic):
             say(f"{record.key.decode()} {record.value.decode()}")
 
     await obey({"get": get, "put": put, "delete": delete, "scan": scan})
+
+
+async def process(client, topic, failing=None):
+    with outcome_of_body():
+        async for batch, transaction in client.process(topic, [topic], session=5, max_records=10):
+            copy_batch(batch, transaction, topic, failing)
+
+
+async def transact(client, topic):
+    while words := (await hear()).split():
+        with outcome_of_body():
+            async with client.transaction(None if words[0] == "-" else words[0]) as transaction:
+                send_sizes(transaction, topic, words[1:])
+
+
+async def uncommitted(client, topic):
+    show([record async for record in client.read(topic, until_end=True, isolation_level="read_uncommitted")])
+
+
+async def stale(client, topic, key):
+    table = client.compacted(topic)
+    show([await table.get(key, stale_ok=True)] + [record async for record in table.scan(key, stale_ok=True)])
 
 
 async def main(command, addresses, *arguments):

@@ -1,5 +1,6 @@
 """The driver for Python. ../README.md has its commands."""
 
+import contextlib
 import datetime
 import os
 import sys
@@ -239,6 +240,60 @@ def keys(client, topic):
             "scan": lambda prefix: [say(f"{one.key.decode()} {one.value.decode()}") for one in table.scan(prefix)],
         }
     )
+
+
+class BodyFailed(Exception):
+    pass
+
+
+@contextlib.contextmanager
+def outcome_of_body():
+    try:
+        yield
+        say("written")
+    except BodyFailed:
+        say("failed")
+    except flotilla.Error as error:
+        say(error.reason)
+
+
+def copy_batch(batch, transaction, topic, failing):
+    for record in batch:
+        transaction.send(f"{topic}.out", record.value)
+        say(record.value.decode())
+        if record.value == b"wait":
+            sys.stdin.readline()
+        if record.value.decode() == failing:
+            raise BodyFailed
+
+
+def send_sizes(transaction, topic, sizes):
+    for size in sizes:
+        if size == "fail":
+            raise BodyFailed
+        transaction.send(topic, bytes(int(size)), key="key")
+        transaction.send(f"{topic}.out", bytes(int(size)), partition=1)
+
+
+def process(client, topic, failing=None):
+    with outcome_of_body():
+        for batch, transaction in client.process(topic, [topic], session=5, max_records=10):
+            copy_batch(batch, transaction, topic, failing)
+
+
+def transact(client, topic):
+    for name, *sizes in map(str.split, sys.stdin):
+        with outcome_of_body(), client.transaction(None if name == "-" else name) as transaction:
+            send_sizes(transaction, topic, sizes)
+
+
+def uncommitted(client, topic):
+    show(client.read(topic, until_end=True, isolation_level="read_uncommitted"))
+
+
+def stale(client, topic, key):
+    table = client.compacted(topic)
+    show([table.get(key, stale_ok=True), *table.scan(key, stale_ok=True)])
 
 
 if __name__ == "__main__":

@@ -138,7 +138,7 @@ record Consumers(Flotilla client, String topic, List<String> arguments) {
     thread.start();
   }
 
-  private static void print(ConsumedRecord record) {
+  static void print(ConsumedRecord record) {
     System.out.println(record.partition() + " " + record.offset() + " " + record.valueText());
   }
 

@@ -55,6 +55,10 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
       case "read" -> new Consumers(driver).read();
       case "member" -> new Consumers(driver).member();
       case "reader" -> new Consumers(driver).reader();
+      case "process" -> new Transactions(driver).process();
+      case "transact" -> new Transactions(driver).transact();
+      case "uncommitted" -> new Transactions(driver).uncommitted();
+      case "stale" -> new Transactions(driver).stale();
       default -> throw new IllegalArgumentException(words[0]);
     }
   }
