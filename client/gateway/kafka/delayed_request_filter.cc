@@ -8,13 +8,13 @@ namespace flotilla::gateway::kafka {
 namespace {
 
 bool MayBeDelayed(TransactionStep step, const ProducerState& reached, const ProducerState& current) {
-  // It would fence the producer that its own retry has initialized.
-  if (step == TransactionStep::kInit) return reached != current;
+  const bool same_epoch = reached.producer_id == current.producer_id && reached.epoch == current.epoch;
+  // It would fence the producer that its own retry has initialized. Only the epoch counts: the old producer may still run transactions.
+  if (step == TransactionStep::kInit) return !same_epoch;
   const int64_t ended_count = current.transaction_count - (current.open ? 1 : 0);
   // It would begin a transaction that nobody ends.
   if (step == TransactionStep::kBegin) return reached != current && ended_count > 0;
 
-  const bool same_epoch = reached.producer_id == current.producer_id && reached.epoch == current.epoch;
   if (current.transaction_count <= 1 || (same_epoch && reached.transaction_id == current.transaction_id)) return false;
   // A delayed write of a committed transaction is a duplicate. A partition rejects it by its sequence, and a group never moves an offset
   // back in a transaction. But a partition that has forgotten the producer accepts sequence 0.

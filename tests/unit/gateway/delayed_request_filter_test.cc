@@ -35,6 +35,16 @@ TEST_F(DelayedRequestFilterTest, InitIsAdmittedAtOnceOnlyForANewTransactionalId)
   EXPECT_TRUE(Admit(Step::kInit, {.producer_id = 7}));
 }
 
+TEST_F(DelayedRequestFilterTest, InitIsAdmittedWhileTheOldProducerKeepsCommitting) {
+  EXPECT_FALSE(Admit(Step::kInit, Open(1)));
+  EXPECT_TRUE(Admit(Step::kInit, Open(5)));
+}
+
+TEST_F(DelayedRequestFilterTest, InitIsRefusedAgainAfterTheEpochHasChanged) {
+  EXPECT_FALSE(Admit(Step::kInit, Open(1)));
+  EXPECT_FALSE(Admit(Step::kInit, {.producer_id = 7, .epoch = 4}));
+}
+
 TEST_F(DelayedRequestFilterTest, NothingIsRefusedInTheFirstTransactionOfAnEpoch) {
   EXPECT_TRUE(Admit(Step::kBegin, {.producer_id = 7, .epoch = 3}));
   for (const Step step : {Step::kBegin, Step::kFirstWrite, Step::kWrite, Step::kEnd}) EXPECT_TRUE(Admit(step, Open(1)));
