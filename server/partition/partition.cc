@@ -9,6 +9,7 @@
 
 #include "server/errors/refusal.h"
 #include "server/partition/record_walk.h"
+#include "server/partition/trim_check.h"
 
 namespace flotilla::partition {
 
@@ -247,7 +248,9 @@ void Partition::OnRead(uint64_t token, const Status& status, LogIndex /*index*/)
 }
 
 void Partition::ProposeTrim(uint64_t number) {
-  const raft::Proposal proposal{.kind = storage::EntryKind::kTrim, .payload = EncodeTrim(trims_.at(number).log_start)};
+  const Offset log_start = trims_.at(number).log_start;
+  if (const Status stable = CheckTrimIsStable(log_start, transactions()); !stable.ok()) return AnswerTrim(number, stable);
+  const raft::Proposal proposal{.kind = storage::EntryKind::kTrim, .payload = EncodeTrim(log_start)};
   const Result<LogIndex> index = context_.handle.Propose(proposal, number, *this);
   if (!index.ok()) AnswerTrim(number, index.status());
 }

@@ -87,7 +87,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   void Scan(KeyScan call, uint64_t token, KeySink& sink) { key_reads_.Scan(std::move(call), token, sink); }
   // Records before `log_start` go, replicated; at once for readers, and from the disk soon after.
   // OFFSET_OUT_OF_RANGE above the high watermark. At or before the present start: nothing to do, OK.
-  // It stops at the last stable offset; the sink gets the new log start offset.
+  // NOT_CAUGHT_UP above the last stable offset: nothing is trimmed.
   void Trim(Offset log_start, uint64_t token, TrimSink& sink);
   void Forget(ProduceSink& sink);
   void Forget(FetchSink& sink) { fetch_.Forget(sink); }

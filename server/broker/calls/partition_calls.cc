@@ -12,6 +12,7 @@
 #include "server/broker/messages/paging.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
+#include "server/partition/trim_check.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -236,9 +237,10 @@ void PartitionCalls::Trim(uint64_t id, const v1::TrimPartitionRequest& request) 
                                     .With("log_start_offset", partition->log_start().value())
                                     .With("high_watermark", partition->high_watermark().value()));
     }
+    if (Status status = partition::CheckTrimIsStable(before, partition->transactions()); !status.ok())
+      return member_.board.Fail(id, status);
     v1::TrimPartitionResponse response;
-    const Offset log_start = std::max(std::min(before, partition->last_stable_offset()), partition->log_start());
-    response.set_log_start_offset(static_cast<int64_t>(log_start.value()));
+    response.set_log_start_offset(static_cast<int64_t>(std::max(before, partition->log_start()).value()));
     response.set_high_watermark(static_cast<int64_t>(partition->high_watermark().value()));
     return member_.board.Answer(id, response);
   }

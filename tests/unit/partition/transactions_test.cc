@@ -310,12 +310,24 @@ TEST_F(PartitionTransactionsTest, ADeletedTopicOnAFullDiskTakesMarkers) {
 
 // --- Retention
 
-TEST_F(PartitionTransactionsTest, ATrimStopsAtTheLastStableOffset) {
+TEST_F(PartitionTransactionsTest, ATrimPastTheLastStableOffsetIsRefusedUntilTheTransactionEnds) {
   Start();
   for (const TransactionId id : {kNone, kFirst, kNone}) Append(id);
-  cluster_->Trim(leader_, 3);
-  cluster_->Settle();
+  const auto trim = [this](uint64_t log_start) {
+    const uint64_t token = cluster_->Trim(leader_, log_start);
+    cluster_->Settle();
+    return cluster_->node(leader_).sinks.trimmed.at(token);
+  };
+  const Status refused = trim(2);
+  EXPECT_EQ(refused.reason(), Reason::kNotCaughtUp);
+  EXPECT_THAT(std::string(refused.message()), testing::HasSubstr("transaction 11 is open from offset 1"));
+  EXPECT_EQ(leader().log_start(), Offset{0});
+  EXPECT_EQ(trim(4).reason(), Reason::kOffsetOutOfRange);
+  EXPECT_TRUE(trim(1).ok());
   EXPECT_EQ(leader().log_start(), Offset{1});
+  Abort(kFirst);
+  EXPECT_TRUE(trim(3).ok());
+  EXPECT_EQ(leader().log_start(), Offset{3});
 }
 
 TEST_F(PartitionTransactionsTest, RetentionWaitsForAnOpenTransactionWithoutWritingEntries) {
