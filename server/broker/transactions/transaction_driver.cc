@@ -36,8 +36,6 @@ void TransactionDriver::WhenReady(uint64_t call, const Result<GroupId>& group, s
   Coordinator& coordinator = coordinators_.CoordinatorOf(*group);
   coordinator.WhenReady([this, call, &coordinator, serve = std::move(then)](const Status& status) {
     if (!status.ok()) return member_.board.Fail(call, status);
-    // An earlier call that waited for the same load may have dropped the state again.
-    if (!coordinator.ready()) return member_.board.Fail(call, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
     Resume(coordinator);
     if (member_.board.CallerOf(call) != nullptr) serve(coordinator);
   });

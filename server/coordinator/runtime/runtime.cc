@@ -92,7 +92,9 @@ void Runtime::OnRead(const Result<Log::Page>& page) {
   committed_ = sent_ = end_.offset = page->next;
   stage_ = Stage::kReady;
   options_.on_loaded();
-  for (const Then& then : std::exchange(waiting_for_load_, {})) then({});
+  // A callback may drop the state. A later one must not change the empty kinds, because the next load would keep that change.
+  const uint64_t loaded = generation_;
+  for (const Then& then : std::exchange(waiting_for_load_, {})) then(generation_ == loaded ? Status() : NotCoordinator());
 }
 
 Status Runtime::Replay(const v1::Record& record, Offset at) {

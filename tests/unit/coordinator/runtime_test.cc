@@ -178,6 +178,15 @@ TEST_F(RuntimeTest, AFollowerDoesNotLoad) {
   EXPECT_EQ(Load().reason(), Reason::kNotLeader);
 }
 
+TEST_F(RuntimeTest, ACallIsRefusedIfAnEarlierCallOfTheSameLoadDropsTheState) {
+  runtime_.WhenReady([this](const Status&) { runtime_.Tick(); });
+  runtime_.WhenReady(Call("second"));
+  log_->term = Status(Reason::kNoLeader, "deposed");
+  log_->Run();
+  EXPECT_FALSE(runtime_.ready());
+  EXPECT_THAT(outcomes_, ElementsAre(Pair("second", Reason::kNoLeader)));
+}
+
 TEST_F(RuntimeTest, ADeposedLeaderConfirmsNothing) {
   ASSERT_TRUE(Load().ok());
   runtime_.WhenConfirmed(Call("before"));
