@@ -162,6 +162,8 @@ std::string TransactionWithOwner(const v1::TransactionDescription& transaction) 
 
 void JudgeTransactions(const HealthView& view, std::vector<v1::HealthProblem>* problems) {
   for (const v1::TransactionDescription& transaction : view.old_transactions) {
+    // An orphan has no start time and cannot be described. Its marker waits only for a partition that is reported as unavailable.
+    if (transaction.abort_reason() == v1::ABORT_REASON_ORPHANED) continue;
     const std::string id = std::to_string(transaction.transaction_id());
     const std::string age = std::to_string(std::max<int64_t>(view.now_ms - transaction.start_time_ms(), 0) / 1000) + " s";
     std::string text = TransactionWithOwner(transaction);
