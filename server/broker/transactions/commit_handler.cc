@@ -14,7 +14,9 @@ namespace flotilla::broker {
 namespace {
 
 // An undecided attempt can never commit, so repeating the call is safe even without a token or sequence.
-Status CommitInterrupted(std::string_view why) { return Status(Reason::kNoLeader, "nothing was committed; retry: " + std::string(why)); }
+Status CommitInterrupted(std::string_view why) {
+  return Status(Reason::kNoLeader, "this attempt committed nothing; retry: " + std::string(why));
+}
 
 v1::CommitResponse CommittedResponse(TransactionId id, bool deduplicated) {
   v1::CommitResponse response;
@@ -48,9 +50,13 @@ void CommitHandler::Start(uint64_t call, const std::shared_ptr<const internal::v
 }
 
 void CommitHandler::OnPrepared(Attempt attempt, Result<PreparedWrites> writes) {
-  if (!writes.ok()) return member_.board.Fail(attempt.call, writes.status());
+  if (EndIfDropped(attempt)) return;
+  if (!writes.ok()) {
+    if (!EndIfSettled(attempt)) AbortAndFail(attempt, v1::ABORT_REASON_WRITE_FAILED, writes.status());
+    return;
+  }
   const Caller* client = member_.board.CallerOf(attempt.call);
-  if (client == nullptr || EndIfDropped(attempt)) return;
+  if (client == nullptr) return;
   const transactions::Now now = driver_.now();
   const Duration timeout = std::clamp<Duration>(client->deadline - now.monotonic, Duration::zero(), transactions::limits::kTimeoutDefault);
   const Caller caller{.principal = client->principal, .address = client->address, .deadline = now.monotonic + timeout};
@@ -145,6 +151,8 @@ bool CommitHandler::EndIfDropped(const Attempt& attempt) {
 
 void CommitHandler::AbortAndFail(const Attempt& attempt, v1::AbortReason reason, const Status& error) {
   attempt.coordinator->transactions().Abort(attempt.id, reason, driver_.now());
+  // The error tells the client that nothing was committed. A deposed coordinator cannot know that of an earlier attempt.
+  if (attempt.token || attempt.sequence) return driver_.Refuse(attempt.call, *attempt.coordinator, error);
   driver_.WhenDurable(*attempt.coordinator, [this, call = attempt.call, error](const Status&) { member_.board.Fail(call, error); });
 }
 

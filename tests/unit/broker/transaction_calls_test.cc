@@ -146,6 +146,45 @@ TEST_F(TransactionCallsTest, OfTwoConcurrentDuplicatesOneIsAborted) {
   EXPECT_EQ(counters.open + counters.awaiting_markers, 0u);
 }
 
+TEST_F(TransactionCallsTest, ADuplicateWhoseWriteFailsReportsTheCommitOfTheOtherCall) {
+  StartWithTopic();
+  v1::CommitRequest failing = CommitOf(2);
+  failing.mutable_writes(0)->mutable_topic()->set_name("deleted");
+  // A large request is validated on a reader thread, which does not run until the other call has committed.
+  failing.mutable_writes(0)->mutable_items(0)->mutable_batch()->mutable_records()->add_records()->set_value(std::string(100'000, 'v'));
+  const Pending duplicate = Call("TransactionService/Commit", failing);
+  const Pending first = Call("TransactionService/Commit", CommitOf(2));
+  while (executor_.RunOne() || store_->SyncOnce()) {
+  }
+  ASSERT_TRUE(first->has_value());
+  ASSERT_FALSE(duplicate->has_value());
+  const Result<v1::CommitResponse> response = Decoded<v1::CommitResponse>(Await(duplicate));
+  ASSERT_TRUE(response.ok()) << response.status();
+  EXPECT_TRUE(response->deduplicated());
+
+  failing.set_sequence(3);
+  EXPECT_EQ(RefusalOf(Await(Call("TransactionService/Commit", failing)).status()), Refusal::kTopicNotFound);
+}
+
+TEST_F(TransactionCallsTest, ATrimAndItsDryRunAreRefusedPastAnOpenTransaction) {
+  StartWithTopic();
+  const Pending commit = Call("TransactionService/Commit", CommitOf(2));
+  OneDiskRound();
+  v1::TrimPartitionRequest trim;
+  trim.mutable_partition()->mutable_topic()->set_name("t");
+  trim.set_before_offset(2);
+  for (const bool dry_run : {true, false}) {
+    trim.set_validate_only(dry_run);
+    const Pending refused = Call("AdminService/TrimPartition", trim);
+    RunWithoutDisk();
+    ASSERT_TRUE(refused->has_value());
+    EXPECT_EQ(refused->value().status().reason(), Reason::kNotCaughtUp);
+    EXPECT_EQ(refused->value().status().Detail("last_stable_offset"), "1");
+  }
+  ASSERT_TRUE(Await(commit).ok());
+  EXPECT_EQ(Decoded<v1::TrimPartitionResponse>(Await(Call("AdminService/TrimPartition", trim)))->log_start_offset(), 2);
+}
+
 TEST_F(TransactionCallsTest, AListDoesNotCreateTheCoordinators) {
   StartAtLevel(6);
   EXPECT_TRUE(Await(Call("TransactionService/ListTransactions", v1::ListTransactionsRequest())).ok());
