@@ -23,6 +23,7 @@ INVALID_RECORD = 87
 UNSTABLE_OFFSET_COMMIT = 88
 PRODUCER_FENCED = 90
 TRANSACTIONAL_ID_NOT_FOUND = 105
+TRANSACTIONAL_ID, PREFIXED, WRITE, ALLOW = 5, 4, 4, 3
 HOUR_MS = 3_600_000
 
 
@@ -99,7 +100,7 @@ class TransactionRequestsTest(GatewayScene):
     def test_another_process_commits_after_a_restart_of_the_cluster_and_may_repeat_that(self):
         self.assertEqual(self.producer.init(timeout_ms=HOUR_MS), 0)
         self.write(self.producer, b"checkpoint", 0)
-        self.nodes[1].kill()
+        self.nodes[0].kill()
         self.cluster.heal()
         self.assertEqual([self.reconnected().end(commit) for commit in (True, True, False)], [0, 0, INVALID_TXN_STATE])
         self.assertEqual(self.client.values(self.topic), [b"checkpoint"])
@@ -135,10 +136,10 @@ class TransactionRequestsTest(GatewayScene):
         self.assertEqual(stranger.init(), INVALID_REQUEST)
 
     def test_a_topic_without_the_setting_rejects_the_write_and_the_log_names_the_command(self):
-        self.producer.topic = self.topic + "-plain"
+        self.producer.topic = "plain"
         self.client.create_topic(self.producer.topic, 1, 1)
         self.assertEqual((self.producer.add_partition(), self.producer.produce(b"a", 0)), (0, INVALID_RECORD))
-        self.assertRegex(self.gateway.log(), f"flotilla topic alter {self.producer.topic} .*transactions=true")
+        self.assertRegex(self.gateway.log(), "flotilla topic alter plain --set transactions=true")
 
     # ---- Consumers
 
@@ -197,7 +198,9 @@ class TransactionRequestsTest(GatewayScene):
 class TransactionGrantsTest(SecuredGatewayScene):
     def test_a_transaction_needs_write_on_its_transactional_id_and_its_topics(self):
         self.create_topic(config={"transactions": "true"})
-        self.make_user("tess", "write transactional_id:tess-*")
+        self.make_user("tess")
+        acl = int8(TRANSACTIONAL_ID) + string("tess-") + int8(PREFIXED) + string("User:tess") + string("*") + int8(WRITE) + int8(ALLOW)
+        self.raw_connection(certificate="root").call(Api.CreateAcls, 1, array([acl]))
         connection = self.raw_connection(certificate="tess")
         self.assertEqual(TransactionalProducer(connection, "other", self.topic).init(), TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
         self.assertEqual(describe_transaction(connection, "other").error, TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
