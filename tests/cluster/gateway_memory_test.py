@@ -57,7 +57,7 @@ class ResponseMemoryTest(GatewayScene):
 
     def test_describe_configs_refuses_the_topics_that_do_not_fit(self):
         connection = self.raw_connection()
-        names = [f"described-{number}" for number in range(80)]
+        names = [f"described-{number}" for number in range(110)]
         self.assertEqual(set(create_topics(connection, names, validate_only=False)), {(0, True, 0)})
         # A refused topic is not looked up, so the last ones need not exist.
         results = describe_topic_configs(connection, names + [f"missing-{number}" for number in range(40)])

@@ -5,6 +5,8 @@ import shutil
 from engine_scene import HERE, JVM_OPTIONS, EngineScene, code_blocks, download_jars, main, manual_section
 
 MANUAL = "stream-processing.md"
+# Enough to start a compaction in each partition of the changelog.
+LONG_WORDS = [str(number).zfill(10_000) for number in range(300)]
 
 
 class StreamProcessingTest(EngineScene):
@@ -39,9 +41,12 @@ class StreamProcessingTest(EngineScene):
             return {word: int(count) for word, count in map(str.split, self.committed("counts"))}
 
         def add_words():
-            words = [f"word{number % 20}" for number in range(1000)]
-            expected.update(words)
-            self.write("text", words)
+            expected.update(LONG_WORDS)
+            self.write("text", LONG_WORDS)
+
+        def changelog_is_compacted():
+            """Without compaction it has a record for each time that a long word was added."""
+            return sum(map(len, self.client.read("word-count-totals-changelog").values())) < 2 * len(LONG_WORDS)
 
         application = self.java("libs", "WordCount.java")
         add_words()
@@ -50,13 +55,14 @@ class StreamProcessingTest(EngineScene):
         self.gateways[0].kill()
         self.nodes[2].kill()
         application.wait_until("the words are counted without a gateway and a node", lambda: counts() == expected)
+        self.cluster.heal()
+        application.wait_until("the changelog is compacted", changelog_is_compacted)
         add_words()
         application.kill()
         shutil.rmtree(self.work / "state")
-        self.cluster.heal()
         add_words()
         application = self.java("libs", "WordCount.java")
-        application.wait_until("the counts are restored from the changelog", lambda: counts() == expected)
+        application.wait_until("the counts are restored from the compacted changelog", lambda: counts() == expected)
 
     def test_flink_copies_each_event_once(self):
         download_jars("flink", self.folder / "flink")
