@@ -9,9 +9,10 @@ import unittest
 
 import private
 from calls import TIMEOUT_S, reason_name
-from flotilla.v1 import group_pb2, group_pb2_grpc
+from flotilla.v1 import group_pb2, group_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 from looks import flotilla
 from nodes import Cluster, Node, Place, wait_until
+from open_transactions import TransactionalProducer
 from operations import refused
 from scene import main
 
@@ -63,11 +64,42 @@ class ReleasedTest(unittest.TestCase):
             error = refused(getattr(stub, method), getattr(group_pb2, method + "Request")(**{"group": "g", **fields}), timeout=TIMEOUT_S)
             self.assertEqual((reason_name(error), error.metadata.get("needed")), ("UNSUPPORTED", "6"), (method, fields))
 
+    def commit(self, value):
+        item = {"partition": 0, "batch": {"records": {"records": [{"value": value}]}}}
+        request = transaction_pb2.CommitRequest(writes=[{"topic": {"name": topic}, "items": [item]} for topic in ("plain", "trimmed")])
+        return transaction_pb2_grpc.TransactionServiceStub(self.cluster.nodes[0].client.channel).Commit(request, timeout=TIMEOUT_S)
+
+    def assert_transactions_are_refused(self):
+        error = refused(self.commit, b"refused")
+        self.assertEqual((reason_name(error), error.metadata.get("needed")), ("UNSUPPORTED", "6"))
+        enable = ("topic", "alter", "plain", "--set", "transactions=true", "--yes")
+        self.assertIn("cluster upgrade", flotilla(self.cluster, *enable, fails=True))
+
+    def assert_old_topics_take_transactions(self):
+        """A log then has batches of both versions, and a restart must keep the outcomes."""
+        client = self.cluster.nodes[0].client
+        before = {topic: client.values(topic) for topic in ("plain", "trimmed")}
+        self.assertEqual(reason_name(refused(self.commit, b"refused")), "TRANSACTIONS_DISABLED")
+        for topic in before:
+            flotilla(self.cluster, "topic", "alter", topic, "--set", "transactions=true", "--yes")
+        producer = TransactionalProducer(client, "after-the-upgrade")
+        producer.begin()
+        for topic in before:
+            self.assertFalse(producer.write(topic, b"aborted").HasField("error"))
+        producer.end(commit=False)
+        self.assertTrue(self.commit(b"committed").committed)
+        for node in self.cluster.nodes:
+            node.kill()
+        self.cluster.heal()
+        for topic, values in before.items():
+            self.assertEqual(self.cluster.nodes[0].client.values(topic), [*values, b"committed"])
+
     def test_it_opens_and_takes_new_settings_after_the_upgrade(self):
         self.assert_whole()
         compress = ("topic", "alter", "trimmed", "--set", "compression=zstd")
         self.assertIn("cluster upgrade", flotilla(self.cluster, *compress, fails=True))
         self.assert_kafka_groups_are_refused()
+        self.assert_transactions_are_refused()
         # Nodes serve before they have told the cluster of their new version.
         wait_until("all nodes have told their version", lambda: "would go" in flotilla(self.cluster, "cluster", "upgrade", "--dry-run"))
         self.assertEqual(self.formats(), {"format: 1"})
@@ -77,6 +109,7 @@ class ReleasedTest(unittest.TestCase):
         self.assert_whole()
         flotilla(self.cluster, "produce", "trimmed", stdin="new" * 100)
         self.assertEqual(self.cluster.nodes[0].client.values("trimmed")[-2:], [b"1000", b"new" * 100])
+        self.assert_old_topics_take_transactions()
 
 
 if __name__ == "__main__":
