@@ -127,7 +127,7 @@ class RequestsTest(GatewayScene):
         offsets = [(self.topic, 0, 2), (self.topic, 0, 3), (self.topic, 0, -1), (self.topic, 1, 0), ("missing", 0, 0), ("a b", 0, 0)]
         fetched = raw_fetch(self.connection, offsets, max_wait_ms=LONG_POLL_MS)
         self.assertEqual([partition.error for partition in fetched], [0] + [KafkaError.OFFSET_OUT_OF_RANGE] * 2 + [UNKNOWN_TOPIC] * 3)
-        self.assertEqual(fetched[0], (0, 2, 0, b""))
+        self.assertEqual(fetched[0], (0, 2, 2, 0, b""))
 
     def test_a_long_poll_of_many_partitions_ends_with_the_first_record(self):
         self.create_topic(partitions=2)
@@ -135,7 +135,7 @@ class RequestsTest(GatewayScene):
             send_fetch(self.connection, [(self.topic, 0, 0)] * idle_partitions + [(self.topic, 1, offset)], max_wait_ms=LONG_POLL_MS)
             self.client.write(self.topic, b"v", partition=1)
             *idle, busy = receive_fetch(self.connection)
-            self.assertEqual(idle, [(0, 0, 0, b"")] * idle_partitions)
+            self.assertEqual(idle, [(0, 0, 0, 0, b"")] * idle_partitions)
             self.assertEqual(batches_in(busy.records), [(offset, offset, 1, False)])
 
     def test_only_the_first_record_may_exceed_max_bytes(self):

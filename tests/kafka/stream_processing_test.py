@@ -45,8 +45,8 @@ class StreamProcessingTest(EngineScene):
             self.write("text", LONG_WORDS)
 
         def changelog_is_compacted():
-            """Without compaction it has a record for each time that a long word was added."""
-            return sum(map(len, self.client.read("word-count-totals-changelog").values())) < 2 * len(LONG_WORDS)
+            """Without compaction it has three records for each long word."""
+            return sum(map(len, self.client.read("word-count-totals-changelog").values())) < 3 * len(LONG_WORDS)
 
         application = self.java("libs", "WordCount.java")
         add_words()
@@ -56,6 +56,8 @@ class StreamProcessingTest(EngineScene):
         self.nodes[2].kill()
         application.wait_until("the words are counted without a gateway and a node", lambda: counts() == expected)
         self.cluster.heal()
+        add_words()
+        application.wait_until("the words are counted a third time", lambda: counts() == expected)
         application.wait_until("the changelog is compacted", changelog_is_compacted)
         add_words()
         application.kill()
