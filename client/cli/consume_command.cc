@@ -205,15 +205,13 @@ void AddConsumeCommand(Command app, Session& session) {
       .Needs("--group");
   command.AddFlag("--skip-trimmed", options->skip_trimmed, "Continue at the log start offset if the next records were deleted")
       .Excludes("--group");
-  command
-      .AddChoice(
-          "--isolation", options->isolation,
-          {{.name = "read-committed", .value = static_cast<int>(client::IsolationLevel::kReadCommitted), .kafka_names = {"read_committed"}},
-           {.name = "read-uncommitted",
-            .value = static_cast<int>(client::IsolationLevel::kReadUncommitted),
-            .kafka_names = {"read_uncommitted"}}},
-          "Isolation level: read-committed, or read-uncommitted, which includes open and aborted transactions")
-      .ValueName("LEVEL");
+  command.AddChoice(
+      "--isolation", options->isolation,
+      {{.name = "read-committed", .value = static_cast<int>(client::IsolationLevel::kReadCommitted), .kafka_names = {"read_committed"}},
+       {.name = "read-uncommitted",
+        .value = static_cast<int>(client::IsolationLevel::kReadUncommitted),
+        .kafka_names = {"read_uncommitted"}}},
+      "Isolation level: read-committed, or read-uncommitted, which includes open and aborted transactions");
   command.SetFooter(
       "With --group, a record is committed once the next program has read it from the pipe, or once it is written to anything else.\n"
       "That does not mean that it was processed. If that program dies, the record it was working on and all that it has buffered\n"

@@ -10,7 +10,9 @@ import grpc
 from flotilla.v1 import admin_pb2, admin_pb2_grpc, produce_pb2, produce_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 
 
-class MockBroker(produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer, transaction_pb2_grpc.TransactionServiceServicer):
+class MockBroker(
+    produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer, transaction_pb2_grpc.TransactionServiceServicer
+):
     """`refusals`: the error with which a batch is answered the first time, by its sequence."""
 
     def __init__(self, credentials=None, refusals=None, delay_s=0.0, host="127.0.0.1", port=0):

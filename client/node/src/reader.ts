@@ -173,7 +173,8 @@ class Subscription implements Feed {
     });
     // An entry without partitions stands for all that the others do not name: those that are added later.
     if (!partitions && !untilEnd && wanted.length === all.length) topics.push({ topic });
-    const request = encode(SUBSCRIBE.request, { topics, untilEnd, isolationLevel: this.isolationLevel, receiveBytesMax: RECEIVE_BYTES_MAX });
+    const { isolationLevel } = this;
+    const request = encode(SUBSCRIBE.request, { topics, untilEnd, isolationLevel, receiveBytesMax: RECEIVE_BYTES_MAX });
     const cancel = new AbortController();
     return { cancel, events: this.brokers.stream(SUBSCRIBE, [request], cancel.signal) };
   }

@@ -5,7 +5,8 @@ import sys
 import time
 
 import flotilla
-from driver import CODECS, OPTIONS, condition, copy_batch, member_options, outcome_of_body, record_in, say, send_sizes, show, start_at, steering
+from driver import CODECS, OPTIONS, condition, member_options, record_in, say, show, start_at, steering
+from driver import copy_batch, outcome_of_body, send_sizes
 from flotilla.v1 import admin_pb2
 
 
