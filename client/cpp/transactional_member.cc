@@ -39,9 +39,7 @@ TransactionalMember::TransactionalMember(Client& client, const ProcessOptions& o
 TransactionalMember::~TransactionalMember() {
   if (!heartbeats_.joinable()) return;
   heartbeats_.request_stop();
-  // After an empty response, an uncommitted batch does not count as a lost delivery. Without `done`, not even a broker that ignores
-  // `transactional` commits that batch.
-  request_.clear_done();
+  // The last poll is repeated without records, so that an uncommitted batch does not count as a lost delivery.
   request_.set_paused(true);
   request_.set_max_wait_ms(0);
   v1::PollResponse empty;
@@ -57,6 +55,7 @@ TransactionalMember::~TransactionalMember() {
 Result<v1::PollResponse> TransactionalMember::Poll() {
   const MonotonicTime start = client_.clock().Now();
   polled_at_ = start;
+  request_.set_done(token_);
   v1::PollResponse response;
   if (Error error = client_.Call(kPollMethod, request_, &response); !error.ok()) {
     if (!failing_since_) failing_since_ = start;
@@ -66,7 +65,7 @@ Result<v1::PollResponse> TransactionalMember::Poll() {
   }
   failing_since_.reset();
   polled_at_ = client_.clock().Now();
-  request_.set_done(response.token());
+  token_ = response.token();
   if (!heartbeats_.joinable()) {
     heartbeats_ = std::jthread([this](const std::stop_token& stop) { SendHeartbeats(stop); });
     (void)MeetBrokers(client_);  // for failover; the bootstrap addresses work without it
@@ -79,7 +78,7 @@ v1::CommitRequest TransactionalMember::CommitRequest() const {
   v1::CommitRequest request;
   request.set_group(options_.group);
   request.set_member(member_);
-  request.set_done(request_.done());
+  request.set_done(token_);
   return request;
 }
 

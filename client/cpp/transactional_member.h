@@ -38,7 +38,8 @@ class TransactionalMember {
   Client& client_;
   const ProcessOptions& options_;
   const std::string member_;
-  v1::PollRequest request_;  // `done` is the last response's token
+  v1::PollRequest request_;  // as last sent
+  std::string token_;        // of the last response
   std::optional<MonotonicTime> failing_since_;
   std::vector<std::string> last_notices_;
   std::atomic<MonotonicTime> polled_at_;

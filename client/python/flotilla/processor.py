@@ -42,7 +42,7 @@ class Processor:
         self.consumer.stop()
 
     def close(self) -> None:
-        """Leaves the group at once. The current batch is not committed."""
+        """Leaves the group at once, without waiting for the current batch."""
         self.consumer.close()
 
     def __enter__(self) -> Processor:
