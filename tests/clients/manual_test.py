@@ -7,6 +7,7 @@ For C++, FLOTILLA_CPP_MANUAL is the program that was built from `manual.py cpp`.
 
 import os
 import pathlib
+import re
 import sys
 import tempfile
 
@@ -75,7 +76,18 @@ class ManualTest(ClusterTest):
             if not example.prints:
                 program.finish()
             if example.name == "transactions_process_each_record_exactly_once":  # it prints before its commit
-                wait_until("the invoice is committed", lambda: self.client.values("invoices") == [b"paid: two apples"])
+                self.await_invoice()
+
+    def await_invoice(self):
+        wait_until("the invoice is committed", lambda: self.client.values("invoices") == [b"paid: two apples"])
+
+    def test_transactions_from_a_generated_stub(self):
+        if self.language != "pip":
+            self.skipTest("the example is in Python")
+        section = (manual.DOCS / "transactions.md").read_text().partition("## From a generated stub")[2]
+        code = re.search(r"```python\n(.*?)```", section, re.S)[1].replace("127.0.0.1:9650", self.nodes[0].address)
+        with Driver([drivers.installed("python") / "venv/bin/python", "-c", code]):
+            self.await_invoice()
 
 
 if __name__ == "__main__":
