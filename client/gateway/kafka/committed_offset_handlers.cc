@@ -200,20 +200,28 @@ TransactionalRequest ToTransactionalWrite(const wire::TxnOffsetCommitRequest& re
   return write;
 }
 
+// Applied to the finished response, because CommitOffsets would take UNKNOWN_TOPIC_OR_PARTITION for one topic's error and try the others.
+void MakeRetriableForKafkaJs(wire::OffsetCommitResponse& response) {
+  for (wire::OffsetCommitResponseTopic& topic : response.topics) {
+    for (wire::OffsetCommitResponsePartition& partition : topic.partitions) {
+      if (partition.error_code != wire::ErrorCode::kCoordinatorLoadInProgress) continue;
+      partition.error_code = wire::ErrorCode::kUnknownTopicOrPartition;
+    }
+  }
+}
+
 Task<wire::TxnOffsetCommitResponse> HandleTxnOffsetCommit(Context& context, const wire::TxnOffsetCommitRequest& request) {
   const TransactionalRequest write = ToTransactionalWrite(request);
   const client::Result<ProducerState> current = co_await AdmitTransactionalRequest(context, write);
   CommitOptions options;
   options.scope = ErrorScope::kTxnOffsetCommit;
   options.rejection = ToKafkaError(current.error(), options.scope);
-  if (options.rejection == wire::ErrorCode::kCoordinatorLoadInProgress && context.version() <= kKafkaJsTxnOffsetCommitVersion) {
-    options.rejection = wire::ErrorCode::kUnknownTopicOrPartition;
-  }
   if (current.ok()) options.transaction_id = current->transaction_id;
   // The nodes do not fence a transactional commit that names no member, so a member between two generations must not make one.
   if (current.ok() && request.generation_id < 0 && !request.member_id.empty()) options.rejection = wire::ErrorCode::kIllegalGeneration;
   const wire::OffsetCommitRequest commit = ToOffsetCommit(request);
   wire::OffsetCommitResponse committed = co_await CommitOffsets(context, commit, options);
+  if (context.version() <= kKafkaJsTxnOffsetCommitVersion) MakeRetriableForKafkaJs(committed);
   wire::TxnOffsetCommitResponse response;
   response.topics = std::move(committed.topics);
   co_return std::move(response);
