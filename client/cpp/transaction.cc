@@ -69,12 +69,15 @@ Error CommitAtomicWrite(Client& client, const v1::CommitRequest& request) {
                "the transaction may or may not be committed: " + std::string(error.message()));
 }
 
-// Whatever the outcome, the next poll starts at the committed offsets, so a transient error is only logged.
+// Whatever the outcome, the next poll starts at the committed offsets, so a rejected commit or a transient error is only logged.
 Error CommitBatch(Client& client, const v1::CommitRequest& request) {
   v1::CommitResponse response;
   Error error = client.Call(kCommitTransaction, request, &response);
+  if (error.ok() && !response.committed()) {
+    std::clog << "flotilla: group " << request.group() << ": a batch was not committed: " << response.message() << "\n";
+  }
   if (error.ok() || !WorthAnotherAttempt(error, /*idempotent=*/true)) return error;
-  std::clog << "flotilla: group " << request.group() << ": a commit timed out; its batch is redelivered unless it was committed: " << error
+  std::clog << "flotilla: group " << request.group() << ": a commit failed; its batch is redelivered unless it was committed: " << error
             << "\n";
   return {};
 }

@@ -49,7 +49,7 @@ func (c *Client) Process(ctx context.Context, options ProcessOptions, body func(
 }
 
 // Commits the last Poll response together with what body sends. Whatever the outcome, the next Poll starts at the
-// committed offsets, so a transient error is only logged.
+// committed offsets, so a rejected commit or a transient error is only logged.
 func (c *Consumer) transact(ctx context.Context, body func(*Transaction) error) (err error) {
 	request := c.commitRequest()
 	if request == nil {
@@ -58,10 +58,16 @@ func (c *Consumer) transact(ctx context.Context, body func(*Transaction) error) 
 	if request.Writes, err = collectWrites(body); err != nil {
 		return err
 	}
-	_, err = c.member.client.Transactions.Commit(ctx, request)
+	if c.commitRequest() == nil { // Close did not wait for body
+		return nil
+	}
+	response, err := c.member.client.Transactions.Commit(ctx, request)
+	if err == nil && !response.Committed {
+		slog.Warn("flotilla: a batch was not committed", "group", request.Group, "reason", response.Message)
+	}
 	var failure *Error
 	if errors.As(err, &failure) && failure.transient() {
-		slog.Warn("flotilla: a commit timed out; its batch is redelivered unless it was committed", "group", request.Group, "error", err)
+		slog.Warn("flotilla: a commit failed; its batch is redelivered unless it was committed", "group", request.Group, "error", err)
 		return nil
 	}
 	return err

@@ -64,6 +64,15 @@ class TransactionsTest(WithTransactions):
         worker.say("go on")
         self.await_committed(2)
         self.assertEqual(self.outputs(), ["after"])
+        wait_until("the worker has logged the rejected commit", lambda: "a batch was not committed" in worker.errors())
+
+    @in_each_language(but=("cpp", "go", "java", "node"))  # they have no processor to close
+    def test_closing_a_processor_does_not_commit_its_current_batch(self):
+        self.fill("order")
+        self.create(f"{self.topic}.out")
+        # A static member stays in its group, so the coordinator would accept its commit.
+        self.assertEqual(self.start("process_and_close").finish(), ["order"])
+        self.assertEqual((self.outputs(), self.committed()), ([], [0]))
 
     @in_each_language()
     def test_a_permanent_error_of_the_commit_ends_the_loop(self):

@@ -34,14 +34,17 @@ export class Processor extends RecordSource {
 
   async run(body: ProcessBody): Promise<void> {
     for await (const batch of this.batches()) {
-      const fields = (this.onlyFeed() as Member).commitFields();
+      const member = this.onlyFeed() as Member;
+      const fields = member.commitFields();
       const writes = await Transaction.collectWrites((transaction) => body(batch, transaction));
+      if (this.hasLeft(member)) return; // the body has outlasted closeTimeoutMs
       try {
-        await commit(this.brokers, fields, writes);
+        const { committed, message } = await commit(this.brokers, fields, writes);
+        if (!committed) warn(`group ${this.options.group}: a batch was not committed: ${message}`);
       } catch (error) {
         // Whatever the outcome, the next poll starts at the committed offsets.
         if (!isTransient(error)) throw error;
-        warn(`group ${this.options.group}: a commit timed out; its batch is redelivered unless it was committed: ${error.message}`);
+        warn(`group ${this.options.group}: a commit failed; its batch is redelivered unless it was committed: ${error.message}`);
       }
     }
   }

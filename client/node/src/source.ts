@@ -151,6 +151,15 @@ export abstract class RecordSource implements AsyncIterable<ConsumedRecord> {
     return feed ?? this.addFeed();
   }
 
+  /**
+   * True from the moment that the feed begins to leave.
+   * @internal
+   */
+  protected hasLeft(feed: Feed): boolean {
+    const use = this.feeds.get(feed);
+    return use === undefined || use.leaving !== undefined;
+  }
+
   private async *loop<T>(next: (feed: Feed) => T | undefined): AsyncGenerator<T, void, undefined> {
     if (this.stopped) return;
     const feed = [...this.feeds].find(([, use]) => !use.by && !use.leaving)?.[0] ?? this.addFeed();

@@ -32,10 +32,24 @@ export class Transaction {
   private readonly items = new Map<string, Item>();
   private bytes = 0;
   private ended = false;
+  private failure: { error: unknown } | undefined; // the first one of `send`
 
-  /** Buffers a record until the commit. Throws LIMIT_EXCEEDED beyond 8 MiB, or beyond 1,000 topics and explicit partitions. */
+  /**
+   * Buffers a record until the commit. Throws LIMIT_EXCEEDED beyond 8 MiB, or beyond 1,000 topics and explicit partitions.
+   * After an error the transaction cannot be committed, even if the body catches the error.
+   */
   send(topic: string, record: RecordInput): void {
     if (this.ended) throw new FlotillaError("TRANSACTION_ENDED", "the transaction has ended; await all work inside its body");
+    if (this.failure) throw this.failure.error;
+    try {
+      this.add(topic, record);
+    } catch (error) {
+      this.failure = { error };
+      throw error;
+    }
+  }
+
+  private add(topic: string, record: RecordInput): void {
     if (typeof topic !== "string" || topic === "") throw invalid(`the topic is ${show(topic)}; it has to be a name`);
     const bytes = serialize(record, keyOf(record));
     const partition = explicitPartitionOf(record);
@@ -52,7 +66,7 @@ export class Transaction {
   }
 
   /**
-   * Runs the body in a new transaction, and returns what it has sent as serialized ProduceRequests.
+   * Runs the body in a new transaction, and returns what it has sent as serialized ProduceRequests. Throws if a send has failed.
    * @internal
    */
   static async collectWrites(body: (transaction: Transaction) => unknown): Promise<Buffer[]> {
@@ -62,6 +76,7 @@ export class Transaction {
     } finally {
       transaction.ended = true;
     }
+    if (transaction.failure) throw transaction.failure.error;
     return [...transaction.items.values()].map(({ topic, partition, records }) => {
       return within("ProduceRequest", "items", { topic }, serializeItem({ partition }, {}, records));
     });

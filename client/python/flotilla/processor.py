@@ -54,11 +54,16 @@ class Processor:
     # --- For the other modules
 
     def commit(self, request: transaction_pb2.CommitRequest, transaction: Transaction) -> None:
-        """Raises only permanent errors. Whatever the outcome, the next poll starts at the committed offsets."""
+        """Raises only a failure of send(), or a permanent error. Whatever the outcome, the next poll starts at the committed offsets."""
+        if self.consumer.closed:
+            return
         request.writes.extend(transaction.writes())
         try:
-            self._transport.transactions.Commit(request)
+            response = self._transport.transactions.Commit(request)
         except Error as error:
             if error.retry is Retry.NEVER:
                 raise
-            log.warning("group %s: a commit timed out; its batch is redelivered unless it was committed: %s", request.group, error)
+            log.warning("group %s: a commit failed; its batch is redelivered unless it was committed: %s", request.group, error)
+            return
+        if not response.committed:
+            log.warning("group %s: a batch was not committed: %s", request.group, response.message)

@@ -134,6 +134,10 @@ class RecordSource(abc.ABC):
         return self._stopped
 
     @property
+    def closed(self) -> bool:
+        return self._closed
+
+    @property
     def finished(self) -> bool:
         return self._stopped
 

@@ -26,6 +26,7 @@ class Transaction:
         self._items: dict[tuple[str, int | None], records_pb2.RecordSet] = {}  # by topic and explicit partition
         self._bytes = 0
         self._ended = False
+        self._failure: Exception | None = None  # the first one of send()
 
     def send(
         self,
@@ -39,14 +40,23 @@ class Transaction:
     ) -> None:
         """Buffers a record until the commit. The arguments after `topic` are those of Producer.send().
 
-        Raises LIMIT_EXCEEDED beyond 8 MiB, or beyond 1,000 topics and explicit partitions.
+        Raises LIMIT_EXCEEDED beyond 8 MiB, or beyond 1,000 topics and explicit partitions. After an exception the transaction
+        cannot be committed, even if the caller catches the exception.
         """
         if self._ended:
             raise Error("TRANSACTION_ENDED", "the transaction has ended; send inside its loop body or `with` block")
+        if self._failure is not None:
+            raise self._failure
+        try:
+            self._add(topic, partition, record_set_of(value, key, headers, timestamp_ms))
+        except Exception as failure:
+            self._failure = failure
+            raise
+
+    def _add(self, topic: str, partition: int | None, record: records_pb2.RecordSet) -> None:
         if not isinstance(topic, str):
             raise TypeError(f"the topic is of type {type(topic).__name__}; it has to be str")
         check_partition(partition)
-        record = record_set_of(value, key, headers, timestamp_ms)
         is_new = (topic, partition) not in self._items
         size = self._bytes + record.ByteSize() + (len(topic) + ITEM_OVERHEAD_BYTES if is_new else 0)
         if size > WRITES_BYTES_MAX or len(self._items) + is_new > ITEMS_MAX:
@@ -63,6 +73,9 @@ class Transaction:
         self._ended = True
 
     def writes(self) -> list[produce_pb2.ProduceRequest]:
+        """Raises the failure of send(), if there was one."""
+        if self._failure is not None:
+            raise self._failure
         requests: dict[str, produce_pb2.ProduceRequest] = {}
         for (topic, partition), records in self._items.items():
             request = requests.setdefault(topic, produce_pb2.ProduceRequest(topic={"name": topic}))

@@ -215,8 +215,12 @@ const commands = {
       const send = (transaction) => {
         for (const size of sizes) {
           if (size === "fail") throw BODY_FAILED;
-          transaction.send(topic, { key: "key", value: Buffer.alloc(Number(size)) });
-          transaction.send(`${topic}.out`, { value: Buffer.alloc(Number(size)), partition: 1 });
+          try {
+            transaction.send(topic, { key: "key", value: Buffer.alloc(Number(size)) });
+            transaction.send(`${topic}.out`, { value: Buffer.alloc(Number(size)), partition: 1 });
+          } catch {
+            return; // an error of send has to fail the commit even if the body catches it
+          }
         }
       };
       say(await outcome(client.transact(send, name === "-" ? {} : { transactionalId: name })));

@@ -208,6 +208,13 @@ async def process(client, topic, failing=None):
             copy_batch(batch, transaction, topic, failing)
 
 
+async def process_and_close(client, topic):
+    processor = client.process(topic, [topic], instance="static")
+    async for batch, transaction in processor:
+        copy_batch(batch, transaction, topic, None)
+        await processor.close()
+
+
 async def transact(client, topic):
     while words := (await hear()).split():
         with outcome_of_body():

@@ -271,14 +271,22 @@ def send_sizes(transaction, topic, sizes):
     for size in sizes:
         if size == "fail":
             raise BodyFailed
-        transaction.send(topic, bytes(int(size)), key="key")
-        transaction.send(f"{topic}.out", bytes(int(size)), partition=1)
+        with contextlib.suppress(flotilla.Error):  # it has to fail the commit even if the body catches it
+            transaction.send(topic, bytes(int(size)), key="key")
+            transaction.send(f"{topic}.out", bytes(int(size)), partition=1)
 
 
 def process(client, topic, failing=None):
     with outcome_of_body():
         for batch, transaction in client.process(topic, [topic], session=5, max_records=10):
             copy_batch(batch, transaction, topic, failing)
+
+
+def process_and_close(client, topic):
+    processor = client.process(topic, [topic], instance="static")
+    for batch, transaction in processor:
+        copy_batch(batch, transaction, topic, None)
+        processor.close()
 
 
 def transact(client, topic):

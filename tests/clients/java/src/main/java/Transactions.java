@@ -63,8 +63,12 @@ record Transactions(Flotilla client, String topic, List<String> arguments) {
         throw new IOException("the body has failed");
       }
       byte[] value = new byte[Integer.parseInt(size)];
-      transaction.send(topic, "key", value);
-      transaction.send(topic + ".out", ProducerRecord.of(null, value).partition(1));
+      try {
+        transaction.send(topic, "key", value);
+        transaction.send(topic + ".out", ProducerRecord.of(null, value).partition(1));
+      } catch (FlotillaException ignored) {
+        return; // a failure of send has to fail the commit even if the body catches it
+      }
     }
   }
 

@@ -2,6 +2,7 @@ package flotilla.client;
 
 import flotilla.client.Brokers.Attempts;
 import flotilla.v1.CommitRequest;
+import flotilla.v1.CommitResponse;
 import flotilla.v1.TransactionServiceGrpc;
 import java.util.List;
 
@@ -55,7 +56,7 @@ public final class GroupConsumer extends RecordSource {
 
   /**
    * Commits the current batch, which is a whole Poll response, together with what the body sends. Whatever the outcome,
-   * the next Poll starts at the committed offsets, so a transient error is only logged.
+   * the next Poll starts at the committed offsets, so a rejected commit or a transient error is only logged.
    */
   <E extends Exception> void transact(Transaction.Body<E> body) throws E {
     CommitRequest.Builder request;
@@ -66,14 +67,23 @@ public final class GroupConsumer extends RecordSource {
       request = polling.commitRequest();
     }
     request.addAllWrites(Transaction.collectWrites(body));
+    synchronized (this) {
+      if (member == null) {
+        return; // close did not wait for the body
+      }
+    }
     Brokers brokers = calls.brokers;
     try {
-      brokers.call(TransactionServiceGrpc.getCommitMethod(), request.build(), Attempts.within(brokers.timeout));
+      CommitResponse response =
+          brokers.call(TransactionServiceGrpc.getCommitMethod(), request.build(), Attempts.within(brokers.timeout));
+      if (!response.getCommitted()) {
+        calls.warn("a batch was not committed: " + response.getMessage());
+      }
     } catch (FlotillaException failure) {
       if (!failure.isTransient() || Thread.currentThread().isInterrupted()) {
         throw failure;
       }
-      calls.warn("a commit timed out; its batch is redelivered unless it was committed: " + failure.getMessage());
+      calls.warn("a commit failed; its batch is redelivered unless it was committed: " + failure.getMessage());
     }
   }
 

@@ -29,6 +29,8 @@ public final class Transaction {
   private final Map<TopicPartition, List<flotilla.v1.Record>> items = new LinkedHashMap<>();
   private long bytes;
   private boolean ended;
+  /** The first failure of {@code send}, or null. */
+  private RuntimeException failure;
 
   /** The body of {@link Flotilla#transact}. It may throw a checked exception of type {@code E}. */
   @FunctionalInterface
@@ -63,13 +65,23 @@ public final class Transaction {
 
   /**
    * Buffers the record until the commit. Fails with LIMIT_EXCEEDED beyond 8 MiB, or beyond 1,000 topics and explicit
-   * partitions.
+   * partitions. After a failure the transaction cannot be committed, even if the body catches the exception.
    */
   public synchronized void send(String topic, ProducerRecord record) {
     if (ended) {
       throw new FlotillaException("TRANSACTION_ENDED", Status.Code.FAILED_PRECONDITION, Retry.RETRY_NEVER,
           "the transaction has ended; send before its body returns");
     }
+    throwIfFailed();
+    try {
+      add(topic, record);
+    } catch (RuntimeException thrown) {
+      failure = thrown;
+      throw thrown;
+    }
+  }
+
+  private void add(String topic, ProducerRecord record) {
     TopicPartition destination = new TopicPartition(Objects.requireNonNull(topic, "the topic"), record.partition);
     flotilla.v1.Record message = Tracing.stamp(record.message);
     boolean isNew = !items.containsKey(destination);
@@ -84,7 +96,7 @@ public final class Transaction {
     bytes = size;
   }
 
-  /** Runs the body in a new transaction, and returns what it has sent. */
+  /** Runs the body in a new transaction, and returns what it has sent. Throws if a send has failed. */
   static <E extends Exception> List<ProduceRequest> collectWrites(Body<E> body) throws E {
     Transaction transaction = new Transaction();
     try {
@@ -92,7 +104,14 @@ public final class Transaction {
     } finally {
       transaction.end();
     }
+    transaction.throwIfFailed();
     return transaction.items.entrySet().stream().map(item -> writeOf(item.getKey(), item.getValue())).toList();
+  }
+
+  private synchronized void throwIfFailed() {
+    if (failure != null) {
+      throw failure;
+    }
   }
 
   private synchronized void end() {
