@@ -113,7 +113,8 @@ type AdminServiceClient interface {
 	// answered; the space comes back a little later. Works when the disk is full.
 	//
 	// Errors: TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OFFSET_OUT_OF_RANGE (above the high watermark),
-	// INVALID_ARGUMENT. Retry: safe, the start of a log never moves back.
+	// NOT_CAUGHT_UP (above the last stable offset; nothing was trimmed), INVALID_ARGUMENT. Retry: safe, the start of a log
+	// never moves back.
 	TrimPartition(ctx context.Context, in *TrimPartitionRequest, opts ...grpc.CallOption) (*TrimPartitionResponse, error)
 	// Moves a replica of a partition to another node. Answers when that is decided; the records follow, see ListMoves.
 	// The new replica has everything and votes before the old one goes: at no time are there fewer copies.
@@ -405,7 +406,8 @@ type AdminServiceServer interface {
 	// answered; the space comes back a little later. Works when the disk is full.
 	//
 	// Errors: TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OFFSET_OUT_OF_RANGE (above the high watermark),
-	// INVALID_ARGUMENT. Retry: safe, the start of a log never moves back.
+	// NOT_CAUGHT_UP (above the last stable offset; nothing was trimmed), INVALID_ARGUMENT. Retry: safe, the start of a log
+	// never moves back.
 	TrimPartition(context.Context, *TrimPartitionRequest) (*TrimPartitionResponse, error)
 	// Moves a replica of a partition to another node. Answers when that is decided; the records follow, see ListMoves.
 	// The new replica has everything and votes before the old one goes: at no time are there fewer copies.

@@ -268,7 +268,8 @@ const (
 	// yet. Wait.
 	ErrorReason_ERROR_REASON_CONFIGURATION_PENDING ErrorReason = 125
 	// FAILED_PRECONDITION. The replica lags too far behind. Metadata: node_id, lag. Or compaction was just turned on, and
-	// the partition has not indexed all its older records yet. Or an open transaction holds back a read by key. Metadata: lag.
+	// the partition has not indexed all its older records yet. Or an open transaction holds back a read by key or a
+	// trim. Metadata: lag, transaction_id.
 	ErrorReason_ERROR_REASON_NOT_CAUGHT_UP ErrorReason = 126
 	// INVALID_ARGUMENT. A change of members that would leave no voter, or names a replica that is not one.
 	ErrorReason_ERROR_REASON_ILLEGAL_CONFIGURATION ErrorReason = 127

@@ -56,7 +56,7 @@ const (
 //
 //	A producer calls InitTransactions once, with a transactional id. Each transaction is then Begin, any number of
 //	Produce and CommitOffsets calls with its `transaction_id`, and End. Wait for the responses of all writes before End.
-//	A write that arrives after its transaction has ended fails with TRANSACTION_ENDED, and never joins the next one.
+//	A write that arrives after its transaction's marker fails with TRANSACTION_ENDED, and never joins the next one.
 //	The writes need no permission on the transactional id.
 //
 // Readers
@@ -76,9 +76,10 @@ type TransactionServiceClient interface {
 	// The transaction is aborted if the call's deadline or 60 seconds pass first.
 	//
 	// Errors: the first error of any write, as in Produce (metadata: write, item); TRANSACTIONS_DISABLED, OUT_OF_ORDER
-	// (`sequence` is below the last one), INVALID_ARGUMENT, LIMIT_EXCEEDED; nothing was committed then. OUTCOME_UNKNOWN. In
-	// all calls UNSUPPORTED, NO_LEADER, OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED,
-	// PERMISSION_DENIED. Retry: safe, unchanged, with `group` or `transactional_id`; the response tells the outcome.
+	// (`sequence` is below the last one), TRANSACTION_ENDED (an operator aborted it), INVALID_ARGUMENT, LIMIT_EXCEEDED;
+	// nothing was committed then. OUTCOME_UNKNOWN. In all calls UNSUPPORTED, NO_LEADER, OVERLOADED, DISK_FULL,
+	// NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
+	// Retry: safe, unchanged, with `group` or `transactional_id`; the response tells the outcome.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
 	// Returns the producer id of a transactional id with a new epoch. That aborts the open transaction of the transactional
 	// id, and fences its earlier producers.
@@ -229,7 +230,7 @@ func (c *transactionServiceClient) DescribeProducers(ctx context.Context, in *De
 //
 //	A producer calls InitTransactions once, with a transactional id. Each transaction is then Begin, any number of
 //	Produce and CommitOffsets calls with its `transaction_id`, and End. Wait for the responses of all writes before End.
-//	A write that arrives after its transaction has ended fails with TRANSACTION_ENDED, and never joins the next one.
+//	A write that arrives after its transaction's marker fails with TRANSACTION_ENDED, and never joins the next one.
 //	The writes need no permission on the transactional id.
 //
 // Readers
@@ -249,9 +250,10 @@ type TransactionServiceServer interface {
 	// The transaction is aborted if the call's deadline or 60 seconds pass first.
 	//
 	// Errors: the first error of any write, as in Produce (metadata: write, item); TRANSACTIONS_DISABLED, OUT_OF_ORDER
-	// (`sequence` is below the last one), INVALID_ARGUMENT, LIMIT_EXCEEDED; nothing was committed then. OUTCOME_UNKNOWN. In
-	// all calls UNSUPPORTED, NO_LEADER, OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED,
-	// PERMISSION_DENIED. Retry: safe, unchanged, with `group` or `transactional_id`; the response tells the outcome.
+	// (`sequence` is below the last one), TRANSACTION_ENDED (an operator aborted it), INVALID_ARGUMENT, LIMIT_EXCEEDED;
+	// nothing was committed then. OUTCOME_UNKNOWN. In all calls UNSUPPORTED, NO_LEADER, OVERLOADED, DISK_FULL,
+	// NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
+	// Retry: safe, unchanged, with `group` or `transactional_id`; the response tells the outcome.
 	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
 	// Returns the producer id of a transactional id with a new epoch. That aborts the open transaction of the transactional
 	// id, and fences its earlier producers.
