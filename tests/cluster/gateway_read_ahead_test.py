@@ -76,7 +76,8 @@ class ReadAheadTest(ReadAheadSteps, GatewayScene):
             self.start_read_ahead()
             used = self.metric("read_ahead_used_bytes_total")
             self.client.write(self.topic, b"new")
-            self.assertEqual(self.fetch(READ_AHEAD_OFFSET), (0, self.client.place(self.topic), 0, expected))
+            end = self.client.place(self.topic)
+            self.assertEqual(self.fetch(READ_AHEAD_OFFSET), (0, end, end, 0, expected))
             return self.metric("read_ahead_used_bytes_total") == used + len(expected)
 
         wait_until("a response comes from the read-ahead", served_from_read_ahead)
