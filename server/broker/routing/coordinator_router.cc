@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/broker/routing/retry.h"
+#include "server/errors/error_codec.h"
 
 namespace flotilla::broker {
 namespace {
@@ -17,6 +18,9 @@ Status LevelTooLow(Refusal refusal, const std::string& what_needs, uint32_t need
 }
 
 Status CallEnded() { return Status(Reason::kCancelled, "the client cancelled the call or timed out"); }
+
+// Such an error tells the client that nothing was applied.
+bool IsSafeToRetry(const Status& error) { return ToError(error).retry() == v1::RETRY_SAFE; }
 
 }  // namespace
 
@@ -97,6 +101,9 @@ void CoordinatorRouter::Attempt(uint64_t number) {
 
 void CoordinatorRouter::OnResult(uint64_t number, Result<std::string> result) {
   Pending& pending = pending_.at(number);
+  // The unknown outcome of an earlier attempt stands. That matters for the methods that are not always harmless to repeat.
+  const bool maybe_applied = pending.method->repeatable && !pending.failure.ok() && !IsSafeToRetry(pending.failure);
+  if (maybe_applied && !result.ok() && IsSafeToRetry(result.status())) result = pending.failure;
   const bool in_time = time_.clock().Now() + std::max(service_.deadline_margin, time_.tick()) < pending.caller.deadline;
   if (result.ok() || !IsUnanswered(result.status()) || !pending.repeatable || !in_time) return Finish(number, std::move(result));
   pending.failure = result.status();

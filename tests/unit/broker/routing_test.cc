@@ -111,6 +111,7 @@ class RoutingTest : public testing::Test, private raft::GroupSink {
     };
     node.router.Register<v1::HeartbeatRequest>("Heartbeat", {.group = group, .serve = serve, .check = check});
     node.router.Register<v1::LeaveGroupRequest>("Once", {.group = group, .serve = serve, .repeatable = [](const auto&) { return false; }});
+    node.router.Register<v1::GetGroupRequest>("Again", {.group = group, .serve = serve, .repeatable = [](const auto&) { return true; }});
     node.router.Register<v1::PollRequest>("Poll", {.group = group, .serve = serve, .wait = [](const auto&) { return seconds(20); }});
     node.router.Register<v1::GetOffsetsRequest>("Newer", {.group = group, .serve = serve, .level = [](const auto&) { return 4U; }});
     const auto make = [this, &node](uint64_t call, const auto&) {
@@ -338,6 +339,15 @@ TEST_F(RoutingTest, ACallThatNoLeaderTookEndsWithNoLeader) {
 TEST_F(RoutingTest, ACallThatALostLeaderMayHaveAppliedEndsWithOutcomeUnknown) {
   Start();
   first_.router.SendWithin(seconds(1), v1::HeartbeatRequest(), [this](Result<std::string> result) { result_ = std::move(result); });
+  first_.leaders.Lost(kCoordinator, Term{1});
+  BreakConnection();
+  Pass(seconds(1));
+  EXPECT_EQ(Outcome(), "OUTCOME_UNKNOWN");
+}
+
+TEST_F(RoutingTest, ALaterAttemptWithoutALeaderDoesNotHideAnUnknownOutcome) {
+  Start();
+  first_.router.SendWithin(seconds(1), v1::GetGroupRequest(), [this](Result<std::string> result) { result_ = std::move(result); });
   first_.leaders.Lost(kCoordinator, Term{1});
   BreakConnection();
   Pass(seconds(1));
