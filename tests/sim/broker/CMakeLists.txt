@@ -3,6 +3,7 @@ flotilla_library(flotilla_broker_sim
   SOURCES
     batches.cc
     classic_members.cc
+    commit_clients.cc
     connections.cc
     end_check.cc
     access_clients.cc
@@ -24,6 +25,10 @@ flotilla_library(flotilla_broker_sim
     simulation.cc
     swarm.cc
     compacted_topic_client.cc
+    transaction_auditor.cc
+    transaction_client.cc
+    transaction_ledger.cc
+    transactional_producer.cc
     upgraders.cc
     wires.cc
     witness.cc
@@ -38,6 +43,7 @@ flotilla_test(
   sim_broker_test
   SOURCES ledger_test.cc
           simulation_test.cc
+          transaction_ledger_test.cc
   HEADERS message_tests
   LIBRARIES flotilla_broker_sim)
 
@@ -53,6 +59,9 @@ flotilla_background_test(sim.BrokerRetention flotilla-broker-sim --seeds 3000000
 flotilla_background_test(sim.BrokerPaths flotilla-broker-sim --seeds 40000001..40000060 --jobs 1)
 flotilla_background_test(sim.BrokerPermissions flotilla-broker-sim --seeds 50000001..50000050 --jobs 1)
 flotilla_background_test(sim.BrokerClassicGroups flotilla-broker-sim --seeds 60000001..60000050 --jobs 1)
+flotilla_background_test(sim.BrokerTransactions flotilla-broker-sim --seeds 70000001..70000040 --jobs 1)
+add_test(NAME sim.BrokerTransactionsLong COMMAND flotilla-broker-sim --seeds 70000041..70001000 --jobs 2)
+set_tests_properties(sim.BrokerTransactionsLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerPathsLong COMMAND flotilla-broker-sim --seeds 40000061..40003000 --jobs 2)
 set_tests_properties(sim.BrokerPathsLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerLong COMMAND flotilla-broker-sim --from ${FLOTILLA_SIM_FROM} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2 --coverage)

@@ -106,6 +106,12 @@ bool Movers::EnoughNodes() const {
 }
 
 bool Movers::AnyPartition(v1::PartitionRef* ref) {
+  if (!world_.other_partitions.empty() && !random_.OneIn(4)) {
+    const auto& [topic_id, partition] = world_.other_partitions[random_.Below(world_.other_partitions.size())];
+    ref->mutable_topic()->set_topic_id(topic_id);
+    ref->set_partition(partition);
+    return true;
+  }
   const std::vector<TopicFacts*> topics = world_.ledger().LiveTopics();
   if (topics.empty()) return false;
   const TopicFacts& topic = *topics[random_.Below(topics.size())];

@@ -3,12 +3,14 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "tests/sim/broker/access_clients.h"
 #include "tests/sim/broker/classic_members.h"
+#include "tests/sim/broker/commit_clients.h"
 #include "tests/sim/broker/compacted_topic_client.h"
 #include "tests/sim/broker/end_check.h"
 #include "tests/sim/broker/group_workers.h"
@@ -20,6 +22,8 @@
 #include "tests/sim/broker/operators.h"
 #include "tests/sim/broker/readers.h"
 #include "tests/sim/broker/rescuers.h"
+#include "tests/sim/broker/transaction_auditor.h"
+#include "tests/sim/broker/transactional_producer.h"
 #include "tests/sim/broker/upgraders.h"
 #include "tests/sim/broker/world.h"
 
@@ -77,6 +81,7 @@ class Simulation {
     add(path_clients, [this] { return std::make_unique<Locker>(world_, lock_); });
     add(path_clients, [this] { return std::make_unique<KeyUser>(world_, keys_); });
     add(path_clients, [this] { return std::make_unique<KeyWatcher>(world_, keys_); });
+    if (swarm.transaction_clients != 0) AddTransactionClients(swarm.transaction_clients);
   }
 
   void Run() {
@@ -96,6 +101,18 @@ class Simulation {
   World& world() { return world_; }
 
  private:
+  void AddTransactionClients(uint32_t count) {
+    using Role = TransactionalProducer::Role;
+    clients_.push_back(std::make_unique<TransactionAuditor>(world_, transactions_));
+    clients_.push_back(std::make_unique<TransactionalProducer>(world_, transactions_, Role::kCopiesInput));
+    clients_.push_back(std::make_unique<CommitWorker>(world_, transactions_));
+    for (uint32_t i = 0; i < count; ++i) {
+      clients_.push_back(std::make_unique<AtomicWriter>(world_, transactions_));
+      clients_.push_back(std::make_unique<TransactionalProducer>(world_, transactions_, Role::kWritesInput));
+      clients_.push_back(std::make_unique<CommitWorker>(world_, transactions_));
+    }
+  }
+
   void Phase(const char* what) {
     world_.trace().Mark(Event::kPhase, NodeId{});
     world_.trace().Story(NodeId{}, "---- ", what);
@@ -206,6 +223,15 @@ class Simulation {
 
   // All replicas of a partition begin at the same offset, whoever decided that, and when.
   void CheckStarts() {
+    // A session may time out just now. Its coordinator then trims its log, and the followers learn of that a moment later.
+    if (!DifferentStarts().empty()) RunUntil(world_.now() + kAgreedAfter, [this] { return DifferentStarts().empty(); });
+    const std::string difference = DifferentStarts();
+    if (!difference.empty()) world_.verdict().Violated("all replicas begin at the same offset", difference);
+  }
+
+  // Empty: there are none.
+  std::string DifferentStarts() {
+    std::ostringstream difference;
     const metadata::Image& image = *world_.moves().newest();
     image.groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {
       std::map<Offset, Place> starts;
@@ -216,10 +242,10 @@ class Simulation {
         if (core != nullptr && here->fault().ok() && core->leader().valid()) starts.emplace(here->log_start(), machine->place());
       }
       if (starts.size() <= 1) return;
-      world_.verdict().Violated("all replicas begin at the same offset", "group ", group, " begins at ", starts.begin()->first,
-                                " on machine ", starts.begin()->second, " and at ", starts.rbegin()->first, " on machine ",
-                                starts.rbegin()->second);
+      difference << "group " << group << " begins at " << starts.begin()->first << " on machine " << starts.begin()->second << " and at "
+                 << starts.rbegin()->first << " on machine " << starts.rbegin()->second << "; ";
     });
+    return difference.str();
   }
 
   // Everywhere the same metadata, and nothing on its way to a disk.
@@ -291,6 +317,7 @@ class Simulation {
   ClassicFacts classic_;
   LockFacts lock_;
   KeyFacts keys_;
+  TransactionFacts transactions_{world_.verdict()};
   Nemesis nemesis_;
   std::vector<std::unique_ptr<Client>> clients_;
 };

@@ -120,15 +120,28 @@ void MakeDisaster(Random& random, Swarm* swarm) {
 }
 
 // Cleaned again and again, in steps that many things can come between. Draws nothing, so that the rest of a run stays what it is.
-void MakeTables(uint64_t seed, Swarm* swarm) {
-  swarm->group_workers = 0;
-  swarm->compacted_topic_clients = static_cast<uint32_t>(1 + seed % 2);
+void MakeCompaction(uint64_t seed, Swarm* swarm) {
   swarm->partition.compaction_bytes = seed % 3 == 0 ? 1 : seed % 3 == 1 ? 500 : 5000;
   swarm->partition.compaction_step_records = 1 + seed % 7;
   swarm->partition.compaction_pause_ms = seed % 5 == 0 ? 60'000 : 1000;
   swarm->partition.compacted_entry_bytes = 1 + seed % 11 * 100;
   swarm->partition.offset_map_offsets_max = 2 + seed % 13;
   if (seed % 4 != 0) swarm->partition.segment_bytes = 1 + seed % 17 * 200;
+}
+
+void MakeTables(uint64_t seed, Swarm* swarm) {
+  swarm->group_workers = 0;
+  swarm->compacted_topic_clients = static_cast<uint32_t>(1 + seed % 2);
+  MakeCompaction(seed, swarm);
+}
+
+// Few other clients, so that a run stays short.
+void MakeTransactions(Random& random, Swarm* swarm) {
+  swarm->transaction_clients = static_cast<uint32_t>(random.Between(1, 2));
+  swarm->lock_log.bytes = OneOf<size_t>(random, {500, 5000, swarm->lock_log.bytes});
+  swarm->group_workers = swarm->partition_producers = swarm->topic_producers = swarm->subscribers = 0;
+  swarm->plain_producers = swarm->fetchers = 1;
+  MakeCompaction(swarm->seed, swarm);
 }
 
 // Clocks jump on one machine alone then (Nemesis): the majority is right.
@@ -185,7 +198,8 @@ Swarm MakeSwarm(uint64_t seed) {
   if (random.OneIn(2)) MakeMoves(random, &swarm);
   MakeDisks(random, &swarm);
   if (random.OneIn(4)) MakeUpgrades(random, &swarm);
-  if (random.OneIn(swarm.moves ? 8 : 4)) MakeDisaster(random, &swarm);
+  const bool transactions = seed >= Swarm::kSeedsWithTransactions && seed < Swarm::kSeedsWithTransactionsEnd;
+  if (!transactions && random.OneIn(swarm.moves ? 8 : 4)) MakeDisaster(random, &swarm);
   if (random.OneIn(3)) swarm.operations.look_often = OneOf<Time>(random, {100 * kMillisecond, kSecond});
   // Whatever has one copy for a while must not lose it.
   if (seed >= Swarm::kSeedsWithGroups && swarm.moves && !loses && swarm.lost_disks == 0) {
@@ -199,6 +213,10 @@ Swarm MakeSwarm(uint64_t seed) {
     swarm.group_workers = 0;
     swarm.classic_members = static_cast<uint32_t>(random.Between(2, 5));
     swarm.lock_log.bytes = OneOf<size_t>(random, {500, 5000, swarm.lock_log.bytes});
+    return swarm;
+  }
+  if (transactions) {
+    MakeTransactions(random, &swarm);
     return swarm;
   }
   if (seed >= Swarm::kSeedsWithRetention) MakeRetention(random, &swarm);

@@ -120,6 +120,10 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithClassicGroups = 60'000'000;
   static constexpr uint64_t kSeedsWithClassicGroupsEnd = 70'000'000;
   uint32_t classic_members = 0;
+  // These seeds have clients of transactions, and never lose a majority.
+  static constexpr uint64_t kSeedsWithTransactions = 70'000'000;
+  static constexpr uint64_t kSeedsWithTransactionsEnd = 80'000'000;
+  uint32_t transaction_clients = 0;  // of each kind
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
   bool single_replicas = true;  // topics without redundancy, too

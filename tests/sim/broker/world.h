@@ -52,6 +52,8 @@ class World final : private MachineOwner, private PeerDirectory {
   // The machine whose disk stays slow although all is healed, if it is one alone.
   Machine* sick = nullptr;
   bool cluster_made = false;
+  // Partitions outside the ledger that operators move, too.
+  std::vector<PartitionName> other_partitions;
   // Nodes that lost their disks: they never come back.
   std::set<NodeId> ghosts;
   bool IsGhost(NodeId node) const { return ghosts.contains(node); }
