@@ -12,6 +12,7 @@ work=$top/build/mutants
 jobs=${CMAKE_BUILD_PARALLEL_LEVEL:-$(nproc)}
 sim_seeds=${MUTANT_SIM_SEEDS:-1..400}
 broker_seeds=${MUTANT_BROKER_SEEDS:-1..1000}
+transaction_seeds=${MUTANT_TRANSACTION_SEEDS:-70000001..70000300}
 limit_seconds=${MUTANT_LIMIT_SECONDS:-240}
 
 field() { sed -n "s/^$1: *//p" "$2" | head -n 1; }
@@ -57,14 +58,16 @@ build() { # target...
 run_test_program() { # name argument...
   timeout "$limit_seconds" "$(find "$work/tree/tests" -name "$1" -type f -perm -u+x)" --gtest_brief=1 --gtest_fail_fast "${@:2}"
 }
+run_broker_sim() { # seeds
+  timeout "$limit_seconds" "$work/tree/tests/sim/broker/flotilla-broker-sim" --seeds "$1" --jobs "$jobs" --failures 1 --shrink 0
+}
 # Each probe is a program of the tests; it finds the bug by failing. Usage: probe NAME LOG
 probe() {
   case $1 in
     scenarios) timeout "$limit_seconds" "$work/tree/tests/raft/raft_scenarios" --gtest_brief=1 ;;
     sim) timeout "$limit_seconds" "$work/tree/tests/sim/flotilla-sim" --seeds "$sim_seeds" --jobs "$jobs" --failures 1 --shrink 0 ;;
-    brokersim)
-      timeout "$limit_seconds" "$work/tree/tests/sim/broker/flotilla-broker-sim" --seeds "$broker_seeds" --jobs "$jobs" --failures 1 --shrink 0
-      ;;
+    brokersim) run_broker_sim "$broker_seeds" ;;
+    transactionsim) run_broker_sim "$transaction_seeds" ;;
     *:*)
       local suites=${1#*:}
       run_test_program "${1%:*}" "--gtest_filter=*${suites//,/.*:*}.*"
@@ -77,7 +80,7 @@ targets_of() { # probe...
     case $one in
       scenarios) echo raft_scenarios ;;
       sim) echo flotilla-sim ;;
-      brokersim) echo flotilla-broker-sim ;;
+      brokersim | transactionsim) echo flotilla-broker-sim ;;
       *) echo "${one%:*}" ;;
     esac
   done
