@@ -17,7 +17,7 @@ storage::StateWrite CursorRow(const KeyCursor& cursor) {
   std::string out;
   AppendLittle<uint64_t>(cursor.next.value(), &out);
   AppendLittle<int64_t>(cursor.since_ms, &out);
-  return {.kind = storage::StateWrite::Kind::kPut, .key = std::string(kCursorRow), .value = Bytes(std::move(out))};
+  return {.kind = storage::StateWrite::Kind::kPut, .key = std::string(kCursorRow), .value = Bytes::Copy(out)};
 }
 
 std::string EncodeMark(uint64_t opening, uint64_t number) {
