@@ -262,7 +262,8 @@ func (x *CommitRequest) GetSequence() int64 {
 type CommitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True: the records and the offsets are committed. False: this call committed nothing, because the member has lost a
-	// partition, or an offset has moved since the poll. Poll again.
+	// partition, or an offset has moved since the poll. Poll again. False is also the answer to a repeat that the group no
+	// longer remembers (see `deduplicated`), and a node repeats a call when the coordinator fails.
 	Committed bool `protobuf:"varint,1,opt,name=committed,proto3" json:"committed,omitempty"`
 	// The committed transaction. 0: not committed, or there were no `writes`.
 	TransactionId int64 `protobuf:"varint,2,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
