@@ -42,7 +42,7 @@ struct Starts {
 client::Error WrongFrom(const std::string& part) {
   return client::Error(
       client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever,
-      "--from is '" + part + "'; use start, end, an offset, or -N for the last N records; or PARTITION:OFFSET,... to resume");
+      "--from is '" + part + "'; use start, end, an offset, or -N for the last N offsets; or PARTITION:OFFSET,... to resume");
 }
 
 template <typename Number>
@@ -147,7 +147,9 @@ int Consume(Session& session, const ConsumeOptions& options) {
       const client::Error timeout(client::ErrorCode::kDeadlineExceeded, client::reasons::kNoLeader, client::Retry::kSafe,
                                   "no record came within --timeout, and the end is not reached; a partition may have no leader, "
                                   "or an open transaction (see `flotilla transaction list`)");
-      const int code = session.Fail(WithLeaderlessPartitions(session, timeout, options.topic));
+      const bool uncommitted = options.isolation == client::IsolationLevel::kReadUncommitted;
+      const client::Error cause = uncommitted ? timeout : WithOpenTransaction(session, timeout, options.topic, partitions);
+      const int code = session.Fail(WithLeaderlessPartitions(session, cause, options.topic));
       return records > 0 ? kExitPartial : code;
     }
     switch (event->kind) {
@@ -186,7 +188,7 @@ void AddConsumeCommand(Command app, Session& session) {
                                 .Repeatable();
   const Option from = command.AddOption(
       "--from", options->from,
-      "Where to start: start, end, an offset, -N for the last N records of each partition, or offsets by partition as in 0:17,1:3,start");
+      "Where to start: start, end, an offset, -N for the last N offsets of each partition, or offsets by partition as in 0:17,1:3,start");
   command
       .AddOption("--from-time", options->from_time,
                  "Start at a timestamp: 2026-01-31T12:00:00Z, Unix milliseconds, or -10m; default: use --from")

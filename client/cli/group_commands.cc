@@ -16,6 +16,7 @@
 #include "client/cli/text.h"
 #include "client/cli/transaction_text.h"
 #include "flotilla/v1/group.pb.h"
+#include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::cli {
 namespace {
@@ -80,13 +81,31 @@ void ReportBlockingRecord(Session& session, const std::string& group, const v1::
               "; to inspect and skip it: flotilla group skip " + NameText(group) + " " + GroupPartitionText(partition));
 }
 
-void ReportTransactions(Session& session, const v1::GroupPartition& partition) {
+// "transaction 4096 (transactional id shop), open for 3m00s". Only the number if the transaction cannot be described.
+std::string PendingTransactionText(Session& session, int64_t id) {
+  v1::GetTransactionRequest request;
+  request.set_transaction_id(id);
+  v1::GetTransactionResponse response;
+  const client::Error error =
+      session.Call("/flotilla.v1.TransactionService/GetTransaction", request, &response, {.timeout = std::chrono::seconds(2)});
+  if (!error.ok()) return "transaction " + std::to_string(id);
+  const v1::TransactionDescription& found = response.transaction();
+  v1::OpenTransaction open;
+  open.set_transaction_id(id);
+  open.set_transactional_id(found.transactional_id());
+  open.set_user(found.user());
+  return TransactionAndOwnerText(open) + ", open for " + SpanText(std::max<int64_t>(0, SystemClock().WallMillis() - found.start_time_ms()));
+}
+
+// `described` caches PendingTransactionText, because one transaction usually has pending offsets for many partitions.
+void ReportTransactions(Session& session, const v1::GroupPartition& partition, std::map<int64_t, std::string>& described) {
   if (partition.has_oldest_open_transaction()) {
     session.Say(GroupPartitionText(partition) + ": " + HeldBackText(partition.oldest_open_transaction(), SystemClock().WallMillis()));
   }
   if (partition.has_pending_offset()) {
-    session.Say(GroupPartitionText(partition) + ": pending offset " + std::to_string(partition.pending_offset()) + " of transaction " +
-                std::to_string(partition.pending_transaction_id()));
+    std::string& transaction = described[partition.pending_transaction_id()];
+    if (transaction.empty()) transaction = PendingTransactionText(session, partition.pending_transaction_id());
+    session.Say(GroupPartitionText(partition) + ": pending offset " + std::to_string(partition.pending_offset()) + " of " + transaction);
   }
 }
 
@@ -125,9 +144,10 @@ void PrintPartitions(Session& session, const v1::GetGroupResponse& group) {
   }
   table.Print(session.out());
   ReportUnknownLag(session, group);
+  std::map<int64_t, std::string> described;
   for (const v1::GroupPartition& partition : group.partitions()) {
     ReportBlockingRecord(session, group.group(), partition);
-    ReportTransactions(session, partition);
+    ReportTransactions(session, partition, described);
   }
 }
 

@@ -31,6 +31,25 @@ void WarnIfStartIsIgnored(Session& session, const GroupConsumeOptions& options) 
               " has committed offsets; flotilla group reset changes them");
 }
 
+// A partition with a pending offset is withheld from its next owner until the transaction ends.
+std::string WhyNothingIsAssigned(Session& session, const GroupConsumeOptions& options) {
+  const std::string others = "other members of group " + options.group;
+  v1::GetGroupRequest request;
+  request.set_group(options.group);
+  v1::GetGroupResponse group;
+  if (!session.Call("/flotilla.v1.GroupService/GetGroup", request, &group, {.timeout = kOffsetsCheckTimeout}).ok()) {
+    return others + " may have them all, or a transaction may have pending offsets";
+  }
+  for (const v1::GroupPartition& partition : group.partitions()) {
+    if (partition.topic().name() != options.topic || !partition.has_pending_offset()) continue;
+    const std::string id = std::to_string(partition.pending_transaction_id());
+    return (group.members_size() > 1 ? others + " have them, or " : std::string()) + options.topic + "/" +
+           std::to_string(partition.partition()) + " waits for transaction " + id +
+           ", which has a pending offset for it; see `flotilla transaction describe --id " + id + "`";
+  }
+  return others + " have them all";
+}
+
 // A self-fetching member that stores the offsets of what the reader has taken.
 class PrintingMember {
  public:
@@ -88,7 +107,7 @@ class PrintingMember {
       if (!next->topic.empty()) {
         Print(*next);
       } else if (options_.until_end && SystemClock().Now() - progress_at_ > session_.timeout()) {
-        return EndNotReached(options_, !consumer_->Places().empty());
+        return EndNotReached(session_, options_, !consumer_->Places().empty());
       }
     }
     return {};
@@ -182,12 +201,15 @@ void GiveReaderGrace(Session& session, TrackedOutput& output, const std::functio
   }
 }
 
-client::Error EndNotReached(const GroupConsumeOptions& options, bool has_partitions) {
-  const std::string why = has_partitions
-                              ? "no record came within --timeout, and the end is not reached; a partition may have no leader, "
-                                "or an open transaction (see `flotilla transaction list`)"
-                              : "no partition was assigned within --timeout; other members of group " + options.group + " have them all";
-  return client::Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kDeadlineExceeded, client::Retry::kSafe, why);
+client::Error EndNotReached(Session& session, const GroupConsumeOptions& options, bool has_partitions) {
+  const auto timeout = [](const std::string& why) {
+    return client::Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kDeadlineExceeded, client::Retry::kSafe, why);
+  };
+  if (!has_partitions) return timeout("no partition was assigned within --timeout; " + WhyNothingIsAssigned(session, options));
+  return WithOpenTransaction(session,
+                             timeout("no record came within --timeout, and the end is not reached; a partition may have no leader, "
+                                     "or an open transaction (see `flotilla transaction list`)"),
+                             options.topic, {});
 }
 
 int ConsumeInGroup(Session& session, const GroupConsumeOptions& options) {

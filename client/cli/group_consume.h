@@ -45,6 +45,6 @@ client::Error ReaderTimedOut();
 // After an interrupt or an error: gives a reader that is still there a second to empty the pipe.
 void GiveReaderGrace(Session& session, TrackedOutput& output, const std::function<void()>& take_offsets);
 // With --until-end, after --timeout without progress.
-client::Error EndNotReached(const GroupConsumeOptions& options, bool has_partitions);
+client::Error EndNotReached(Session& session, const GroupConsumeOptions& options, bool has_partitions);
 
 }  // namespace flotilla::cli

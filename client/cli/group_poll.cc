@@ -159,7 +159,7 @@ class PollingMember {
       behind |= std::max(partition.offset(), ends.log_start_offset()) < ends.high_watermark();
     }
     if (has_partitions && !behind) return true;
-    if (timed_out) return EndNotReached(options_, has_partitions);
+    if (timed_out) return EndNotReached(session_, options_, has_partitions);
     return false;
   }
 

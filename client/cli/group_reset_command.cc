@@ -43,7 +43,7 @@ client::Result<v1::StartPosition> PositionOf(const ResetOptions& options) {
     const auto [rest, error] = std::from_chars(options.to.data(), end, number);
     if (options.to.empty()) return GroupUsage("give the target of the reset: --to, --to-time or --to-group");
     if (error != std::errc() || rest != end) {
-      return GroupUsage("--to is '" + options.to + "'; use start, end, an offset, or -N for the last N records; for a time, --to-time");
+      return GroupUsage("--to is '" + options.to + "'; use start, end, an offset, or -N for the last N offsets; for a time, --to-time");
     }
     if (options.to.front() == '-') {
       position.set_last_records(-number);
@@ -166,7 +166,7 @@ void AddGroupResetCommand(Command group, Session& session) {
   command.AddOption("GROUP", options->group, "Consumer group name").Required();
   command.AddOption("--topic", options->topic, "Reset only this TOPIC or TOPIC/PARTITION; default: all topics of the group");
   const Option to = command.AddOption("--to", options->to,
-                                      "Reset to earliest (start), latest (end), -N for the last N records, or an offset of one partition; "
+                                      "Reset to earliest (start), latest (end), -N for the last N offsets, or an offset of one partition; "
                                       "default: use --to-time or --to-group");
   const Option time = command.AddOption(
       "--to-time", options->to_time,

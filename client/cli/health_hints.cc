@@ -1,6 +1,9 @@
 #include "client/cli/health_hints.h"
 
+#include <algorithm>
+
 #include "client/cli/admin_text.h"
+#include "client/cli/transaction_text.h"
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 
@@ -9,6 +12,7 @@ namespace {
 
 constexpr Duration kHealthTimeout = std::chrono::seconds(2);
 constexpr int kHealthProblemsMax = 5;
+constexpr int kInspectedPartitionsMax = 1000;  // the largest page
 
 }  // namespace
 
@@ -48,6 +52,25 @@ client::Error WithLeaderlessPartitions(Session& session, const client::Error& er
   }
   if (!leaderless.next_page_token().empty()) names += " and more";
   return error.Prefixed("no leader for " + names + " (see `flotilla cluster health`)");
+}
+
+client::Error WithOpenTransaction(Session& session, const client::Error& timeout, const std::string& topic,
+                                  const std::vector<int32_t>& partitions) {
+  v1::ListPartitionsRequest request;
+  request.mutable_topic()->set_name(topic);
+  request.set_page_size(kInspectedPartitionsMax);
+  v1::ListPartitionsResponse listed;
+  if (!session.Call("/flotilla.v1.AdminService/ListPartitions", request, &listed, {.timeout = kHealthTimeout}).ok()) return timeout;
+  for (const v1::PartitionDetails& details : listed.partitions()) {
+    const int32_t number = details.partition().partition();
+    const bool is_read = partitions.empty() || std::find(partitions.begin(), partitions.end(), number) != partitions.end();
+    if (!is_read || !details.has_oldest_open_transaction()) continue;
+    return client::Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kDeadlineExceeded, client::Retry::kSafe,
+                         "the end is not reached within --timeout; " + topic + "/" + std::to_string(number) + ": " +
+                             HeldBackText(details.oldest_open_transaction(), SystemClock().WallMillis()) +
+                             "; see `flotilla transaction list --topic " + topic + "`");
+  }
+  return timeout;
 }
 
 }  // namespace flotilla::cli

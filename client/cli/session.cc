@@ -57,6 +57,11 @@ std::string HintFor(const client::Error& error) {
   if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists succeeds if the topic exists";
   if (reason == client::reasons::kDeadlineExceeded && !names_command) return "increase --timeout";
   if (reason == client::reasons::kNoLeader) return "flotilla partition list --leaderless; flotilla cluster health";
+  if (reason == "TRANSACTION_NOT_FOUND") {
+    const std::string name = error.Metadata("transactional_id").value_or("");
+    const bool is_number = !name.empty() && name.find_first_not_of("0123456789") == std::string::npos;
+    if (is_number) return "for a number from the ID column of the list, use --id " + name;
+  }
   if (reason == "NOT_ENOUGH_NODES" || reason == "NODE_NOT_FOUND") return "flotilla node list";
   if (reason == "QUORUM_AT_RISK") return "flotilla cluster health; start the nodes that are dead";
   if (reason == "NODE_ALIVE") return "flotilla node decommission moves a live node's replicas first";

@@ -182,7 +182,9 @@ class GroupTransactionsTest(ClusterTest):
         self.assert_written(self.client.write(self.topic, b"0"))
         token = self.poll_records(transactional=True).token
         self.call("ResetOffsets", position={"point": "START_POINT_EARLIEST"}, force=True)
-        self.assertFalse(self.transactions("Commit", group=self.group, member="a", done=token).committed)
+        rejected = self.transactions("Commit", group=self.group, member="a", done=token)
+        self.assertFalse(rejected.committed)
+        self.assertIn(f'partition 0 of topic "{self.topic[:64]}"', rejected.message)
         token = self.poll_records(done=token, transactional=True).token
         self.assertTrue(self.transactions("Commit", group=self.group, member="a", done=token).committed)
         self.assertEqual(self.offsets(), ([(1, b"")], []))

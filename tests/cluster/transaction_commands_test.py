@@ -40,7 +40,10 @@ class TransactionCommandsTest(CommandLineScene):
         self.assertIn(held_back, self.flotilla("topic", "describe", self.topic).stdout)
         stuck = self.flotilla("--timeout", "5s", "consume", self.topic, "--until-end", code=8)
         self.assertEqual(stuck.stdout, "before\n")
-        self.assertIn("flotilla transaction list", stuck.stderr)
+        self.assertIn(f"{self.topic}/0: last stable offset 1, held back by transaction {number} ", stuck.stderr)
+        self.assertIn(f"`flotilla transaction list --topic {self.topic}` [DEADLINE_EXCEEDED]", stuck.stderr)
+        self.assertNotIn("leader", stuck.stderr)
+        self.assertIn(f"use --id {number}", self.flotilla("transaction", "describe", number, code=4).stderr)
 
         self.assertIn("--yes", self.flotilla("transaction", "abort", self.topic, code=2).stderr)
         self.flotilla("transaction", "abort", "--id", number, "--dry-run")
@@ -61,7 +64,16 @@ class TransactionCommandsTest(CommandLineScene):
             groups.CommitOffsets(group_pb2.CommitOffsetsRequest(group=self.topic, offsets=offsets, transaction_id=within), TIMEOUT_S)
         said = self.flotilla("group", "describe", self.topic).stderr
         self.assertIn(f"{self.topic}/0: last stable offset 1, held back by transaction {number} ", said)
-        self.assertIn(f"{self.topic}/0: pending offset 1 of transaction {number}", said)
+        self.assertIn(f"{self.topic}/0: pending offset 1 of transaction {number} (transactional id {self.topic}), open for ", said)
+
+    def test_consume_names_the_transaction_whose_pending_offset_withholds_the_partition(self):
+        number = self.open_transaction()
+        offsets = [{"topic": {"name": self.topic}, "partition": 0, "offset": 1}]
+        request = group_pb2.CommitOffsetsRequest(group=self.topic, offsets=offsets, transaction_id=int(number))
+        group_pb2_grpc.GroupServiceStub(self.client.channel).CommitOffsets(request, TIMEOUT_S)
+        said = self.flotilla("--timeout", "3s", "consume", self.topic, "--until-end", "--group", self.topic, code=7).stderr
+        self.assertIn(f"{self.topic}/0 waits for transaction {number}, which has a pending offset", said)
+        self.assertNotIn("other members", said)
 
     def test_read_uncommitted_and_stale_reads_do_not_wait(self):
         self.open_transaction(cleanup="compact")
@@ -79,6 +91,7 @@ class TransactionCommandsTest(CommandLineScene):
             (2, "only committed", "consume", "orders", "--group", "billing", "--isolation", "read-uncommitted"),
             (2, "read-committed", "consume", "orders", "--isolation", "read_committed"),
             (4, "unknown-name", "transaction", "describe", "unknown-name"),
+            (4, "no permission", "transaction", "describe", "--id", "1"),
         ):
             self.assertIn(hint, self.flotilla(*arguments, code=code).stderr)
 

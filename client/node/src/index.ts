@@ -7,7 +7,7 @@ import { Brokers, type ConnectOptions } from "./brokers";
 import { makeCalls } from "./calls";
 import { CompactedTopic } from "./compacted";
 import { type ConsumeOptions, Consumer } from "./consumer";
-import { FlotillaError } from "./errors";
+import { FlotillaError, invalid } from "./errors";
 import type * as messages from "./generated";
 import { type ElectOptions, type HeldLock, hold, type LockOptions } from "./lock";
 import { warnOfUnknownOptions } from "./options";
@@ -85,6 +85,7 @@ class Client {
    */
   async transact(body: (transaction: Transaction) => unknown, options: TransactOptions = {}): Promise<void> {
     warnOfUnknownOptions("transact", options);
+    if (options.transactionalId === "") throw invalid("transactionalId is empty; give a name, or omit it for a generated one");
     await this.atomicWriter.commit(await Transaction.collectWrites(body), options.transactionalId);
   }
 

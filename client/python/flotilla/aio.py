@@ -22,7 +22,7 @@ from flotilla.errors import Error
 from flotilla.lock import Lock
 from flotilla.producer import Producer
 from flotilla.records import Record, RecordMetadata
-from flotilla.transaction import Transaction
+from flotilla.transaction import Transaction, check_transactional_id
 
 __all__ = ["AsyncClient", "AsyncCompactedTopic", "AsyncConsumer", "AsyncProcessor", "AsyncProducer", "AsyncReader", "connect"]
 
@@ -71,6 +71,7 @@ class AsyncClient:
     @contextlib.asynccontextmanager
     async def transaction(self, transactional_id: str | None = None) -> AsyncIterator[Transaction]:
         """The end of the `async with` commits. If the task is cancelled during the commit, the outcome is unknown."""
+        check_transactional_id(transactional_id)
         transaction = Transaction()
         try:
             yield transaction

@@ -24,7 +24,7 @@ from flotilla.processor import Processor
 from flotilla.producer import Producer
 from flotilla.reader import Reader
 from flotilla.source import RecordSource
-from flotilla.transaction import AtomicWriter, Transaction
+from flotilla.transaction import AtomicWriter, Transaction, check_transactional_id
 from flotilla.transport import Transport
 from flotilla.v1 import admin_pb2, admin_pb2_grpc, coordination_pb2
 
@@ -243,6 +243,7 @@ class Client:
 
         transactional_id  only one caller may use it at a time. Default: a generated one with the prefix "atomic-"
         """
+        check_transactional_id(transactional_id)
         transaction = Transaction()
         try:
             yield transaction

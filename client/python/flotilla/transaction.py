@@ -83,6 +83,11 @@ class Transaction:
         return list(requests.values())
 
 
+def check_transactional_id(transactional_id: str | None) -> None:
+    if transactional_id == "":
+        raise ValueError("transactional_id is empty; give a name, or None for a generated one")
+
+
 class AtomicWriter:
     """Commits transactions without a group. A transactional id and a sequence make the retries idempotent. Any thread may use it."""
 

@@ -2,6 +2,7 @@
 
 #include <glog/logging.h>
 
+#include <string>
 #include <vector>
 
 #include "server/broker/groups/group_access.h"
@@ -24,6 +25,20 @@ Status EndedDuringEnlistment(TransactionId id, TransactionOutcome outcome) {
                 "transaction " + std::to_string(id.value()) + " was " + word + " before these offsets arrived; they were not committed")
       .With("transaction_id", id.value())
       .With("outcome", word);
+}
+
+// A group knows its topics only by id. A deleted topic has no name, and keeps its id in the message.
+groups::TokenVerdict WithTopicName(groups::TokenVerdict verdict, const MemberContext& member, const groups::PollToken& token) {
+  if (verdict.kind != groups::TokenVerdict::Kind::kOutdated) return verdict;
+  for (const auto& [partition, position] : token.offsets) {
+    const std::string id = partition.topic.ToString();
+    const size_t at = verdict.why.find(id);
+    const metadata::Topic* topic = member.image().FindTopic(partition.topic);
+    if (at == std::string::npos || topic == nullptr) continue;
+    verdict.why = verdict.why.substr(0, at) + Quoted(topic->name) + verdict.why.substr(at + id.size());
+    break;
+  }
+  return verdict;
 }
 
 }  // namespace
@@ -54,7 +69,7 @@ Result<groups::TokenVerdict> GroupParticipant::CheckToken(Coordinator& coordinat
     FLOTILLA_RETURN_IF_ERROR(AuthorizePartition(member_, commit.principal, partition));
   }
   const groups::Group* group = FindCurrentGroup(coordinators_, coordinator, commit.group);
-  if (group != nullptr) return group->CheckToken(commit.member, commit.token);
+  if (group != nullptr) return WithTopicName(group->CheckToken(commit.member, commit.token), member_, commit.token);
   return groups::TokenVerdict{.kind = groups::TokenVerdict::Kind::kOutdated, .why = "there is no consumer group " + Quoted(commit.group)};
 }
 

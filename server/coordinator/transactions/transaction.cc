@@ -71,7 +71,7 @@ Status TransactionEnded(TransactionId id) {
 }
 
 Status TransactionNotFound(std::string_view transactional_id, TransactionId id) {
-  const std::string advice = "; `flotilla transaction list --all` lists the known ones";
+  const std::string advice = ", or the caller has no permission to describe it; `flotilla transaction list --all` lists the known ones";
   const std::string name = "transactional id " + Quoted(transactional_id);
   if (id == TransactionId{}) {
     return Refuse(Refusal::kTransactionNotFound, name + " is not known or has no transaction" + advice)

@@ -63,6 +63,10 @@ class PackageTest(ClusterTest):
         with self.connected.consume(self.topic, "reader") as consumer:
             return [record.value.decode() for record in itertools.islice(consumer, count)]
 
+    def test_an_empty_transactional_id_is_refused(self):
+        with self.assertRaisesRegex(ValueError, "transactional_id is empty"), self.connected.transaction(transactional_id=""):
+            self.fail("the body ran")
+
     def test_records_of_100_threads_are_there_once_although_a_node_dies(self):
         self.create_topic(partitions=3)
         failures = []

@@ -112,6 +112,9 @@ public final class Flotilla implements AutoCloseable {
 
   /** As {@link #transact(Transaction.Body)}, with a transactional id that only one caller may use at a time. */
   public <E extends Exception> void transact(String transactionalId, Transaction.Body<E> body) throws E {
+    if (transactionalId.isEmpty()) {
+      throw new IllegalArgumentException("transactionalId is empty; give a name, or omit it for a generated one");
+    }
     atomicWriter.commit(transactionalId, Transaction.collectWrites(body));
   }
 
