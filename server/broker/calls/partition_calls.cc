@@ -153,7 +153,7 @@ void PartitionCalls::AnswerWithOwners(uint64_t id, v1::ListPartitionsResponse re
   for (v1::PartitionDetails& details : *shared->mutable_partitions()) {
     if (details.has_oldest_open_transaction()) open.push_back(details.mutable_oldest_open_transaction());
   }
-  AddTransactionOwners(member_, *caller, std::move(open), [this, id, shared] { member_.board.Answer(id, *shared); });
+  AddTransactionOwners(member_, *caller, open, [this, id, shared] { member_.board.Answer(id, *shared); });
 }
 
 v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, const metadata::Partition& partition,

@@ -43,7 +43,7 @@ v1::OpenTransaction DescribeOpenTransaction(const partition::OpenTransaction& op
   return described;
 }
 
-void AddTransactionOwners(const MemberContext& member, const Caller& caller, std::vector<v1::OpenTransaction*> open,
+void AddTransactionOwners(const MemberContext& member, const Caller& caller, const std::vector<v1::OpenTransaction*>& open,
                           std::function<void()> done) {
   if (open.empty()) return done();
   const auto lookups = std::make_shared<OwnerLookups>();

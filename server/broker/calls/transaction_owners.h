@@ -14,7 +14,7 @@ v1::OpenTransaction DescribeOpenTransaction(const partition::OpenTransaction& op
 
 // Calls GetTransaction as `caller`, once per id, and fills in the transactional id, the group and the user. Leaves them empty on an error,
 // or after limits::kDescribeTimeout. Calls `done` once, at once if `open` is empty. The messages live until then.
-void AddTransactionOwners(const MemberContext& member, const Caller& caller, std::vector<v1::OpenTransaction*> open,
+void AddTransactionOwners(const MemberContext& member, const Caller& caller, const std::vector<v1::OpenTransaction*>& open,
                           std::function<void()> done);
 
 }  // namespace flotilla::broker

@@ -382,7 +382,7 @@ void GroupCalls::AnswerWithLag(uint64_t id, const v1::GetGroupResponse& descript
     if (const auto at = found.find(PartitionIdOf(row)); at != found.end()) FillLag(at->second, wall_ms, &row);
     if (row.has_oldest_open_transaction()) open.push_back(row.mutable_oldest_open_transaction());
   }
-  AddTransactionOwners(member_, Caller(*caller), std::move(open), [this, id, response] { member_.board.Answer(id, *response); });
+  AddTransactionOwners(member_, Caller(*caller), open, [this, id, response] { member_.board.Answer(id, *response); });
 }
 
 void GroupCalls::ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request) {

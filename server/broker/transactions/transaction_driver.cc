@@ -118,7 +118,7 @@ void TransactionDriver::Maintain(Coordinator& coordinator) {
   Load& load = Resume(coordinator);
   transactions::TransactionTable& table = coordinator.transactions();
   const metadata::Image& image = member_.image();
-  if (std::exchange(load.recoveries_checked_at, image.version) != image.version && image.survivals.size() != 0) {
+  if (std::exchange(load.recoveries_checked_at, image.version) != image.version && !image.survivals.empty()) {
     for (const auto& [deadline_ms, id] : std::vector(table.store().open().begin(), table.store().open().end())) {
       AbortIfRecovered(coordinator, id);
     }

@@ -17,6 +17,7 @@ class OpenTransactionReporterTest : public ::testing::Test {
   std::vector<uint64_t> DueAt(raft::Tick second, const std::vector<uint64_t>& open_ids) {
     time_.Advance(second);
     std::vector<OpenTransactionReporter::Open> open;
+    open.reserve(open_ids.size());
     for (const uint64_t id : open_ids) open.push_back({.group = GroupId{1}, .id = TransactionId{id}});
     std::vector<uint64_t> due;
     for (const OpenTransactionReporter::Open& transaction : reporter_.Due(open)) due.push_back(transaction.id.value());

@@ -145,11 +145,12 @@ TEST(TransactionMarkerTest, MarkersAreATagAndNineBytesEach) {
 }
 
 TEST(TransactionMarkerTest, MalformedMarkersAreRejected) {
-  const auto error = [](const char* bytes, size_t size) { return DecodeMarkers({bytes, size}).status().ToString(); };
-  EXPECT_THAT(error("\4", 1), HasSubstr("0 transaction markers"));
-  EXPECT_THAT(error("\4\5\0", 3), HasSubstr("3 bytes"));
-  EXPECT_THAT(error("\4\0\0\0\0\0\0\0\0\1", 10), HasSubstr("no transaction id"));
-  EXPECT_THAT(error("\4\5\0\0\0\0\0\0\0\3", 10), HasSubstr("the outcome 3"));
+  using namespace std::string_view_literals;
+  const auto error = [](std::string_view bytes) { return DecodeMarkers(bytes).status().ToString(); };
+  EXPECT_THAT(error("\4"sv), HasSubstr("0 transaction markers"));
+  EXPECT_THAT(error("\4\5\0"sv), HasSubstr("3 bytes"));
+  EXPECT_THAT(error("\4\0\0\0\0\0\0\0\0\1"sv), HasSubstr("no transaction id"));
+  EXPECT_THAT(error("\4\5\0\0\0\0\0\0\0\3"sv), HasSubstr("the outcome 3"));
 }
 
 TEST(TransactionalHeaderTest, ItHasVersionTwoAndEndsWithTheTransactionId) {
