@@ -95,7 +95,8 @@ class LeaderlessPartitionTest(GatewayScene):
         response = self.raw_connection().call(Api.Metadata, 0, array([string(self.topic)]))
         response.array(lambda: (response.int32(), response.string(), response.int32()))
         self.assertEqual((response.int32(), response.int16(), response.string()), (1, 0, self.topic))
-        _count, error, _index = response.int32(), response.int16(), response.int32()
+        count, error, index = response.int32(), response.int16(), response.int32()
+        self.assertEqual((count, index), (1, 0))
         return error, response.int32(), response.array(response.int32), response.array(response.int32)
 
     def test_metadata_reports_a_missing_leader_only_after_the_time_of_an_election(self):
