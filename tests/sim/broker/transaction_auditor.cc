@@ -100,6 +100,12 @@ void TransactionAuditor::StillMissing(std::string what) {
   if (!facts_.finished) Soon([this] { AwaitRecords(); });
 }
 
+// A call fails whenever it goes to a node that was removed. If the checks started over then, they would rarely all pass in a row.
+void TransactionAuditor::RepeatStep(std::string what, std::function<void()> step) {
+  missing_ = std::move(what);
+  if (!facts_.finished) Soon(std::move(step));
+}
+
 void TransactionAuditor::AwaitRecords() {
   if (!stopped_ || facts_.input_writers != 0) return StillMissing("a transactional writer has not finished");
   if (std::string record = ledger_.MissingRecord(); !record.empty()) return StillMissing(std::move(record));
@@ -111,7 +117,7 @@ void TransactionAuditor::AwaitGroup(const std::string& group) {
   request.set_group(group);
   Call<v1::GetOffsetsResponse>("GroupService/GetOffsets", request, [this, group](const auto& outcome, const auto& response) {
     if (!outcome.ok() && !Is(outcome, v1::ERROR_REASON_CONSUMER_GROUP_NOT_FOUND))
-      return StillMissing("GetOffsets fails: " + outcome.ToString());
+      return RepeatStep("GetOffsets fails: " + outcome.ToString(), std::bind_front(&TransactionAuditor::AwaitGroup, this, group));
     if (!response.pending().empty()) return StillMissing("group " + group + " has pending offsets");
     std::map<int32_t, int64_t> committed;
     for (const v1::GroupOffset& offset : response.offsets()) committed[offset.partition()] = offset.offset();
@@ -125,27 +131,30 @@ void TransactionAuditor::AwaitGroup(const std::string& group) {
   });
 }
 
-void TransactionAuditor::LookUpKeys(std::vector<std::string> keys) {
+void TransactionAuditor::LookUpKeys(const std::vector<std::string>& keys) {
   if (keys.empty()) return AwaitNoTransactions();
-  const std::string key = std::move(keys.back());
-  keys.pop_back();
-  Lookup(key, [this, keys](bool succeeded) { succeeded ? LookUpKeys(keys) : StillMissing("a transactional key cannot be looked up"); });
+  Lookup(keys.back(), [this, keys](bool succeeded) {
+    if (succeeded) return LookUpKeys({keys.begin(), keys.end() - 1});
+    RepeatStep("a transactional key cannot be looked up", std::bind_front(&TransactionAuditor::LookUpKeys, this, keys));
+  });
 }
 
 void TransactionAuditor::AwaitNoTransactions() {
-  Call<v1::ListTransactionsResponse>("TransactionService/ListTransactions", v1::ListTransactionsRequest(),
-                                     [this](const auto& outcome, const auto& response) {
-                                       if (!outcome.ok()) return StillMissing("ListTransactions fails: " + outcome.ToString());
-                                       if (!response.transactions().empty())
-                                         return StillMissing("unfinished: " + response.transactions(0).ShortDebugString());
-                                       if (!unsettled_replica_.empty()) return StillMissing(unsettled_replica_);
-                                       ReadCompactedTopic(0, {});
-                                     });
+  const auto on_response = [this](const CallOutcome& outcome, const v1::ListTransactionsResponse& response) {
+    if (!outcome.ok()) return RepeatStep("ListTransactions fails: " + outcome.ToString(), [this] { AwaitNoTransactions(); });
+    if (!response.transactions().empty()) return StillMissing("unfinished: " + response.transactions(0).ShortDebugString());
+    if (!unsettled_replica_.empty()) return StillMissing(unsettled_replica_);
+    ReadCompactedTopic(0, {});
+  };
+  Call<v1::ListTransactionsResponse>("TransactionService/ListTransactions", v1::ListTransactionsRequest(), on_response);
 }
 
 void TransactionAuditor::ReadCompactedTopic(int64_t offset, const std::map<std::string, uint64_t>& values) {
-  Fetch({kCompactedTopic, 0}, offset, [this, values](const std::optional<Fetched>& fetched) {
-    if (!fetched) return StillMissing("the compacted topic of the transactions cannot be read");
+  Fetch({kCompactedTopic, 0}, offset, [this, offset, values](const std::optional<Fetched>& fetched) {
+    if (!fetched) {
+      return RepeatStep("the compacted topic of the transactions cannot be read",
+                        std::bind_front(&TransactionAuditor::ReadCompactedTopic, this, offset, values));
+    }
     std::map<std::string, uint64_t> latest = fetched->values;
     latest.insert(values.begin(), values.end());
     if (fetched->next_offset < fetched->high_watermark) return ReadCompactedTopic(fetched->next_offset, latest);

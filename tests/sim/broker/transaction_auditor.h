@@ -33,10 +33,11 @@ class TransactionAuditor final : public TransactionClient {
   // The final checks, in order. Each starts over with AwaitRecords while something is missing.
   void AwaitRecords();
   void AwaitGroup(const std::string& group);
-  void LookUpKeys(std::vector<std::string> keys);
+  void LookUpKeys(const std::vector<std::string>& keys);
   void AwaitNoTransactions();
   void ReadCompactedTopic(int64_t offset, const std::map<std::string, uint64_t>& values);
   void StillMissing(std::string what);
+  void RepeatStep(std::string what, std::function<void()> step);
 
   std::map<GroupId, std::map<LogIndex, ReplicaState>> states_;  // by applied index
   std::string unsettled_replica_;  // at the last check: a replica with an open transaction, or with other aborted ranges
