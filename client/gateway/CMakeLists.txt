@@ -33,6 +33,7 @@ flotilla_library(
   HEADERS messages
   PUBLIC flotilla_client flotilla_gateway_net flotilla_messages)
 
+add_subdirectory(http)
 add_subdirectory(kafka/wire)
 
 # The session, then the handlers of each subject.

@@ -1,0 +1,27 @@
+# The HTTP API and the console's server, for flotilla-gateway and `flotilla console`. Each library uses only those above it.
+
+flotilla_library(
+  flotilla_gateway_http_base
+  SOURCES backend.cc errors.cc message.cc
+  HEADERS messages
+  PUBLIC flotilla_gateway_cluster flotilla_cli_text)
+
+# The plain routes.
+flotilla_library(
+  flotilla_gateway_http_records
+  SOURCES record_routes.cc
+  HEADERS messages
+  PUBLIC flotilla_gateway_http_base)
+
+# A library of its own, so that a change to the console recompiles one small file.
+flotilla_library(flotilla_console_files SOURCES console_files.cc HEADERS none)
+add_dependencies(flotilla_console_files flotilla_console_bundle)
+target_compile_definitions(flotilla_console_files PRIVATE FLOTILLA_CONSOLE_DIR="${FLOTILLA_CONSOLE_DIR}")
+set_source_files_properties(console_files.cc PROPERTIES OBJECT_DEPENDS "${FLOTILLA_CONSOLE_FILES}" SKIP_UNITY_BUILD_INCLUSION ON)
+
+flotilla_library(
+  flotilla_gateway_http
+  SOURCES router.cc server.cc
+  HEADERS messages
+  PUBLIC flotilla_gateway_http_records
+  PRIVATE flotilla_console_files Boost::headers)

@@ -1,0 +1,1 @@
+#include "client/gateway/http/console_files.h"

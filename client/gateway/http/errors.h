@@ -1,0 +1,26 @@
+// Errors as HTTP responses. All routes use the Connect protocol's error shape, extended by reason, hint, retry and metadata. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "client/cpp/error.h"
+#include "client/gateway/http/message.h"
+
+namespace flotilla::gateway::web {
+
+// INVALID_ARGUMENT: status 400.
+client::Error BadRequest(std::string message);
+// REQUEST_TOO_LARGE: status 413. The message names the setting and its value.
+client::Error TooLarge(std::string_view what, std::string_view setting, uint64_t limit);
+// OVERLOADED with the code UNAVAILABLE: status 503 and Retry-After. The message names the setting and its value.
+client::Error Overloaded(std::string_view what, std::string_view setting, uint64_t limit);
+
+// The Connect protocol's status for the error's code, unless its reason has a more exact one.
+int StatusOf(const client::Error& error);
+// A JSON object on one line. `extra_members` is JSON text such as "\"acknowledged\":2", or empty.
+std::string ErrorJson(const client::Error& error, std::string_view extra_members = {});
+Response ErrorResponse(const client::Error& error, std::string_view extra_members = {});
+
+}  // namespace flotilla::gateway::web

@@ -1,0 +1,1 @@
+#include "client/gateway/http/record_routes.h"

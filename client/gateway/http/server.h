@@ -1,0 +1,36 @@
+// HTTP/1.1 for a Listener, with the API and the console. Event loop thread only.
+//
+//   web::ClusterBackend backend(loop, cluster, metadata);
+//   web::Server server(loop, settings, backend, authenticator);
+//   co_await listener.Run(server, stop);
+//   co_await server.Drain();
+#pragma once
+
+#include <memory>
+#include <stop_token>
+
+#include "client/gateway/http/authenticator.h"
+#include "client/gateway/http/backend.h"
+#include "client/gateway/http/settings.h"
+#include "client/gateway/net/listener.h"
+#include "storage/service/metrics.h"
+
+namespace flotilla::gateway::web {
+
+class Server final : public Protocol {
+ public:
+  // The references outlive the server.
+  Server(EventLoop& loop, const Settings& settings, Backend& backend, Authenticator& authenticator);
+  ~Server() override;
+
+  Task<void> Serve(Socket& socket, std::stop_token stop) override;
+  // As RecordRoutes::Drain.
+  Task<void> Drain();
+  void Collect(http::MetricWriter& writer) const;
+
+ private:
+  struct State;
+  const std::unique_ptr<State> state_;
+};
+
+}  // namespace flotilla::gateway::web
