@@ -4,6 +4,7 @@ It reports the findings in those files, and fails if there is one. README.md des
 """
 
 import concurrent.futures
+import contextlib
 import dataclasses
 import functools
 import hashlib
@@ -14,10 +15,14 @@ import re
 import shlex
 import subprocess
 import sys
+import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CLANG_TIDY = ["clang-tidy-22", "--quiet", f"--config-file={ROOT / '.clang-tidy'}"]
 SCAN_DEPS = "clang-scan-deps-22"
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "flotilla" / "clang-tidy"
+CACHE_UNUSED_SECONDS_MAX = 30 * 24 * 3600
+ROOT_IN_CACHE = "@ROOT@/"  # stands for the project's root in keys and results, so that clones share them
 DIAGNOSTIC = re.compile(r"^(?:(?P<file>/.*?):\d+:\d+: )?(?:warning|error): .*\[(?P<check>[^]\n]+)\]$", re.M)
 
 
@@ -63,9 +68,14 @@ def select_units(units: list[Unit], files: set[str]) -> list[Unit]:
     return selected
 
 
+def without_root(text: str) -> str:
+    return re.sub(rf"{re.escape(str(ROOT))}(/|(?=[\"\s]))", ROOT_IN_CACHE, text)
+
+
 @functools.cache
 def file_digest(file: str) -> str:
-    return hashlib.sha256(pathlib.Path(file).read_bytes()).hexdigest()
+    content = pathlib.Path(file).read_text(encoding="latin-1")
+    return hashlib.sha256(without_root(content).encode("latin-1")).hexdigest()
 
 
 @functools.cache
@@ -73,19 +83,20 @@ def tool_identity() -> str:
     return "".join(subprocess.check_output([*CLANG_TIDY, option], text=True) for option in ("--version", "--dump-config"))
 
 
-def check_unit(unit: Unit, cache: pathlib.Path) -> str:
+def check_unit(unit: Unit) -> str:
     """Returns clang-tidy's output, from the cache if no input has changed. A unit with unknown inputs is never cached."""
     command = [*CLANG_TIDY, unit.source, "--", *unit.flags]
-    key = json.dumps([tool_identity(), command, [(file, file_digest(file)) for file in sorted(unit.inputs)]])
-    entry = cache / hashlib.sha256(key.encode()).hexdigest()
+    inputs = sorted((without_root(file), file_digest(file)) for file in unit.inputs)
+    entry = CACHE / hashlib.sha256(without_root(json.dumps([tool_identity(), command, inputs])).encode()).hexdigest()
     if entry.exists():
-        return entry.read_text()
+        entry.touch()
+        return entry.read_text().replace(ROOT_IN_CACHE, f"{ROOT}/")
     result = subprocess.run(command, capture_output=True, text=True, errors="replace")
     if result.returncode != 0 and not (result.returncode == 1 and DIAGNOSTIC.search(result.stdout)):
         return f"error: clang-tidy exited with status {result.returncode} on {unit.source} [clang-diagnostic-error]\n{result.stderr}"
     if unit.inputs:
         partial = entry.with_suffix(f".{os.getpid()}")
-        partial.write_text(result.stdout)
+        partial.write_text(without_root(result.stdout))
         partial.replace(entry)
     return result.stdout
 
@@ -101,13 +112,20 @@ def findings_in(output: str, files: set[str]) -> dict[str, str]:
     }
 
 
+def remove_unused_results() -> None:
+    for entry in CACHE.iterdir():
+        with contextlib.suppress(FileNotFoundError):  # another run renamed or removed it
+            if time.time() - entry.stat().st_mtime > CACHE_UNUSED_SECONDS_MAX:
+                entry.unlink()
+
+
 def main(build: pathlib.Path, files: set[str]) -> int:
-    cache = build / "results"
-    cache.mkdir(exist_ok=True)
+    CACHE.mkdir(parents=True, exist_ok=True)
+    remove_unused_results()
     units = select_units(read_units(build), files)
     findings: dict[str, str] = {}  # a header's findings come from every unit that includes it
     with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("JOBS", len(os.sched_getaffinity(0))))) as pool:
-        for output in pool.map(functools.partial(check_unit, cache=cache), units):
+        for output in pool.map(check_unit, units):
             for line, text in findings_in(output, files).items():
                 if line not in findings:
                     findings[line] = text
