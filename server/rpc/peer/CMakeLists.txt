@@ -1,7 +1,7 @@
 # Forwarded calls as bytes: no gRPC.
 flotilla_library(
   flotilla_forward_codec
-  SOURCES forward_codec.cc
+  SOURCES forward_answer_codec.cc forward_request_codec.cc
   HEADERS messages
   PUBLIC flotilla_partition flotilla_metadata flotilla_base protobuf::libprotobuf
   PRIVATE flotilla_errors flotilla_messages flotilla_peer_codec)
