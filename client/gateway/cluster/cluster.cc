@@ -38,6 +38,21 @@ client::Error NotReady(std::string_view reason, std::string message) {
 
 }  // namespace
 
+RawRequest ToRawRequest(const google::protobuf::Message& request, const google::protobuf::Message& response) {
+  RawRequest raw;
+  raw.method = FindMethod(request.GetDescriptor(), response.GetDescriptor());
+  CHECK(!raw.method.empty()) << "no method takes " << request.GetTypeName() << " and returns " << response.GetTypeName();
+  raw.pieces.emplace_back(request.SerializeAsString());
+  return raw;
+}
+
+client::Error ParseResponse(const client::Result<Bytes>& bytes, google::protobuf::Message& response) {
+  if (!bytes.ok()) return bytes.error();
+  if (response.ParseFromArray(bytes->data(), static_cast<int>(bytes->size()))) return {};
+  return client::Error(client::ErrorCode::kInternal, client::reasons::kCorruptMessage, client::Retry::kIfIdempotent,
+                       "the node's " + response.GetTypeName() + " does not decode");
+}
+
 Task<client::Error> Cluster::Connect(std::stop_token stop) {
   StartupRetry retry(loop_, stop);
   while (true) {
@@ -54,14 +69,9 @@ Task<client::Error> Cluster::Call(Caller& caller, const google::protobuf::Messag
 
 Task<client::Error> Cluster::Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response,
                                   const CallOptions& options) {
-  RawRequest raw;
-  raw.method = MethodFor(request.GetDescriptor(), response.GetDescriptor());
-  raw.pieces.emplace_back(request.SerializeAsString());
+  const RawRequest raw = ToRawRequest(request, response);
   const client::Result<Bytes> bytes = co_await CallRaw(caller, raw, options);
-  if (!bytes.ok()) co_return bytes.error();
-  if (response.ParseFromArray(bytes->data(), static_cast<int>(bytes->size()))) co_return client::Error();
-  co_return client::Error(client::ErrorCode::kInternal, client::reasons::kCorruptMessage, client::Retry::kIfIdempotent,
-                          "the response to " + raw.method + " does not decode");
+  co_return ParseResponse(bytes, response);
 }
 
 Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options) {
@@ -87,13 +97,6 @@ Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& r
     backoff = std::min(backoff * 2, kRetryBackoffMax);
     address = nodes_.Choose("");
   }
-}
-
-const std::string& Cluster::MethodFor(const google::protobuf::Descriptor* request, const google::protobuf::Descriptor* response) {
-  std::string& method = methods_[{request, response}];
-  if (method.empty()) method = FindMethod(request, response);
-  CHECK(!method.empty()) << "no method takes " << request->full_name() << " and returns " << response->full_name();
-  return method;
 }
 
 Task<client::Error> Cluster::CheckServerInfo(std::stop_token stop) {

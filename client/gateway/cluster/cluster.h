@@ -8,7 +8,6 @@
 // The request's type selects the method. All reference parameters outlive the task.
 #pragma once
 
-#include <map>
 #include <stop_token>
 #include <string>
 #include <utility>
@@ -18,7 +17,6 @@
 #include "client/gateway/net/logging.h"
 
 namespace google::protobuf {
-class Descriptor;
 class Message;
 }  // namespace google::protobuf
 
@@ -34,6 +32,11 @@ struct CallOptions {
   // The node for the first attempt, from NodePool::LeaderOf. "": any node.
   std::string address;
 };
+
+// Serializes `request` for the method that takes its type and returns the type of `response`. That method must exist.
+RawRequest ToRawRequest(const google::protobuf::Message& request, const google::protobuf::Message& response);
+// Returns the call's error, or CORRUPT_MESSAGE if its bytes do not decode.
+client::Error ParseResponse(const client::Result<Bytes>& bytes, google::protobuf::Message& response);
 
 class Cluster {
  public:
@@ -54,14 +57,11 @@ class Cluster {
   Task<client::Result<Bytes>> CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options);
 
  private:
-  const std::string& MethodFor(const google::protobuf::Descriptor* request, const google::protobuf::Descriptor* response);
   Task<client::Error> CheckServerInfo(std::stop_token stop);
 
   EventLoop& loop_;
   NodePool& nodes_;
   std::string id_;
-  // By request and response type.
-  std::map<std::pair<const google::protobuf::Descriptor*, const google::protobuf::Descriptor*>, std::string> methods_;
 };
 
 // Paces the retries of a step that the gateway needs before it can serve, and logs why the step fails.

@@ -17,6 +17,8 @@ class Authenticator {
   // `address` is the client's, as "IP:PORT". The result has `stop`. UNAUTHENTICATED: the credentials are wrong, or are missing and
   // required. `request` outlives the task.
   virtual Task<client::Result<Caller>> Authenticate(const Request& request, std::string address, std::stop_token stop) = 0;
+  // The nodes have rejected the caller that Authenticate returned for these arguments.
+  virtual void Forget(const Request& /*request*/, const std::string& /*address*/) {}
   // True for `flotilla console`: callers get a token from a one-time link, and cannot log in.
   virtual bool uses_link() const = 0;
   // Exchanges the code of a one-time link for a bearer token. UNAUTHENTICATED: the code is wrong or was used, or there are no links.

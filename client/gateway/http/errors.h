@@ -17,6 +17,15 @@ client::Error TooLarge(std::string_view what, std::string_view setting, uint64_t
 // OVERLOADED with the code UNAVAILABLE: status 503 and Retry-After. The message names the setting and its value.
 client::Error Overloaded(std::string_view what, std::string_view setting, uint64_t limit);
 
+// ROUTE_NOT_FOUND: status 404.
+client::Error RouteNotFound(const Request& request);
+// METHOD_NOT_ALLOWED: status 405, with `allowed` ("GET, POST") as the Allow header.
+client::Error MethodNotAllowed(const Request& request, std::string_view allowed);
+// UNAUTHENTICATED: status 401.
+client::Error Unauthenticated(std::string message);
+// READ_ONLY: status 403.
+client::Error ReadOnly(std::string_view what);
+
 // The Connect protocol's status for the error's code, unless its reason has a more exact one.
 int StatusOf(const client::Error& error);
 // A JSON object on one line. `extra_members` is JSON text such as "\"acknowledged\":2", or empty.

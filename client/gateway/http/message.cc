@@ -1,1 +1,114 @@
 #include "client/gateway/http/message.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "client/cli/text.h"
+#include "client/cpp/utf8.h"
+#include "client/gateway/http/errors.h"
+
+namespace flotilla::gateway::web {
+namespace {
+
+constexpr std::string_view kHexDigits = "0123456789ABCDEF";
+
+void AppendHex(std::string& out, std::string_view prefix, char c) {
+  const auto byte = static_cast<unsigned char>(c);
+  out.append(prefix).append(1, kHexDigits[byte >> 4]).append(1, kHexDigits[byte & 15]);
+}
+
+// Nothing: a malformed escape.
+std::optional<std::string> PercentDecode(std::string_view text, char plus) {
+  std::string decoded;
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] != '%') {
+      decoded += text[i] == '+' ? plus : text[i];
+      continue;
+    }
+    if (text.size() - i < 3) return std::nullopt;
+    unsigned char byte = 0;
+    const char* end = &text[i] + 3;
+    if (std::from_chars(&text[i + 1], end, byte, 16).ptr != end) return std::nullopt;
+    decoded += static_cast<char>(byte);
+    i += 2;
+  }
+  return decoded;
+}
+
+// No text has no parts.
+std::vector<std::string_view> SplitAt(std::string_view text, char separator) {
+  std::vector<std::string_view> parts;
+  for (size_t start = 0; !text.empty() && start <= text.size();) {
+    const size_t end = std::min(text.find(separator, start), text.size());
+    parts.push_back(text.substr(start, end - start));
+    start = end + 1;
+  }
+  return parts;
+}
+
+client::Error MalformedEscape(std::string_view text) {
+  return BadRequest("the URL has a malformed escape in " + cli::Excerpt(text) + "; write a percent sign as %25");
+}
+
+}  // namespace
+
+std::optional<std::string_view> FindField(const std::vector<Field>& fields, std::string_view name) {
+  for (const Field& field : fields) {
+    if (field.name == name) return field.value;
+  }
+  return std::nullopt;
+}
+
+client::Result<Target> ParseTarget(std::string_view target) {
+  if (!target.starts_with('/')) return BadRequest("the request target must begin with a slash: " + cli::Excerpt(target));
+  const size_t question = std::min(target.find('?'), target.size());
+  std::string_view path = target.substr(0, question);
+  while (path.starts_with('/')) path.remove_prefix(1);
+
+  Target parsed;
+  for (const std::string_view part : SplitAt(path, '/')) {
+    std::optional<std::string> segment = PercentDecode(part, '+');
+    if (!segment) return MalformedEscape(part);
+    parsed.segments.push_back(*std::move(segment));
+  }
+  for (const std::string_view part : SplitAt(target.substr(std::min(question + 1, target.size())), '&')) {
+    if (part.empty()) continue;
+    const size_t equals = std::min(part.find('='), part.size());
+    std::optional<std::string> name = PercentDecode(part.substr(0, equals), ' ');
+    std::optional<std::string> value = PercentDecode(part.substr(std::min(equals + 1, part.size())), ' ');
+    if (!name || !value) return MalformedEscape(part);
+    parsed.parameters.push_back({.name = *std::move(name), .value = *std::move(value)});
+  }
+  return parsed;
+}
+
+std::string PercentEncode(std::string_view bytes) {
+  std::string encoded;
+  for (const char c : bytes) {
+    const bool alphanumeric = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+    if (alphanumeric || c == '-' || c == '.' || c == '_' || c == '~') encoded += c;
+    else AppendHex(encoded, "%", c);
+  }
+  return encoded;
+}
+
+std::string MediaTypeOf(const Request& request) {
+  const std::string_view value = FindField(request.headers, "content-type").value_or("");
+  return cli::LowerCase(cli::TrimSpace(value.substr(0, value.find(';'))));
+}
+
+std::string JsonString(std::string_view text) {
+  const bool utf8 = client::IsUtf8(text);
+  std::string json = "\"";
+  for (const char c : text) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (c == '"' || c == '\\') json.append(1, '\\').append(1, c);
+    else if (byte < 0x20) AppendHex(json, "\\u00", c);
+    else if (byte >= 0x80 && !utf8) json += "\\uFFFD";
+    else json += c;
+  }
+  return json + '"';
+}
+
+}  // namespace flotilla::gateway::web

@@ -46,6 +46,9 @@ std::string PercentEncode(std::string_view bytes);
 // "application/json" for "Application/JSON; charset=utf-8". Empty: the request has no Content-Type.
 std::string MediaTypeOf(const Request& request);
 
+// `text` as a JSON string, with its quotes. If `text` is not UTF-8, its bytes beyond ASCII become U+FFFD.
+std::string JsonString(std::string_view text);
+
 struct Response {
   int status = 200;
   std::string content_type;

@@ -32,6 +32,13 @@ void SetConnectionOptions(int fd) {
   SetOption(fd, IPPROTO_TCP, TCP_KEEPCNT, kKeepaliveProbes);
 }
 
+// Best effort. Discards what the peer has sent, because closing a socket with unread bytes resets the connection.
+void SendLastBytes(int fd, std::string_view bytes) {
+  std::array<char, 4096> discarded{};
+  ::recv(fd, discarded.data(), discarded.size(), 0);
+  ::send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+}
+
 config::Address AddressOf(const sockaddr_storage& address, socklen_t length) {
   constexpr std::string_view kMappedIpv4 = "::ffff:";
   std::array<char, NI_MAXHOST> host{};
@@ -114,6 +121,7 @@ int Listener::AcceptOne(Protocol& protocol, const std::stop_token& stop) {
     return error;
   }
   if (connections_.size() >= options_.connections_max) {
+    if (options_.tls == nullptr && !options_.rejection.empty()) SendLastBytes(fd, options_.rejection);
     ::close(fd);
     ++counters_.rejected;
     LOG_IF(WARNING, log_limiter_.Allow("limit"))

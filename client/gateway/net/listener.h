@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <stop_token>
+#include <string>
 
 #include "client/gateway/net/logging.h"
 #include "client/gateway/net/socket.h"
@@ -29,6 +30,8 @@ struct ListenerOptions {
   // Null: plain text. Outlives the listener.
   TlsContext* tls = nullptr;
   Duration handshake_timeout = std::chrono::seconds(10);
+  // Sent to a plain text connection beyond `connections_max` before it is closed.
+  std::string rejection;
 };
 
 struct ListenerCounters {

@@ -19,13 +19,13 @@ void MemoryBudget::Reservation::ShrinkTo(size_t bytes) {
   budget_->NotifyFirst();
 }
 
-Task<std::optional<MemoryBudget::Reservation>> MemoryBudget::Reserve(size_t bytes, std::stop_token stop) {
+Task<std::optional<MemoryBudget::Reservation>> MemoryBudget::Reserve(size_t bytes, std::stop_token stop, MonotonicTime deadline) {
   const size_t wanted = std::min(bytes, capacity_bytes_);
   const auto self = waiters_.emplace(waiters_.end(), loop_);
   Condition& turn = *self;
   bool waiting = true;
   while (waiting && (self != waiters_.begin() || used_bytes_ + wanted > capacity_bytes_)) {
-    const bool notified = co_await turn.Wait(stop, kNoDeadline);
+    const bool notified = co_await turn.Wait(stop, deadline);
     waiting = notified;
   }
   waiters_.erase(self);

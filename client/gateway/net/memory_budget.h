@@ -35,9 +35,9 @@ class MemoryBudget {
 
   MemoryBudget(EventLoop& loop, size_t capacity_bytes) : loop_(loop), capacity_bytes_(capacity_bytes) {}
 
-  // Waits until `bytes` are free. More than the capacity counts as the capacity. Nothing: the wait was cancelled.
+  // Waits until `bytes` are free. More than the capacity counts as the capacity. Nothing: the wait was cancelled or timed out.
   // A task that waits while it holds a reservation of the same budget can deadlock.
-  Task<std::optional<Reservation>> Reserve(size_t bytes, std::stop_token stop);
+  Task<std::optional<Reservation>> Reserve(size_t bytes, std::stop_token stop, MonotonicTime deadline = kNoDeadline);
   // Accounts for `bytes` without waiting, even beyond the capacity.
   Reservation Take(size_t bytes);
   size_t free_bytes() const { return capacity_bytes_ - std::min(used_bytes_, capacity_bytes_); }

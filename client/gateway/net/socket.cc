@@ -97,6 +97,10 @@ Task<IoStatus> Socket::Write(std::vector<Bytes> pieces, std::stop_token stop, Du
   co_return IoStatus::kOk;
 }
 
+void Socket::EndWriting() {
+  if (ssl_ == nullptr) ::shutdown(descriptor_.fd(), SHUT_WR);
+}
+
 Status Socket::CheckPeerCertificate() const {
   if (peer_certificate_.empty()) return {};
   return trust_->Check({.certificate = peer_certificate_, .chain = peer_chain_});

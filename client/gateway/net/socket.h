@@ -44,6 +44,8 @@ class Socket {
   Task<ReadResult> ReadSome(std::span<char> buffer, std::stop_token stop, MonotonicTime deadline);
   // Writes all `pieces`, and releases each one when it is written. Times out when the peer accepts nothing for `stall_timeout`.
   Task<IoStatus> Write(std::vector<Bytes> pieces, std::stop_token stop, Duration stall_timeout);
+  // Shows a plain text peer the end of the stream. Reading goes on.
+  void EndWriting();
 
   const config::Address& peer() const { return peer_; }
   // The names in the verified client certificate, as the cluster's certificate rules match them: "cn:app", "dns:app.example.org".
