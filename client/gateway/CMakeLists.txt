@@ -61,7 +61,7 @@ flotilla_library(
   flotilla_gateway_program
   SOURCES config.cc config_schema.cc gateway.cc
   HEADERS messages
-  PUBLIC flotilla_gateway_kafka flotilla_service_manager)
+  PUBLIC flotilla_gateway_http flotilla_gateway_kafka flotilla_service_manager)
 
 flotilla_binary(
   flotilla_gateway

@@ -7,6 +7,7 @@
 #include <system_error>
 #include <utility>
 
+#include "client/cli/text.h"
 #include "client/gateway/config_schema.h"
 #include "client/gateway/net/logging.h"
 #include "storage/service/text_form.h"
@@ -31,9 +32,11 @@ class ConfigLoader {
     ReadFile();
     for (const Override& one : sources_.overrides) Set(one.flag, one.name, one.value);
     if (problems_.empty()) {
-      CheckListener();
+      CheckKafkaListener();
+      CheckPorts();
       CheckSecurity();
       CheckRelations();
+      CheckHttp();
     }
     if (!problems_.empty()) return Status(Reason::kInvalidArgument, problems_);
     return config_;
@@ -79,18 +82,33 @@ class ConfigLoader {
     if (!status.ok()) Report(where, name + " is " + Escaped(value) + "; " + std::string(status.message()));
   }
 
-  void CheckListener() {
+  void CheckKafkaListener() {
+    if (config_.http_listen && !origins_.contains("kafka.listen") && !origins_.contains("kafka.advertise")) config_.listen.reset();
+    if (!config_.listen) return;
     if (!config_.advertise) config_.advertise = config_.listen;
     if (config::IsWildcard(config_.advertise->host)) {
       Reject(origins_.contains("kafka.advertise") ? "kafka.advertise" : "kafka.listen",
              "is a wildcard address, which clients cannot connect to; set kafka.advertise (--advertise) to an address that they reach");
     }
-    if (!config::IsLoopback(config_.listen->host) && !config_.tls.enabled() && !config_.insecure) {
-      Reject("kafka.listen", "is beyond loopback and TLS is off; set tls.cert, tls.key and tls.ca, or allow plain text with --insecure");
-    }
-    if (config_.metrics_listen && config::ListenersConflict(*config_.listen, *config_.metrics_listen)) {
-      Reject("metrics.listen", "uses the same port as kafka.listen, " + config::ToString(*config_.listen) + "; use another port");
-    }
+  }
+
+  void CheckPorts() {
+    RequireTlsBeyondLoopback("kafka.listen", config_.listen);
+    RequireTlsBeyondLoopback("http.listen", config_.http_listen);
+    RequireOtherPort("http.listen", config_.http_listen, "kafka.listen", config_.listen);
+    RequireOtherPort("metrics.listen", config_.metrics_listen, "kafka.listen", config_.listen);
+    RequireOtherPort("metrics.listen", config_.metrics_listen, "http.listen", config_.http_listen);
+  }
+
+  void RequireTlsBeyondLoopback(const std::string& name, const std::optional<config::Address>& address) {
+    if (!address || config::IsLoopback(address->host) || config_.tls.enabled() || config_.insecure) return;
+    Reject(name, "is beyond loopback and TLS is off; set tls.cert, tls.key and tls.ca, or allow plain text with --insecure");
+  }
+
+  void RequireOtherPort(const std::string& name, const std::optional<config::Address>& address, const std::string& other_name,
+                        const std::optional<config::Address>& other) {
+    if (!address || !other || !config::ListenersConflict(*other, *address)) return;
+    Reject(name, "uses the same port as " + other_name + ", " + config::ToString(*other) + "; use another port");
   }
 
   void CheckSecurity() {
@@ -124,6 +142,26 @@ class ConfigLoader {
     } else {
       Reject("limits.max_request_size",
              "is " + request + ", more than the memory for all requests; use at most " + memory + ", or raise limits.request_memory");
+    }
+  }
+
+  // After CheckSecurity.
+  void CheckHttp() {
+    web::Settings& own = config_.http;
+    own.allow_anonymous = config_.http_allow_anonymous.value_or(config_.kafka.allow_anonymous);
+    own.cluster_uses_tls = config_.kafka.cluster_uses_tls;
+    own.idle_timeout = config_.kafka.idle_timeout;
+    if (config_.http_listen) own.hosts.push_back(cli::LowerCase(config_.http_listen->host));
+    if (config_.http_allow_anonymous == false && !own.cluster_uses_tls) {
+      Reject("http.allow_anonymous", "is false, but the nodes authenticate users only over TLS; set cluster.ca");
+    }
+    if (own.read_only && config_.listen && origins_["http.read_only"] == "--read-only") {
+      Reject("http.read_only", "does not restrict Kafka clients; use --http without a Kafka listener, or --set http.read_only=true");
+    }
+    if (own.body_bytes_max > own.request_memory_bytes) {
+      Reject(origins_.contains("http.request_memory") ? "http.request_memory" : "http.max_body_size",
+             "does not fit: http.max_body_size (" + config::FormatSize(own.body_bytes_max) + ") must not exceed http.request_memory (" +
+                 config::FormatSize(own.request_memory_bytes) + ")");
     }
   }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "client/cpp/tls.h"
+#include "client/gateway/http/settings.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/net/tls_context.h"
 #include "storage/base/status.h"
@@ -20,7 +21,7 @@ struct GatewayConfig {
   client::TlsOptions cluster_tls;
   std::string api_key_file;
 
-  // `listen` and `advertise` are set in every configuration that LoadConfig returns. Port 0 in `advertise` means the bound port.
+  // `listen` and `advertise` are both set, unless the gateway serves only HTTP. Port 0 in `advertise` means the bound port.
   std::optional<config::Address> listen = config::Address{.host = "127.0.0.1", .port = 9092};
   std::optional<config::Address> advertise;
   int32_t broker_id = 0;
@@ -31,6 +32,13 @@ struct GatewayConfig {
   // As it was written. LoadConfig derives kafka.allow_anonymous from it.
   std::optional<bool> allow_anonymous;
   kafka::Settings kafka;
+
+  // Nothing: no HTTP listener.
+  std::optional<config::Address> http_listen;
+  int32_t http_connections_max = 16'384;
+  // As it was written. LoadConfig derives http.allow_anonymous from it.
+  std::optional<bool> http_allow_anonymous;
+  web::Settings http;
 
   std::optional<config::Address> metrics_listen;
 };

@@ -4,7 +4,9 @@
 #include <limits>
 #include <utility>
 
+#include "client/cli/text.h"
 #include "client/cpp/client.h"
+#include "client/gateway/http/origin.h"
 #include "storage/service/values.h"
 
 namespace flotilla::gateway {
@@ -15,10 +17,12 @@ using std::chrono::milliseconds;
 using std::chrono::minutes;
 using std::chrono::seconds;
 
+constexpr size_t kKibibyte = size_t{1} << 10;
 constexpr size_t kMebibyte = size_t{1} << 20;
 // For the examples in messages.
 constexpr uint16_t kUsualKafkaPort = 9092;
-constexpr uint16_t kUsualMetricsPort = 9653;
+constexpr uint16_t kUsualHttpPort = 9653;
+constexpr uint16_t kUsualMetricsPort = 9654;
 
 Status BadValue(std::string advice) { return Status(Reason::kInvalidArgument, std::move(advice)); }
 
@@ -97,10 +101,62 @@ SettingField ChoiceField(Enum* field, const std::vector<std::string>& names) {
   return {.text = names[static_cast<size_t>(*field)], .set = set};
 }
 
+// `parse` checks an item, and returns it as requests are compared with it.
+SettingField ListField(std::vector<std::string>* field, Result<std::string> (*parse)(const std::string&)) {
+  const auto set = [field, parse](std::string_view text) -> Status {
+    field->clear();
+    for (const std::string& item : config::SplitList(text)) {
+      const Result<std::string> parsed = parse(cli::LowerCase(item));
+      if (!parsed.ok()) return parsed.status();
+      field->push_back(*parsed);
+    }
+    return {};
+  };
+  return {.text = cli::JoinText(*field), .set = set, .takes_list = true};
+}
+
+bool IsMadeOf(std::string_view text, std::string_view punctuation) {
+  const std::string allowed = "abcdefghijklmnopqrstuvwxyz0123456789" + std::string(punctuation);
+  return !text.empty() && cli::LowerCase(std::string(text)).find_first_not_of(allowed) == std::string::npos;
+}
+
+Result<std::string> ParseHostName(const std::string& text) {
+  if (!IsMadeOf(text, ".-_")) return BadValue("write host names without scheme, port or wildcard, such as flotilla.example.org");
+  return text;
+}
+
+Result<std::string> ParseOrigin(const std::string& text) {
+  const size_t scheme_end = text.find("://");
+  if (scheme_end == std::string::npos || !IsMadeOf(text.substr(0, scheme_end), "+-.") || !IsMadeOf(text.substr(scheme_end + 3), ".-_:[]")) {
+    return BadValue("write origins without path, last slash or wildcard, such as https://app.example.org");
+  }
+  // Browsers omit the default port.
+  const bool default_port = (text.starts_with("http:") && text.ends_with(":80")) || (text.starts_with("https:") && text.ends_with(":443"));
+  return default_port ? text.substr(0, text.rfind(':')) : text;
+}
+
+Result<std::string> ParseProxyAddress(const std::string& text) {
+  const std::optional<std::string> ip = web::CanonicalIp(text);
+  if (!ip) return BadValue("write IP addresses without port or prefix length, such as 10.0.0.7");
+  return *ip;
+}
+
+Result<std::string> ParseBasePath(std::string_view text) {
+  if (text.ends_with('/')) text.remove_suffix(1);
+  const std::string path(text);
+  if (path.empty()) return path;
+  if (!path.starts_with('/') || !IsMadeOf(path, "/.-_~") || (path + "/").find("//") != std::string::npos) {
+    return BadValue("write a path such as /flotilla, of letters, digits and . - _ ~");
+  }
+  if (path == "/topics" || path == "/api" || path.starts_with("/topics/")) return BadValue("the API has routes there; use another path");
+  return path;
+}
+
 }  // namespace
 
 std::vector<Setting> SettingsOf(GatewayConfig& target) {
   kafka::Settings& own = target.kafka;
+  web::Settings& http = target.http;
   return {
       {"cluster.brokers", BrokersField(&target.brokers), "Client addresses of some nodes; the others are discovered."},
       {"cluster.ca", TextField(&target.cluster_tls.ca_file), "The CA certificate of the nodes. Without it the gateway uses plain text."},
@@ -119,13 +175,36 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
        "Whether clients may skip authentication. Default: only without cluster.cert and cluster.api_key_file."},
       {"kafka.fetch_compression", ChoiceField(&own.fetch_compression, {"none", "lz4"}), "The compression of fetched batches: none or lz4."},
 
-      {"tls.cert", TextField(&target.tls.files.certificate), "The listener's certificate; enables TLS. The files reload on change."},
+      {"http.listen", AddressField(&target.http_listen, kUsualHttpPort),
+       "The address of the HTTP API and the console. Default: none. With it, Kafka is served only if kafka.listen or kafka.advertise is "
+       "set."},
+      {"http.read_only", BoolField(&http.read_only), "Whether HTTP requests that could change something are refused."},
+      {"http.allow_anonymous", ParsedField(&target.http_allow_anonymous, "", &config::ParseBool),
+       "Whether requests may omit credentials. Default: as kafka.allow_anonymous."},
+      {"http.hosts", ListField(&http.hosts, &ParseHostName), "Host names that requests may use, besides localhost and IP addresses."},
+      {"http.cors_origins", ListField(&http.cors_origins, &ParseOrigin), "Origins whose pages may call the API."},
+      {"http.trusted_proxies", ListField(&http.trusted_proxies, &ParseProxyAddress),
+       "IP addresses of proxies whose X-Forwarded-For names the client."},
+      {"http.base_path", ParsedField(&http.base_path, http.base_path, &ParseBasePath), "A path prefix that a proxy does not remove."},
+      {"http.max_connections", CountField(&target.http_connections_max, 1, 1'000'000), "The maximum number of HTTP connections."},
+      {"http.max_streams", RangeField(&http.streams_max, uint64_t{0}, uint64_t{1'000'000}, &config::ParseCount, &CountText),
+       "The maximum number of open event streams."},
+      {"http.max_header_size", SizeField(&http.header_bytes_max, kKibibyte, kMebibyte), "The maximum size of a request's URL and headers."},
+      {"http.max_body_size", SizeField(&http.body_bytes_max, kKibibyte, 1'024 * kMebibyte), "The maximum size of a request's body."},
+      {"http.request_memory", SizeField(&http.request_memory_bytes, kMebibyte, 65'536 * kMebibyte),
+       "The memory for request bodies above 16 KiB, over all connections."},
+      {"http.response_memory", SizeField(&http.response_memory_bytes, kMebibyte, 65'536 * kMebibyte),
+       "The memory for responses that clients have not read yet."},
+      {"http.request_timeout", DurationField(&http.request_timeout, milliseconds(100), minutes(10)),
+       "The timeout for receiving a request, for a call to the nodes, and for a client that stops reading."},
+
+      {"tls.cert", TextField(&target.tls.files.certificate), "The listeners' certificate; enables TLS. The files reload on change."},
       {"tls.key", TextField(&target.tls.files.key), "The private key of tls.cert."},
       {"tls.ca", TextField(&target.tls.files.authorities), "The CA certificate that signs client certificates."},
       {"tls.crl", TextField(&target.tls.crl_file), "The certificate revocation list."},
       {"tls.client_auth", ChoiceField(&target.tls.client_auth, {"none", "optional", "required"}),
        "Whether clients present a certificate: none, optional or required."},
-      {"tls.insecure", BoolField(&target.insecure), "Whether the listener may use plain text beyond loopback."},
+      {"tls.insecure", BoolField(&target.insecure), "Whether the listeners may use plain text beyond loopback."},
 
       {"topics.auto_create", BoolField(&own.auto_create_topics), "Whether Metadata requests create missing topics, for users who may."},
       {"topics.partitions", CountField(&own.default_partitions, 1, 1'000), "The partition count when a client gives none."},

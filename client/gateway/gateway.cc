@@ -28,6 +28,16 @@ Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
   return options;
 }
 
+void CollectListener(http::MetricWriter& writer, const std::string& name, const ListenerCounters& counters) {
+  const http::Labels labels = {{.name = "listener", .value = name}};
+  writer.Gauge("flotilla_gateway_connections", "Open client connections.", labels, static_cast<double>(counters.open));
+  writer.Counter("flotilla_gateway_connections_accepted_total", "Accepted connections.", labels, static_cast<double>(counters.accepted));
+  writer.Counter("flotilla_gateway_connections_rejected_total", "Connections closed at the connection limit.", labels,
+                 static_cast<double>(counters.rejected));
+  writer.Counter("flotilla_gateway_tls_handshake_failures_total", "Failed TLS handshakes.", labels,
+                 static_cast<double>(counters.failed_handshakes));
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayConfig& settings) {
@@ -45,6 +55,8 @@ Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions 
       nodes_(loop, client_),
       cluster_(loop, nodes_),
       metadata_(loop, cluster_),
+      http_backend_(loop, cluster_, metadata_),
+      http_authenticator_(loop, config_.http, http_backend_),
       pages_({static_cast<http::MetricSource*>(this)}, {static_cast<http::ReadinessSource*>(this)}),
       status_server_(loop, pages_) {}
 
@@ -54,19 +66,30 @@ Status Gateway::OpenListeners() {
     if (!context.ok()) return context.status();
     tls_ = *std::move(context);
   }
-  Result<std::unique_ptr<Listener>> listener = Listener::Open(
-      loop_, {.address = *config_.listen, .connections_max = static_cast<size_t>(config_.connections_max), .tls = tls_.get()});
-  if (!listener.ok()) return listener.status();
-  kafka_listener_ = *std::move(listener);
-
-  GatewayInfo self{.broker_id = config_.broker_id, .address = *config_.advertise, .rack = config_.rack};
-  if (self.address.port == 0) self.address.port = kafka_listener_->address().port;
-  registry_ = std::make_unique<GatewayRegistry>(loop_, cluster_, std::move(self));
-
+  if (config_.listen) {
+    const auto connections_max = static_cast<size_t>(config_.connections_max);
+    const ListenerOptions options{.address = *config_.listen, .connections_max = connections_max, .tls = tls_.get()};
+    FLOTILLA_RETURN_IF_ERROR(OpenListener(options, kafka_listener_));
+    GatewayInfo self{.broker_id = config_.broker_id, .address = *config_.advertise, .rack = config_.rack};
+    if (self.address.port == 0) self.address.port = kafka_listener_->address().port;
+    registry_ = std::make_unique<GatewayRegistry>(loop_, cluster_, std::move(self));
+  }
+  if (config_.http_listen) {
+    const auto connections_max = static_cast<size_t>(config_.http_connections_max);
+    const ListenerOptions options{.address = *config_.http_listen,
+                                  .connections_max = connections_max,
+                                  .tls = tls_.get(),
+                                  .rejection = web::ConnectionLimitResponse(connections_max)};
+    FLOTILLA_RETURN_IF_ERROR(OpenListener(options, http_listener_));
+  }
   if (!config_.metrics_listen) return {};
-  listener = Listener::Open(loop_, {.address = *config_.metrics_listen, .connections_max = kStatusConnectionsMax});
-  if (!listener.ok()) return listener.status();
-  status_listener_ = *std::move(listener);
+  return OpenListener({.address = *config_.metrics_listen, .connections_max = kStatusConnectionsMax}, status_listener_);
+}
+
+Status Gateway::OpenListener(ListenerOptions options, std::unique_ptr<Listener>& listener) {
+  Result<std::unique_ptr<Listener>> opened = Listener::Open(loop_, std::move(options));
+  if (!opened.ok()) return opened.status();
+  listener = *std::move(opened);
   return {};
 }
 
@@ -84,8 +107,8 @@ Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
   manager.Status("waiting for the cluster");
   const client::Error error = co_await JoinCluster();
   if (error.ok()) {
-    background.Spawn(registry_->Maintain(stop));
-    co_await ServeKafka(manager, out);
+    if (registry_ != nullptr) background.Spawn(registry_->Maintain(stop));
+    co_await Serve(manager, out);
   } else if (!stop.stop_requested()) {
     failure_ = error;
   }
@@ -96,25 +119,37 @@ Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
 Task<client::Error> Gateway::JoinCluster() {
   const std::stop_token stop = stop_.get_token();
   const client::Error connected = co_await cluster_.Connect(stop);
-  if (!connected.ok()) co_return connected;
+  if (!connected.ok() || registry_ == nullptr) co_return connected;
   const client::Error registered = co_await registry_->Register(stop);
   if (registered.code() != client::ErrorCode::kPermissionDenied) co_return registered;
   co_return registered.Prefixed("the gateway's user needs read and write on path:/flotilla.gateways/*");
 }
 
-Task<void> Gateway::ServeKafka(const ServiceManager& manager, std::ostream& out) {
-  const kafka::Services services{
-      .loop = loop_, .settings = config_.kafka, .cluster = cluster_, .metadata = metadata_, .gateways = *registry_};
-  kafka_server_ = std::make_unique<kafka::Server>(services, kafka::AllHandlers());
+Task<void> Gateway::Serve(const ServiceManager& manager, std::ostream& out) {
+  const std::stop_token stop = stop_.get_token();
   const std::string ready = ReadyLine();
   LOG(INFO) << ready;
   out << ready << '\n' << std::flush;
   manager.Status(ready);
   manager.Ready();
-  kafka::Server& server = *kafka_server_;
-  Listener& listener = *kafka_listener_;
+  TaskGroup listeners(loop_);
+  if (kafka_listener_ != nullptr) {
+    const kafka::Services services{
+        .loop = loop_, .settings = config_.kafka, .cluster = cluster_, .metadata = metadata_, .gateways = *registry_};
+    kafka_server_ = std::make_unique<kafka::Server>(services, kafka::AllHandlers());
+    listeners.Spawn(kafka_listener_->Run(*kafka_server_, stop));
+  }
+  if (http_listener_ != nullptr) listeners.Spawn(ServeHttp());
+  co_await listeners.Join();
+}
+
+Task<void> Gateway::ServeHttp() {
+  http_server_ = std::make_unique<web::Server>(loop_, config_.http, http_backend_, http_authenticator_);
+  web::Server& server = *http_server_;
+  Listener& listener = *http_listener_;
   const std::stop_token stop = stop_.get_token();
   co_await listener.Run(server, stop);
+  co_await server.Drain();
 }
 
 Task<void> Gateway::FeedWatchdog(const ServiceManager& manager, Duration interval) {
@@ -126,32 +161,35 @@ Task<void> Gateway::FeedWatchdog(const ServiceManager& manager, Duration interva
 }
 
 std::string Gateway::ReadyLine() const {
-  std::string line = "flotilla-gateway is ready: kafka=" + config::ToString(kafka_listener_->address());
-  line += " advertised=" + config::ToString(registry_->self().address);
-  line += " broker_id=" + std::to_string(registry_->self().broker_id);
+  std::string line = "flotilla-gateway is ready:";
+  if (kafka_listener_ != nullptr) {
+    line += " kafka=" + config::ToString(kafka_listener_->address());
+    line += " advertised=" + config::ToString(registry_->self().address);
+    line += " broker_id=" + std::to_string(registry_->self().broker_id);
+  }
+  if (http_listener_ != nullptr) line += " http=" + config::ToString(http_listener_->address());
   if (status_listener_ != nullptr) line += " metrics=" + config::ToString(status_listener_->address());
   return line;
 }
 
 void Gateway::Collect(http::MetricWriter& writer) {
-  const http::Labels labels = {{.name = "listener", .value = "kafka"}};
-  const ListenerCounters& counters = kafka_listener_->counters();
-  writer.Gauge("flotilla_gateway_connections", "Open client connections.", labels, static_cast<double>(counters.open));
-  writer.Counter("flotilla_gateway_connections_accepted_total", "Accepted connections.", labels, static_cast<double>(counters.accepted));
-  writer.Counter("flotilla_gateway_connections_rejected_total", "Connections closed at limits.max_connections.", labels,
-                 static_cast<double>(counters.rejected));
-  writer.Counter("flotilla_gateway_tls_handshake_failures_total", "Failed TLS handshakes.", labels,
-                 static_cast<double>(counters.failed_handshakes));
-  writer.Gauge("flotilla_gateway_live_gateways", "Live gateways, this one included.", {}, static_cast<double>(registry_->live().size()));
+  if (kafka_listener_ != nullptr) {
+    CollectListener(writer, "kafka", kafka_listener_->counters());
+    writer.Gauge("flotilla_gateway_live_gateways", "Live gateways, this one included.", {}, static_cast<double>(registry_->live().size()));
+  }
+  if (http_listener_ != nullptr) CollectListener(writer, "http", http_listener_->counters());
   if (tls_ != nullptr) {
     writer.Gauge("flotilla_gateway_certificate_expiry_seconds", "When the listener's certificate expires, as Unix time.", {},
                  static_cast<double>(tls_->certificate_expiry_s()));
   }
   if (kafka_server_ != nullptr) kafka_server_->Collect(writer);
+  if (http_server_ != nullptr) http_server_->Collect(writer);
 }
 
 std::vector<http::ReadinessCheck> Gateway::Checks() {
-  return {{.name = "registered", .ok = kafka_server_ != nullptr, .reason = "waiting for the cluster; the log says why"},
+  return {{.name = "registered",
+           .ok = kafka_server_ != nullptr || http_server_ != nullptr,
+           .reason = "waiting for the cluster; the log says why"},
           {.name = "cluster", .ok = nodes_.AnyResponsive(), .reason = "no node responds"}};
 }
 

@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "client/gateway/config.h"
+#include "client/gateway/http/cluster_authenticator.h"
+#include "client/gateway/http/server.h"
 #include "client/gateway/kafka/server.h"
 #include "client/gateway/net/status_server.h"
 #include "storage/service/service_manager.h"
@@ -29,8 +31,10 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
  private:
   Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions client_options);
   Status OpenListeners();
+  Status OpenListener(ListenerOptions options, std::unique_ptr<Listener>& listener);
   Task<client::Error> JoinCluster();
-  Task<void> ServeKafka(const ServiceManager& manager, std::ostream& out);
+  Task<void> Serve(const ServiceManager& manager, std::ostream& out);
+  Task<void> ServeHttp();
   Task<void> FeedWatchdog(const ServiceManager& manager, Duration interval);
   std::string ReadyLine() const;
 
@@ -44,13 +48,17 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
   NodePool nodes_;
   Cluster cluster_;
   MetadataCache metadata_;
+  web::ClusterBackend http_backend_;
+  web::ClusterAuthenticator http_authenticator_;
   const http::Pages pages_;
   StatusServer status_server_;
-  std::unique_ptr<TlsContext> tls_;  // null: plain text
-  std::unique_ptr<Listener> kafka_listener_;
-  std::unique_ptr<Listener> status_listener_;  // null: none
-  std::unique_ptr<GatewayRegistry> registry_;
+  std::unique_ptr<TlsContext> tls_;              // null: plain text
+  std::unique_ptr<Listener> kafka_listener_;     // null: none
+  std::unique_ptr<Listener> http_listener_;      // null: none
+  std::unique_ptr<Listener> status_listener_;    // null: none
+  std::unique_ptr<GatewayRegistry> registry_;    // null without a Kafka listener
   std::unique_ptr<kafka::Server> kafka_server_;  // null until the gateway has joined the cluster
+  std::unique_ptr<web::Server> http_server_;     // the same
   client::Error failure_;
 };
 

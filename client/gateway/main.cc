@@ -1,4 +1,4 @@
-// flotilla-gateway: serves Kafka's protocol in front of a Flotilla cluster.
+// flotilla-gateway: serves Kafka's protocol, an HTTP API and the web console in front of a Flotilla cluster.
 #include <absl/synchronization/mutex.h>
 #include <glog/logging.h>
 #include <sys/resource.h>
@@ -50,6 +50,10 @@ void DeclareFlags(CLI::App& app, Flags& flags) {
   AddSettingFlag(app, flags, "--brokers", "cluster.brokers", "HOST:PORT,...", "Nodes of the cluster");
   AddSettingFlag(app, flags, "--kafka", "kafka.listen", "HOST:PORT", "The address of the Kafka listener");
   AddSettingFlag(app, flags, "--advertise", "kafka.advertise", "HOST:PORT", "The address that clients connect to");
+  AddSettingFlag(app, flags, "--http", "http.listen", "HOST:PORT", "The address of the HTTP API and the console");
+  app.add_flag_callback(
+      "--read-only", [&flags] { flags.overrides.push_back({"--read-only", "http.read_only", "true"}); },
+      "Refuse all changes over HTTP (http.read_only)");
   AddSettingFlag(app, flags, "--metrics", "metrics.listen", "HOST:PORT", "The address for metrics and health");
   app.add_flag_callback(
       "--insecure", [&flags] { flags.overrides.push_back({"--insecure", "tls.insecure", "true"}); },
@@ -109,7 +113,7 @@ int Serve(const GatewayConfig& settings) {
 }
 
 int Main(int argc, char** argv) {
-  CLI::App app("Serves Kafka's protocol in front of a Flotilla cluster.", "flotilla-gateway");
+  CLI::App app("Serves Kafka's protocol, an HTTP API and the web console in front of a Flotilla cluster.", "flotilla-gateway");
   Flags flags;
   DeclareFlags(app, flags);
   try {

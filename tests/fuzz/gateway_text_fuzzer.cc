@@ -18,7 +18,7 @@ FLOTILLA_FUZZ(input) {
   const std::string text(input);
 
   const Result<GatewayConfig> loaded = LoadConfig({.file_name = "gateway.yaml", .file_text = text, .overrides = {}});
-  if (loaded.ok()) CHECK(loaded->listen.has_value() && loaded->advertise.has_value());
+  if (loaded.ok()) CHECK(loaded->listen ? loaded->advertise.has_value() : loaded->http_listen.has_value());
 
   const std::string response = HttpResponseTo(text, http::Pages({}, {}));
   CHECK(response.starts_with("HTTP/1.1 "));

@@ -19,9 +19,22 @@ add_dependencies(flotilla_console_files flotilla_console_bundle)
 target_compile_definitions(flotilla_console_files PRIVATE FLOTILLA_CONSOLE_DIR="${FLOTILLA_CONSOLE_DIR}")
 set_source_files_properties(console_files.cc PROPERTIES OBJECT_DEPENDS "${FLOTILLA_CONSOLE_FILES}" SKIP_UNITY_BUILD_INCLUSION ON)
 
+# Beast's templates stay out of the other sources' unit.
+set_source_files_properties(request_parser.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 flotilla_library(
   flotilla_gateway_http
-  SOURCES router.cc server.cc
+  SOURCES api_methods.cc
+          cluster_authenticator.cc
+          connection.cc
+          openapi.cc
+          origin.cc
+          request_parser.cc
+          router.cc
+          server.cc
+          session_routes.cc
+          socket_writer.cc
+          static_routes.cc
+          unary_route.cc
   HEADERS messages
   PUBLIC flotilla_gateway_http_records
   PRIVATE flotilla_console_files Boost::headers)

@@ -19,6 +19,10 @@ class Router {
 
   // Always responds, unless `stop` is requested. The references outlive the task.
   Task<void> Handle(const Request& request, ResponseWriter& writer, std::stop_token stop);
+  // Checks the Host, Origin and credentials of a request whose large body has not been read yet. `head` outlives the task.
+  Task<client::Error> Admit(const Request& head, std::stop_token stop);
+  // Responds with `error` to a request that cannot be handled, and may be incomplete. The references outlive the task.
+  Task<void> Refuse(const Request& request, ResponseWriter& writer, client::Error error);
   // As RecordRoutes::Drain.
   Task<void> Drain();
   void Collect(http::MetricWriter& writer) const;

@@ -8,6 +8,7 @@
 
 #include <memory>
 #include <stop_token>
+#include <string>
 
 #include "client/gateway/http/authenticator.h"
 #include "client/gateway/http/backend.h"
@@ -16,6 +17,9 @@
 #include "storage/service/metrics.h"
 
 namespace flotilla::gateway::web {
+
+// For ListenerOptions::rejection: a whole response with status 503.
+std::string ConnectionLimitResponse(size_t connections_max);
 
 class Server final : public Protocol {
  public:

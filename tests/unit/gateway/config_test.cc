@@ -67,7 +67,7 @@ TEST(GatewayConfigTest, ExampleAddressHasThePortOfItsListener) {
   for (const std::string address : {"localhost", "localhost:x", "http://localhost:1", "\"::1:1\"", "\"[a]:1\""}) {
     EXPECT_THAT(ProblemsOf("kafka:\n  listen: " + address), EndsWith(":9092"));
     EXPECT_THAT(ProblemsOf("kafka:\n  advertise: " + address), EndsWith(":9092"));
-    EXPECT_THAT(ProblemsOf("metrics:\n  listen: " + address), EndsWith(":9653"));
+    EXPECT_THAT(ProblemsOf("metrics:\n  listen: " + address), EndsWith(":9654"));
   }
 }
 

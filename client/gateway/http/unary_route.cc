@@ -1,0 +1,154 @@
+#include "client/gateway/http/unary_route.h"
+
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
+#include <google/protobuf/stubs/logging.h>
+#include <google/protobuf/util/json_util.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <memory>
+#include <utility>
+
+#include "client/cli/text.h"
+#include "client/gateway/http/errors.h"
+
+namespace flotilla::gateway::web {
+namespace {
+
+using ProtoMessage = google::protobuf::Message;
+
+constexpr std::string_view kConnectJson = "application/json";
+constexpr std::string_view kConnectProto = "application/proto";
+constexpr std::chrono::milliseconds kCallTimeoutMax = std::chrono::seconds(120);
+// A response up to this size is sent even when the response memory is overdrawn.
+constexpr size_t kSmallResponseBytes = size_t{64} << 10;
+
+std::unique_ptr<ProtoMessage> NewMessage(const google::protobuf::Descriptor* type) {
+  return std::unique_ptr<ProtoMessage>(google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());
+}
+
+client::Error CheckCall(const Context& context, const ApiMethod& method, const std::string& media_type) {
+  if (!IsServed(method)) {
+    const bool streaming = method.client_streaming() || method.server_streaming();
+    return client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
+                         method.name() + (streaming ? " is a streaming method; use gRPC" : " is for gateways; use LoginService/Login"));
+  }
+  if (context.request.method != "POST") return MethodNotAllowed(context.request, "POST");
+  if (!context.target.parameters.empty()) return BadRequest("a call takes no URL parameters; send its fields in the body");
+  if (media_type == kConnectJson || media_type == kConnectProto) return {};
+  return client::Error(client::ErrorCode::kInvalidArgument, "UNSUPPORTED_MEDIA_TYPE", client::Retry::kNever,
+                       "the Content-Type is \"" + cli::Excerpt(media_type) + "\"; use application/json or application/proto");
+}
+
+client::Error ParseCall(std::string_view body, bool json, ProtoMessage& call) {
+  // Protobuf would log every string that is not UTF-8.
+  const google::protobuf::LogSilencer silencer;
+  if (!json) {
+    if (call.ParseFromArray(body.data(), static_cast<int>(body.size()))) return {};
+    return BadRequest("the body does not decode as " + call.GetTypeName());
+  }
+  if (body.starts_with("\xEF\xBB\xBF")) body.remove_prefix(3);
+  const size_t first = body.find_first_not_of(" \t\r\n");
+  if (first == std::string_view::npos) return {};
+  if (body[first] != '{') return BadRequest("the body must be a JSON object in UTF-8: " + cli::Excerpt(body));
+  const auto status = google::protobuf::util::JsonStringToMessage({body.data(), body.size()}, &call);
+  if (status.ok()) return {};
+  const google::protobuf::Descriptor& type = *call.GetDescriptor();
+  std::string fields;
+  for (int i = 0; i < type.field_count(); ++i) fields.append(i == 0 ? "" : ", ").append(type.field(i)->json_name());
+  const std::string problem(status.message());
+  return BadRequest("the body is not a valid " + type.full_name() + " (" + cli::Excerpt(problem.substr(0, problem.find('\n')), 300) +
+                    "); its fields are: " + (fields.empty() ? "none" : fields));
+}
+
+// How long the node holds the call on purpose. The defaults of the API are short enough for CallOptions::timeout.
+Duration RequestedWait(const ProtoMessage& call) {
+  const google::protobuf::FieldDescriptor* field = call.GetDescriptor()->FindFieldByName("max_wait_ms");
+  if (field == nullptr || field->type() != google::protobuf::FieldDescriptor::TYPE_INT32) return Duration::zero();
+  const std::chrono::milliseconds wait(call.GetReflection()->GetInt32(call, field));
+  return std::clamp(wait, std::chrono::milliseconds(0), kCallTimeoutMax);
+}
+
+client::Result<CallOptions> CallOptionsOf(const Request& request, const Settings& settings, const ApiMethod& method,
+                                          const ProtoMessage& call) {
+  CallOptions options{.timeout = settings.request_timeout, .wait = RequestedWait(call), .idempotent = IsIdempotent(method, call)};
+  const std::optional<std::string_view> header = FindField(request.headers, "connect-timeout-ms");
+  if (!header) return options;
+  const std::string text(*header);
+  int64_t ms = 0;
+  const char* end = text.data() + text.size();
+  if (std::from_chars(text.data(), end, ms).ptr != end || ms <= 0) {
+    return BadRequest("Connect-Timeout-Ms is \"" + cli::Excerpt(text) + "\"; use a positive number of milliseconds");
+  }
+  const Duration total = std::min(std::chrono::milliseconds(ms), kCallTimeoutMax);
+  options.wait = std::min(options.wait, total);
+  options.timeout = total - options.wait;
+  return options;
+}
+
+bool MayHaveLargeResponse(const ApiMethod& method) {
+  const google::protobuf::Descriptor& type = *method.input_type();
+  return std::ranges::any_of(std::array{"max_bytes", "max_records", "page_size"},
+                             [&type](const char* name) { return type.FindFieldByName(name) != nullptr; });
+}
+
+client::Error ResponseMemoryFull(const Settings& settings) {
+  return Overloaded("unread responses use all response memory", "http.response_memory", settings.response_memory_bytes);
+}
+
+// A call reserves nothing while it waits, because the size of its response is unknown and a long poll would hold the memory idle.
+Task<client::Error> AwaitResponseMemory(const Services& services, std::stop_token stop) {
+  const MonotonicTime deadline = services.loop.Now() + services.settings.request_timeout;
+  const std::optional<MemoryBudget::Reservation> probe = co_await services.response_memory.Reserve(kSmallResponseBytes, stop, deadline);
+  co_return probe ? client::Error() : ResponseMemoryFull(services.settings);
+}
+
+client::Result<Bytes> ResponseJson(const ApiMethod& method, const client::Result<Bytes>& bytes) {
+  const std::unique_ptr<ProtoMessage> response = NewMessage(method.output_type());
+  const client::Error error = ParseResponse(bytes, *response);
+  if (!error.ok()) return error;
+  return Bytes(ProtoJson(*response) + "\n");
+}
+
+}  // namespace
+
+Task<client::Error> HandleUnaryCall(const Services& services, Context& context, const ApiMethod& method) {
+  const Request& request = context.request;
+  const std::string media_type = MediaTypeOf(request);
+  const bool json = media_type == kConnectJson;
+  std::unique_ptr<ProtoMessage> call = NewMessage(method.input_type());
+  client::Error error = CheckCall(context, method, media_type);
+  if (error.ok()) error = ParseCall(request.body.view(), json, *call);
+  if (!error.ok()) co_return error;
+  const bool read_only = IsReadOnly(method, *call);
+  if (services.settings.read_only && !read_only) co_return ReadOnly(method.name());
+  const client::Result<CallOptions> parsed_options = CallOptionsOf(request, services.settings, method, *call);
+  if (!parsed_options.ok()) co_return parsed_options.error();
+  RawRequest raw;
+  raw.method = PathOf(method);
+  raw.pieces.push_back(json ? Bytes(call->SerializeAsString()) : request.body);
+  call.reset();
+
+  Caller& caller = context.caller;
+  if (MayHaveLargeResponse(method)) {
+    const client::Error full = co_await AwaitResponseMemory(services, caller.stop);
+    if (!full.ok()) co_return full;
+  }
+  const CallOptions& options = *parsed_options;
+  client::Result<Bytes> body = co_await services.backend.CallRaw(caller, raw, options);
+  if (!body.ok()) co_return body.error();
+  // Only the response of a read can be dropped: the client has to learn the outcome of a change.
+  const bool overdrawn = services.response_memory.used_bytes() > services.settings.response_memory_bytes;
+  if (overdrawn && read_only && body->size() > kSmallResponseBytes) co_return ResponseMemoryFull(services.settings);
+  if (json) body = ResponseJson(method, body);
+  if (!body.ok()) co_return body.error();
+
+  const MemoryBudget::Reservation memory = services.response_memory.Take(body->size());
+  const Task<bool> send = context.writer.Send({.content_type = media_type, .body = *std::move(body)});
+  co_await send;
+  co_return client::Error();
+}
+
+}  // namespace flotilla::gateway::web
