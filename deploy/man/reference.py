@@ -266,23 +266,24 @@ def node_metrics(node: Node) -> dict[str, Metric]:
 
 
 def gateway_metrics(gateway: str, node: Node) -> dict[str, Metric]:
-    """Runs a gateway with TLS, and sends it one request."""
+    """Runs a gateway with TLS, and sends each listener one request."""
     folder = node.certificates
     settings = [f"cluster.ca={folder}/ca.crt", f"cluster.cert={folder}/admin.crt", f"cluster.key={folder}/admin.key",
                 f"tls.ca={folder}/ca.crt", f"tls.cert={folder}/node.crt", f"tls.key={folder}/node.key"]
     with contextlib.ExitStack() as stack:
-        command = [gateway, "--brokers", node.address, "--kafka", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--set", *settings]
+        command = [gateway, "--brokers", node.address, "--kafka", "127.0.0.1:0", "--http", "127.0.0.1:0", "--metrics", "127.0.0.1:0",
+                   "--set", *settings]
         process = stack.enter_context(subprocess.Popen(command, env=ENVIRONMENT | {"GLOG_minloglevel": "2"}, stdout=subprocess.PIPE))
         stack.callback(process.kill)
         assert process.stdout is not None
-        ready = re.search(r" kafka=\S+:(\d+) .* metrics=(\S+)", process.stdout.readline().decode())
+        ready = re.search(r" kafka=\S+:(\d+) .* http=\S+:(\d+) metrics=(\S+)", process.stdout.readline().decode())
         if ready is None:
             raise RuntimeError("the gateway did not become ready")
         tls = ssl.create_default_context(cafile=f"{folder}/ca.crt")
-        plain = socket.create_connection(("127.0.0.1", int(ready[1])), TIMEOUT_S)
-        connection = stack.enter_context(tls.wrap_socket(plain, server_hostname="flotilla.internal"))
-        connection.sendall(API_VERSIONS_REQUEST)
-        metrics = wait_for_metrics(f"http://{ready[2]}/metrics", "client/gateway")
+        for port, request in ((ready[1], API_VERSIONS_REQUEST), (ready[2], b"GET / HTTP/1.0\r\n\r\n")):
+            plain = socket.create_connection(("127.0.0.1", int(port)), TIMEOUT_S)
+            stack.enter_context(tls.wrap_socket(plain, server_hostname="flotilla.internal")).sendall(request)
+        metrics = wait_for_metrics(f"http://{ready[3]}/metrics", "client/gateway")
     return metrics
 
 

@@ -42,6 +42,34 @@ TEST(GatewayConfigTest, FlagsOverrideTheFile) {
   EXPECT_EQ(loaded->listen->port, 2);
 }
 
+TEST(GatewayConfigTest, WithHttpKafkaIsServedOnlyWhenItIsConfigured) {
+  EXPECT_FALSE(LoadYaml("http:\n  listen: 127.0.0.1:9653\n")->listen.has_value());
+  EXPECT_TRUE(LoadYaml("http:\n  listen: 127.0.0.1:9653\nkafka:\n  advertise: a:9092\n")->listen.has_value());
+}
+
+TEST(GatewayConfigTest, ReadOnlyFlagIsRefusedWhereKafkaClientsCouldStillWrite) {
+  const std::string both = "http:\n  listen: 127.0.0.1:9653\nkafka:\n  listen: 127.0.0.1:9092\n";
+  EXPECT_FALSE(LoadYaml(both, {{"--read-only", "http.read_only", "true"}}).ok());
+  EXPECT_TRUE(LoadYaml(both, {{"--set", "http.read_only", "true"}}).ok());
+}
+
+TEST(GatewayConfigTest, HttpListsAreStoredAsBrowsersSendThem) {
+  const Result<GatewayConfig> loaded =
+      LoadYaml("http:\n  cors_origins: [\"https://App.example:443\"]\n  trusted_proxies: [\"0::1\"]\n  base_path: /flotilla/\n");
+  ASSERT_TRUE(loaded.ok()) << loaded.status();
+  EXPECT_THAT(loaded->http.cors_origins, testing::ElementsAre("https://app.example"));
+  EXPECT_THAT(loaded->http.trusted_proxies, testing::ElementsAre("::1"));
+  EXPECT_EQ(loaded->http.base_path, "/flotilla");
+}
+
+TEST(GatewayConfigTest, RefusesHttpSettingsThatAreUnsafeOrCouldNeverMatch) {
+  for (const std::string line :
+       {"listen: 0.0.0.0:9653", "cors_origins: \"*\"", "cors_origins: https://a.example/", "hosts: a.example:80",
+        "trusted_proxies: 192.0.2.0/24", "base_path: flotilla", "base_path: /topics", "allow_anonymous: false", "max_body_size: 1GiB"}) {
+    EXPECT_THAT(ProblemsOf("http:\n  " + line), HasSubstr("g.yaml:2: http." + line.substr(0, line.find(':')) + " "));
+  }
+}
+
 TEST(GatewayConfigTest, EveryProblemNamesItsLine) {
   const std::string problems = ProblemsOf("topics:\n  partition: 3\n  partitions: 0\n  partitions: 2\n  auto_create:\nkafak:\n");
   EXPECT_THAT(problems, HasSubstr("g.yaml:2: unknown setting \"topics.partition\""));
