@@ -4,6 +4,7 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
 
+#include <algorithm>
 #include <condition_variable>
 #include <map>
 #include <mutex>
@@ -27,8 +28,7 @@ grpc::Slice SliceOf(const Bytes& bytes) {
   constexpr size_t kCopiedBytesMax = 512;  // less than what a slice of its own costs
   if (bytes.size() <= kCopiedBytesMax) return grpc::Slice(bytes.data(), bytes.size());
   auto* owner = new Bytes(bytes);
-  return grpc::Slice(
-      const_cast<char*>(bytes.data()), bytes.size(), [](void* kept) { delete static_cast<Bytes*>(kept); }, owner);
+  return grpc::Slice(const_cast<char*>(bytes.data()), bytes.size(), [](void* kept) { delete static_cast<Bytes*>(kept); }, owner);
 }
 
 grpc::ByteBuffer BufferOf(const std::vector<Bytes>& pieces) {
@@ -74,12 +74,16 @@ Error ErrorOf(const grpc::Status& status, const grpc::ClientContext& context, co
   }
 }
 
+bool IsRelayed(const Metadata& metadata) {
+  return std::any_of(metadata.begin(), metadata.end(), [](const auto& entry) { return entry.first == "flotilla-for-address"; });
+}
+
 // The secret of one call.
 class CallSecret {
  public:
-  // `identity` may be null.
-  CallSecret(const std::shared_ptr<Identity>& identity, const std::string& method)
-      : identity_(method == kLoginMethod ? nullptr : identity),
+  // `identity` may be null. The client's own login has no secret yet. A login that a gateway relays for its client needs the gateway's.
+  CallSecret(const std::shared_ptr<Identity>& identity, const std::string& method, const Metadata& metadata)
+      : identity_(method == kLoginMethod && !IsRelayed(metadata) ? nullptr : identity),
         secret_(identity_ == nullptr ? Result<std::string>("") : identity_->Secret()) {}
 
   // Before the call begins. Without its secret a call would be somebody else's, so it is cancelled.
@@ -346,7 +350,7 @@ Result<std::string> Connection::Call(const std::string& method, const std::strin
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + std::chrono::duration_cast<std::chrono::system_clock::duration>(timeout));
   for (const auto& [key, value] : metadata) context.AddMetadata(key, value);
-  const CallSecret secret(channel_->identity, method);
+  const CallSecret secret(channel_->identity, method, metadata);
   secret.AddTo(context);
   const grpc::Slice slice(request);
   const grpc::ByteBuffer outgoing(&slice, 1);
@@ -376,7 +380,7 @@ std::shared_ptr<PendingCall> Connection::StartCall(const std::string& method, co
   auto call = std::make_shared<AsyncUnaryCall>();
   call->context.set_deadline(std::chrono::system_clock::now() + std::chrono::duration_cast<std::chrono::system_clock::duration>(timeout));
   for (const auto& [key, value] : metadata) call->context.AddMetadata(key, value);
-  const CallSecret secret(channel_->identity, method);
+  const CallSecret secret(channel_->identity, method, metadata);
   secret.AddTo(call->context);
   call->outgoing = BufferOf(request);
   channel_->open.Add(call);
@@ -392,8 +396,8 @@ std::shared_ptr<PendingCall> Connection::StartCall(const std::string& method, co
 void Connection::CancelCalls() { channel_->calls.CancelAll(); }
 
 std::shared_ptr<Stream> Connection::Open(const std::string& method, const Metadata& metadata, std::shared_ptr<StreamEvents> events) {
-  auto stream =
-      std::make_shared<GrpcStream>(address_, channel_->tls, CallSecret(channel_->identity, method), channel_->open, std::move(events));
+  auto stream = std::make_shared<GrpcStream>(address_, channel_->tls, CallSecret(channel_->identity, method, metadata), channel_->open,
+                                             std::move(events));
   stream->Start(channel_->stub, method, metadata);
   return stream;
 }

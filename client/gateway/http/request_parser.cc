@@ -17,6 +17,7 @@ namespace beast = boost::beast;
 
 // A field costs more memory than its bytes, and looking one up is linear.
 constexpr size_t kHeaderCountMax = 200;
+constexpr size_t kBodyGrowthBytesMax = size_t{64} << 10;
 
 client::Error HeadersTooLarge(std::string message) {
   return client::Error(client::ErrorCode::kResourceExhausted, "HEADERS_TOO_LARGE", client::Retry::kNever, std::move(message));
@@ -45,6 +46,8 @@ struct RequestParser::State final : beast::http::basic_parser<true> {
   }
   void on_header_impl(beast::error_code& /*error*/) override { has_head = true; }
   size_t on_body_impl(beast::string_view piece, beast::error_code& /*error*/) override {
+    // Doubling would take more memory than the connection has reserved.
+    if (body.size() >= kBodyGrowthBytesMax && framing.body_bytes) body.reserve(*framing.body_bytes);
     body.append(piece.data(), piece.size());
     return piece.size();
   }

@@ -107,7 +107,7 @@ Task<client::Error> AwaitResponseMemory(const Services& services, std::stop_toke
 
 client::Result<Bytes> ResponseJson(const ApiMethod& method, const client::Result<Bytes>& bytes) {
   const std::unique_ptr<ProtoMessage> response = NewMessage(method.output_type());
-  const client::Error error = ParseResponse(bytes, *response);
+  client::Error error = ParseResponse(bytes, *response);
   if (!error.ok()) return error;
   return Bytes(ProtoJson(*response) + "\n");
 }
