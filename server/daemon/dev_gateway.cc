@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <csignal>
@@ -20,8 +21,15 @@ namespace {
 // Longer than the gateway takes to finish its Produce requests and to deregister.
 constexpr std::chrono::seconds kGatewayStopTimeout(15);
 constexpr int kExitCannotExecute = 127;
+constexpr uint16_t kUsualHttpPort = 9653;
 
 Status GatewayError(std::string message) { return Status(Reason::kInvalidArgument, std::move(message)); }
+
+// 0: any free port.
+uint16_t ChooseHttpPort(const std::string& host, uint16_t kafka_port) {
+  if (kafka_port == 0 || kafka_port == kUsualHttpPort) return 0;
+  return rpc::ListenOn(config::ToString({.host = host, .port = kUsualHttpPort})).ok() ? kUsualHttpPort : 0;
+}
 
 std::vector<std::string> GatewayCommand(const std::string& program, const DevGatewayOptions& options, const config::Config& node) {
   const std::string& host = node.listen.client.host;
@@ -31,6 +39,7 @@ std::vector<std::string> GatewayCommand(const std::string& program, const DevGat
       "--brokers=" + config::ToString({.host = reachable_host, .port = node.listen.client.port}),
       "--kafka=" + config::ToString({.host = host, .port = options.port}),
       "--advertise=" + config::ToString({.host = reachable_host, .port = options.port}),
+      "--http=" + config::ToString({.host = host, .port = ChooseHttpPort(host, options.port)}),
   };
   if (node.tls.insecure) command.emplace_back("--insecure");
   for (const std::string& setting : options.settings) command.push_back("--set=" + setting);
@@ -52,13 +61,20 @@ std::vector<std::string> GatewayCommand(const std::string& program, const DevGat
   ::_exit(kExitCannotExecute);
 }
 
-// The address in "flotilla-gateway is ready: kafka=... advertised=HOST:PORT broker_id=1". "" while that line is incomplete.
-std::string AdvertisedInReadyLine(std::string_view printed) {
-  constexpr std::string_view kField = " advertised=";
-  const size_t field = printed.find(kField);
+// A value in "flotilla-gateway is ready: kafka=... advertised=HOST:PORT broker_id=1 http=HOST:PORT". "" while that line is incomplete.
+std::string FieldOfReadyLine(std::string_view printed, const std::string& name) {
+  const std::string label = " " + name + "=";
+  const size_t field = printed.find(label);
   if (field == std::string_view::npos || !printed.ends_with('\n')) return "";
-  printed.remove_prefix(field + kField.size());
+  printed.remove_prefix(field + label.size());
   return std::string(printed.substr(0, printed.find_first_of(" \n")));
+}
+
+// "" if `address` is.
+std::string ConsoleUrl(std::string address, bool uses_tls) {
+  if (address.empty()) return "";
+  if (address.starts_with("0.0.0.0:") || address.starts_with("[::]:")) address.replace(0, address.rfind(':'), "127.0.0.1");
+  return (uses_tls ? "https://" : "http://") + address + "/";
 }
 
 std::string DescribeGatewayExit(int wait_status, bool was_ready) {
@@ -101,11 +117,12 @@ Result<std::unique_ptr<DevGateway>> DevGateway::Start(const DevGatewayOptions& o
   const pid_t child = ::fork();
   if (child < 0) return cannot_start();
   if (child == 0) ExecGateway(argv.data(), write_end.get(), parent);
-  return std::unique_ptr<DevGateway>(new DevGateway(child, std::move(read_end), std::move(on_ready)));
+  const bool uses_tls = std::ranges::any_of(options.settings, [](const std::string& setting) { return setting.starts_with("tls.cert="); });
+  return std::unique_ptr<DevGateway>(new DevGateway(child, std::move(read_end), uses_tls, std::move(on_ready)));
 }
 
-DevGateway::DevGateway(pid_t pid, rpc::Descriptor output, ReadyCallback on_ready)
-    : pid_(pid), output_(std::move(output)), on_ready_(std::move(on_ready)) {}
+DevGateway::DevGateway(pid_t pid, rpc::Descriptor output, bool uses_tls, ReadyCallback on_ready)
+    : pid_(pid), output_(std::move(output)), uses_tls_(uses_tls), on_ready_(std::move(on_ready)) {}
 
 DevGateway::~DevGateway() {
   if (pid_ == 0) return;
@@ -120,9 +137,9 @@ bool DevGateway::Poll() {
     return false;
   }
   if (ready_) return true;
-  const std::string address = AdvertisedInReadyLine(printed_);
+  const std::string address = FieldOfReadyLine(printed_, "advertised");
   ready_ = !address.empty();
-  if (ready_) on_ready_(address);
+  if (ready_) on_ready_({.kafka = address, .console = ConsoleUrl(FieldOfReadyLine(printed_, "http"), uses_tls_)});
   return true;
 }
 

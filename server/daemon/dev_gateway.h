@@ -1,4 +1,4 @@
-// The Kafka gateway of `flotillad --dev --gateway`: a child process that never outlives the node. Main thread only.
+// The gateway of `flotillad --dev --gateway`: a child process that never outlives the node. Main thread only.
 //
 //   Result<std::unique_ptr<DevGateway>> gateway = DevGateway::Start(options, config, print_address);
 //   while ((*gateway)->Poll()) ...
@@ -27,12 +27,19 @@ struct DevGatewayOptions {
   std::vector<std::string> settings;
 };
 
+// Where clients reach the gateway.
+struct DevGatewayAddresses {
+  std::string kafka;
+  // As "http://127.0.0.1:9653/".
+  std::string console;
+};
+
 // The path of flotilla-gateway in the directory of this program. PATH is not searched, because it could lead to another version.
 Result<std::string> FindGatewayProgram();
 
 class DevGateway {
  public:
-  using ReadyCallback = std::function<void(const std::string& advertised_address)>;
+  using ReadyCallback = std::function<void(const DevGatewayAddresses&)>;
 
   // The gateway listens on the node's host, and logs to the node's standard error. The node must already be listening.
   static Result<std::unique_ptr<DevGateway>> Start(const DevGatewayOptions& options, const config::Config& node, ReadyCallback on_ready);
@@ -46,7 +53,7 @@ class DevGateway {
   Status Stop();
 
  private:
-  DevGateway(pid_t pid, rpc::Descriptor output, ReadyCallback on_ready);
+  DevGateway(pid_t pid, rpc::Descriptor output, bool uses_tls, ReadyCallback on_ready);
 
   // False at the end of the gateway's standard output, which closes when the gateway exits.
   bool ReadOutput(std::chrono::milliseconds timeout);
@@ -54,6 +61,7 @@ class DevGateway {
 
   pid_t pid_;  // 0 once reaped
   const rpc::Descriptor output_;
+  const bool uses_tls_;
   const ReadyCallback on_ready_;
   std::string printed_;
   bool ready_ = false;

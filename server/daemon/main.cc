@@ -121,28 +121,29 @@ struct Dev {
   std::optional<DevGatewayOptions> gateway;
 };
 
-// `kafka_address` is empty without a gateway.
-void Show(const Dev& dev, const Daemon& daemon, const std::string& kafka_address) {
+// `gateway` is empty without a gateway.
+void Show(const Dev& dev, const Daemon& daemon, const DevGatewayAddresses& gateway) {
   const std::string address = daemon.client_address();
   const std::string flotilla = address == "127.0.0.1:9650" ? "flotilla " : "flotilla -b " + address + " ";
   std::cout << "flotillad --dev: one node, data in " << dev.directory << (dev.temporary ? ", gone when it stops\n" : "\n")  //
             << "  clients at " << address;
   if (!daemon.http_address().empty()) std::cout << ", metrics at http://" << daemon.http_address() << "/metrics";
-  if (!kafka_address.empty()) std::cout << "\n  Kafka clients at " << kafka_address;
+  if (!gateway.kafka.empty()) std::cout << "\n  Kafka clients at " << gateway.kafka;
+  if (!gateway.console.empty()) std::cout << "\n  console: " << gateway.console;
   std::cout << "\ntry, in another terminal:\n"
             << "  " << flotilla << "topic create hello\n"
             << "  echo 'hello, world' | " << flotilla << "produce hello\n"
             << "  " << flotilla << "consume hello --until-end\n";
-  if (!kafka_address.empty()) std::cout << "  kcat -b " << kafka_address << " -C -t hello -e\n";
+  if (!gateway.kafka.empty()) std::cout << "  kcat -b " << gateway.kafka << " -C -t hello -e\n";
   std::cout << std::flush;
 }
 
 // With --dev, shows the addresses as soon as all of them serve clients. Null without --gateway.
 Result<std::unique_ptr<DevGateway>> StartDevServices(const std::optional<Dev>& dev, const config::Config& config, const Daemon& daemon) {
   if (!dev) return std::unique_ptr<DevGateway>();
-  const auto show = [&options = *dev, &daemon](const std::string& kafka_address) { Show(options, daemon, kafka_address); };
+  const auto show = [&options = *dev, &daemon](const DevGatewayAddresses& gateway) { Show(options, daemon, gateway); };
   if (dev->gateway) return DevGateway::Start(*dev->gateway, config, show);
-  show("");
+  show({});
   return std::unique_ptr<DevGateway>();
 }
 
@@ -276,7 +277,7 @@ int Run(const config::LoadedConfig& loaded, const sigset_t& signals, const std::
 }
 
 int RunDev(const Arguments& arguments, const config::Environment& environment, const sigset_t& signals) {
-  struct sigaction hangup {};
+  struct sigaction hangup{};
   Dev dev{.directory = arguments.dev_directory,
           .temporary = arguments.dev_directory.empty(),
           .ends_with_terminal = ::sigaction(SIGHUP, nullptr, &hangup) != 0 || hangup.sa_handler != SIG_IGN,
@@ -306,8 +307,9 @@ int RunDev(const Arguments& arguments, const config::Environment& environment, c
 }
 
 void DeclareGatewayOptions(CLI::App& app, CLI::Option* dev, Arguments& arguments) {
-  CLI::Option* gateway = app.add_flag("--gateway", arguments.gateway, "Also run a gateway for Kafka clients")->needs(dev);
-  app.add_option("--gateway-port", arguments.gateway_options.port, "The gateway's port, or 0 for a free one; default: 9092")
+  CLI::Option* gateway =
+      app.add_flag("--gateway", arguments.gateway, "Also run a gateway for Kafka clients, HTTP and the web console")->needs(dev);
+  app.add_option("--gateway-port", arguments.gateway_options.port, "The gateway's Kafka port, or 0 for a free one; default: 9092")
       ->type_name("PORT")
       ->needs(gateway);
   app.add_option("--gateway-set", arguments.gateway_options.settings, "A setting of the gateway; repeatable")

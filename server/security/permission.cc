@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "server/errors/refusal.h"
@@ -167,6 +168,25 @@ bool IsAdministrator(const Image& image, std::string_view user) {
 
 bool Inherits(const Subject& user, std::string_view subject) {
   return subject == user.name() || subject == kEverybody || std::count(user.roles().begin(), user.roles().end(), subject) != 0;
+}
+
+std::vector<const SubjectGrant*> VisibleGrantsOf(const Image& image, std::string_view user) {
+  const Subject* own = FindUser(image, user);
+  if (own == nullptr) return {};
+  std::vector<const Subject*> subjects = {own};
+  for (const std::string& role : own->roles()) subjects.push_back(FindSubject(image, role));
+  subjects.push_back(FindSubject(image, kEverybody));
+  std::erase(subjects, nullptr);
+
+  std::vector<const SubjectGrant*> grants;
+  std::set<std::pair<Need, bool>> listed;
+  for (const Subject* subject : subjects) {
+    for (const SubjectGrant& grant : subject->grants()) {
+      if (grant.deny() && !MaySeeDenial(image, user, grant)) continue;
+      if (listed.emplace(NeedOf(grant), grant.deny()).second) grants.push_back(&grant);
+    }
+  }
+  return grants;
 }
 
 std::vector<std::string> Administrators(const Image& image) {

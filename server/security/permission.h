@@ -78,6 +78,9 @@ bool SameGrants(const metadata::Image& a, const metadata::Image& b, std::string_
 bool IsAdministrator(const metadata::Image& image, std::string_view user);
 // Whether the grants of `subject` apply to the user: its own, those of its roles, and those of "*".
 bool Inherits(const Subject& user, std::string_view subject);
+// The grants that apply to the user, without duplicates, valid as long as the image. As in Explain, a denial is left out if the user may
+// not describe its resource.
+std::vector<const SubjectGrant*> VisibleGrantsOf(const metadata::Image& image, std::string_view user);
 std::vector<std::string> Administrators(const metadata::Image& image);
 
 // The permissions needed for an action on a topic that a request names by name, by id, or by both.

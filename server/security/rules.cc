@@ -155,6 +155,7 @@ constexpr Rule kRules[] = {
     {"CoordinationService/Get", kOut, {Path(kRead, "key")}},
     {"CoordinationService/Delete", 0, {Path(kWrite, "key")}},
     {"CoordinationService/Range", kOut, {Path(kRead, "prefix", Absent::kAll, Form::kPrefix)}},
+    {"CoordinationService/ListRoots"},
     {"CoordinationService/Transact", kIn, {Path(kRead, "conditions.key", kIfAny), Path(kWrite, "writes.key", kIfAny)}},
     {"CoordinationService/Watch", kOut | kStream, {Path(kRead, "key", kIfAny), Path(kRead, "prefix", kIfAny, Form::kPrefix)}},
     // The same calls as nodes forward them to the coordinator. There a Put is a Transact, and its expected revision is a condition.

@@ -25,7 +25,7 @@ ANY_USER = ""
 
 # The grants that a call takes, and a request. What requests name does not exist, so that they change nothing.
 CALLS = {
-    "GetIdentity GetServerInfo ListTopics ListGroups ListTransactions ListUsers": (ANY_USER, {}),
+    "GetIdentity GetServerInfo ListTopics ListGroups ListRoots ListTransactions ListUsers": (ANY_USER, {}),
     "InitProducer RaiseFence": ("write topic:t", TOPIC),
     "Produce": ("write topic:t", ITEM),
     "ProduceStream": ("write topic:t", {"correlation_id": 1, "request": ITEM}),

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <charconv>
 #include <map>
+#include <optional>
 #include <tuple>
 #include <utility>
 
@@ -46,6 +47,13 @@ class AuditCalls final : public CallService, private ReadSink {
     }
   };
   using Records = std::vector<v1::Record>;
+  // A page with `newest_first`. The first read finds the offset of `since_ms`. The following reads collect the page in log order.
+  struct ReversePage {
+    size_t size = 0;
+    std::optional<Offset> end;  // exclusive; before the first read it is the page token's
+    bool located = false;
+    v1::ListAuditEventsResponse response = {};
+  };
 
   const metadata::Topic* audit() const { return member_.image().FindTopic(metadata::kSystemNamespace, metadata::kAuditTopic); }
 
@@ -61,10 +69,12 @@ class AuditCalls final : public CallService, private ReadSink {
     const Result<Records> records = answer.status.ok() ? RecordsOf(&answer.result) : answer.status;
     if (!records.ok() || member_.board.CallerOf(id) == nullptr) {
       page_sizes_.erase(id);
+      reverse_pages_.erase(id);
       sums_.erase(id);
       return member_.board.Fail(id, records.status());
     }
     if (sums_.contains(id)) AddUp(id, *records, answer.result);
+    else if (reverse_pages_.contains(id)) ContinueReversePage(id, *records, answer.result);
     else AnswerPage(id, *records, answer.result);
   }
 
@@ -89,18 +99,42 @@ class AuditCalls final : public CallService, private ReadSink {
   void List(uint64_t id, const v1::ListAuditEventsRequest& request) {
     const Result<Page> page = PageOf(request.page_size(), request.page_token());
     if (!page.ok()) return member_.board.Fail(id, page.status());
-    partition::StartPosition start = partition::AtTime{std::max<int64_t>(request.since_ms(), 0)};
+    const partition::StartPosition since = partition::AtTime{std::max<int64_t>(request.since_ms(), 0)};
+    std::optional<Offset> token;
     if (!page->after.empty()) {
       uint64_t next = 0;
       if (std::from_chars(page->after.data(), page->after.data() + page->after.size(), next).ec != std::errc()) {
         return member_.board.Fail(id,
                                   Status(Reason::kInvalidArgument, "the page_token belongs to another list").With("field", "page_token"));
       }
-      start = Offset{next};
+      token = Offset{next};
     }
     if (audit() == nullptr) return member_.board.Answer(id, v1::ListAuditEventsResponse());
+    if (request.newest_first()) {
+      reverse_pages_[id] = {.size = page->size, .end = token};
+      return Read(id, kAuditEvents, since);
+    }
     page_sizes_[id] = page->size;
-    Read(id, kAuditEvents, start);
+    Read(id, kAuditEvents, token ? partition::StartPosition(*token) : since);
+  }
+
+  void ContinueReversePage(uint64_t id, const Records& records, const partition::FetchResult& read) {
+    ReversePage& page = reverse_pages_.at(id);
+    if (!std::exchange(page.located, true)) {
+      page.end = std::min(page.end.value_or(read.high_watermark), read.high_watermark);
+      if (read.start_offset + page.size < *page.end) {
+        const Offset first{page.end->value() - page.size};
+        page.response.set_next_page_token(TokenAfter(std::to_string(first.value())));
+        return Read(id, kAuditEvents, first);
+      }
+    }
+    for (size_t i = 0; i < records.size() && read.start_offset + i < *page.end; ++i) {
+      page.response.add_events()->ParseFromString(records[i].value());
+    }
+    if (read.next_offset < *page.end) return Read(id, kAuditEvents, read.next_offset);
+    v1::ListAuditEventsResponse response = std::move(reverse_pages_.extract(id).mapped().response);
+    std::reverse(response.mutable_events()->pointer_begin(), response.mutable_events()->pointer_end());
+    member_.board.Answer(id, response);
   }
 
   void AnswerPage(uint64_t id, const Records& records, const partition::FetchResult& read) {
@@ -163,6 +197,7 @@ class AuditCalls final : public CallService, private ReadSink {
   partition::Decompressor decompressor_;
   // By call.
   std::map<uint64_t, size_t> page_sizes_;
+  std::map<uint64_t, ReversePage> reverse_pages_;
   std::map<uint64_t, Sum> sums_;
 };
 

@@ -10,6 +10,7 @@
 #include "flotilla/v1/security.pb.h"
 #include "server/broker/access/other_nodes.h"
 #include "server/broker/access/services.h"
+#include "server/security/changes.h"
 #include "server/security/gate.h"
 #include "server/security/identity.h"
 #include "server/security/impersonation.h"
@@ -45,8 +46,9 @@ Status CheckAuthenticateRequest(const v1::AuthenticateRequest& request) {
   }
   const bool by_secret = !request.user().empty() && request.certificate_names().empty();
   const bool by_certificate = request.user().empty() && request.secret().empty() && !request.certificate_names().empty();
-  if (by_secret || by_certificate) return {};
-  return Status(Reason::kInvalidArgument, "set either user with secret, or certificate_names").With("field", "user");
+  const bool nothing_else = request.user().empty() && request.secret().empty() && request.certificate_names().empty();
+  if (request.bearer_token().empty() ? by_secret || by_certificate : nothing_else) return {};
+  return Status(Reason::kInvalidArgument, "set either user with secret, or certificate_names, or bearer_token").With("field", "user");
 }
 
 class LoginCalls final : public CallService {
@@ -126,6 +128,7 @@ class LoginCalls final : public CallService {
   void Authenticate(uint64_t id, const v1::AuthenticateRequest& request) {
     if (const Status supported = CheckRelayingSupported(); !supported.ok()) return member_.board.Fail(id, supported);
     if (const Status valid = CheckAuthenticateRequest(request); !valid.ok()) return member_.board.Fail(id, valid);
+    if (!request.bearer_token().empty()) return AuthenticateBearer(id, request.bearer_token());
     if (request.user().empty())
       return AuthenticateCertificate(id, {request.certificate_names().begin(), request.certificate_names().end()});
     Attempt login = NewAttempt(id, kAuthenticateCall, request.user());
@@ -150,8 +153,30 @@ class LoginCalls final : public CallService {
     Authenticated(login, security::CertificateCredentialId(member_.image(), *user));
   }
 
-  void Authenticated(const Attempt& login, const std::string& credential_id) {
+  // Keys and tokens cannot be guessed, so a wrong one is refused at once and does not count as a failed login.
+  void AuthenticateBearer(uint64_t id, const std::string& bearer) {
+    const Attempt login = NewAttempt(id, kAuthenticateCall, std::string(security::UserIn(bearer)));
+    const security::Subject* user = security::FindUser(member_.image(), login.user);
+    const std::string for_user = user == nullptr ? " for an unknown user" : " for " + Quoted(login.user);
+    if (const Status allowed = CheckGateway(login); !allowed.ok()) return RefuseNow(login, allowed, DenialDetail(login) + for_user);
+    const security::HashedKey* key = user == nullptr ? nullptr : security::KeyOf(bearer, *user);
+    if (key != nullptr) return Authenticated(login, security::KeyCredentialId(*key));
+    const std::optional<security::Token> token = user == nullptr ? std::nullopt : security::TokenOf(bearer, *user);
+    if (!token) {
+      return RefuseNow(login, Refuse(Refusal::kUnauthenticated, "this is no valid API key or token; get a new key, or log in again"),
+                       "a wrong API key or token" + for_user);
+    }
+    const int64_t lifetime_ms = token->until_ms - member_.time.clock().WallMillis();
+    if (lifetime_ms <= 0) {
+      return RefuseNow(login, Refuse(Refusal::kUnauthenticated, "the token has expired; log in again"), "an expired token" + for_user);
+    }
+    // A token is revoked with the password that it was issued for.
+    Authenticated(login, security::PasswordCredentialId(*user), lifetime_ms);
+  }
+
+  void Authenticated(const Attempt& login, const std::string& credential_id, int64_t lifetime_ms = 0) {
     v1::AuthenticateResponse response;
+    response.set_lifetime_ms(lifetime_ms);
     response.set_user(login.user);
     response.set_credential_id(credential_id);
     member_.board.Answer(login.id, response);
@@ -308,6 +333,9 @@ class LoginCalls final : public CallService {
     v1::GetIdentityResponse response;
     response.set_user(member_.board.CallerOf(id)->principal);
     response.set_mode(static_cast<v1::AuthMode>(security::ModeOf(member_.image())));
+    for (const security::SubjectGrant* grant : security::VisibleGrantsOf(member_.image(), response.user())) {
+      *response.add_grants() = security::DescribeGrant(*grant);
+    }
     member_.board.Answer(id, response);
   }
 

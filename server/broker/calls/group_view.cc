@@ -67,6 +67,8 @@ std::optional<internal::v1::GroupDescription> DescribeGroup(const MemberContext&
     const partition::PartitionStatus offsets = partition->status();
     described.set_log_start_offset(offsets.log_start_offset.value());
     described.set_high_watermark(offsets.high_watermark.value());
+    described.set_appended_bytes(offsets.produce.appended_bytes);
+    described.set_fetched_bytes(offsets.fetch.bytes);
     described.set_open_transaction_count(static_cast<uint32_t>(partition->transactions().open_count()));
     if (const std::optional<partition::OpenTransaction> oldest = partition->transactions().OldestOpen()) {
       *described.mutable_oldest_open_transaction() = DescribeOpenTransaction(*oldest);

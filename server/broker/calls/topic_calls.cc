@@ -6,6 +6,7 @@
 #include <map>
 #include <utility>
 
+#include "server/broker/calls/group_view.h"
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
@@ -92,9 +93,37 @@ Result<metadata::Shared<metadata::Image>> ImageForAnswer(const Change& change, c
   return ImageAfter(change, member.image(), member.time.clock().WallMillis());
 }
 
+const metadata::Topic* FindListedTopic(const v1::Topic& listed, const metadata::Image& image) {
+  return image.FindTopic(*Uuid::FromText(listed.topic().topic_id()));
+}
+
+v1::TopicStats SumTopicStats(const v1::Topic& listed, const metadata::Image& image, const GroupDescriptions::Found& found) {
+  v1::TopicStats stats;
+  stats.set_partitions_unknown(listed.partition_count());
+  const metadata::Topic* topic = FindListedTopic(listed, image);
+  if (topic == nullptr) return stats;  // deleted while its leaders were asked
+  for (const auto& partition : topic->partitions) {
+    const auto at = found.find(partition->group);
+    if (at == found.end()) continue;
+    const internal::v1::GroupDescription& leader = at->second;
+    stats.set_partitions_unknown(stats.partitions_unknown() - 1);
+    stats.set_size_bytes(stats.size_bytes() + static_cast<int64_t>(leader.log_bytes()));
+    stats.set_log_start_offset_sum(stats.log_start_offset_sum() + static_cast<int64_t>(leader.log_start_offset()));
+    stats.set_high_watermark_sum(stats.high_watermark_sum() + static_cast<int64_t>(leader.high_watermark()));
+    stats.set_appended_bytes(stats.appended_bytes() + static_cast<int64_t>(leader.appended_bytes()));
+    stats.set_fetched_bytes(stats.fetched_bytes() + static_cast<int64_t>(leader.fetched_bytes()));
+    stats.set_leader_epoch_sum(stats.leader_epoch_sum() + static_cast<int64_t>(leader.term()));
+    if (UnderReplicated(leader, WantedReplicas({.topic = topic, .partition = partition.get()}, image))) {
+      stats.set_partitions_under_replicated(stats.partitions_under_replicated() + 1);
+    }
+  }
+  return stats;
+}
+
 }  // namespace
 
-TopicCalls::TopicCalls(const MemberContext& member, Decisions& decisions) : member_(member), decisions_(decisions) {
+TopicCalls::TopicCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions)
+    : member_(member), decisions_(decisions), descriptions_(descriptions) {
   CallBoard& board = member_.board;
   board.Register<v1::CreateTopicRequest>("/flotilla.v1.AdminService/CreateTopic",
                                          {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Create(id, r); }});
@@ -347,7 +376,19 @@ void TopicCalls::List(uint64_t id, const v1::ListTopicsRequest& request) {
     *response.add_topics() = DescribeTopic(*image.FindTopic(topic), member_.leaders);
     return true;
   });
+  if (request.with_stats()) return AnswerWithStats(id, std::move(response));
   member_.board.Answer(id, response);
+}
+
+void TopicCalls::AnswerWithStats(uint64_t id, v1::ListTopicsResponse response) {
+  std::vector<GroupId> groups;
+  for (const v1::Topic& listed : response.topics()) {
+    for (const auto& partition : FindListedTopic(listed, member_.image())->partitions) groups.push_back(partition->group);
+  }
+  descriptions_.Ask(groups, [this, id, page = std::move(response)](const GroupDescriptions::Found& found) mutable {
+    for (const v1::Topic& listed : page.topics()) *page.add_stats() = SumTopicStats(listed, member_.image(), found);
+    member_.board.Answer(id, page);
+  });
 }
 
 // The one that was deleted last comes first.

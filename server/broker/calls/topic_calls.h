@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "flotilla/v1/admin.pb.h"
+#include "server/broker/calls/group_descriptions.h"
 #include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
 
@@ -14,7 +15,7 @@ namespace flotilla::broker {
 
 class TopicCalls final : public CallService {
  public:
-  TopicCalls(const MemberContext& member, Decisions& decisions);
+  TopicCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions);
 
   void Tick() override;
   void OnLeader(GroupId group) override;
@@ -31,6 +32,7 @@ class TopicCalls final : public CallService {
   void Create(uint64_t id, const v1::CreateTopicRequest& request);
   void Get(uint64_t id, const v1::GetTopicRequest& request);
   void List(uint64_t id, const v1::ListTopicsRequest& request);
+  void AnswerWithStats(uint64_t id, v1::ListTopicsResponse response);
   void ListDeleted(uint64_t id, const v1::ListTopicsRequest& request);
   void Delete(uint64_t id, const v1::DeleteTopicRequest& request);
   void Undelete(uint64_t id, const v1::UndeleteTopicRequest& request);
@@ -48,6 +50,7 @@ class TopicCalls final : public CallService {
 
   const MemberContext member_;
   Decisions& decisions_;
+  GroupDescriptions& descriptions_;
   std::map<uint64_t, Growing> growing_;
 };
 

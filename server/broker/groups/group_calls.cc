@@ -404,7 +404,9 @@ void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest
     if (name.compare(0, prefix.size(), prefix) != 0 || static_cast<uint32_t>(response.groups_size()) == request.count()) break;
     if (name == request.after() || !entry->IsVisible()) continue;
     if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kGroup, name)) continue;
-    *response.add_groups() = SummarizeConsumerGroup(*entry);
+    v1::GroupSummary* summary = response.add_groups();
+    *summary = SummarizeConsumerGroup(*entry);
+    if (request.with_lag()) lag_watch_.AddToSummary(*entry, member_.board.PrincipalOf(id), summary);
   }
   AnswerWhenWritten(coordinator, id, response);
 }
@@ -422,6 +424,7 @@ void GroupCalls::List(uint64_t id, const v1::ListGroupsRequest& request) {
     own.set_partition(i);
     own.set_name_prefix(request.name_prefix());
     own.set_after(page->after);
+    own.set_with_lag(request.with_lag());
     own.set_count(static_cast<uint32_t>(page->size) + 1);
     router_.Send(id, own, [this, id, size = page->size](const Result<std::string>& answer) {
       Listing& all = listings_.at(id);

@@ -3,6 +3,7 @@
 //
 //   every tick: watch.Tick();
 //   std::shared_ptr<const GroupLags> lags = watch.lags();    // as of the last scan; any thread may keep it
+//   watch.AddToSummary(group, principal, &summary);          // for ListGroups
 //
 // A scan requests each partition's start and end offsets once, however many groups read it. It requests a record's timestamp only when a
 // committed offset first points at it. So 10,000 idle groups cost no more than their partitions. Executor only.
@@ -19,9 +20,13 @@
 
 #include "server/broker/coordinators/coordinator_registry.h"
 
+namespace flotilla::v1 {
+class GroupSummary;
+}
+
 namespace flotilla::broker {
 
-// The most (group, partition) pairs that one node reports. Each pair is three metric series.
+// The most (group, partition) pairs that one node reports as metrics. Each pair is three metric series.
 inline constexpr size_t kGroupLagsMax = 1000;
 
 // The lag in records at the `committed` offset. `end` is the last stable offset. Trimmed records do not count.
@@ -62,8 +67,18 @@ class GroupLagWatch final : private ReadSink {
 
   void Tick();
   const std::shared_ptr<const GroupLags>& lags() const { return lags_; }
+  // Sets `lag` and `topics`, from the topics that `principal` may see. For some minutes after a call, scans are more frequent, and also
+  // cover the groups beyond kGroupLagsMax.
+  void AddToSummary(const groups::Group& group, const std::string& principal, v1::GroupSummary* summary);
 
  private:
+  // A group's lag in the partitions of one topic whose leaders answered in the last scan.
+  struct TopicLag {
+    int32_t partitions = 0;
+    uint64_t records = 0;
+    int64_t waiting_ms = 0;
+    int64_t standing_ms = 0;
+  };
   struct CommittedOffset {
     std::string group;
     groups::PartitionId partition;
@@ -73,6 +88,7 @@ class GroupLagWatch final : private ReadSink {
   // What a partition's leaders have reported.
   struct LogBounds {
     bool known = false;
+    bool answered = false;  // in this scan
     Offset log_start;
     Offset end;                                // the last stable offset
     std::map<Offset, int64_t> appended_at_ms;  // of the records at committed offsets
@@ -95,12 +111,16 @@ class GroupLagWatch final : private ReadSink {
   // Returns the requests for the timestamps that are still unknown.
   std::vector<OffsetRequest> AgesWanted() const;
   void SendRequests();
+  GroupLag LagOf(const CommittedOffset& committed, int64_t now_ms) const;
   void Publish();
+  bool IsListed() const { return member_.time.now() < listed_until_; }
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
   std::shared_ptr<const GroupLags> lags_;
+  std::map<std::string, std::map<Uuid, TopicLag>> topic_lags_;  // by group
+  raft::Tick listed_until_ = 0;
   raft::Tick check_at_ = 0;
   // State of the scan in progress.
   int rounds_ = 0;  // 0: no scan is in progress

@@ -1,6 +1,7 @@
 #include "server/broker/locks/lock_calls.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "server/broker/routing/retry.h"
@@ -30,6 +31,21 @@ void FillResponse(const v1::TransactResponse& done, v1::PutResponse* response) {
 void FillResponse(const v1::TransactResponse& done, v1::DeleteResponse* response) {
   response->set_revision(done.revision());
   response->set_deleted(done.deleted_count() != 0);
+}
+
+auto& EntriesOf(v1::ListLocksResponse& page) { return *page.mutable_locks(); }
+auto& EntriesOf(v1::ListRootsResponse& page) { return *page.mutable_roots(); }
+const std::string& EntryName(const v1::LockState& lock) { return lock.name(); }
+const std::string& EntryName(const std::string& root) { return root; }
+
+// `page` has the merged pages of several coordinators, and a page token if one of them has more entries.
+template <typename Response>
+void CutToPage(int32_t page_size, Response& page) {
+  auto& entries = EntriesOf(page);
+  std::sort(entries.pointer_begin(), entries.pointer_end(), [](const auto* a, const auto* b) { return EntryName(*a) < EntryName(*b); });
+  if (entries.size() <= page_size) return;
+  entries.DeleteSubrange(page_size, entries.size() - page_size);
+  page.set_next_page_token(EntryName(*entries.rbegin()));
 }
 
 }  // namespace
@@ -85,6 +101,7 @@ LockCalls::LockCalls(const MemberContext& member, const Surroundings& around, Ra
       watches_(streams_) {
   // LockHandler registers the calls that are forwarded unchanged.
   Register<v1::ListLocksRequest>("/flotilla.v1.CoordinationService/ListLocks", std::bind_front(&LockCalls::ListLocks, this));
+  Register<v1::ListRootsRequest>("/flotilla.v1.CoordinationService/ListRoots", std::bind_front(&LockCalls::ListRoots, this));
   Register<v1::LockRequest>("/flotilla.v1.CoordinationService/Lock",
                             [this](uint64_t call, const auto& lock) { waits_.Begin(call, lock, ""); });
   // The messages of Resign have the fields of Unlock's, and the answer of Campaign those of Lock's.
@@ -105,31 +122,39 @@ LockCalls::LockCalls(const MemberContext& member, const Surroundings& around, Ra
                                 [this](uint64_t call, const auto& transaction) { Write<v1::TransactResponse>(call, transaction); });
 }
 
-void LockCalls::ListLocks(uint64_t call, const v1::ListLocksRequest& request) {
-  if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
-  const uint32_t asked = locks::IsEveryRoot(request.prefix()) ? metadata::kCoordinatorPartitions : 1;
-  listings_[call] = {.page = {}, .page_size = locks::PageSizeOf(request), .unanswered = asked};
-  internal::v1::ListOwnLocksRequest own;
-  *own.mutable_list() = request;
-  for (uint32_t partition = 0; partition < asked; ++partition) {
+template <typename Response, typename OwnRequest>
+void LockCalls::ListAll(uint64_t call, OwnRequest own, uint32_t partitions) {
+  struct Listing {
+    Response page;
+    uint32_t unanswered = 0;
+  };
+  const auto listing = std::make_shared<Listing>();
+  listing->unanswered = partitions;
+  const auto on_answer = [this, call, listing, page_size = locks::PageSizeOf(own.list())](const Result<std::string>& answer) {
+    const Result<Response> part = Decoded<Response>(answer);
+    part.ok() ? listing->page.MergeFrom(*part) : member_.board.Fail(call, part.status());
+    if (--listing->unanswered != 0) return;
+    CutToPage(page_size, listing->page);
+    member_.board.Answer(call, listing->page);
+  };
+  for (uint32_t partition = 0; partition < partitions; ++partition) {
     own.set_partition(partition);
-    router_.Send(call, own, std::bind_front(&LockCalls::OnListed, this, call));
+    router_.Send(call, own, on_answer);
   }
 }
 
-void LockCalls::OnListed(uint64_t call, const Result<std::string>& answer) {
-  Listing& listing = listings_.at(call);
-  const Result<v1::ListLocksResponse> part = Decoded<v1::ListLocksResponse>(answer);
-  part.ok() ? listing.page.MergeFrom(*part) : member_.board.Fail(call, part.status());
-  if (--listing.unanswered != 0) return;
-  auto& locks = *listing.page.mutable_locks();
-  std::sort(locks.pointer_begin(), locks.pointer_end(), [](const auto* a, const auto* b) { return a->name() < b->name(); });
-  if (locks.size() > listing.page_size) {
-    locks.DeleteSubrange(listing.page_size, locks.size() - listing.page_size);
-    listing.page.set_next_page_token(locks.rbegin()->name());
-  }
-  member_.board.Answer(call, listing.page);
-  listings_.erase(call);
+void LockCalls::ListLocks(uint64_t call, const v1::ListLocksRequest& request) {
+  if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
+  internal::v1::ListOwnLocksRequest own;
+  *own.mutable_list() = request;
+  ListAll<v1::ListLocksResponse>(call, own, locks::IsEveryRoot(request.prefix()) ? metadata::kCoordinatorPartitions : 1);
+}
+
+void LockCalls::ListRoots(uint64_t call, const v1::ListRootsRequest& request) {
+  if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
+  internal::v1::ListOwnRootsRequest own;
+  *own.mutable_list() = request;
+  ListAll<v1::ListRootsResponse>(call, own, metadata::kCoordinatorPartitions);
 }
 
 std::unique_ptr<ByteStream> LockCalls::OpenStream(std::string_view method, const std::string& request, const Caller& caller,

@@ -38,12 +38,6 @@ class LockCalls final : public CallService {
   LockCounters counters() const;
 
  private:
-  struct Listing {
-    v1::ListLocksResponse page;
-    int32_t page_size = 0;
-    uint32_t unanswered = 0;
-  };
-
   template <typename Request>
   void Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve);
   // Get or Range.
@@ -53,7 +47,10 @@ class LockCalls final : public CallService {
   template <typename Response>
   void Write(uint64_t call, const v1::TransactRequest& request);
   void ListLocks(uint64_t call, const v1::ListLocksRequest& request);
-  void OnListed(uint64_t call, const Result<std::string>& answer);
+  void ListRoots(uint64_t call, const v1::ListRootsRequest& request);
+  // Sends `own` to the first `partitions` coordinators, and responds with the first page of their merged responses.
+  template <typename Response, typename OwnRequest>
+  void ListAll(uint64_t call, OwnRequest own, uint32_t partitions);
 
   const MemberContext member_;
   const CoordinatorRegistry& coordinators_;
@@ -65,7 +62,6 @@ class LockCalls final : public CallService {
   LocalCopies copies_;
   LockStream::Registry streams_;
   KeyWatches watches_;
-  std::map<uint64_t, Listing> listings_;  // by call
 };
 
 }  // namespace flotilla::broker

@@ -17,6 +17,7 @@ namespace {
 
 using internal::v1::AcquireRequest;
 using internal::v1::ListOwnLocksRequest;
+using internal::v1::ListOwnRootsRequest;
 using internal::v1::ReadChangesRequest;
 using internal::v1::ReadLeaderRequest;
 
@@ -41,6 +42,9 @@ std::string_view PathOf(const Request& request) {
 Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const ListOwnLocksRequest& request) {
   const std::string& prefix = request.list().prefix();
   return locks::IsEveryRoot(prefix) ? coordinators.GroupFor(request.partition()) : coordinators.GroupForPath(prefix);
+}
+Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const ListOwnRootsRequest& request) {
+  return coordinators.GroupFor(request.partition());
 }
 template <typename Request>
 Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const Request& request) {
@@ -140,6 +144,7 @@ LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coord
                           RouteTo<ListOwnLocksRequest>([this](const CallContext& context, const ListOwnLocksRequest& request) {
                             Reply(context, locks::ListLocks(context.coordinator.store(), request.list()).SerializeAsString());
                           }));
+  router.RegisterInternal("ListOwnRoots", RouteTo<ListOwnRootsRequest>(std::bind_front(&LockHandler::ListOwnRoots, this)));
   router.RegisterInternal("CheckFence", RouteTo<v1::Fence>([this](const CallContext& context, const v1::Fence& fence) {
                             const Status holds = locks::CheckHolds(context.coordinator.store(), fence);
                             Reply(context, holds.ok() ? Result<std::string>(std::string()) : holds);
@@ -182,6 +187,19 @@ Status LockHandler::AuthorizeRenewal(const CallContext& context, const v1::KeepA
   }
   for (const std::string& key : resources.keys) FLOTILLA_RETURN_IF_ERROR(may_write(key));
   return {};
+}
+
+void LockHandler::ListOwnRoots(const CallContext& context, const ListOwnRootsRequest& request) {
+  const std::string principal = member_.board.PrincipalOf(context.call);
+  const auto may_read = [&](std::string name, security::Extent extent) {
+    const security::Need need{.action = security::Action::kRead, .kind = security::Kind::kPath, .name = std::move(name), .extent = extent};
+    return security::Judge(member_.image(), principal, need).allowed;
+  };
+  const bool enforced = member_.authorizer.Enforces(principal);
+  const auto visible = [&](const std::string& root) {
+    return !enforced || may_read(root + "/", security::Extent::kSome) || may_read(root, security::Extent::kOne);
+  };
+  Reply(context, locks::ListRoots(context.coordinator.store(), request.list(), visible).SerializeAsString());
 }
 
 void LockHandler::Acquire(const CallContext& context, const AcquireRequest& request) {

@@ -57,6 +57,7 @@ class LockHandler {
   void KeepAlive(const CallContext& context, const v1::KeepAliveRequest& request);
   // PERMISSION_DENIED: the caller may no longer write a lock that the session holds, or a key that ends with it.
   Status AuthorizeRenewal(const CallContext& context, const v1::KeepAliveRequest& request) const;
+  void ListOwnRoots(const CallContext& context, const internal::v1::ListOwnRootsRequest& request);
   void Acquire(const CallContext& context, const internal::v1::AcquireRequest& request);
   void Withdraw(const CallContext& context, const internal::v1::AcquireRequest& request);
 

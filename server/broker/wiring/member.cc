@@ -123,7 +123,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       decisions_(around.executor, controller_),
       fetches_({.executor = around.executor, .time = time_, .metadata = machine_, .reads = reads_}, fetch_totals_),
       descriptions_(Context()),
-      topic_calls_(Context(), decisions_),
+      topic_calls_(Context(), decisions_, descriptions_),
       partition_calls_(Context(), decisions_, descriptions_),
       cluster_calls_(Context(), decisions_, descriptions_, [this] { return Warnings(); }),
       node_calls_(Context(), decisions_, descriptions_),

@@ -138,6 +138,11 @@ Status Check(const v1::RangeRequest& request) {
   return CheckBetween("page_size", request.page_size(), 1, limits::kPageSizeMax);
 }
 
+Status Check(const v1::ListRootsRequest& request) {
+  if (!request.page_token().empty()) FLOTILLA_RETURN_IF_ERROR(CheckPath("page_token", request.page_token()));
+  return CheckBetween("page_size", request.page_size(), 1, limits::kPageSizeMax);
+}
+
 Status Check(const v1::TransactRequest& request) {
   if (request.writes().empty()) return Invalid("writes", "are missing; give at least one");
   FLOTILLA_RETURN_IF_ERROR(CheckLimit("writes", "keys", static_cast<size_t>(request.writes_size()), limits::kTransactionKeysMax));

@@ -38,6 +38,7 @@ Status Check(const v1::DescribeLockRequest& request);
 Status Check(const v1::ListLocksRequest& request);
 Status Check(const v1::GetRequest& request);
 Status Check(const v1::RangeRequest& request);
+Status Check(const v1::ListRootsRequest& request);
 Status Check(const v1::TransactRequest& request);
 Status Check(const v1::WatchRequest& request);
 

@@ -1,6 +1,7 @@
 #include "server/coordinator/locks/keys.h"
 
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -205,6 +206,27 @@ Result<v1::RangeResponse> Range(const Store& store, const v1::RangeRequest& requ
     entry = at->second->entry();
     bytes += BytesOf(entry);
     if (request.keys_only()) entry.clear_value();
+  }
+  return page;
+}
+
+v1::ListRootsResponse ListRoots(const Store& store, const v1::ListRootsRequest& request,
+                                const std::function<bool(const std::string& root)>& visible) {
+  const auto& keys = store.rows().keys;
+  // Keys are not in the order of their roots: "/a-b/x" is before "/a/x". So the scan cannot stop at the end of the page.
+  std::set<std::string> roots;
+  for (auto at = keys.upper_bound(request.page_token()); at != keys.end();) {
+    const std::string root(RootOf(at->first));
+    if (root > request.page_token() && visible(root)) roots.insert(root);
+    at = at->first == root ? std::next(at) : keys.lower_bound(root + static_cast<char>('/' + 1));
+  }
+  v1::ListRootsResponse page;
+  for (const std::string& root : roots) {
+    if (page.roots_size() == PageSizeOf(request)) {
+      page.set_next_page_token(*page.roots().rbegin());
+      break;
+    }
+    page.add_roots(root);
   }
   return page;
 }
