@@ -17,7 +17,7 @@ readonly RECORDS_MIN=10000 RECORDS_ENOUGH=20000 SHIP_SECONDS=8
 usage() {
   cat <<'TXT'
 usage: deploy/demo.sh          three nodes and a Kafka gateway on free ports of this machine; all is gone afterwards
-       KEEP=1 deploy/demo.sh   leaves them running, and says how to stop them
+       KEEP=1 deploy/demo.sh   leaves them running with the web console, and says how to stop them
 
 Installs missing Debian packages and builds first (some minutes, once); the demonstration takes half a minute.
 TXT
@@ -62,7 +62,7 @@ import random, socket
 # Below those that the kernel gives to whoever asks for any; all at once, so that none comes twice.
 first_of_kernel = int(open("/proc/sys/net/ipv4/ip_local_port_range").read().split()[0])
 sockets = []
-while len(sockets) < 10:
+while len(sockets) < 11:
     try:
         sockets.append(socket.create_server(("127.0.0.1", random.randrange(10_000, first_of_kernel) if first_of_kernel > 20_000 else 0)))
     except OSError:
@@ -125,12 +125,13 @@ wait_until_it_listens() {
 # ---- The Kafka gateway -----------------------------------------------------------------------------------------------
 
 kafka_address() { echo "127.0.0.1:${ports[9]}"; }
+gateway_http_address() { echo "127.0.0.1:${ports[10]}"; }
 
 # Kafka clients authenticate with the certificate of the user demo. kcat finds its settings through KCAT_CONFIG.
 start_gateway() {
   local certs=$work/certs attempt
   "$CLI" -b "$brokers" --quiet user create demo >/dev/null
-  setsid "$GATEWAY" --brokers "$brokers" --kafka "$(kafka_address)" \
+  setsid "$GATEWAY" --brokers "$brokers" --kafka "$(kafka_address)" --http "$(gateway_http_address)" \
     --set "cluster.ca=$certs/ca.crt" "cluster.cert=$certs/demo.crt" "cluster.key=$certs/demo.key" \
     --set "tls.ca=$certs/ca.crt" "tls.cert=$certs/gateway.crt" "tls.key=$certs/gateway.key" >"$work/gateway.log" 2>&1 </dev/null &
   pids[gateway]=$!
@@ -157,6 +158,22 @@ show_gateway() {
   say "kcat -P -t greetings, then flotilla consume greetings: $greeting"
 }
 
+# ---- The web console -------------------------------------------------------------------------------------------------
+
+# The gateway serves the console too, but a browser neither trusts the demonstration's CA nor has its client certificate.
+start_console() {
+  local attempt
+  setsid "$CLI" -b "$brokers" --quiet console >"$work/console.link" 2>"$work/console.log" </dev/null &
+  pids[console]=$!
+  echo "${pids[*]}" >"$work/pids"
+  for ((attempt = 0; attempt < 300; ++attempt)); do
+    if [ -s "$work/console.link" ]; then return; fi
+    kill -0 "${pids[console]}" 2>/dev/null || break
+    sleep 0.1
+  done
+  fail "flotilla console did not start"
+}
+
 # ---- The way out -----------------------------------------------------------------------------------------------------
 
 stop_all() {
@@ -177,7 +194,7 @@ leave() {
   local status=$?
   trap - EXIT INT TERM
   if ((status == 0)) && [ -n "${KEEP:-}" ]; then
-    say "the nodes and the gateway go on; stop them with: kill ${pids[*]}; rm -rf $work"
+    say "the nodes, the gateway and the console go on; stop them with: kill ${pids[*]}; rm -rf $work"
     exit 0
   fi
   if ((status != 0)) && [ -n "$work" ]; then
@@ -201,7 +218,7 @@ look_for_leftovers() {
     alive=() known=()
     read -r -a known 2>/dev/null <"$old/pids" || true
     for pid in "${known[@]}"; do
-      if [[ $(cat "/proc/$pid/comm" 2>/dev/null) == flotilla@(d|-gate*) ]]; then alive+=("$pid"); fi
+      if [[ $(cat "/proc/$pid/comm" 2>/dev/null) == flotilla?(d|-gate*) ]]; then alive+=("$pid"); fi
     done
     if ((${#alive[@]} > 0)); then
       say "an earlier demonstration still runs; it does not disturb. To stop it: kill ${alive[*]}; rm -rf $old"
@@ -332,15 +349,21 @@ start_gateway
 show_gateway "$(field records "$work/rebuild.json")"
 
 if [ -z "${KEEP:-}" ]; then
-  say "done; KEEP=1 deploy/demo.sh leaves the nodes running, for you to try things"
+  say "done; KEEP=1 deploy/demo.sh leaves the nodes and the web console running, for you to try things"
   exit 0
 fi
+start_console
 cat <<TXT
+
+console: $(cat "$work/console.link")
+  The link works once; \`flotilla console\` below gives you another.
 
 Next things to try:
   export FLOTILLA_CA=$FLOTILLA_CA FLOTILLA_CERT=$FLOTILLA_CERT FLOTILLA_KEY=$FLOTILLA_KEY
   $CLI -b $(address 1) cluster health
   $CLI -b $(address 1) partition list logs
+  $CLI -b $brokers console
+  curl --cacert \$FLOTILLA_CA --cert \$FLOTILLA_CERT --key \$FLOTILLA_KEY https://$(gateway_http_address)/topics/greetings/records
   kill -9 ${pids[3]}; $DAEMON --config $work/node3.yaml     # node 3 dies and comes back
   KCAT_CONFIG=$KCAT_CONFIG kcat -L
   export PYTHONPATH=$PYTHONPATH

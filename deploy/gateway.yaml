@@ -21,7 +21,14 @@ kafka:
   # 0: the cluster assigns a broker id to the advertised address, and remembers it.
   #broker_id: 0
 
-# TLS on the Kafka listener. These files are reloaded when they change.
+# The HTTP API and the web console. Remove the section to turn them off.
+http:
+  # Callers on other machines need another host here, such as 0.0.0.0, and the gateway's DNS names in
+  # http.hosts.
+  listen: 127.0.0.1:9653
+  #read_only: false
+
+# TLS on the Kafka and HTTP listeners. These files are reloaded when they change.
 tls:
   cert: /etc/flotilla/gateway1.crt
   key: /etc/flotilla/gateway1.key
@@ -50,4 +57,4 @@ limits:
 
 # /metrics, /healthz and /readyz, without TLS. Prometheus on another machine needs another host here.
 metrics:
-  listen: 127.0.0.1:9653
+  listen: 127.0.0.1:9654

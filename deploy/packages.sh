@@ -6,13 +6,17 @@
 readonly BUILD_PACKAGES=(cmake ninja-build g++ ccache librocksdb-dev libgoogle-glog-dev libgtest-dev libgmock-dev
   libbenchmark-dev protobuf-compiler protobuf-compiler-grpc libprotobuf-dev libprotoc-dev libgrpc++-dev libcli11-dev
   nlohmann-json3-dev libyaml-cpp-dev libcpp-httplib-dev libre2-dev libssl-dev
-  libgoogle-perftools-dev libboost-dev liblz4-dev libsnappy-dev libzstd-dev zlib1g-dev)
+  libgoogle-perftools-dev libboost-dev liblz4-dev libsnappy-dev libzstd-dev zlib1g-dev
+  esbuild node-react node-react-dom node-chart.js) # the web console; Debian's React depends on nodejs
 # shellcheck disable=SC2034
 readonly PYTHON_PACKAGES=(python3-grpcio python3-protobuf)
+# nginx is left out: its package would start a server. The test behind nginx is skipped without it.
 # shellcheck disable=SC2034
-readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" mold patch procps kcat python3-confluent-kafka)
+readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" mold patch procps kcat python3-confluent-kafka
+  curl chromium-driver python3-selenium)
 # shellcheck disable=SC2034
-readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed clang-format-22)
+readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed clang-format-22
+  node-typescript node-csstype node-prop-types)
 # shellcheck disable=SC2034
 readonly TIDY_PACKAGES=(clang-22 clang-tidy-22 clang-tools-22)
 # shellcheck disable=SC2034

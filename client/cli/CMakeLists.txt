@@ -25,6 +25,7 @@ flotilla_library(
           completion_command.cc
           config_command.cc
           config_text.cc
+          console_command.cc
           consume_command.cc
           files.cc
           group_commands.cc
@@ -75,7 +76,7 @@ flotilla_library(
           watch.cc
   HEADERS messages
   PUBLIC flotilla_cli_text flotilla_client flotilla_messages
-  PRIVATE flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
+  PRIVATE flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
 if(NOT FLOTILLA_UNITY)
   flotilla_unite(flotilla_cli_program)
 endif()

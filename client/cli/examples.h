@@ -31,6 +31,7 @@ inline constexpr std::array kExamples = {
     Example{"consume", "orders --group billing --json"},
     Example{"get", "customers customer-17"},
     Example{"group list", "--prefix billing"},
+    Example{"console", "--read-only"},
     Example{"group describe", "billing"},
     Example{"group lag", "billing"},
     Example{"group reset", "billing --topic orders --to earliest --dry-run"},

@@ -27,18 +27,32 @@ struct GroupOptions {
   std::string topic;
   bool force = false;
   bool dry_run = false;
+  bool lag = false;
 };
+
+// The cells LAG, BEHIND and TOPICS. "+" marks a sum that lacks some partitions.
+std::vector<std::string> GroupLagCells(const v1::GroupSummary& group) {
+  if (!group.has_lag()) return {"unknown", "", JoinText(group.topics())};
+  const v1::GroupLagSummary& lag = group.lag();
+  return {std::to_string(lag.lag_records()) + (lag.partitions_unknown() == 0 ? "" : "+"), lag.lag_ms() == 0 ? "" : SpanText(lag.lag_ms()),
+          JoinText(group.topics())};
+}
 
 int ListGroups(Session& session, const GroupOptions& options) {
   v1::ListGroupsRequest request;
   request.set_name_prefix(options.prefix);
+  request.set_with_lag(options.lag);
   v1::ListGroupsResponse response;
   if (client::Error error = CallAllPages(session, GroupMethod("ListGroups"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
-  Table table({"GROUP", "MEMBERS", "PARTITIONS", "TYPE", "STATE", "PROTOCOL-TYPE"});
+  std::vector<std::string> header = {"GROUP", "MEMBERS", "PARTITIONS", "TYPE", "STATE", "PROTOCOL-TYPE"};
+  if (options.lag) header.insert(header.end(), {"LAG", "BEHIND", "TOPICS"});
+  Table table(std::move(header));
   for (const v1::GroupSummary& group : response.groups()) {
-    table.Add({NameText(group.group()), std::to_string(group.members()), std::to_string(group.partitions()), GroupTypeText(group.type()),
-               GroupStateText(group.state()), NameText(group.protocol_type())});
+    std::vector<std::string> row = {NameText(group.group()),     std::to_string(group.members()), std::to_string(group.partitions()),
+                                    GroupTypeText(group.type()), GroupStateText(group.state()),   NameText(group.protocol_type())};
+    if (options.lag) std::ranges::move(GroupLagCells(group), std::back_inserter(row));
+    table.Add(std::move(row));
   }
   table.Print(session.out());
   return kExitOk;
@@ -254,6 +268,7 @@ void AddGroupCommands(Command app, Session& session) {
   {
     auto [command, options] = add("list", "List consumer groups", ListGroups);
     command.AddOption("--prefix", options.prefix, "Only names with this prefix; default: all");
+    command.AddFlag("--lag", options.lag, "Show each group's lag as of some seconds ago, and its topics");
   }
   {
     auto [command, options] = add("describe", "Show a group's members, assignments, committed offsets and lag", DescribeGroup);

@@ -123,6 +123,17 @@ int KvList(Session& session, const KvOptions& options) {
   return kExitOk;
 }
 
+int KvRoots(Session& session) {
+  v1::ListRootsResponse all;
+  const client::Error error = CallAllPages(session, CoordinationMethod("ListRoots"), v1::ListRootsRequest(), &all);
+  if (!error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(all), kExitOk;
+  Table table({"ROOT"});
+  for (const std::string& root : all.roots()) table.Add({root});
+  table.Print(session.out());
+  return kExitOk;
+}
+
 void PrintKvEvent(Session& session, const char* event, const v1::KeyValue& entry) {
   if (session.json()) {
     nlohmann::ordered_json object = {{"event", event}};
@@ -194,6 +205,10 @@ void AddKvCommands(Command app, Session& session) {
 
   const Command list = kv.AddCommand("list", "List the keys with a prefix");
   list.AddFlag("--stale", BindKvOptions(list, session, "PREFIX", KvList).stale, kStaleHelp);
+
+  kv.AddCommand("roots", "List the roots that have keys, such as /billing").OnParsed([&session] {
+    session.action = std::bind_front(KvRoots, std::ref(session));
+  });
 
   const Command watch = kv.AddCommand("watch", "Print every change to the keys with a prefix");
   KvOptions& watching = BindKvOptions(watch, session, "PREFIX", KvWatch);

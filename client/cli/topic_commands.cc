@@ -30,6 +30,7 @@ struct TopicOptions {
   RetentionOptions retention;
   std::string new_name;
   bool deleted = false;
+  bool stats = false;
   bool dry_run = false;
   bool if_not_exists = false;
   std::string prefix;
@@ -99,14 +100,31 @@ int Create(Session& session, const TopicOptions& options) {
   return kExitOk;
 }
 
+void PrintTopicStats(Session& session, const v1::ListTopicsResponse& listed) {
+  Table table({"TOPIC", "PARTITIONS", "SIZE", "RECORDS", "UNDER-REPLICATED", "UNKNOWN"});
+  for (int i = 0; i < listed.topics_size(); ++i) {
+    const v1::TopicStats& stats = listed.stats(i);
+    table.Add({TopicText(listed.topics(i).topic()), std::to_string(listed.topics(i).partition_count()), ByteText(stats.size_bytes()),
+               std::to_string(stats.high_watermark_sum() - stats.log_start_offset_sum()),
+               std::to_string(stats.partitions_under_replicated()), std::to_string(stats.partitions_unknown())});
+  }
+  table.Print(session.out());
+}
+
 int List(Session& session, const TopicOptions& options) {
   v1::ListTopicsRequest request;
   request.set_name_prefix(options.prefix);
   request.set_deleted(options.deleted);
+  request.set_with_stats(options.stats);
   v1::ListTopicsResponse response;
   const client::Error error = CallAllPages(session, TopicMethod("ListTopics"), request, &response);
   if (!error.ok()) return session.Fail(error);
+  if (options.stats && response.stats_size() != response.topics_size()) {
+    return session.Fail(client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
+                                      "the broker is too old for --stats; `flotilla topic describe` shows a topic's size"));
+  }
   if (session.json()) return session.PrintJson(response), kExitOk;
+  if (options.stats) return PrintTopicStats(session, response), kExitOk;
   std::vector<const v1::Topic*> topics;
   for (const v1::Topic& topic : response.topics()) topics.push_back(&topic);
   PrintTopics(session, topics, options.deleted);
@@ -306,6 +324,7 @@ void AddTopicCommands(Command app, Session& session) {
     auto [command, options] = add("list", "List topics", List);
     command.AddOption("--prefix", options.prefix, "Only names with this prefix; default: all");
     command.AddFlag("--deleted", options.deleted, "List the deleted topics that can still be restored");
+    command.AddFlag("--stats", options.stats, "Show sizes and record counts").Excludes("--deleted");
   }
   {
     auto [command, options] = add("describe", "Show a topic's partitions, settings and usage", Describe);

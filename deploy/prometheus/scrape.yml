@@ -10,4 +10,4 @@ scrape_configs:
   - job_name: flotilla-gateway
     scrape_interval: 15s
     static_configs:
-      - targets: ["gateway1:9653", "gateway2:9653"]
+      - targets: ["gateway1:9654", "gateway2:9654"]

@@ -81,7 +81,47 @@ class ImpersonationTest(AccessScene):
         logins = [self.authenticate("protected", secret) for secret in (PASSWORD, key, "wrong")]
         logins.append(self.finish_scram(self.begin_scram("protected", PASSWORD)[0]))
         logins.append(self.logins[0].Authenticate.future(security_pb2.AuthenticateRequest(certificate_names=["cn:protected"])))
-        self.assertEqual([outcome_of(login.result) for login in logins], 5 * ["PERMISSION_DENIED"])
+        logins.append(self.logins[0].Authenticate.future(security_pb2.AuthenticateRequest(bearer_token=key)))
+        self.assertEqual([outcome_of(login.result) for login in logins], 6 * ["PERMISSION_DENIED"])
+
+    def by_bearer(self, bearer, **more):
+        return self.logins[0].Authenticate(security_pb2.AuthenticateRequest(bearer_token=bearer, **more), **on_behalf_of())
+
+    def log_in(self, user):
+        return self.logins[0].Login(security_pb2.LoginRequest(user=user, password=PASSWORD), timeout=TIMEOUT_S)
+
+    def test_a_bearer_token_identifies_its_user_until_the_password_changes(self):
+        key = self.create_user("bea").key
+        login = self.log_in("bea")
+        by_key, by_token = self.by_bearer(key), self.by_bearer(login.token)
+        self.assertEqual((by_key.user, by_key.lifetime_ms, by_token.user), ("bea", 0, "bea"))
+        self.assertTrue(0 < by_token.lifetime_ms <= login.lifetime_ms, by_token)
+
+        def identity_of(credential):
+            return outcome_of(lambda: self.logins[0].GetIdentity(security_pb2.GetIdentityRequest(), **on_behalf_of(credential)))
+
+        self.assertEqual(identity_of(by_token), "OK")
+        self.security.UpdateUser(security_pb2.UpdateUserRequest(user="bea", password="another password"), timeout=TIMEOUT_S)
+        wait_until("the token is revoked", lambda: identity_of(by_token) == "UNAUTHENTICATED")
+        self.assertEqual(outcome_of(lambda: self.by_bearer(login.token)), "UNAUTHENTICATED")
+        self.assertEqual(identity_of(by_key), "OK")
+
+    def test_an_expired_bearer_token_is_refused(self):
+        self.create_user("eve")
+        self.do("auth set --token-lifetime 1s")
+        self.addCleanup(self.do, "auth set --token-lifetime 1h")
+        wait_until("the node has the new lifetime", lambda: self.log_in("eve").lifetime_ms == 1000)
+        token = self.log_in("eve").token
+        wait_until("it expires", lambda: outcome_of(lambda: self.by_bearer(token)) == "UNAUTHENTICATED")
+
+    def test_wrong_bearer_tokens_are_audited_and_do_not_count_as_failed_logins(self):
+        key = self.create_user("wanda").key
+        wrong = key[:20] + ("1" if key[20] == "0" else "0") + key[21:]
+        for bearer in 12 * [wrong] + [PASSWORD, wrong + "-ghost"]:
+            self.assertEqual(outcome_of(lambda: self.by_bearer(bearer)), "UNAUTHENTICATED")
+        self.assertEqual(self.authenticate("wanda", PASSWORD).result().user, "wanda")
+        self.assertEqual(outcome_of(lambda: self.by_bearer(key, user="wanda")), "INVALID_ARGUMENT")
+        wait_until("they are audited", lambda: self.audited(call="Authenticate", detail='a wrong API key or token for "wanda"'))
 
     def test_a_certificate_maps_to_a_user_and_never_to_a_node(self):
         def by_certificate(*names):

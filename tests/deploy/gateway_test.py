@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import urllib.request
 
 from daemon import Daemon, FLOTILLA, FLOTILLAD, GATEWAY, PATIENCE_S, free_ports
 from files_test import DEPLOY, output
@@ -32,6 +33,8 @@ class DevNode:
         self.port = free_port if port is None else port
         listeners = {"FLOTILLA_LISTEN__CLIENT": self.address} | {f"FLOTILLA_LISTEN__{name}": "127.0.0.1:0" for name in ("PEER", "HTTP")}
         self._log = directory / "log"
+        if self.port != 0:  # or it would take port 9653
+            arguments = ("--gateway-set", "http.listen=127.0.0.1:0", *arguments)
         with open(self._log, "w") as log:
             self.process = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", program, "--dev", "--gateway", "--gateway-port", str(self.port), *arguments],
@@ -92,6 +95,13 @@ class DevGatewayTest(unittest.TestCase):
         printed = output("bash", "-ec", script, cwd=self.directory, env=environment, timeout=2 * PATIENCE_S).splitlines()
         self.assertEqual((printed.count("hello, world"), printed.count("hello from Kafka")), (2, 1), printed)
         self.assertIn(f"broker 7 at {kafka_address}", output("kcat", "-b", kafka_address, "-L", timeout=PATIENCE_S))
+
+    def test_it_prints_the_address_of_the_console(self):
+        node = self.start(port=0)
+        node.wait_until_ready()
+        console = re.fullmatch(r"  console: (http://127\.0\.0\.1:\d+/)\n", node.process.stdout.readline())[1]
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(console, timeout=PATIENCE_S) as page:
+            self.assertEqual(page.headers.get_content_type(), "text/html")
 
     def test_sigterm_stops_the_gateway_before_the_node(self):
         node, gateway = self.start_and_find_gateway()

@@ -38,3 +38,11 @@ flotilla_library(
   HEADERS messages
   PUBLIC flotilla_gateway_http_records
   PRIVATE flotilla_console_files Boost::headers)
+
+# The server of `flotilla console`.
+flotilla_library(
+  flotilla_local_console
+  SOURCES link_authenticator.cc local_console.cc
+  HEADERS messages
+  PUBLIC flotilla_client
+  PRIVATE flotilla_gateway_http flotilla_tls)

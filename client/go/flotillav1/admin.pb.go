@@ -573,7 +573,10 @@ type ListTopicsRequest struct {
 	// Which page, see AdminService. Errors: INVALID_ARGUMENT for one that no answer contained.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Lists deleted topics that can be restored, instead of active topics.
-	Deleted       bool `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Deleted bool `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// Also returns `stats`, which takes one request to each node. A leader that does not answer within a second is left
+	// out. Ignored with `deleted`.
+	WithStats     bool `protobuf:"varint,6,opt,name=with_stats,json=withStats,proto3" json:"with_stats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -643,6 +646,13 @@ func (x *ListTopicsRequest) GetDeleted() bool {
 	return false
 }
 
+func (x *ListTopicsRequest) GetWithStats() bool {
+	if x != nil {
+		return x.WithStats
+	}
+	return false
+}
+
 // A page of topics.
 type ListTopicsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -650,6 +660,8 @@ type ListTopicsResponse struct {
 	Topics []*Topic `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
 	// Empty: that was the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// One per topic, in the order of `topics`. Empty: not requested, or the broker is older.
+	Stats         []*TopicStats `protobuf:"bytes,3,rep,name=stats,proto3" json:"stats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -698,6 +710,124 @@ func (x *ListTopicsResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *ListTopicsResponse) GetStats() []*TopicStats {
+	if x != nil {
+		return x.Stats
+	}
+	return nil
+}
+
+// A topic's size and counters, summed over the partitions whose leaders answered. A rate is the difference between two
+// samples; compare them only if their `leader_epoch_sum` is equal and both have no `partitions_unknown`.
+type TopicStats struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Size of the logs on the leaders, in bytes, as stored.
+	SizeBytes int64 `protobuf:"varint,1,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// The sum of the log start offsets.
+	LogStartOffsetSum int64 `protobuf:"varint,2,opt,name=log_start_offset_sum,json=logStartOffsetSum,proto3" json:"log_start_offset_sum,omitempty"`
+	// The sum of the high watermarks. It grows by one with each record. Minus `log_start_offset_sum` it is the number of
+	// records, or an upper bound in a topic with compaction or transactions.
+	HighWatermarkSum int64 `protobuf:"varint,3,opt,name=high_watermark_sum,json=highWatermarkSum,proto3" json:"high_watermark_sum,omitempty"`
+	// A counter of the bytes that the leaders have appended, as stored. It has no fixed origin.
+	AppendedBytes int64 `protobuf:"varint,4,opt,name=appended_bytes,json=appendedBytes,proto3" json:"appended_bytes,omitempty"`
+	// A counter of the bytes that consumers have fetched from the leaders. It has no fixed origin.
+	FetchedBytes int64 `protobuf:"varint,5,opt,name=fetched_bytes,json=fetchedBytes,proto3" json:"fetched_bytes,omitempty"`
+	// The sum of the leader epochs. It changes with every election, after which the byte counters have another origin.
+	LeaderEpochSum int64 `protobuf:"varint,6,opt,name=leader_epoch_sum,json=leaderEpochSum,proto3" json:"leader_epoch_sum,omitempty"`
+	// Partitions that are missing from the sums, because they have no leader or it did not answer.
+	PartitionsUnknown int32 `protobuf:"varint,7,opt,name=partitions_unknown,json=partitionsUnknown,proto3" json:"partitions_unknown,omitempty"`
+	// Partitions with a replica that is not in sync.
+	PartitionsUnderReplicated int32 `protobuf:"varint,8,opt,name=partitions_under_replicated,json=partitionsUnderReplicated,proto3" json:"partitions_under_replicated,omitempty"`
+	unknownFields             protoimpl.UnknownFields
+	sizeCache                 protoimpl.SizeCache
+}
+
+func (x *TopicStats) Reset() {
+	*x = TopicStats{}
+	mi := &file_flotilla_v1_admin_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TopicStats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TopicStats) ProtoMessage() {}
+
+func (x *TopicStats) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_admin_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TopicStats.ProtoReflect.Descriptor instead.
+func (*TopicStats) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TopicStats) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *TopicStats) GetLogStartOffsetSum() int64 {
+	if x != nil {
+		return x.LogStartOffsetSum
+	}
+	return 0
+}
+
+func (x *TopicStats) GetHighWatermarkSum() int64 {
+	if x != nil {
+		return x.HighWatermarkSum
+	}
+	return 0
+}
+
+func (x *TopicStats) GetAppendedBytes() int64 {
+	if x != nil {
+		return x.AppendedBytes
+	}
+	return 0
+}
+
+func (x *TopicStats) GetFetchedBytes() int64 {
+	if x != nil {
+		return x.FetchedBytes
+	}
+	return 0
+}
+
+func (x *TopicStats) GetLeaderEpochSum() int64 {
+	if x != nil {
+		return x.LeaderEpochSum
+	}
+	return 0
+}
+
+func (x *TopicStats) GetPartitionsUnknown() int32 {
+	if x != nil {
+		return x.PartitionsUnknown
+	}
+	return 0
+}
+
+func (x *TopicStats) GetPartitionsUnderReplicated() int32 {
+	if x != nil {
+		return x.PartitionsUnderReplicated
+	}
+	return 0
+}
+
 // Which topic to delete.
 type DeleteTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -715,7 +845,7 @@ type DeleteTopicRequest struct {
 
 func (x *DeleteTopicRequest) Reset() {
 	*x = DeleteTopicRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[6]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -727,7 +857,7 @@ func (x *DeleteTopicRequest) String() string {
 func (*DeleteTopicRequest) ProtoMessage() {}
 
 func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[6]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -740,7 +870,7 @@ func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTopicRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeleteTopicRequest) GetTopic() *TopicRef {
@@ -784,7 +914,7 @@ type DeleteTopicResponse struct {
 
 func (x *DeleteTopicResponse) Reset() {
 	*x = DeleteTopicResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[7]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -796,7 +926,7 @@ func (x *DeleteTopicResponse) String() string {
 func (*DeleteTopicResponse) ProtoMessage() {}
 
 func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[7]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -809,7 +939,7 @@ func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTopicResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteTopicResponse) GetTopic() *Topic {
@@ -843,7 +973,7 @@ type UndeleteTopicRequest struct {
 
 func (x *UndeleteTopicRequest) Reset() {
 	*x = UndeleteTopicRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[8]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +985,7 @@ func (x *UndeleteTopicRequest) String() string {
 func (*UndeleteTopicRequest) ProtoMessage() {}
 
 func (x *UndeleteTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[8]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +998,7 @@ func (x *UndeleteTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteTopicRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteTopicRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UndeleteTopicRequest) GetTopic() *TopicRef {
@@ -912,7 +1042,7 @@ type UndeleteTopicResponse struct {
 
 func (x *UndeleteTopicResponse) Reset() {
 	*x = UndeleteTopicResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[9]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -924,7 +1054,7 @@ func (x *UndeleteTopicResponse) String() string {
 func (*UndeleteTopicResponse) ProtoMessage() {}
 
 func (x *UndeleteTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[9]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -937,7 +1067,7 @@ func (x *UndeleteTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteTopicResponse.ProtoReflect.Descriptor instead.
 func (*UndeleteTopicResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UndeleteTopicResponse) GetTopic() *Topic {
@@ -971,7 +1101,7 @@ type SetReplicationFactorRequest struct {
 
 func (x *SetReplicationFactorRequest) Reset() {
 	*x = SetReplicationFactorRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[10]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -983,7 +1113,7 @@ func (x *SetReplicationFactorRequest) String() string {
 func (*SetReplicationFactorRequest) ProtoMessage() {}
 
 func (x *SetReplicationFactorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[10]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -996,7 +1126,7 @@ func (x *SetReplicationFactorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicationFactorRequest.ProtoReflect.Descriptor instead.
 func (*SetReplicationFactorRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetReplicationFactorRequest) GetTopic() *TopicRef {
@@ -1040,7 +1170,7 @@ type SetReplicationFactorResponse struct {
 
 func (x *SetReplicationFactorResponse) Reset() {
 	*x = SetReplicationFactorResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[11]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1182,7 @@ func (x *SetReplicationFactorResponse) String() string {
 func (*SetReplicationFactorResponse) ProtoMessage() {}
 
 func (x *SetReplicationFactorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[11]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1195,7 @@ func (x *SetReplicationFactorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicationFactorResponse.ProtoReflect.Descriptor instead.
 func (*SetReplicationFactorResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetReplicationFactorResponse) GetTopic() *Topic {
@@ -1101,7 +1231,7 @@ type AddPartitionsRequest struct {
 
 func (x *AddPartitionsRequest) Reset() {
 	*x = AddPartitionsRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[12]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1243,7 @@ func (x *AddPartitionsRequest) String() string {
 func (*AddPartitionsRequest) ProtoMessage() {}
 
 func (x *AddPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[12]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1256,7 @@ func (x *AddPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*AddPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AddPartitionsRequest) GetTopic() *TopicRef {
@@ -1177,7 +1307,7 @@ type AddPartitionsResponse struct {
 
 func (x *AddPartitionsResponse) Reset() {
 	*x = AddPartitionsResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[13]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1319,7 @@ func (x *AddPartitionsResponse) String() string {
 func (*AddPartitionsResponse) ProtoMessage() {}
 
 func (x *AddPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[13]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1332,7 @@ func (x *AddPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*AddPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AddPartitionsResponse) GetTopic() *Topic {
@@ -1238,7 +1368,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[14]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1250,7 +1380,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[14]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1263,7 +1393,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListPartitionsRequest) GetTopic() *TopicRef {
@@ -1314,7 +1444,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1456,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1469,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionDetails {
@@ -1391,7 +1521,7 @@ type PartitionDetails struct {
 
 func (x *PartitionDetails) Reset() {
 	*x = PartitionDetails{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1403,7 +1533,7 @@ func (x *PartitionDetails) String() string {
 func (*PartitionDetails) ProtoMessage() {}
 
 func (x *PartitionDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1416,7 +1546,7 @@ func (x *PartitionDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDetails.ProtoReflect.Descriptor instead.
 func (*PartitionDetails) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartitionDetails) GetTopic() *TopicRef {
@@ -1529,7 +1659,7 @@ type UnsafeRecovery struct {
 
 func (x *UnsafeRecovery) Reset() {
 	*x = UnsafeRecovery{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1671,7 @@ func (x *UnsafeRecovery) String() string {
 func (*UnsafeRecovery) ProtoMessage() {}
 
 func (x *UnsafeRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1684,7 @@ func (x *UnsafeRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsafeRecovery.ProtoReflect.Descriptor instead.
 func (*UnsafeRecovery) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UnsafeRecovery) GetTimeMs() int64 {
@@ -1610,7 +1740,7 @@ type TrimPartitionRequest struct {
 
 func (x *TrimPartitionRequest) Reset() {
 	*x = TrimPartitionRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1752,7 @@ func (x *TrimPartitionRequest) String() string {
 func (*TrimPartitionRequest) ProtoMessage() {}
 
 func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1765,7 @@ func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
 func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TrimPartitionRequest) GetPartition() *PartitionRef {
@@ -1679,7 +1809,7 @@ type TrimPartitionResponse struct {
 
 func (x *TrimPartitionResponse) Reset() {
 	*x = TrimPartitionResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1821,7 @@ func (x *TrimPartitionResponse) String() string {
 func (*TrimPartitionResponse) ProtoMessage() {}
 
 func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1834,7 @@ func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
 func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TrimPartitionResponse) GetLogStartOffset() int64 {
@@ -1740,7 +1870,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +1882,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +1895,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MovePartitionRequest) GetPartition() *PartitionRef {
@@ -1816,7 +1946,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1828,7 +1958,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1841,7 +1971,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MovePartitionResponse) GetMove() *Move {
@@ -1875,7 +2005,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2017,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2030,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RebuildReplicaRequest) GetPartition() *PartitionRef {
@@ -1944,7 +2074,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1956,7 +2086,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1969,7 +2099,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RebuildReplicaResponse) GetMove() *Move {
@@ -2008,7 +2138,7 @@ type UnsafeRecoverPartitionRequest struct {
 
 func (x *UnsafeRecoverPartitionRequest) Reset() {
 	*x = UnsafeRecoverPartitionRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2150,7 @@ func (x *UnsafeRecoverPartitionRequest) String() string {
 func (*UnsafeRecoverPartitionRequest) ProtoMessage() {}
 
 func (x *UnsafeRecoverPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2163,7 @@ func (x *UnsafeRecoverPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsafeRecoverPartitionRequest.ProtoReflect.Descriptor instead.
 func (*UnsafeRecoverPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UnsafeRecoverPartitionRequest) GetPartition() *PartitionRef {
@@ -2093,7 +2223,7 @@ type UnsafeRecoverPartitionResponse struct {
 
 func (x *UnsafeRecoverPartitionResponse) Reset() {
 	*x = UnsafeRecoverPartitionResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2235,7 @@ func (x *UnsafeRecoverPartitionResponse) String() string {
 func (*UnsafeRecoverPartitionResponse) ProtoMessage() {}
 
 func (x *UnsafeRecoverPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2248,7 @@ func (x *UnsafeRecoverPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsafeRecoverPartitionResponse.ProtoReflect.Descriptor instead.
 func (*UnsafeRecoverPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UnsafeRecoverPartitionResponse) GetRecovery() *UnsafeRecovery {
@@ -2163,7 +2293,7 @@ type LeftReplica struct {
 
 func (x *LeftReplica) Reset() {
 	*x = LeftReplica{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2175,7 +2305,7 @@ func (x *LeftReplica) String() string {
 func (*LeftReplica) ProtoMessage() {}
 
 func (x *LeftReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2188,7 +2318,7 @@ func (x *LeftReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftReplica.ProtoReflect.Descriptor instead.
 func (*LeftReplica) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LeftReplica) GetNodeId() int32 {
@@ -2248,7 +2378,7 @@ type CancelMoveRequest struct {
 
 func (x *CancelMoveRequest) Reset() {
 	*x = CancelMoveRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2260,7 +2390,7 @@ func (x *CancelMoveRequest) String() string {
 func (*CancelMoveRequest) ProtoMessage() {}
 
 func (x *CancelMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2273,7 +2403,7 @@ func (x *CancelMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMoveRequest.ProtoReflect.Descriptor instead.
 func (*CancelMoveRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelMoveRequest) GetPartition() *PartitionRef {
@@ -2310,7 +2440,7 @@ type CancelMoveResponse struct {
 
 func (x *CancelMoveResponse) Reset() {
 	*x = CancelMoveResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2452,7 @@ func (x *CancelMoveResponse) String() string {
 func (*CancelMoveResponse) ProtoMessage() {}
 
 func (x *CancelMoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2465,7 @@ func (x *CancelMoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMoveResponse.ProtoReflect.Descriptor instead.
 func (*CancelMoveResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelMoveResponse) GetMove() *Move {
@@ -2367,7 +2497,7 @@ type ListMovesRequest struct {
 
 func (x *ListMovesRequest) Reset() {
 	*x = ListMovesRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2509,7 @@ func (x *ListMovesRequest) String() string {
 func (*ListMovesRequest) ProtoMessage() {}
 
 func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2522,7 @@ func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesRequest.ProtoReflect.Descriptor instead.
 func (*ListMovesRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListMovesRequest) GetNodeId() int32 {
@@ -2429,7 +2559,7 @@ type ListMovesResponse struct {
 
 func (x *ListMovesResponse) Reset() {
 	*x = ListMovesResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2571,7 @@ func (x *ListMovesResponse) String() string {
 func (*ListMovesResponse) ProtoMessage() {}
 
 func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2584,7 @@ func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesResponse.ProtoReflect.Descriptor instead.
 func (*ListMovesResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListMovesResponse) GetMoves() []*Move {
@@ -2502,7 +2632,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2514,7 +2644,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2527,7 +2657,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Move) GetPartition() *PartitionRef {
@@ -2623,7 +2753,7 @@ type ConfigResource struct {
 
 func (x *ConfigResource) Reset() {
 	*x = ConfigResource{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +2765,7 @@ func (x *ConfigResource) String() string {
 func (*ConfigResource) ProtoMessage() {}
 
 func (x *ConfigResource) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +2778,7 @@ func (x *ConfigResource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigResource.ProtoReflect.Descriptor instead.
 func (*ConfigResource) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConfigResource) GetResource() isConfigResource_Resource {
@@ -2723,7 +2853,7 @@ type ConfigEntry struct {
 
 func (x *ConfigEntry) Reset() {
 	*x = ConfigEntry{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2865,7 @@ func (x *ConfigEntry) String() string {
 func (*ConfigEntry) ProtoMessage() {}
 
 func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2878,7 @@ func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigEntry.ProtoReflect.Descriptor instead.
 func (*ConfigEntry) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConfigEntry) GetName() string {
@@ -2825,7 +2955,7 @@ type GetConfigRequest struct {
 
 func (x *GetConfigRequest) Reset() {
 	*x = GetConfigRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2967,7 @@ func (x *GetConfigRequest) String() string {
 func (*GetConfigRequest) ProtoMessage() {}
 
 func (x *GetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2980,7 @@ func (x *GetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetConfigRequest) GetResource() *ConfigResource {
@@ -2873,7 +3003,7 @@ type GetConfigResponse struct {
 
 func (x *GetConfigResponse) Reset() {
 	*x = GetConfigResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +3015,7 @@ func (x *GetConfigResponse) String() string {
 func (*GetConfigResponse) ProtoMessage() {}
 
 func (x *GetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +3028,7 @@ func (x *GetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetConfigResponse) GetEntries() []*ConfigEntry {
@@ -2936,7 +3066,7 @@ type UpdateConfigRequest struct {
 
 func (x *UpdateConfigRequest) Reset() {
 	*x = UpdateConfigRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3078,7 @@ func (x *UpdateConfigRequest) String() string {
 func (*UpdateConfigRequest) ProtoMessage() {}
 
 func (x *UpdateConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3091,7 @@ func (x *UpdateConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfigRequest.ProtoReflect.Descriptor instead.
 func (*UpdateConfigRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UpdateConfigRequest) GetResource() *ConfigResource {
@@ -3024,7 +3154,7 @@ type UpdateConfigResponse struct {
 
 func (x *UpdateConfigResponse) Reset() {
 	*x = UpdateConfigResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3166,7 @@ func (x *UpdateConfigResponse) String() string {
 func (*UpdateConfigResponse) ProtoMessage() {}
 
 func (x *UpdateConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3179,7 @@ func (x *UpdateConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfigResponse.ProtoReflect.Descriptor instead.
 func (*UpdateConfigResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdateConfigResponse) GetEntries() []*ConfigEntry {
@@ -3104,7 +3234,7 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x0fGetTopicRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\"<\n" +
 	"\x10GetTopicResponse\x12(\n" +
-	"\x05topic\x18\x01 \x01(\v2\x12.flotilla.v1.TopicR\x05topic\"\xb3\x01\n" +
+	"\x05topic\x18\x01 \x01(\v2\x12.flotilla.v1.TopicR\x05topic\"\xd2\x01\n" +
 	"\x11ListTopicsRequest\x12'\n" +
 	"\x0ftopic_namespace\x18\x01 \x01(\tR\x0etopicNamespace\x12\x1f\n" +
 	"\vname_prefix\x18\x02 \x01(\tR\n" +
@@ -3112,10 +3242,24 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x18\n" +
-	"\adeleted\x18\x05 \x01(\bR\adeleted\"h\n" +
+	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x1d\n" +
+	"\n" +
+	"with_stats\x18\x06 \x01(\bR\twithStats\"\x97\x01\n" +
 	"\x12ListTopicsResponse\x12*\n" +
 	"\x06topics\x18\x01 \x03(\v2\x12.flotilla.v1.TopicR\x06topics\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x97\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12-\n" +
+	"\x05stats\x18\x03 \x03(\v2\x17.flotilla.v1.TopicStatsR\x05stats\"\xef\x02\n" +
+	"\n" +
+	"TopicStats\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x01 \x01(\x03R\tsizeBytes\x12/\n" +
+	"\x14log_start_offset_sum\x18\x02 \x01(\x03R\x11logStartOffsetSum\x12,\n" +
+	"\x12high_watermark_sum\x18\x03 \x01(\x03R\x10highWatermarkSum\x12%\n" +
+	"\x0eappended_bytes\x18\x04 \x01(\x03R\rappendedBytes\x12#\n" +
+	"\rfetched_bytes\x18\x05 \x01(\x03R\ffetchedBytes\x12(\n" +
+	"\x10leader_epoch_sum\x18\x06 \x01(\x03R\x0eleaderEpochSum\x12-\n" +
+	"\x12partitions_unknown\x18\a \x01(\x05R\x11partitionsUnknown\x12>\n" +
+	"\x1bpartitions_under_replicated\x18\b \x01(\x05R\x19partitionsUnderReplicated\"\x97\x01\n" +
 	"\x12DeleteTopicRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x1d\n" +
@@ -3378,7 +3522,7 @@ func file_flotilla_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_flotilla_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_flotilla_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_flotilla_v1_admin_proto_goTypes = []any{
 	(PartitionFilter)(0),                   // 0: flotilla.v1.PartitionFilter
 	(MoveReason)(0),                        // 1: flotilla.v1.MoveReason
@@ -3391,127 +3535,129 @@ var file_flotilla_v1_admin_proto_goTypes = []any{
 	(*GetTopicResponse)(nil),               // 8: flotilla.v1.GetTopicResponse
 	(*ListTopicsRequest)(nil),              // 9: flotilla.v1.ListTopicsRequest
 	(*ListTopicsResponse)(nil),             // 10: flotilla.v1.ListTopicsResponse
-	(*DeleteTopicRequest)(nil),             // 11: flotilla.v1.DeleteTopicRequest
-	(*DeleteTopicResponse)(nil),            // 12: flotilla.v1.DeleteTopicResponse
-	(*UndeleteTopicRequest)(nil),           // 13: flotilla.v1.UndeleteTopicRequest
-	(*UndeleteTopicResponse)(nil),          // 14: flotilla.v1.UndeleteTopicResponse
-	(*SetReplicationFactorRequest)(nil),    // 15: flotilla.v1.SetReplicationFactorRequest
-	(*SetReplicationFactorResponse)(nil),   // 16: flotilla.v1.SetReplicationFactorResponse
-	(*AddPartitionsRequest)(nil),           // 17: flotilla.v1.AddPartitionsRequest
-	(*AddPartitionsResponse)(nil),          // 18: flotilla.v1.AddPartitionsResponse
-	(*ListPartitionsRequest)(nil),          // 19: flotilla.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil),         // 20: flotilla.v1.ListPartitionsResponse
-	(*PartitionDetails)(nil),               // 21: flotilla.v1.PartitionDetails
-	(*UnsafeRecovery)(nil),                 // 22: flotilla.v1.UnsafeRecovery
-	(*TrimPartitionRequest)(nil),           // 23: flotilla.v1.TrimPartitionRequest
-	(*TrimPartitionResponse)(nil),          // 24: flotilla.v1.TrimPartitionResponse
-	(*MovePartitionRequest)(nil),           // 25: flotilla.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),          // 26: flotilla.v1.MovePartitionResponse
-	(*RebuildReplicaRequest)(nil),          // 27: flotilla.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),         // 28: flotilla.v1.RebuildReplicaResponse
-	(*UnsafeRecoverPartitionRequest)(nil),  // 29: flotilla.v1.UnsafeRecoverPartitionRequest
-	(*UnsafeRecoverPartitionResponse)(nil), // 30: flotilla.v1.UnsafeRecoverPartitionResponse
-	(*LeftReplica)(nil),                    // 31: flotilla.v1.LeftReplica
-	(*CancelMoveRequest)(nil),              // 32: flotilla.v1.CancelMoveRequest
-	(*CancelMoveResponse)(nil),             // 33: flotilla.v1.CancelMoveResponse
-	(*ListMovesRequest)(nil),               // 34: flotilla.v1.ListMovesRequest
-	(*ListMovesResponse)(nil),              // 35: flotilla.v1.ListMovesResponse
-	(*Move)(nil),                           // 36: flotilla.v1.Move
-	(*ConfigResource)(nil),                 // 37: flotilla.v1.ConfigResource
-	(*ConfigEntry)(nil),                    // 38: flotilla.v1.ConfigEntry
-	(*GetConfigRequest)(nil),               // 39: flotilla.v1.GetConfigRequest
-	(*GetConfigResponse)(nil),              // 40: flotilla.v1.GetConfigResponse
-	(*UpdateConfigRequest)(nil),            // 41: flotilla.v1.UpdateConfigRequest
-	(*UpdateConfigResponse)(nil),           // 42: flotilla.v1.UpdateConfigResponse
-	nil,                                    // 43: flotilla.v1.CreateTopicRequest.ConfigEntry
-	nil,                                    // 44: flotilla.v1.UpdateConfigRequest.SetValuesEntry
-	(*TopicRef)(nil),                       // 45: flotilla.v1.TopicRef
-	(*Topic)(nil),                          // 46: flotilla.v1.Topic
-	(*Partition)(nil),                      // 47: flotilla.v1.Partition
-	(*OpenTransaction)(nil),                // 48: flotilla.v1.OpenTransaction
-	(*PartitionRef)(nil),                   // 49: flotilla.v1.PartitionRef
+	(*TopicStats)(nil),                     // 11: flotilla.v1.TopicStats
+	(*DeleteTopicRequest)(nil),             // 12: flotilla.v1.DeleteTopicRequest
+	(*DeleteTopicResponse)(nil),            // 13: flotilla.v1.DeleteTopicResponse
+	(*UndeleteTopicRequest)(nil),           // 14: flotilla.v1.UndeleteTopicRequest
+	(*UndeleteTopicResponse)(nil),          // 15: flotilla.v1.UndeleteTopicResponse
+	(*SetReplicationFactorRequest)(nil),    // 16: flotilla.v1.SetReplicationFactorRequest
+	(*SetReplicationFactorResponse)(nil),   // 17: flotilla.v1.SetReplicationFactorResponse
+	(*AddPartitionsRequest)(nil),           // 18: flotilla.v1.AddPartitionsRequest
+	(*AddPartitionsResponse)(nil),          // 19: flotilla.v1.AddPartitionsResponse
+	(*ListPartitionsRequest)(nil),          // 20: flotilla.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil),         // 21: flotilla.v1.ListPartitionsResponse
+	(*PartitionDetails)(nil),               // 22: flotilla.v1.PartitionDetails
+	(*UnsafeRecovery)(nil),                 // 23: flotilla.v1.UnsafeRecovery
+	(*TrimPartitionRequest)(nil),           // 24: flotilla.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),          // 25: flotilla.v1.TrimPartitionResponse
+	(*MovePartitionRequest)(nil),           // 26: flotilla.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),          // 27: flotilla.v1.MovePartitionResponse
+	(*RebuildReplicaRequest)(nil),          // 28: flotilla.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),         // 29: flotilla.v1.RebuildReplicaResponse
+	(*UnsafeRecoverPartitionRequest)(nil),  // 30: flotilla.v1.UnsafeRecoverPartitionRequest
+	(*UnsafeRecoverPartitionResponse)(nil), // 31: flotilla.v1.UnsafeRecoverPartitionResponse
+	(*LeftReplica)(nil),                    // 32: flotilla.v1.LeftReplica
+	(*CancelMoveRequest)(nil),              // 33: flotilla.v1.CancelMoveRequest
+	(*CancelMoveResponse)(nil),             // 34: flotilla.v1.CancelMoveResponse
+	(*ListMovesRequest)(nil),               // 35: flotilla.v1.ListMovesRequest
+	(*ListMovesResponse)(nil),              // 36: flotilla.v1.ListMovesResponse
+	(*Move)(nil),                           // 37: flotilla.v1.Move
+	(*ConfigResource)(nil),                 // 38: flotilla.v1.ConfigResource
+	(*ConfigEntry)(nil),                    // 39: flotilla.v1.ConfigEntry
+	(*GetConfigRequest)(nil),               // 40: flotilla.v1.GetConfigRequest
+	(*GetConfigResponse)(nil),              // 41: flotilla.v1.GetConfigResponse
+	(*UpdateConfigRequest)(nil),            // 42: flotilla.v1.UpdateConfigRequest
+	(*UpdateConfigResponse)(nil),           // 43: flotilla.v1.UpdateConfigResponse
+	nil,                                    // 44: flotilla.v1.CreateTopicRequest.ConfigEntry
+	nil,                                    // 45: flotilla.v1.UpdateConfigRequest.SetValuesEntry
+	(*TopicRef)(nil),                       // 46: flotilla.v1.TopicRef
+	(*Topic)(nil),                          // 47: flotilla.v1.Topic
+	(*Partition)(nil),                      // 48: flotilla.v1.Partition
+	(*OpenTransaction)(nil),                // 49: flotilla.v1.OpenTransaction
+	(*PartitionRef)(nil),                   // 50: flotilla.v1.PartitionRef
 }
 var file_flotilla_v1_admin_proto_depIdxs = []int32{
-	45, // 0: flotilla.v1.CreateTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	43, // 1: flotilla.v1.CreateTopicRequest.config:type_name -> flotilla.v1.CreateTopicRequest.ConfigEntry
-	46, // 2: flotilla.v1.CreateTopicResponse.topic:type_name -> flotilla.v1.Topic
-	45, // 3: flotilla.v1.GetTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	46, // 4: flotilla.v1.GetTopicResponse.topic:type_name -> flotilla.v1.Topic
-	46, // 5: flotilla.v1.ListTopicsResponse.topics:type_name -> flotilla.v1.Topic
-	45, // 6: flotilla.v1.DeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	46, // 7: flotilla.v1.DeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
-	45, // 8: flotilla.v1.UndeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	46, // 9: flotilla.v1.UndeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
-	45, // 10: flotilla.v1.SetReplicationFactorRequest.topic:type_name -> flotilla.v1.TopicRef
-	46, // 11: flotilla.v1.SetReplicationFactorResponse.topic:type_name -> flotilla.v1.Topic
-	45, // 12: flotilla.v1.AddPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
-	46, // 13: flotilla.v1.AddPartitionsResponse.topic:type_name -> flotilla.v1.Topic
-	45, // 14: flotilla.v1.ListPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
-	0,  // 15: flotilla.v1.ListPartitionsRequest.filter:type_name -> flotilla.v1.PartitionFilter
-	21, // 16: flotilla.v1.ListPartitionsResponse.partitions:type_name -> flotilla.v1.PartitionDetails
-	45, // 17: flotilla.v1.PartitionDetails.topic:type_name -> flotilla.v1.TopicRef
-	47, // 18: flotilla.v1.PartitionDetails.partition:type_name -> flotilla.v1.Partition
-	22, // 19: flotilla.v1.PartitionDetails.unsafe_recovery:type_name -> flotilla.v1.UnsafeRecovery
-	48, // 20: flotilla.v1.PartitionDetails.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
-	49, // 21: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	49, // 22: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	36, // 23: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
-	49, // 24: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
-	36, // 25: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
-	49, // 26: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	22, // 27: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
-	31, // 28: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
-	49, // 29: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
-	36, // 30: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
-	36, // 31: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
-	49, // 32: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
-	1,  // 33: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
-	2,  // 34: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
-	45, // 35: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
-	3,  // 36: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
-	4,  // 37: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
-	37, // 38: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	38, // 39: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	37, // 40: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	44, // 41: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
-	38, // 42: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	5,  // 43: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
-	7,  // 44: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
-	9,  // 45: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
-	11, // 46: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
-	13, // 47: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
-	15, // 48: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
-	17, // 49: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
-	19, // 50: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
-	23, // 51: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
-	25, // 52: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
-	27, // 53: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
-	29, // 54: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
-	32, // 55: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
-	34, // 56: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
-	39, // 57: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
-	41, // 58: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
-	6,  // 59: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
-	8,  // 60: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
-	10, // 61: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
-	12, // 62: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
-	14, // 63: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
-	16, // 64: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
-	18, // 65: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
-	20, // 66: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
-	24, // 67: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
-	26, // 68: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
-	28, // 69: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
-	30, // 70: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
-	33, // 71: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
-	35, // 72: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
-	40, // 73: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
-	42, // 74: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
-	59, // [59:75] is the sub-list for method output_type
-	43, // [43:59] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	46, // 0: flotilla.v1.CreateTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	44, // 1: flotilla.v1.CreateTopicRequest.config:type_name -> flotilla.v1.CreateTopicRequest.ConfigEntry
+	47, // 2: flotilla.v1.CreateTopicResponse.topic:type_name -> flotilla.v1.Topic
+	46, // 3: flotilla.v1.GetTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	47, // 4: flotilla.v1.GetTopicResponse.topic:type_name -> flotilla.v1.Topic
+	47, // 5: flotilla.v1.ListTopicsResponse.topics:type_name -> flotilla.v1.Topic
+	11, // 6: flotilla.v1.ListTopicsResponse.stats:type_name -> flotilla.v1.TopicStats
+	46, // 7: flotilla.v1.DeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	47, // 8: flotilla.v1.DeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
+	46, // 9: flotilla.v1.UndeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	47, // 10: flotilla.v1.UndeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
+	46, // 11: flotilla.v1.SetReplicationFactorRequest.topic:type_name -> flotilla.v1.TopicRef
+	47, // 12: flotilla.v1.SetReplicationFactorResponse.topic:type_name -> flotilla.v1.Topic
+	46, // 13: flotilla.v1.AddPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
+	47, // 14: flotilla.v1.AddPartitionsResponse.topic:type_name -> flotilla.v1.Topic
+	46, // 15: flotilla.v1.ListPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
+	0,  // 16: flotilla.v1.ListPartitionsRequest.filter:type_name -> flotilla.v1.PartitionFilter
+	22, // 17: flotilla.v1.ListPartitionsResponse.partitions:type_name -> flotilla.v1.PartitionDetails
+	46, // 18: flotilla.v1.PartitionDetails.topic:type_name -> flotilla.v1.TopicRef
+	48, // 19: flotilla.v1.PartitionDetails.partition:type_name -> flotilla.v1.Partition
+	23, // 20: flotilla.v1.PartitionDetails.unsafe_recovery:type_name -> flotilla.v1.UnsafeRecovery
+	49, // 21: flotilla.v1.PartitionDetails.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
+	50, // 22: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	50, // 23: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	37, // 24: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
+	50, // 25: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
+	37, // 26: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
+	50, // 27: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	23, // 28: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
+	32, // 29: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
+	50, // 30: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
+	37, // 31: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
+	37, // 32: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
+	50, // 33: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
+	1,  // 34: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
+	2,  // 35: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
+	46, // 36: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
+	3,  // 37: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
+	4,  // 38: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
+	38, // 39: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	39, // 40: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	38, // 41: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	45, // 42: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
+	39, // 43: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	5,  // 44: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
+	7,  // 45: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
+	9,  // 46: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
+	12, // 47: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
+	14, // 48: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
+	16, // 49: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
+	18, // 50: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
+	20, // 51: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
+	24, // 52: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
+	26, // 53: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
+	28, // 54: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
+	30, // 55: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
+	33, // 56: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
+	35, // 57: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
+	40, // 58: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
+	42, // 59: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
+	6,  // 60: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
+	8,  // 61: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
+	10, // 62: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
+	13, // 63: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
+	15, // 64: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
+	17, // 65: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
+	19, // 66: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
+	21, // 67: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
+	25, // 68: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
+	27, // 69: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
+	29, // 70: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
+	31, // 71: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
+	34, // 72: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
+	36, // 73: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
+	41, // 74: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
+	43, // 75: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
+	60, // [60:76] is the sub-list for method output_type
+	44, // [44:60] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_admin_proto_init() }
@@ -3522,20 +3668,20 @@ func file_flotilla_v1_admin_proto_init() {
 	file_flotilla_v1_common_proto_init()
 	file_flotilla_v1_metadata_proto_init()
 	file_flotilla_v1_admin_proto_msgTypes[0].OneofWrappers = []any{}
-	file_flotilla_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
-	file_flotilla_v1_admin_proto_msgTypes[16].OneofWrappers = []any{}
-	file_flotilla_v1_admin_proto_msgTypes[32].OneofWrappers = []any{
+	file_flotilla_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
+	file_flotilla_v1_admin_proto_msgTypes[17].OneofWrappers = []any{}
+	file_flotilla_v1_admin_proto_msgTypes[33].OneofWrappers = []any{
 		(*ConfigResource_Topic)(nil),
 		(*ConfigResource_Cluster)(nil),
 	}
-	file_flotilla_v1_admin_proto_msgTypes[36].OneofWrappers = []any{}
+	file_flotilla_v1_admin_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_admin_proto_rawDesc), len(file_flotilla_v1_admin_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

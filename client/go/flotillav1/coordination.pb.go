@@ -2378,6 +2378,116 @@ func (x *RangeResponse) GetNextPageToken() string {
 	return ""
 }
 
+// Asks for the roots of keys.
+type ListRootsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most so many, 1 to 1,000. Default: 1,000.
+	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The `next_page_token` of the page before. Default: from the first.
+	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRootsRequest) Reset() {
+	*x = ListRootsRequest{}
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRootsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRootsRequest) ProtoMessage() {}
+
+func (x *ListRootsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRootsRequest.ProtoReflect.Descriptor instead.
+func (*ListRootsRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *ListRootsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListRootsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// A page of roots.
+type ListRootsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Such as "/billing", by name. Each is a `prefix` for Range.
+	Roots []string `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"`
+	// Empty: this was the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRootsResponse) Reset() {
+	*x = ListRootsResponse{}
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRootsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRootsResponse) ProtoMessage() {}
+
+func (x *ListRootsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRootsResponse.ProtoReflect.Descriptor instead.
+func (*ListRootsResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ListRootsResponse) GetRoots() []string {
+	if x != nil {
+		return x.Roots
+	}
+	return nil
+}
+
+func (x *ListRootsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
 // What a transaction expects of a key.
 type KeyExpectation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2396,7 +2506,7 @@ type KeyExpectation struct {
 
 func (x *KeyExpectation) Reset() {
 	*x = KeyExpectation{}
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[37]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2408,7 +2518,7 @@ func (x *KeyExpectation) String() string {
 func (*KeyExpectation) ProtoMessage() {}
 
 func (x *KeyExpectation) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[37]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2421,7 +2531,7 @@ func (x *KeyExpectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyExpectation.ProtoReflect.Descriptor instead.
 func (*KeyExpectation) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *KeyExpectation) GetKey() string {
@@ -2491,7 +2601,7 @@ type KeyWrite struct {
 
 func (x *KeyWrite) Reset() {
 	*x = KeyWrite{}
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[38]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2613,7 @@ func (x *KeyWrite) String() string {
 func (*KeyWrite) ProtoMessage() {}
 
 func (x *KeyWrite) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[38]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2626,7 @@ func (x *KeyWrite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyWrite.ProtoReflect.Descriptor instead.
 func (*KeyWrite) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{38}
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *KeyWrite) GetKey() string {
@@ -2564,7 +2674,7 @@ type TransactRequest struct {
 
 func (x *TransactRequest) Reset() {
 	*x = TransactRequest{}
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[39]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2686,7 @@ func (x *TransactRequest) String() string {
 func (*TransactRequest) ProtoMessage() {}
 
 func (x *TransactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[39]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2589,7 +2699,7 @@ func (x *TransactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactRequest.ProtoReflect.Descriptor instead.
 func (*TransactRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{39}
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TransactRequest) GetConditions() []*KeyExpectation {
@@ -2633,7 +2743,7 @@ type TransactResponse struct {
 
 func (x *TransactResponse) Reset() {
 	*x = TransactResponse{}
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[40]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2645,7 +2755,7 @@ func (x *TransactResponse) String() string {
 func (*TransactResponse) ProtoMessage() {}
 
 func (x *TransactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[40]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2658,7 +2768,7 @@ func (x *TransactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactResponse.ProtoReflect.Descriptor instead.
 func (*TransactResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{40}
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TransactResponse) GetRevision() int64 {
@@ -2694,7 +2804,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[41]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2816,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[41]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2829,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{41}
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatchRequest) GetKey() string {
@@ -2776,7 +2886,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[42]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +2898,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_coordination_proto_msgTypes[42]
+	mi := &file_flotilla_v1_coordination_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +2911,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{42}
+	return file_flotilla_v1_coordination_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WatchResponse) GetStartsOver() bool {
@@ -2993,7 +3103,14 @@ const file_flotilla_v1_coordination_proto_rawDesc = "" +
 	"\rRangeResponse\x12/\n" +
 	"\aentries\x18\x01 \x03(\v2\x15.flotilla.v1.KeyValueR\aentries\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"d\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"N\n" +
+	"\x10ListRootsRequest\x12\x1b\n" +
+	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\"Q\n" +
+	"\x11ListRootsResponse\x12\x14\n" +
+	"\x05roots\x18\x01 \x03(\tR\x05roots\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"d\n" +
 	"\x0eKeyExpectation\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1c\n" +
 	"\brevision\x18\x02 \x01(\x03H\x00R\brevision\x12\x16\n" +
@@ -3034,7 +3151,7 @@ const file_flotilla_v1_coordination_proto_rawDesc = "" +
 	"\x15LOCK_MODE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13LOCK_MODE_EXCLUSIVE\x10\x01\x12\x14\n" +
 	"\x10LOCK_MODE_SHARED\x10\x02\x12\x17\n" +
-	"\x13LOCK_MODE_SEMAPHORE\x10\x032\x94\v\n" +
+	"\x13LOCK_MODE_SEMAPHORE\x10\x032\xe0\v\n" +
 	"\x13CoordinationService\x12P\n" +
 	"\vOpenSession\x12\x1f.flotilla.v1.OpenSessionRequest\x1a .flotilla.v1.OpenSessionResponse\x12J\n" +
 	"\tKeepAlive\x12\x1d.flotilla.v1.KeepAliveRequest\x1a\x1e.flotilla.v1.KeepAliveResponse\x12`\n" +
@@ -3053,7 +3170,8 @@ const file_flotilla_v1_coordination_proto_rawDesc = "" +
 	"\x03Put\x12\x17.flotilla.v1.PutRequest\x1a\x18.flotilla.v1.PutResponse\x128\n" +
 	"\x03Get\x12\x17.flotilla.v1.GetRequest\x1a\x18.flotilla.v1.GetResponse\x12A\n" +
 	"\x06Delete\x12\x1a.flotilla.v1.DeleteRequest\x1a\x1b.flotilla.v1.DeleteResponse\x12>\n" +
-	"\x05Range\x12\x19.flotilla.v1.RangeRequest\x1a\x1a.flotilla.v1.RangeResponse\x12G\n" +
+	"\x05Range\x12\x19.flotilla.v1.RangeRequest\x1a\x1a.flotilla.v1.RangeResponse\x12J\n" +
+	"\tListRoots\x12\x1d.flotilla.v1.ListRootsRequest\x1a\x1e.flotilla.v1.ListRootsResponse\x12G\n" +
 	"\bTransact\x12\x1c.flotilla.v1.TransactRequest\x1a\x1d.flotilla.v1.TransactResponse\x12@\n" +
 	"\x05Watch\x12\x19.flotilla.v1.WatchRequest\x1a\x1a.flotilla.v1.WatchResponse0\x01B:\n" +
 	"\vflotilla.v1B\x11CoordinationProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
@@ -3071,7 +3189,7 @@ func file_flotilla_v1_coordination_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_coordination_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_flotilla_v1_coordination_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_flotilla_v1_coordination_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_flotilla_v1_coordination_proto_goTypes = []any{
 	(LockMode)(0),                   // 0: flotilla.v1.LockMode
 	(*OpenSessionRequest)(nil),      // 1: flotilla.v1.OpenSessionRequest
@@ -3111,15 +3229,17 @@ var file_flotilla_v1_coordination_proto_goTypes = []any{
 	(*DeleteResponse)(nil),          // 35: flotilla.v1.DeleteResponse
 	(*RangeRequest)(nil),            // 36: flotilla.v1.RangeRequest
 	(*RangeResponse)(nil),           // 37: flotilla.v1.RangeResponse
-	(*KeyExpectation)(nil),          // 38: flotilla.v1.KeyExpectation
-	(*KeyWrite)(nil),                // 39: flotilla.v1.KeyWrite
-	(*TransactRequest)(nil),         // 40: flotilla.v1.TransactRequest
-	(*TransactResponse)(nil),        // 41: flotilla.v1.TransactResponse
-	(*WatchRequest)(nil),            // 42: flotilla.v1.WatchRequest
-	(*WatchResponse)(nil),           // 43: flotilla.v1.WatchResponse
-	(*Heartbeat)(nil),               // 44: flotilla.v1.Heartbeat
-	(*TopicRef)(nil),                // 45: flotilla.v1.TopicRef
-	(*Fence)(nil),                   // 46: flotilla.v1.Fence
+	(*ListRootsRequest)(nil),        // 38: flotilla.v1.ListRootsRequest
+	(*ListRootsResponse)(nil),       // 39: flotilla.v1.ListRootsResponse
+	(*KeyExpectation)(nil),          // 40: flotilla.v1.KeyExpectation
+	(*KeyWrite)(nil),                // 41: flotilla.v1.KeyWrite
+	(*TransactRequest)(nil),         // 42: flotilla.v1.TransactRequest
+	(*TransactResponse)(nil),        // 43: flotilla.v1.TransactResponse
+	(*WatchRequest)(nil),            // 44: flotilla.v1.WatchRequest
+	(*WatchResponse)(nil),           // 45: flotilla.v1.WatchResponse
+	(*Heartbeat)(nil),               // 46: flotilla.v1.Heartbeat
+	(*TopicRef)(nil),                // 47: flotilla.v1.TopicRef
+	(*Fence)(nil),                   // 48: flotilla.v1.Fence
 }
 var file_flotilla_v1_coordination_proto_depIdxs = []int32{
 	0,  // 0: flotilla.v1.LockRequest.mode:type_name -> flotilla.v1.LockMode
@@ -3130,15 +3250,15 @@ var file_flotilla_v1_coordination_proto_depIdxs = []int32{
 	16, // 5: flotilla.v1.DescribeLockResponse.lock:type_name -> flotilla.v1.LockState
 	16, // 6: flotilla.v1.ListLocksResponse.locks:type_name -> flotilla.v1.LockState
 	15, // 7: flotilla.v1.ObserveLeaderResponse.leader:type_name -> flotilla.v1.LockUser
-	44, // 8: flotilla.v1.ObserveLeaderResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	45, // 9: flotilla.v1.RaiseFenceRequest.topic:type_name -> flotilla.v1.TopicRef
-	46, // 10: flotilla.v1.PutRequest.fence:type_name -> flotilla.v1.Fence
+	46, // 8: flotilla.v1.ObserveLeaderResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	47, // 9: flotilla.v1.RaiseFenceRequest.topic:type_name -> flotilla.v1.TopicRef
+	48, // 10: flotilla.v1.PutRequest.fence:type_name -> flotilla.v1.Fence
 	29, // 11: flotilla.v1.GetResponse.entry:type_name -> flotilla.v1.KeyValue
-	46, // 12: flotilla.v1.DeleteRequest.fence:type_name -> flotilla.v1.Fence
+	48, // 12: flotilla.v1.DeleteRequest.fence:type_name -> flotilla.v1.Fence
 	29, // 13: flotilla.v1.RangeResponse.entries:type_name -> flotilla.v1.KeyValue
-	38, // 14: flotilla.v1.TransactRequest.conditions:type_name -> flotilla.v1.KeyExpectation
-	39, // 15: flotilla.v1.TransactRequest.writes:type_name -> flotilla.v1.KeyWrite
-	46, // 16: flotilla.v1.TransactRequest.fence:type_name -> flotilla.v1.Fence
+	40, // 14: flotilla.v1.TransactRequest.conditions:type_name -> flotilla.v1.KeyExpectation
+	41, // 15: flotilla.v1.TransactRequest.writes:type_name -> flotilla.v1.KeyWrite
+	48, // 16: flotilla.v1.TransactRequest.fence:type_name -> flotilla.v1.Fence
 	29, // 17: flotilla.v1.WatchResponse.state:type_name -> flotilla.v1.KeyValue
 	29, // 18: flotilla.v1.WatchResponse.changes:type_name -> flotilla.v1.KeyValue
 	1,  // 19: flotilla.v1.CoordinationService.OpenSession:input_type -> flotilla.v1.OpenSessionRequest
@@ -3158,29 +3278,31 @@ var file_flotilla_v1_coordination_proto_depIdxs = []int32{
 	32, // 33: flotilla.v1.CoordinationService.Get:input_type -> flotilla.v1.GetRequest
 	34, // 34: flotilla.v1.CoordinationService.Delete:input_type -> flotilla.v1.DeleteRequest
 	36, // 35: flotilla.v1.CoordinationService.Range:input_type -> flotilla.v1.RangeRequest
-	40, // 36: flotilla.v1.CoordinationService.Transact:input_type -> flotilla.v1.TransactRequest
-	42, // 37: flotilla.v1.CoordinationService.Watch:input_type -> flotilla.v1.WatchRequest
-	2,  // 38: flotilla.v1.CoordinationService.OpenSession:output_type -> flotilla.v1.OpenSessionResponse
-	4,  // 39: flotilla.v1.CoordinationService.KeepAlive:output_type -> flotilla.v1.KeepAliveResponse
-	6,  // 40: flotilla.v1.CoordinationService.KeepAliveStream:output_type -> flotilla.v1.KeepAliveStreamResponse
-	8,  // 41: flotilla.v1.CoordinationService.CloseSession:output_type -> flotilla.v1.CloseSessionResponse
-	10, // 42: flotilla.v1.CoordinationService.Lock:output_type -> flotilla.v1.LockResponse
-	12, // 43: flotilla.v1.CoordinationService.Unlock:output_type -> flotilla.v1.UnlockResponse
-	14, // 44: flotilla.v1.CoordinationService.ForceUnlock:output_type -> flotilla.v1.ForceUnlockResponse
-	18, // 45: flotilla.v1.CoordinationService.DescribeLock:output_type -> flotilla.v1.DescribeLockResponse
-	20, // 46: flotilla.v1.CoordinationService.ListLocks:output_type -> flotilla.v1.ListLocksResponse
-	22, // 47: flotilla.v1.CoordinationService.Campaign:output_type -> flotilla.v1.CampaignResponse
-	24, // 48: flotilla.v1.CoordinationService.Resign:output_type -> flotilla.v1.ResignResponse
-	26, // 49: flotilla.v1.CoordinationService.ObserveLeader:output_type -> flotilla.v1.ObserveLeaderResponse
-	28, // 50: flotilla.v1.CoordinationService.RaiseFence:output_type -> flotilla.v1.RaiseFenceResponse
-	31, // 51: flotilla.v1.CoordinationService.Put:output_type -> flotilla.v1.PutResponse
-	33, // 52: flotilla.v1.CoordinationService.Get:output_type -> flotilla.v1.GetResponse
-	35, // 53: flotilla.v1.CoordinationService.Delete:output_type -> flotilla.v1.DeleteResponse
-	37, // 54: flotilla.v1.CoordinationService.Range:output_type -> flotilla.v1.RangeResponse
-	41, // 55: flotilla.v1.CoordinationService.Transact:output_type -> flotilla.v1.TransactResponse
-	43, // 56: flotilla.v1.CoordinationService.Watch:output_type -> flotilla.v1.WatchResponse
-	38, // [38:57] is the sub-list for method output_type
-	19, // [19:38] is the sub-list for method input_type
+	38, // 36: flotilla.v1.CoordinationService.ListRoots:input_type -> flotilla.v1.ListRootsRequest
+	42, // 37: flotilla.v1.CoordinationService.Transact:input_type -> flotilla.v1.TransactRequest
+	44, // 38: flotilla.v1.CoordinationService.Watch:input_type -> flotilla.v1.WatchRequest
+	2,  // 39: flotilla.v1.CoordinationService.OpenSession:output_type -> flotilla.v1.OpenSessionResponse
+	4,  // 40: flotilla.v1.CoordinationService.KeepAlive:output_type -> flotilla.v1.KeepAliveResponse
+	6,  // 41: flotilla.v1.CoordinationService.KeepAliveStream:output_type -> flotilla.v1.KeepAliveStreamResponse
+	8,  // 42: flotilla.v1.CoordinationService.CloseSession:output_type -> flotilla.v1.CloseSessionResponse
+	10, // 43: flotilla.v1.CoordinationService.Lock:output_type -> flotilla.v1.LockResponse
+	12, // 44: flotilla.v1.CoordinationService.Unlock:output_type -> flotilla.v1.UnlockResponse
+	14, // 45: flotilla.v1.CoordinationService.ForceUnlock:output_type -> flotilla.v1.ForceUnlockResponse
+	18, // 46: flotilla.v1.CoordinationService.DescribeLock:output_type -> flotilla.v1.DescribeLockResponse
+	20, // 47: flotilla.v1.CoordinationService.ListLocks:output_type -> flotilla.v1.ListLocksResponse
+	22, // 48: flotilla.v1.CoordinationService.Campaign:output_type -> flotilla.v1.CampaignResponse
+	24, // 49: flotilla.v1.CoordinationService.Resign:output_type -> flotilla.v1.ResignResponse
+	26, // 50: flotilla.v1.CoordinationService.ObserveLeader:output_type -> flotilla.v1.ObserveLeaderResponse
+	28, // 51: flotilla.v1.CoordinationService.RaiseFence:output_type -> flotilla.v1.RaiseFenceResponse
+	31, // 52: flotilla.v1.CoordinationService.Put:output_type -> flotilla.v1.PutResponse
+	33, // 53: flotilla.v1.CoordinationService.Get:output_type -> flotilla.v1.GetResponse
+	35, // 54: flotilla.v1.CoordinationService.Delete:output_type -> flotilla.v1.DeleteResponse
+	37, // 55: flotilla.v1.CoordinationService.Range:output_type -> flotilla.v1.RangeResponse
+	39, // 56: flotilla.v1.CoordinationService.ListRoots:output_type -> flotilla.v1.ListRootsResponse
+	43, // 57: flotilla.v1.CoordinationService.Transact:output_type -> flotilla.v1.TransactResponse
+	45, // 58: flotilla.v1.CoordinationService.Watch:output_type -> flotilla.v1.WatchResponse
+	39, // [39:59] is the sub-list for method output_type
+	19, // [19:39] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -3195,7 +3317,7 @@ func file_flotilla_v1_coordination_proto_init() {
 	file_flotilla_v1_produce_proto_init()
 	file_flotilla_v1_coordination_proto_msgTypes[29].OneofWrappers = []any{}
 	file_flotilla_v1_coordination_proto_msgTypes[33].OneofWrappers = []any{}
-	file_flotilla_v1_coordination_proto_msgTypes[37].OneofWrappers = []any{
+	file_flotilla_v1_coordination_proto_msgTypes[39].OneofWrappers = []any{
 		(*KeyExpectation_Revision)(nil),
 		(*KeyExpectation_Value)(nil),
 	}
@@ -3205,7 +3327,7 @@ func file_flotilla_v1_coordination_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_coordination_proto_rawDesc), len(file_flotilla_v1_coordination_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -37,6 +37,7 @@ const (
 	CoordinationService_Get_FullMethodName             = "/flotilla.v1.CoordinationService/Get"
 	CoordinationService_Delete_FullMethodName          = "/flotilla.v1.CoordinationService/Delete"
 	CoordinationService_Range_FullMethodName           = "/flotilla.v1.CoordinationService/Range"
+	CoordinationService_ListRoots_FullMethodName       = "/flotilla.v1.CoordinationService/ListRoots"
 	CoordinationService_Transact_FullMethodName        = "/flotilla.v1.CoordinationService/Transact"
 	CoordinationService_Watch_FullMethodName           = "/flotilla.v1.CoordinationService/Watch"
 )
@@ -155,6 +156,10 @@ type CoordinationServiceClient interface {
 	//
 	// Errors: those of all calls. Retry: safe.
 	Range(ctx context.Context, in *RangeRequest, opts ...grpc.CallOption) (*RangeResponse, error)
+	// Lists the roots that have keys, by name. A root is listed if the caller may read some path in it.
+	//
+	// Errors: those of all calls; UNIMPLEMENTED from older brokers. Retry: safe.
+	ListRoots(ctx context.Context, in *ListRootsRequest, opts ...grpc.CallOption) (*ListRootsResponse, error)
 	// Atomically changes several keys of one root, under one revision, if all conditions hold.
 	//
 	// Errors: as Put. Retry: safe with a request_id.
@@ -357,6 +362,16 @@ func (c *coordinationServiceClient) Range(ctx context.Context, in *RangeRequest,
 	return out, nil
 }
 
+func (c *coordinationServiceClient) ListRoots(ctx context.Context, in *ListRootsRequest, opts ...grpc.CallOption) (*ListRootsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRootsResponse)
+	err := c.cc.Invoke(ctx, CoordinationService_ListRoots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *coordinationServiceClient) Transact(ctx context.Context, in *TransactRequest, opts ...grpc.CallOption) (*TransactResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TransactResponse)
@@ -500,6 +515,10 @@ type CoordinationServiceServer interface {
 	//
 	// Errors: those of all calls. Retry: safe.
 	Range(context.Context, *RangeRequest) (*RangeResponse, error)
+	// Lists the roots that have keys, by name. A root is listed if the caller may read some path in it.
+	//
+	// Errors: those of all calls; UNIMPLEMENTED from older brokers. Retry: safe.
+	ListRoots(context.Context, *ListRootsRequest) (*ListRootsResponse, error)
 	// Atomically changes several keys of one root, under one revision, if all conditions hold.
 	//
 	// Errors: as Put. Retry: safe with a request_id.
@@ -570,6 +589,9 @@ func (UnimplementedCoordinationServiceServer) Delete(context.Context, *DeleteReq
 }
 func (UnimplementedCoordinationServiceServer) Range(context.Context, *RangeRequest) (*RangeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Range not implemented")
+}
+func (UnimplementedCoordinationServiceServer) ListRoots(context.Context, *ListRootsRequest) (*ListRootsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRoots not implemented")
 }
 func (UnimplementedCoordinationServiceServer) Transact(context.Context, *TransactRequest) (*TransactResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Transact not implemented")
@@ -886,6 +908,24 @@ func _CoordinationService_Range_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CoordinationService_ListRoots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRootsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinationServiceServer).ListRoots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinationService_ListRoots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinationServiceServer).ListRoots(ctx, req.(*ListRootsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _CoordinationService_Transact_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(TransactRequest)
 	if err := dec(in); err != nil {
@@ -981,6 +1021,10 @@ var CoordinationService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Range",
 			Handler:    _CoordinationService_Range_Handler,
+		},
+		{
+			MethodName: "ListRoots",
+			Handler:    _CoordinationService_ListRoots_Handler,
 		},
 		{
 			MethodName: "Transact",

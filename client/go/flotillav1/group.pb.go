@@ -2084,7 +2084,10 @@ type ListGroupsRequest struct {
 	// At most so many. Default (0): 100. Most: 1,000; more is taken as that.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// `next_page_token` of the answer before. Default: the first page.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also returns `lag` and `topics` of each group. The lag comes from the coordinators' periodic scan and is some
+	// seconds old; GetGroup returns the current lag.
+	WithLag       bool `protobuf:"varint,4,opt,name=with_lag,json=withLag,proto3" json:"with_lag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2138,6 +2141,13 @@ func (x *ListGroupsRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListGroupsRequest) GetWithLag() bool {
+	if x != nil {
+		return x.WithLag
+	}
+	return false
 }
 
 // Groups.
@@ -2209,7 +2219,12 @@ type GroupSummary struct {
 	// As GetGroupResponse.state.
 	State GroupState `protobuf:"varint,5,opt,name=state,proto3,enum=flotilla.v1.GroupState" json:"state,omitempty"`
 	// As GetGroupResponse.protocol_type.
-	ProtocolType  string `protobuf:"bytes,6,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	ProtocolType string `protobuf:"bytes,6,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	// Absent: not requested, not measured yet, or the broker is older.
+	Lag *GroupLagSummary `protobuf:"bytes,7,opt,name=lag,proto3" json:"lag,omitempty"`
+	// The names of the topics with committed offsets that the caller may describe, sorted; at most 100. Only with
+	// `with_lag`.
+	Topics        []string `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2286,6 +2301,93 @@ func (x *GroupSummary) GetProtocolType() string {
 	return ""
 }
 
+func (x *GroupSummary) GetLag() *GroupLagSummary {
+	if x != nil {
+		return x.Lag
+	}
+	return nil
+}
+
+func (x *GroupSummary) GetTopics() []string {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+// A group's lag over the partitions that GetGroup shows to the caller.
+type GroupLagSummary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sum of GroupPartition.lag_records.
+	LagRecords int64 `protobuf:"varint,1,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
+	// The largest GroupPartition.lag_ms.
+	LagMs int64 `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	// The largest GroupPartition.standstill_ms.
+	StandstillMs int64 `protobuf:"varint,3,opt,name=standstill_ms,json=standstillMs,proto3" json:"standstill_ms,omitempty"`
+	// Partitions whose lag is not known and not counted, for example because they have no leader.
+	PartitionsUnknown int32 `protobuf:"varint,4,opt,name=partitions_unknown,json=partitionsUnknown,proto3" json:"partitions_unknown,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *GroupLagSummary) Reset() {
+	*x = GroupLagSummary{}
+	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupLagSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupLagSummary) ProtoMessage() {}
+
+func (x *GroupLagSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupLagSummary.ProtoReflect.Descriptor instead.
+func (*GroupLagSummary) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *GroupLagSummary) GetLagRecords() int64 {
+	if x != nil {
+		return x.LagRecords
+	}
+	return 0
+}
+
+func (x *GroupLagSummary) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *GroupLagSummary) GetStandstillMs() int64 {
+	if x != nil {
+		return x.StandstillMs
+	}
+	return 0
+}
+
+func (x *GroupLagSummary) GetPartitionsUnknown() int32 {
+	if x != nil {
+		return x.PartitionsUnknown
+	}
+	return 0
+}
+
 // The offsets to reset.
 type ResetOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2308,7 +2410,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	mi := &file_flotilla_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2422,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[25]
+	mi := &file_flotilla_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2435,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -2389,7 +2491,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[26]
+	mi := &file_flotilla_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2503,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[26]
+	mi := &file_flotilla_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2516,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -2441,7 +2543,7 @@ type OffsetChange struct {
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[27]
+	mi := &file_flotilla_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2555,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[27]
+	mi := &file_flotilla_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2568,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OffsetChange) GetTopic() *TopicRef {
@@ -2510,7 +2612,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[28]
+	mi := &file_flotilla_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2624,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[28]
+	mi := &file_flotilla_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2637,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -2561,7 +2663,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[29]
+	mi := &file_flotilla_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2675,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[29]
+	mi := &file_flotilla_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2688,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 // A self-fetching member and the partitions it holds.
@@ -2617,7 +2719,7 @@ type JoinGroupRequest struct {
 
 func (x *JoinGroupRequest) Reset() {
 	*x = JoinGroupRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[30]
+	mi := &file_flotilla_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2731,7 @@ func (x *JoinGroupRequest) String() string {
 func (*JoinGroupRequest) ProtoMessage() {}
 
 func (x *JoinGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[30]
+	mi := &file_flotilla_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2744,7 @@ func (x *JoinGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinGroupRequest.ProtoReflect.Descriptor instead.
 func (*JoinGroupRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JoinGroupRequest) GetGroup() string {
@@ -2723,7 +2825,7 @@ type HeldPartition struct {
 
 func (x *HeldPartition) Reset() {
 	*x = HeldPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[31]
+	mi := &file_flotilla_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2837,7 @@ func (x *HeldPartition) String() string {
 func (*HeldPartition) ProtoMessage() {}
 
 func (x *HeldPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[31]
+	mi := &file_flotilla_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2850,7 @@ func (x *HeldPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldPartition.ProtoReflect.Descriptor instead.
 func (*HeldPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HeldPartition) GetTopic() *TopicRef {
@@ -2785,7 +2887,7 @@ type JoinGroupResponse struct {
 
 func (x *JoinGroupResponse) Reset() {
 	*x = JoinGroupResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[32]
+	mi := &file_flotilla_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2899,7 @@ func (x *JoinGroupResponse) String() string {
 func (*JoinGroupResponse) ProtoMessage() {}
 
 func (x *JoinGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[32]
+	mi := &file_flotilla_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2912,7 @@ func (x *JoinGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinGroupResponse.ProtoReflect.Descriptor instead.
 func (*JoinGroupResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JoinGroupResponse) GetPartitions() []*AssignedPartition {
@@ -2849,7 +2951,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[33]
+	mi := &file_flotilla_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +2963,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[33]
+	mi := &file_flotilla_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +2976,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AssignedPartition) GetTopic() *TopicRef {
@@ -2945,7 +3047,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[34]
+	mi := &file_flotilla_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3059,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[34]
+	mi := &file_flotilla_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3072,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConsumeRequest) GetStart() *ConsumeStart {
@@ -3061,7 +3163,7 @@ type ConsumeStart struct {
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[35]
+	mi := &file_flotilla_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3175,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[35]
+	mi := &file_flotilla_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3188,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConsumeStart) GetGroup() string {
@@ -3188,7 +3290,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[36]
+	mi := &file_flotilla_v1_group_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3302,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[36]
+	mi := &file_flotilla_v1_group_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3315,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{36}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConsumeResponse) GetEvent() isConsumeResponse_Event {
@@ -3368,7 +3470,7 @@ type ConsumeCommitted struct {
 
 func (x *ConsumeCommitted) Reset() {
 	*x = ConsumeCommitted{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[37]
+	mi := &file_flotilla_v1_group_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3482,7 @@ func (x *ConsumeCommitted) String() string {
 func (*ConsumeCommitted) ProtoMessage() {}
 
 func (x *ConsumeCommitted) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[37]
+	mi := &file_flotilla_v1_group_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3495,7 @@ func (x *ConsumeCommitted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeCommitted.ProtoReflect.Descriptor instead.
 func (*ConsumeCommitted) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ConsumeCommitted) GetOffsets() []*GroupOffset {
@@ -3423,7 +3525,7 @@ type TopicPartitions struct {
 
 func (x *TopicPartitions) Reset() {
 	*x = TopicPartitions{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[38]
+	mi := &file_flotilla_v1_group_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3435,7 +3537,7 @@ func (x *TopicPartitions) String() string {
 func (*TopicPartitions) ProtoMessage() {}
 
 func (x *TopicPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[38]
+	mi := &file_flotilla_v1_group_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3448,7 +3550,7 @@ func (x *TopicPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicPartitions.ProtoReflect.Descriptor instead.
 func (*TopicPartitions) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{38}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TopicPartitions) GetTopic() *TopicRef {
@@ -3476,7 +3578,7 @@ type PartitionSet struct {
 
 func (x *PartitionSet) Reset() {
 	*x = PartitionSet{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[39]
+	mi := &file_flotilla_v1_group_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3488,7 +3590,7 @@ func (x *PartitionSet) String() string {
 func (*PartitionSet) ProtoMessage() {}
 
 func (x *PartitionSet) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[39]
+	mi := &file_flotilla_v1_group_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3501,7 +3603,7 @@ func (x *PartitionSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSet.ProtoReflect.Descriptor instead.
 func (*PartitionSet) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{39}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PartitionSet) GetTopics() []*TopicPartitions {
@@ -3522,7 +3624,7 @@ type TopicNames struct {
 
 func (x *TopicNames) Reset() {
 	*x = TopicNames{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[40]
+	mi := &file_flotilla_v1_group_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3636,7 @@ func (x *TopicNames) String() string {
 func (*TopicNames) ProtoMessage() {}
 
 func (x *TopicNames) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[40]
+	mi := &file_flotilla_v1_group_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3649,7 @@ func (x *TopicNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicNames.ProtoReflect.Descriptor instead.
 func (*TopicNames) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{40}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TopicNames) GetNames() []string {
@@ -3595,7 +3697,7 @@ type ConsumerHeartbeatRequest struct {
 
 func (x *ConsumerHeartbeatRequest) Reset() {
 	*x = ConsumerHeartbeatRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[41]
+	mi := &file_flotilla_v1_group_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3607,7 +3709,7 @@ func (x *ConsumerHeartbeatRequest) String() string {
 func (*ConsumerHeartbeatRequest) ProtoMessage() {}
 
 func (x *ConsumerHeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[41]
+	mi := &file_flotilla_v1_group_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3620,7 +3722,7 @@ func (x *ConsumerHeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerHeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*ConsumerHeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{41}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ConsumerHeartbeatRequest) GetGroup() string {
@@ -3731,7 +3833,7 @@ type ConsumerHeartbeatResponse struct {
 
 func (x *ConsumerHeartbeatResponse) Reset() {
 	*x = ConsumerHeartbeatResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[42]
+	mi := &file_flotilla_v1_group_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3845,7 @@ func (x *ConsumerHeartbeatResponse) String() string {
 func (*ConsumerHeartbeatResponse) ProtoMessage() {}
 
 func (x *ConsumerHeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[42]
+	mi := &file_flotilla_v1_group_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3858,7 @@ func (x *ConsumerHeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerHeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*ConsumerHeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{42}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ConsumerHeartbeatResponse) GetMemberEpoch() int32 {
@@ -3823,7 +3925,7 @@ type JoinClassicRequest struct {
 
 func (x *JoinClassicRequest) Reset() {
 	*x = JoinClassicRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[43]
+	mi := &file_flotilla_v1_group_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3835,7 +3937,7 @@ func (x *JoinClassicRequest) String() string {
 func (*JoinClassicRequest) ProtoMessage() {}
 
 func (x *JoinClassicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[43]
+	mi := &file_flotilla_v1_group_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3848,7 +3950,7 @@ func (x *JoinClassicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClassicRequest.ProtoReflect.Descriptor instead.
 func (*JoinClassicRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{43}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JoinClassicRequest) GetGroup() string {
@@ -3955,7 +4057,7 @@ type ClassicProtocol struct {
 
 func (x *ClassicProtocol) Reset() {
 	*x = ClassicProtocol{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[44]
+	mi := &file_flotilla_v1_group_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4069,7 @@ func (x *ClassicProtocol) String() string {
 func (*ClassicProtocol) ProtoMessage() {}
 
 func (x *ClassicProtocol) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[44]
+	mi := &file_flotilla_v1_group_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4082,7 @@ func (x *ClassicProtocol) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassicProtocol.ProtoReflect.Descriptor instead.
 func (*ClassicProtocol) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{44}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ClassicProtocol) GetName() string {
@@ -4020,7 +4122,7 @@ type JoinClassicResponse struct {
 
 func (x *JoinClassicResponse) Reset() {
 	*x = JoinClassicResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[45]
+	mi := &file_flotilla_v1_group_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4032,7 +4134,7 @@ func (x *JoinClassicResponse) String() string {
 func (*JoinClassicResponse) ProtoMessage() {}
 
 func (x *JoinClassicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[45]
+	mi := &file_flotilla_v1_group_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4045,7 +4147,7 @@ func (x *JoinClassicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClassicResponse.ProtoReflect.Descriptor instead.
 func (*JoinClassicResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{45}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *JoinClassicResponse) GetPending() bool {
@@ -4112,7 +4214,7 @@ type ClassicMember struct {
 
 func (x *ClassicMember) Reset() {
 	*x = ClassicMember{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[46]
+	mi := &file_flotilla_v1_group_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4124,7 +4226,7 @@ func (x *ClassicMember) String() string {
 func (*ClassicMember) ProtoMessage() {}
 
 func (x *ClassicMember) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[46]
+	mi := &file_flotilla_v1_group_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4137,7 +4239,7 @@ func (x *ClassicMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassicMember.ProtoReflect.Descriptor instead.
 func (*ClassicMember) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{46}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ClassicMember) GetMember() string {
@@ -4187,7 +4289,7 @@ type SyncClassicRequest struct {
 
 func (x *SyncClassicRequest) Reset() {
 	*x = SyncClassicRequest{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[47]
+	mi := &file_flotilla_v1_group_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4199,7 +4301,7 @@ func (x *SyncClassicRequest) String() string {
 func (*SyncClassicRequest) ProtoMessage() {}
 
 func (x *SyncClassicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[47]
+	mi := &file_flotilla_v1_group_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4212,7 +4314,7 @@ func (x *SyncClassicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncClassicRequest.ProtoReflect.Descriptor instead.
 func (*SyncClassicRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{47}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SyncClassicRequest) GetGroup() string {
@@ -4287,7 +4389,7 @@ type ClassicAssignment struct {
 
 func (x *ClassicAssignment) Reset() {
 	*x = ClassicAssignment{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[48]
+	mi := &file_flotilla_v1_group_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4401,7 @@ func (x *ClassicAssignment) String() string {
 func (*ClassicAssignment) ProtoMessage() {}
 
 func (x *ClassicAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[48]
+	mi := &file_flotilla_v1_group_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4312,7 +4414,7 @@ func (x *ClassicAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassicAssignment.ProtoReflect.Descriptor instead.
 func (*ClassicAssignment) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{48}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClassicAssignment) GetMember() string {
@@ -4353,7 +4455,7 @@ type SyncClassicResponse struct {
 
 func (x *SyncClassicResponse) Reset() {
 	*x = SyncClassicResponse{}
-	mi := &file_flotilla_v1_group_proto_msgTypes[49]
+	mi := &file_flotilla_v1_group_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4365,7 +4467,7 @@ func (x *SyncClassicResponse) String() string {
 func (*SyncClassicResponse) ProtoMessage() {}
 
 func (x *SyncClassicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_group_proto_msgTypes[49]
+	mi := &file_flotilla_v1_group_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4378,7 +4480,7 @@ func (x *SyncClassicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncClassicResponse.ProtoReflect.Descriptor instead.
 func (*SyncClassicResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{49}
+	return file_flotilla_v1_group_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SyncClassicResponse) GetPending() bool {
@@ -4585,16 +4687,17 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\f_lag_recordsB\t\n" +
 	"\a_lag_msB\x10\n" +
 	"\x0e_standstill_msB\x11\n" +
-	"\x0f_pending_offset\"p\n" +
+	"\x0f_pending_offset\"\x8b\x01\n" +
 	"\x11ListGroupsRequest\x12\x1f\n" +
 	"\vname_prefix\x18\x01 \x01(\tR\n" +
 	"namePrefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"o\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x19\n" +
+	"\bwith_lag\x18\x04 \x01(\bR\awithLag\"o\n" +
 	"\x12ListGroupsResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.flotilla.v1.GroupSummaryR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xde\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa6\x02\n" +
 	"\fGroupSummary\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x18\n" +
 	"\amembers\x18\x02 \x01(\x05R\amembers\x12\x1e\n" +
@@ -4603,7 +4706,15 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"partitions\x12*\n" +
 	"\x04type\x18\x04 \x01(\x0e2\x16.flotilla.v1.GroupTypeR\x04type\x12-\n" +
 	"\x05state\x18\x05 \x01(\x0e2\x17.flotilla.v1.GroupStateR\x05state\x12#\n" +
-	"\rprotocol_type\x18\x06 \x01(\tR\fprotocolType\"\xeb\x01\n" +
+	"\rprotocol_type\x18\x06 \x01(\tR\fprotocolType\x12.\n" +
+	"\x03lag\x18\a \x01(\v2\x1c.flotilla.v1.GroupLagSummaryR\x03lag\x12\x16\n" +
+	"\x06topics\x18\b \x03(\tR\x06topics\"\x9d\x01\n" +
+	"\x0fGroupLagSummary\x12\x1f\n" +
+	"\vlag_records\x18\x01 \x01(\x03R\n" +
+	"lagRecords\x12\x15\n" +
+	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12#\n" +
+	"\rstandstill_ms\x18\x03 \x01(\x03R\fstandstillMs\x12-\n" +
+	"\x12partitions_unknown\x18\x04 \x01(\x05R\x11partitionsUnknown\"\xeb\x01\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
 	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1e\n" +
@@ -4847,7 +4958,7 @@ func file_flotilla_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_flotilla_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_flotilla_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_flotilla_v1_group_proto_goTypes = []any{
 	(PollNoticeKind)(0),               // 0: flotilla.v1.PollNoticeKind
 	(GroupType)(0),                    // 1: flotilla.v1.GroupType
@@ -4877,141 +4988,143 @@ var file_flotilla_v1_group_proto_goTypes = []any{
 	(*ListGroupsRequest)(nil),         // 25: flotilla.v1.ListGroupsRequest
 	(*ListGroupsResponse)(nil),        // 26: flotilla.v1.ListGroupsResponse
 	(*GroupSummary)(nil),              // 27: flotilla.v1.GroupSummary
-	(*ResetOffsetsRequest)(nil),       // 28: flotilla.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),      // 29: flotilla.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),              // 30: flotilla.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),        // 31: flotilla.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),       // 32: flotilla.v1.DeleteGroupResponse
-	(*JoinGroupRequest)(nil),          // 33: flotilla.v1.JoinGroupRequest
-	(*HeldPartition)(nil),             // 34: flotilla.v1.HeldPartition
-	(*JoinGroupResponse)(nil),         // 35: flotilla.v1.JoinGroupResponse
-	(*AssignedPartition)(nil),         // 36: flotilla.v1.AssignedPartition
-	(*ConsumeRequest)(nil),            // 37: flotilla.v1.ConsumeRequest
-	(*ConsumeStart)(nil),              // 38: flotilla.v1.ConsumeStart
-	(*ConsumeResponse)(nil),           // 39: flotilla.v1.ConsumeResponse
-	(*ConsumeCommitted)(nil),          // 40: flotilla.v1.ConsumeCommitted
-	(*TopicPartitions)(nil),           // 41: flotilla.v1.TopicPartitions
-	(*PartitionSet)(nil),              // 42: flotilla.v1.PartitionSet
-	(*TopicNames)(nil),                // 43: flotilla.v1.TopicNames
-	(*ConsumerHeartbeatRequest)(nil),  // 44: flotilla.v1.ConsumerHeartbeatRequest
-	(*ConsumerHeartbeatResponse)(nil), // 45: flotilla.v1.ConsumerHeartbeatResponse
-	(*JoinClassicRequest)(nil),        // 46: flotilla.v1.JoinClassicRequest
-	(*ClassicProtocol)(nil),           // 47: flotilla.v1.ClassicProtocol
-	(*JoinClassicResponse)(nil),       // 48: flotilla.v1.JoinClassicResponse
-	(*ClassicMember)(nil),             // 49: flotilla.v1.ClassicMember
-	(*SyncClassicRequest)(nil),        // 50: flotilla.v1.SyncClassicRequest
-	(*ClassicAssignment)(nil),         // 51: flotilla.v1.ClassicAssignment
-	(*SyncClassicResponse)(nil),       // 52: flotilla.v1.SyncClassicResponse
-	(*StartPosition)(nil),             // 53: flotilla.v1.StartPosition
-	(*Header)(nil),                    // 54: flotilla.v1.Header
-	(*Error)(nil),                     // 55: flotilla.v1.Error
-	(*TopicRef)(nil),                  // 56: flotilla.v1.TopicRef
-	(*OpenTransaction)(nil),           // 57: flotilla.v1.OpenTransaction
-	(Codec)(0),                        // 58: flotilla.v1.Codec
-	(*FetchedPartition)(nil),          // 59: flotilla.v1.FetchedPartition
-	(*CaughtUp)(nil),                  // 60: flotilla.v1.CaughtUp
-	(*Heartbeat)(nil),                 // 61: flotilla.v1.Heartbeat
+	(*GroupLagSummary)(nil),           // 28: flotilla.v1.GroupLagSummary
+	(*ResetOffsetsRequest)(nil),       // 29: flotilla.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),      // 30: flotilla.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),              // 31: flotilla.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),        // 32: flotilla.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),       // 33: flotilla.v1.DeleteGroupResponse
+	(*JoinGroupRequest)(nil),          // 34: flotilla.v1.JoinGroupRequest
+	(*HeldPartition)(nil),             // 35: flotilla.v1.HeldPartition
+	(*JoinGroupResponse)(nil),         // 36: flotilla.v1.JoinGroupResponse
+	(*AssignedPartition)(nil),         // 37: flotilla.v1.AssignedPartition
+	(*ConsumeRequest)(nil),            // 38: flotilla.v1.ConsumeRequest
+	(*ConsumeStart)(nil),              // 39: flotilla.v1.ConsumeStart
+	(*ConsumeResponse)(nil),           // 40: flotilla.v1.ConsumeResponse
+	(*ConsumeCommitted)(nil),          // 41: flotilla.v1.ConsumeCommitted
+	(*TopicPartitions)(nil),           // 42: flotilla.v1.TopicPartitions
+	(*PartitionSet)(nil),              // 43: flotilla.v1.PartitionSet
+	(*TopicNames)(nil),                // 44: flotilla.v1.TopicNames
+	(*ConsumerHeartbeatRequest)(nil),  // 45: flotilla.v1.ConsumerHeartbeatRequest
+	(*ConsumerHeartbeatResponse)(nil), // 46: flotilla.v1.ConsumerHeartbeatResponse
+	(*JoinClassicRequest)(nil),        // 47: flotilla.v1.JoinClassicRequest
+	(*ClassicProtocol)(nil),           // 48: flotilla.v1.ClassicProtocol
+	(*JoinClassicResponse)(nil),       // 49: flotilla.v1.JoinClassicResponse
+	(*ClassicMember)(nil),             // 50: flotilla.v1.ClassicMember
+	(*SyncClassicRequest)(nil),        // 51: flotilla.v1.SyncClassicRequest
+	(*ClassicAssignment)(nil),         // 52: flotilla.v1.ClassicAssignment
+	(*SyncClassicResponse)(nil),       // 53: flotilla.v1.SyncClassicResponse
+	(*StartPosition)(nil),             // 54: flotilla.v1.StartPosition
+	(*Header)(nil),                    // 55: flotilla.v1.Header
+	(*Error)(nil),                     // 56: flotilla.v1.Error
+	(*TopicRef)(nil),                  // 57: flotilla.v1.TopicRef
+	(*OpenTransaction)(nil),           // 58: flotilla.v1.OpenTransaction
+	(Codec)(0),                        // 59: flotilla.v1.Codec
+	(*FetchedPartition)(nil),          // 60: flotilla.v1.FetchedPartition
+	(*CaughtUp)(nil),                  // 61: flotilla.v1.CaughtUp
+	(*Heartbeat)(nil),                 // 62: flotilla.v1.Heartbeat
 }
 var file_flotilla_v1_group_proto_depIdxs = []int32{
-	53, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
+	54, // 0: flotilla.v1.PollRequest.start:type_name -> flotilla.v1.StartPosition
 	4,  // 1: flotilla.v1.PollRequest.skip:type_name -> flotilla.v1.RecordPlace
 	6,  // 2: flotilla.v1.PollResponse.records:type_name -> flotilla.v1.PolledRecord
 	7,  // 3: flotilla.v1.PollResponse.notices:type_name -> flotilla.v1.PollNotice
-	54, // 4: flotilla.v1.PolledRecord.headers:type_name -> flotilla.v1.Header
+	55, // 4: flotilla.v1.PolledRecord.headers:type_name -> flotilla.v1.Header
 	0,  // 5: flotilla.v1.PollNotice.kind:type_name -> flotilla.v1.PollNoticeKind
 	11, // 6: flotilla.v1.LeaveGroupRequest.members:type_name -> flotilla.v1.LeavingMember
-	55, // 7: flotilla.v1.LeaveResult.error:type_name -> flotilla.v1.Error
+	56, // 7: flotilla.v1.LeaveResult.error:type_name -> flotilla.v1.Error
 	12, // 8: flotilla.v1.LeaveGroupResponse.results:type_name -> flotilla.v1.LeaveResult
 	15, // 9: flotilla.v1.CommitOffsetsRequest.offsets:type_name -> flotilla.v1.GroupOffset
-	56, // 10: flotilla.v1.GroupOffset.topic:type_name -> flotilla.v1.TopicRef
-	56, // 11: flotilla.v1.GetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	57, // 10: flotilla.v1.GroupOffset.topic:type_name -> flotilla.v1.TopicRef
+	57, // 11: flotilla.v1.GetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
 	15, // 12: flotilla.v1.GetOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
-	41, // 13: flotilla.v1.GetOffsetsResponse.pending:type_name -> flotilla.v1.TopicPartitions
-	56, // 14: flotilla.v1.DeleteOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	42, // 13: flotilla.v1.GetOffsetsResponse.pending:type_name -> flotilla.v1.TopicPartitions
+	57, // 14: flotilla.v1.DeleteOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
 	15, // 15: flotilla.v1.DeleteOffsetsResponse.offsets:type_name -> flotilla.v1.GroupOffset
 	23, // 16: flotilla.v1.GetGroupResponse.members:type_name -> flotilla.v1.GroupMember
 	24, // 17: flotilla.v1.GetGroupResponse.partitions:type_name -> flotilla.v1.GroupPartition
 	1,  // 18: flotilla.v1.GetGroupResponse.type:type_name -> flotilla.v1.GroupType
 	2,  // 19: flotilla.v1.GetGroupResponse.state:type_name -> flotilla.v1.GroupState
-	56, // 20: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
-	55, // 21: flotilla.v1.GroupPartition.lag_error:type_name -> flotilla.v1.Error
-	57, // 22: flotilla.v1.GroupPartition.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
+	57, // 20: flotilla.v1.GroupPartition.topic:type_name -> flotilla.v1.TopicRef
+	56, // 21: flotilla.v1.GroupPartition.lag_error:type_name -> flotilla.v1.Error
+	58, // 22: flotilla.v1.GroupPartition.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
 	27, // 23: flotilla.v1.ListGroupsResponse.groups:type_name -> flotilla.v1.GroupSummary
 	1,  // 24: flotilla.v1.GroupSummary.type:type_name -> flotilla.v1.GroupType
 	2,  // 25: flotilla.v1.GroupSummary.state:type_name -> flotilla.v1.GroupState
-	56, // 26: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
-	53, // 27: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
-	30, // 28: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
-	56, // 29: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
-	53, // 30: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
-	34, // 31: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
-	56, // 32: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
-	36, // 33: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
-	7,  // 34: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
-	56, // 35: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
-	38, // 36: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
-	15, // 37: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
-	34, // 38: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
-	34, // 39: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
-	34, // 40: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
-	15, // 41: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
-	53, // 42: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
-	58, // 43: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
-	36, // 44: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
-	36, // 45: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
-	36, // 46: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
-	59, // 47: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
-	40, // 48: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
-	7,  // 49: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
-	60, // 50: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
-	61, // 51: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	15, // 52: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
-	55, // 53: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
-	56, // 54: flotilla.v1.TopicPartitions.topic:type_name -> flotilla.v1.TopicRef
-	41, // 55: flotilla.v1.PartitionSet.topics:type_name -> flotilla.v1.TopicPartitions
-	43, // 56: flotilla.v1.ConsumerHeartbeatRequest.topics:type_name -> flotilla.v1.TopicNames
-	42, // 57: flotilla.v1.ConsumerHeartbeatRequest.owned:type_name -> flotilla.v1.PartitionSet
-	42, // 58: flotilla.v1.ConsumerHeartbeatResponse.assignment:type_name -> flotilla.v1.PartitionSet
-	47, // 59: flotilla.v1.JoinClassicRequest.protocols:type_name -> flotilla.v1.ClassicProtocol
-	43, // 60: flotilla.v1.JoinClassicRequest.topics:type_name -> flotilla.v1.TopicNames
-	49, // 61: flotilla.v1.JoinClassicResponse.members:type_name -> flotilla.v1.ClassicMember
-	51, // 62: flotilla.v1.SyncClassicRequest.assignments:type_name -> flotilla.v1.ClassicAssignment
-	42, // 63: flotilla.v1.ClassicAssignment.partitions:type_name -> flotilla.v1.PartitionSet
-	3,  // 64: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
-	37, // 65: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
-	33, // 66: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
-	44, // 67: flotilla.v1.GroupService.ConsumerHeartbeat:input_type -> flotilla.v1.ConsumerHeartbeatRequest
-	46, // 68: flotilla.v1.GroupService.JoinClassic:input_type -> flotilla.v1.JoinClassicRequest
-	50, // 69: flotilla.v1.GroupService.SyncClassic:input_type -> flotilla.v1.SyncClassicRequest
-	8,  // 70: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
-	10, // 71: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
-	14, // 72: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
-	17, // 73: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
-	19, // 74: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
-	21, // 75: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
-	25, // 76: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
-	28, // 77: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
-	31, // 78: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
-	5,  // 79: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
-	39, // 80: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
-	35, // 81: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
-	45, // 82: flotilla.v1.GroupService.ConsumerHeartbeat:output_type -> flotilla.v1.ConsumerHeartbeatResponse
-	48, // 83: flotilla.v1.GroupService.JoinClassic:output_type -> flotilla.v1.JoinClassicResponse
-	52, // 84: flotilla.v1.GroupService.SyncClassic:output_type -> flotilla.v1.SyncClassicResponse
-	9,  // 85: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
-	13, // 86: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
-	16, // 87: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
-	18, // 88: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
-	20, // 89: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
-	22, // 90: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
-	26, // 91: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
-	29, // 92: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
-	32, // 93: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
-	79, // [79:94] is the sub-list for method output_type
-	64, // [64:79] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	28, // 26: flotilla.v1.GroupSummary.lag:type_name -> flotilla.v1.GroupLagSummary
+	57, // 27: flotilla.v1.ResetOffsetsRequest.topic:type_name -> flotilla.v1.TopicRef
+	54, // 28: flotilla.v1.ResetOffsetsRequest.position:type_name -> flotilla.v1.StartPosition
+	31, // 29: flotilla.v1.ResetOffsetsResponse.changes:type_name -> flotilla.v1.OffsetChange
+	57, // 30: flotilla.v1.OffsetChange.topic:type_name -> flotilla.v1.TopicRef
+	54, // 31: flotilla.v1.JoinGroupRequest.start:type_name -> flotilla.v1.StartPosition
+	35, // 32: flotilla.v1.JoinGroupRequest.held:type_name -> flotilla.v1.HeldPartition
+	57, // 33: flotilla.v1.HeldPartition.topic:type_name -> flotilla.v1.TopicRef
+	37, // 34: flotilla.v1.JoinGroupResponse.partitions:type_name -> flotilla.v1.AssignedPartition
+	7,  // 35: flotilla.v1.JoinGroupResponse.notices:type_name -> flotilla.v1.PollNotice
+	57, // 36: flotilla.v1.AssignedPartition.topic:type_name -> flotilla.v1.TopicRef
+	39, // 37: flotilla.v1.ConsumeRequest.start:type_name -> flotilla.v1.ConsumeStart
+	15, // 38: flotilla.v1.ConsumeRequest.commits:type_name -> flotilla.v1.GroupOffset
+	35, // 39: flotilla.v1.ConsumeRequest.released:type_name -> flotilla.v1.HeldPartition
+	35, // 40: flotilla.v1.ConsumeRequest.paused:type_name -> flotilla.v1.HeldPartition
+	35, // 41: flotilla.v1.ConsumeRequest.resumed:type_name -> flotilla.v1.HeldPartition
+	15, // 42: flotilla.v1.ConsumeRequest.seeks:type_name -> flotilla.v1.GroupOffset
+	54, // 43: flotilla.v1.ConsumeStart.begin:type_name -> flotilla.v1.StartPosition
+	59, // 44: flotilla.v1.ConsumeStart.accepted_codecs:type_name -> flotilla.v1.Codec
+	37, // 45: flotilla.v1.ConsumeResponse.assigned:type_name -> flotilla.v1.AssignedPartition
+	37, // 46: flotilla.v1.ConsumeResponse.revoked:type_name -> flotilla.v1.AssignedPartition
+	37, // 47: flotilla.v1.ConsumeResponse.lost:type_name -> flotilla.v1.AssignedPartition
+	60, // 48: flotilla.v1.ConsumeResponse.batches:type_name -> flotilla.v1.FetchedPartition
+	41, // 49: flotilla.v1.ConsumeResponse.committed:type_name -> flotilla.v1.ConsumeCommitted
+	7,  // 50: flotilla.v1.ConsumeResponse.notice:type_name -> flotilla.v1.PollNotice
+	61, // 51: flotilla.v1.ConsumeResponse.caught_up:type_name -> flotilla.v1.CaughtUp
+	62, // 52: flotilla.v1.ConsumeResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	15, // 53: flotilla.v1.ConsumeCommitted.offsets:type_name -> flotilla.v1.GroupOffset
+	56, // 54: flotilla.v1.ConsumeCommitted.error:type_name -> flotilla.v1.Error
+	57, // 55: flotilla.v1.TopicPartitions.topic:type_name -> flotilla.v1.TopicRef
+	42, // 56: flotilla.v1.PartitionSet.topics:type_name -> flotilla.v1.TopicPartitions
+	44, // 57: flotilla.v1.ConsumerHeartbeatRequest.topics:type_name -> flotilla.v1.TopicNames
+	43, // 58: flotilla.v1.ConsumerHeartbeatRequest.owned:type_name -> flotilla.v1.PartitionSet
+	43, // 59: flotilla.v1.ConsumerHeartbeatResponse.assignment:type_name -> flotilla.v1.PartitionSet
+	48, // 60: flotilla.v1.JoinClassicRequest.protocols:type_name -> flotilla.v1.ClassicProtocol
+	44, // 61: flotilla.v1.JoinClassicRequest.topics:type_name -> flotilla.v1.TopicNames
+	50, // 62: flotilla.v1.JoinClassicResponse.members:type_name -> flotilla.v1.ClassicMember
+	52, // 63: flotilla.v1.SyncClassicRequest.assignments:type_name -> flotilla.v1.ClassicAssignment
+	43, // 64: flotilla.v1.ClassicAssignment.partitions:type_name -> flotilla.v1.PartitionSet
+	3,  // 65: flotilla.v1.GroupService.Poll:input_type -> flotilla.v1.PollRequest
+	38, // 66: flotilla.v1.GroupService.Consume:input_type -> flotilla.v1.ConsumeRequest
+	34, // 67: flotilla.v1.GroupService.JoinGroup:input_type -> flotilla.v1.JoinGroupRequest
+	45, // 68: flotilla.v1.GroupService.ConsumerHeartbeat:input_type -> flotilla.v1.ConsumerHeartbeatRequest
+	47, // 69: flotilla.v1.GroupService.JoinClassic:input_type -> flotilla.v1.JoinClassicRequest
+	51, // 70: flotilla.v1.GroupService.SyncClassic:input_type -> flotilla.v1.SyncClassicRequest
+	8,  // 71: flotilla.v1.GroupService.Heartbeat:input_type -> flotilla.v1.HeartbeatRequest
+	10, // 72: flotilla.v1.GroupService.LeaveGroup:input_type -> flotilla.v1.LeaveGroupRequest
+	14, // 73: flotilla.v1.GroupService.CommitOffsets:input_type -> flotilla.v1.CommitOffsetsRequest
+	17, // 74: flotilla.v1.GroupService.GetOffsets:input_type -> flotilla.v1.GetOffsetsRequest
+	19, // 75: flotilla.v1.GroupService.DeleteOffsets:input_type -> flotilla.v1.DeleteOffsetsRequest
+	21, // 76: flotilla.v1.GroupService.GetGroup:input_type -> flotilla.v1.GetGroupRequest
+	25, // 77: flotilla.v1.GroupService.ListGroups:input_type -> flotilla.v1.ListGroupsRequest
+	29, // 78: flotilla.v1.GroupService.ResetOffsets:input_type -> flotilla.v1.ResetOffsetsRequest
+	32, // 79: flotilla.v1.GroupService.DeleteGroup:input_type -> flotilla.v1.DeleteGroupRequest
+	5,  // 80: flotilla.v1.GroupService.Poll:output_type -> flotilla.v1.PollResponse
+	40, // 81: flotilla.v1.GroupService.Consume:output_type -> flotilla.v1.ConsumeResponse
+	36, // 82: flotilla.v1.GroupService.JoinGroup:output_type -> flotilla.v1.JoinGroupResponse
+	46, // 83: flotilla.v1.GroupService.ConsumerHeartbeat:output_type -> flotilla.v1.ConsumerHeartbeatResponse
+	49, // 84: flotilla.v1.GroupService.JoinClassic:output_type -> flotilla.v1.JoinClassicResponse
+	53, // 85: flotilla.v1.GroupService.SyncClassic:output_type -> flotilla.v1.SyncClassicResponse
+	9,  // 86: flotilla.v1.GroupService.Heartbeat:output_type -> flotilla.v1.HeartbeatResponse
+	13, // 87: flotilla.v1.GroupService.LeaveGroup:output_type -> flotilla.v1.LeaveGroupResponse
+	16, // 88: flotilla.v1.GroupService.CommitOffsets:output_type -> flotilla.v1.CommitOffsetsResponse
+	18, // 89: flotilla.v1.GroupService.GetOffsets:output_type -> flotilla.v1.GetOffsetsResponse
+	20, // 90: flotilla.v1.GroupService.DeleteOffsets:output_type -> flotilla.v1.DeleteOffsetsResponse
+	22, // 91: flotilla.v1.GroupService.GetGroup:output_type -> flotilla.v1.GetGroupResponse
+	26, // 92: flotilla.v1.GroupService.ListGroups:output_type -> flotilla.v1.ListGroupsResponse
+	30, // 93: flotilla.v1.GroupService.ResetOffsets:output_type -> flotilla.v1.ResetOffsetsResponse
+	33, // 94: flotilla.v1.GroupService.DeleteGroup:output_type -> flotilla.v1.DeleteGroupResponse
+	80, // [80:95] is the sub-list for method output_type
+	65, // [65:80] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_group_proto_init() }
@@ -5029,10 +5142,10 @@ func file_flotilla_v1_group_proto_init() {
 	file_flotilla_v1_group_proto_msgTypes[11].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[19].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[21].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[27].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[30].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[35].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[36].OneofWrappers = []any{
+	file_flotilla_v1_group_proto_msgTypes[28].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[31].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[36].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[37].OneofWrappers = []any{
 		(*ConsumeResponse_Assigned)(nil),
 		(*ConsumeResponse_Revoked)(nil),
 		(*ConsumeResponse_Lost)(nil),
@@ -5042,16 +5155,16 @@ func file_flotilla_v1_group_proto_init() {
 		(*ConsumeResponse_CaughtUp)(nil),
 		(*ConsumeResponse_Heartbeat)(nil),
 	}
-	file_flotilla_v1_group_proto_msgTypes[41].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[43].OneofWrappers = []any{}
-	file_flotilla_v1_group_proto_msgTypes[47].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[42].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[44].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[48].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_group_proto_rawDesc), len(file_flotilla_v1_group_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -407,7 +407,8 @@ func (x *LoginResponse) GetLifetimeMs() int64 {
 	return 0
 }
 
-// The credentials of a gateway's client: `user` with `secret`, or `certificate_names`. At most 16 KiB in all.
+// The credentials of a gateway's client: `user` with `secret`, `certificate_names`, or `bearer_token`. At most 16 KiB
+// in all.
 type AuthenticateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user's name.
@@ -417,8 +418,10 @@ type AuthenticateRequest struct {
 	// The names in a client certificate that the caller has verified, as "PART:NAME" with the parts of
 	// AuthSettings.certificate_rules: "cn:app", "dns:app.example.org". The rules map them to a user, never to a node.
 	CertificateNames []string `protobuf:"bytes,3,rep,name=certificate_names,json=certificateNames,proto3" json:"certificate_names,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// An API key or a token of Login, as in "authorization: Bearer". It identifies the user by itself.
+	BearerToken   string `protobuf:"bytes,4,opt,name=bearer_token,json=bearerToken,proto3" json:"bearer_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AuthenticateRequest) Reset() {
@@ -472,6 +475,13 @@ func (x *AuthenticateRequest) GetCertificateNames() []string {
 	return nil
 }
 
+func (x *AuthenticateRequest) GetBearerToken() string {
+	if x != nil {
+		return x.BearerToken
+	}
+	return ""
+}
+
 // The authenticated client.
 type AuthenticateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -479,7 +489,10 @@ type AuthenticateResponse struct {
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// For the metadata flotilla-for-credential: at most 64 printable ASCII characters, opaque and no secret. It does not
 	// expire. It becomes invalid when the password is changed, the API key is revoked, or the user is deleted.
-	CredentialId  string `protobuf:"bytes,2,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
+	CredentialId string `protobuf:"bytes,2,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
+	// For a token of Login: how long it remains valid, in milliseconds. The gateway must not accept it for longer.
+	// 0: the credential does not expire.
+	LifetimeMs    int64 `protobuf:"varint,3,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,6 +539,13 @@ func (x *AuthenticateResponse) GetCredentialId() string {
 		return x.CredentialId
 	}
 	return ""
+}
+
+func (x *AuthenticateResponse) GetLifetimeMs() int64 {
+	if x != nil {
+		return x.LifetimeMs
+	}
+	return 0
 }
 
 // One round of SCRAM. Each message has at most 2,048 bytes.
@@ -700,7 +720,10 @@ type GetIdentityResponse struct {
 	// The user's name.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// Whether permissions are in force.
-	Mode          AuthMode `protobuf:"varint,2,opt,name=mode,proto3,enum=flotilla.v1.AuthMode" json:"mode,omitempty"`
+	Mode AuthMode `protobuf:"varint,2,opt,name=mode,proto3,enum=flotilla.v1.AuthMode" json:"mode,omitempty"`
+	// The grants that apply to the user: its own, those of its roles and those of "*", without duplicates. A user
+	// interface can hide what they do not allow. Empty from older brokers.
+	Grants        []*Grant `protobuf:"bytes,3,rep,name=grants,proto3" json:"grants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -747,6 +770,13 @@ func (x *GetIdentityResponse) GetMode() AuthMode {
 		return x.Mode
 	}
 	return AuthMode_AUTH_MODE_UNSPECIFIED
+}
+
+func (x *GetIdentityResponse) GetGrants() []*Grant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
 }
 
 // Settings of the whole cluster. In a request, what is 0 or empty stays as it is.
@@ -2879,7 +2909,9 @@ type ListAuditEventsRequest struct {
 	// As in AdminService.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Of the answer before; empty for the first page.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Lists the newest events first, back to `since_ms`. Older brokers ignore it.
+	NewestFirst   bool `protobuf:"varint,4,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2935,10 +2967,17 @@ func (x *ListAuditEventsRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListAuditEventsRequest) GetNewestFirst() bool {
+	if x != nil {
+		return x.NewestFirst
+	}
+	return false
+}
+
 // A page of the audit log.
 type ListAuditEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order in which they were written.
+	// In the order in which they were written, or in reverse with `newest_first`.
 	Events []*AuditEvent `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
@@ -3194,14 +3233,17 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rLoginResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x1f\n" +
 	"\vlifetime_ms\x18\x02 \x01(\x03R\n" +
-	"lifetimeMs\"n\n" +
+	"lifetimeMs\"\x91\x01\n" +
 	"\x13AuthenticateRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12+\n" +
-	"\x11certificate_names\x18\x03 \x03(\tR\x10certificateNames\"O\n" +
+	"\x11certificate_names\x18\x03 \x03(\tR\x10certificateNames\x12!\n" +
+	"\fbearer_token\x18\x04 \x01(\tR\vbearerToken\"p\n" +
 	"\x14AuthenticateResponse\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12#\n" +
-	"\rcredential_id\x18\x02 \x01(\tR\fcredentialId\"|\n" +
+	"\rcredential_id\x18\x02 \x01(\tR\fcredentialId\x12\x1f\n" +
+	"\vlifetime_ms\x18\x03 \x01(\x03R\n" +
+	"lifetimeMs\"|\n" +
 	"\x11LoginScramRequest\x12!\n" +
 	"\fclient_first\x18\x01 \x01(\fR\vclientFirst\x12!\n" +
 	"\fserver_first\x18\x02 \x01(\fR\vserverFirst\x12!\n" +
@@ -3210,10 +3252,11 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x0eserver_message\x18\x01 \x01(\fR\rserverMessage\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12#\n" +
 	"\rcredential_id\x18\x03 \x01(\tR\fcredentialId\"\x14\n" +
-	"\x12GetIdentityRequest\"T\n" +
+	"\x12GetIdentityRequest\"\x80\x01\n" +
 	"\x13GetIdentityResponse\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12)\n" +
-	"\x04mode\x18\x02 \x01(\x0e2\x15.flotilla.v1.AuthModeR\x04mode\"\xc0\x01\n" +
+	"\x04mode\x18\x02 \x01(\x0e2\x15.flotilla.v1.AuthModeR\x04mode\x12*\n" +
+	"\x06grants\x18\x03 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\"\xc0\x01\n" +
 	"\fAuthSettings\x12)\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x15.flotilla.v1.AuthModeR\x04mode\x12*\n" +
 	"\x11token_lifetime_ms\x18\x02 \x01(\x03R\x0ftokenLifetimeMs\x12,\n" +
@@ -3353,12 +3396,13 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x04call\x18\x06 \x01(\tR\x04call\x12\x16\n" +
 	"\x06detail\x18\a \x01(\tR\x06detail\x12\x18\n" +
 	"\aoutcome\x18\b \x01(\tR\aoutcome\x12\x14\n" +
-	"\x05count\x18\t \x01(\x03R\x05count\"o\n" +
+	"\x05count\x18\t \x01(\x03R\x05count\"\x92\x01\n" +
 	"\x16ListAuditEventsRequest\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"r\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12!\n" +
+	"\fnewest_first\x18\x04 \x01(\bR\vnewestFirst\"r\n" +
 	"\x17ListAuditEventsResponse\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.flotilla.v1.AuditEventR\x06events\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"C\n" +
@@ -3509,71 +3553,72 @@ var file_flotilla_v1_security_proto_goTypes = []any{
 }
 var file_flotilla_v1_security_proto_depIdxs = []int32{
 	0,  // 0: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
-	0,  // 1: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
-	12, // 2: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
-	12, // 3: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
-	18, // 4: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
-	17, // 5: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
-	1,  // 6: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
-	2,  // 7: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
-	31, // 8: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	31, // 9: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	31, // 10: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
-	31, // 11: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
-	37, // 12: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
-	31, // 13: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
-	41, // 14: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
-	41, // 15: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
-	45, // 16: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
-	3,  // 17: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
-	47, // 18: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
-	53, // 19: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
-	51, // 20: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
-	4,  // 21: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
-	6,  // 22: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
-	8,  // 23: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
-	10, // 24: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
-	13, // 25: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
-	15, // 26: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
-	19, // 27: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
-	21, // 28: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
-	23, // 29: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
-	25, // 30: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
-	27, // 31: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
-	29, // 32: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
-	32, // 33: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
-	34, // 34: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
-	36, // 35: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
-	39, // 36: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
-	42, // 37: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
-	44, // 38: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
-	48, // 39: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
-	50, // 40: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
-	5,  // 41: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
-	7,  // 42: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
-	9,  // 43: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
-	11, // 44: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
-	14, // 45: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
-	16, // 46: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
-	20, // 47: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
-	22, // 48: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
-	24, // 49: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
-	26, // 50: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
-	28, // 51: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
-	30, // 52: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
-	33, // 53: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
-	35, // 54: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
-	38, // 55: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
-	40, // 56: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
-	43, // 57: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
-	46, // 58: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
-	49, // 59: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
-	52, // 60: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
-	41, // [41:61] is the sub-list for method output_type
-	21, // [21:41] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	31, // 1: flotilla.v1.GetIdentityResponse.grants:type_name -> flotilla.v1.Grant
+	0,  // 2: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
+	12, // 3: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
+	12, // 4: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
+	18, // 5: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
+	17, // 6: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
+	1,  // 7: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
+	2,  // 8: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
+	31, // 9: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	31, // 10: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	31, // 11: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
+	31, // 12: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
+	37, // 13: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
+	31, // 14: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
+	41, // 15: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
+	41, // 16: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
+	45, // 17: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
+	3,  // 18: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
+	47, // 19: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
+	53, // 20: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
+	51, // 21: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
+	4,  // 22: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
+	6,  // 23: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
+	8,  // 24: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
+	10, // 25: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
+	13, // 26: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
+	15, // 27: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
+	19, // 28: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
+	21, // 29: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
+	23, // 30: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
+	25, // 31: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
+	27, // 32: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
+	29, // 33: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
+	32, // 34: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
+	34, // 35: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
+	36, // 36: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
+	39, // 37: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
+	42, // 38: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
+	44, // 39: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
+	48, // 40: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
+	50, // 41: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
+	5,  // 42: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
+	7,  // 43: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
+	9,  // 44: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
+	11, // 45: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
+	14, // 46: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
+	16, // 47: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
+	20, // 48: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
+	22, // 49: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
+	24, // 50: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
+	26, // 51: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
+	28, // 52: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
+	30, // 53: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
+	33, // 54: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
+	35, // 55: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
+	38, // 56: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
+	40, // 57: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
+	43, // 58: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
+	46, // 59: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
+	49, // 60: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
+	52, // 61: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
+	42, // [42:62] is the sub-list for method output_type
+	22, // [22:42] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_security_proto_init() }
