@@ -1,5 +1,6 @@
 #include "client/cli/record_text.h"
 
+#include <algorithm>
 #include <limits>
 #include <nlohmann/json.hpp>
 #include <ostream>
@@ -15,11 +16,15 @@ client::Error Invalid(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, std::move(message));
 }
 
-Json BytesJson(std::string_view bytes) {
-  if (IsUtf8(bytes)) return std::string(bytes);
-  return {{"base64", ToBase64(bytes)}};
+// Sets `truncated` if it cuts the bytes.
+Json BytesJson(const std::optional<std::string_view>& bytes, size_t truncate_bytes, bool* truncated) {
+  if (!bytes) return nullptr;
+  size_t size = std::min(bytes->size(), truncate_bytes);
+  if (size < bytes->size()) *truncated = true;
+  if (!IsUtf8(*bytes)) return {{"base64", ToBase64(bytes->substr(0, size))}};
+  while (size < bytes->size() && static_cast<unsigned char>((*bytes)[size]) >> 6 == 2) --size;  // a continuation byte
+  return std::string(bytes->substr(0, size));
 }
-Json BytesJson(const std::optional<std::string_view>& bytes) { return bytes ? BytesJson(*bytes) : Json(nullptr); }
 
 // --- JSON as it is written. A value that is embedded is stored as its text was, which no parser gives back: numbers would lose
 // digits. Everything here takes valid JSON.
@@ -207,15 +212,22 @@ void RecordFormat::Print(std::ostream& out, std::string_view topic, int32_t part
   }
 }
 
-std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record) {
-  Json json = {{"topic", std::string(topic)},           {"partition", partition},         {"offset", record.offset()},
-               {"timestamp_ms", record.timestamp_ms()}, {"key", BytesJson(record.key())}, {"value", BytesJson(record.value())}};
+std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes) {
+  bool truncated = false;
+  Json json = {
+      {"topic", std::string(topic)}, {"partition", partition}, {"offset", record.offset()}, {"timestamp_ms", record.timestamp_ms()}};
+  json["key"] = BytesJson(record.key(), truncate_bytes, &truncated);
+  json["value"] = BytesJson(record.value(), truncate_bytes, &truncated);
   if (record.headers_count() > 0) {
     json["headers"] = Json::array();
     for (const client::HeaderView& header : record.Headers()) {
-      json["headers"].push_back(
-          {{"key", std::string(header.key)}, {"value", header.value_is_null ? Json(nullptr) : BytesJson(header.value)}});
+      json["headers"].push_back({{"key", std::string(header.key)},
+                                 {"value", header.value_is_null ? Json(nullptr) : BytesJson(header.value, truncate_bytes, &truncated)}});
     }
+  }
+  if (truncated) {
+    json["truncated"] = true;
+    json["value_size"] = record.value().value_or("").size();
   }
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
 }

@@ -35,8 +35,9 @@ class RecordFormat {
   std::vector<Piece> pieces_;
 };
 
-// Without a newline.
-std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record);
+// Without a newline. A key, value or header value longer than `truncate_bytes` is cut, text at a character boundary, and the object gains
+// "truncated":true and "value_size".
+std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes = SIZE_MAX);
 
 // A record to be written, with memory of its own.
 struct OwnedRecord {

@@ -9,9 +9,23 @@ flotilla_library(
 # The plain routes.
 flotilla_library(
   flotilla_gateway_http_records
-  SOURCES record_routes.cc
+  SOURCES cursor.cc
+          event_stream.cc
+          produce_plan.cc
+          produce_queue.cc
+          produce_route.cc
+          read_page.cc
+          read_query.cc
+          read_ranges.cc
+          read_record.cc
+          read_scan.cc
+          record_openapi.cc
+          record_parameters.cc
+          record_routes.cc
+          record_support.cc
   HEADERS messages
-  PUBLIC flotilla_gateway_http_base)
+  PUBLIC flotilla_gateway_http_base
+  PRIVATE flotilla_partitioner)
 
 # A library of its own, so that a change to the console recompiles one small file.
 flotilla_library(flotilla_console_files SOURCES console_files.cc HEADERS none)

@@ -89,11 +89,6 @@ ErrorRow RowOf(const client::Error& error) {
   return row;
 }
 
-std::string_view RetryName(client::Retry retry) {
-  if (retry == client::Retry::kSafe) return "safe";
-  return retry == client::Retry::kNever ? "never" : "if_idempotent";
-}
-
 // The error as a flotilla.v1.Error in base64 without padding, as the Connect protocol has details.
 std::string DetailOf(const client::Error& error) {
   v1::Error detail;
@@ -166,6 +161,11 @@ client::Error ReadOnly(std::string_view what) {
 }
 
 int StatusOf(const client::Error& error) { return RowOf(error).status; }
+
+std::string_view RetryName(client::Retry retry) {
+  if (retry == client::Retry::kSafe) return "safe";
+  return retry == client::Retry::kNever ? "never" : "if_idempotent";
+}
 
 std::string ErrorJson(const client::Error& error, std::string_view extra_members) {
   const ErrorRow row = RowOf(error);

@@ -28,6 +28,8 @@ client::Error ReadOnly(std::string_view what);
 
 // The Connect protocol's status for the error's code, unless its reason has a more exact one.
 int StatusOf(const client::Error& error);
+// "safe", "if_idempotent" or "never".
+std::string_view RetryName(client::Retry retry);
 // A JSON object on one line. `extra_members` is JSON text such as "\"acknowledged\":2", or empty.
 std::string ErrorJson(const client::Error& error, std::string_view extra_members = {});
 Response ErrorResponse(const client::Error& error, std::string_view extra_members = {});

@@ -1,0 +1,189 @@
+#include "client/gateway/http/event_stream.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/cli/record_text.h"
+#include "client/cpp/client.h"
+#include "client/gateway/http/errors.h"
+#include "client/gateway/http/read_ranges.h"
+#include "client/gateway/http/record_limits.h"
+#include "client/gateway/http/record_support.h"
+
+namespace flotilla::gateway::web {
+namespace {
+
+// After a poll that ended early without records.
+constexpr Duration kStreamBackoff = std::chrono::milliseconds(100);
+
+class EventStream {
+ public:
+  EventStream(const Services& services, Context& context, const ReadQuery& query, const ReadRanges& resolved)
+      : services_(services), context_(context), query_(query), topic_id_(resolved.topic_id), records_left_(query.limit) {
+    for (const ReadRange& range : resolved.ranges) cursor_.emplace(range.partition, range.begin);
+  }
+
+  Task<void> Run() {
+    Response response{.content_type = "text/event-stream", .body = Bytes(PositionEvent())};
+    response.headers.push_back({"X-Accel-Buffering", "no"});
+    const Task<bool> begin = context_.writer.Begin(std::move(response));
+    connected_ = co_await begin;
+    const MonotonicTime end = Now() + kStreamDurationMax;
+    keep_alive_at_ = Now() + kStreamKeepAlive;
+    MonotonicTime describe_at = Now() + kStreamMetadataInterval;
+
+    client::Error error;
+    while (error.ok() && IsWanted() && Now() < end) {
+      if (Now() >= describe_at) {
+        error = co_await AddNewPartitions();
+        describe_at = Now() + kStreamMetadataInterval;
+      } else {
+        const MonotonicTime until = std::min({end, keep_alive_at_, describe_at});
+        error = co_await Poll(until);
+      }
+      if (Now() >= std::min(keep_alive_at_, end)) events_ += PositionEvent();
+      co_await Flush();
+    }
+    if (error.ok() || !IsWanted()) co_return;
+    events_ = "event: failure\ndata: " + ErrorJson(error) + "\n\n";
+    co_await Flush();
+  }
+
+ private:
+  MonotonicTime Now() const { return services_.loop.Now(); }
+  bool IsWanted() const { return connected_ && records_left_ > 0 && !context_.caller.stop.stop_requested(); }
+
+  std::string PositionEvent() const {
+    const std::string cursor = CursorText(cursor_);
+    return "event: position\nid: " + cursor + "\ndata: {\"cursor\":\"" + cursor + "\"}\n\n";
+  }
+
+  // A new partition is read from its first record.
+  Task<client::Error> AddNewPartitions() {
+    if (!query_.partitions.empty()) co_return client::Error();
+    const Task<client::Result<TopicPointer>> describe = services_.backend.Describe(context_.caller, query_.topic);
+    const client::Result<TopicPointer> topic = co_await describe;
+    if (!topic.ok()) co_return client::WorthAnotherAttempt(topic.error(), /*idempotent=*/true) ? client::Error() : topic.error();
+    const int32_t count = (*topic)->partitions_size();
+    const client::Error error = CheckReadPartitionCount(static_cast<size_t>(count));
+    for (int32_t partition = 0; error.ok() && partition < count; ++partition) cursor_.emplace(partition, 0);
+    co_return error;
+  }
+
+  // The nodes fill partitions in the order of the request, so the order rotates.
+  std::vector<PartitionRead> NextReads() {
+    std::vector<PartitionRead> reads;
+    reads.reserve(cursor_.size());
+    for (const auto& [partition, offset] : cursor_) {
+      reads.push_back({.topic = query_.topic, .partition = partition, .offset = offset, .bytes_max = kStreamPollBytes});
+    }
+    std::rotate(reads.begin(), reads.begin() + static_cast<std::ptrdiff_t>(polls_++ % reads.size()), reads.end());
+    return reads;
+  }
+
+  Task<client::Error> Poll(MonotonicTime until) {
+    // Streams read no more while slow clients have exhausted the budget.
+    const Task<client::Result<MemoryBudget::Reservation>> reserve =
+        ReserveResponseMemory(services_, kStreamPollBytes, context_.caller.stop);
+    client::Result<MemoryBudget::Reservation> reservation = co_await reserve;
+    if (!reservation.ok()) co_return reservation.error();
+    reservation->ShrinkTo(0);
+
+    std::vector<PartitionRead> reads = NextReads();
+    const LongPoll poll{.bytes_max = kStreamPollBytes, .wait = std::max<Duration>(until - Now(), std::chrono::milliseconds(1))};
+    const Task<void> fetch = services_.backend.Read(context_.caller, reads, poll);
+    co_await fetch;
+    const bool stalled = std::none_of(reads.begin(), reads.end(), std::mem_fn(&PartitionRead::advances));
+    for (PartitionRead& read : reads) {
+      client::Error error = CheckRead(read);
+      if (error.ok() && read.advances()) error = co_await SendRecords(read);
+      if (!error.ok()) co_return error.Prefixed("partition " + std::to_string(read.partition));
+      read.result = {};
+    }
+    if (stalled && Now() < until) {
+      const Task<bool> pause = Sleep(services_.loop, kStreamBackoff, context_.caller.stop);
+      co_await pause;
+    }
+    co_return client::Error();
+  }
+
+  // OK if the stream can go on. A transient error is returned once it has lasted for http.request_timeout.
+  client::Error CheckRead(const PartitionRead& read) {
+    const client::Error& error = read.result.error;
+    const bool was_trimmed = error.code() == client::ErrorCode::kOutOfRange && read.offset < read.result.log_start_offset;
+    if (was_trimmed) cursor_[read.partition] = read.result.log_start_offset;
+    if (error.ok() || was_trimmed) {
+      failing_since_.erase(read.partition);
+      return {};
+    }
+    if (error.code() != client::ErrorCode::kCancelled && !client::WorthAnotherAttempt(error, /*idempotent=*/true)) return error;
+    const MonotonicTime since = failing_since_.emplace(read.partition, Now()).first->second;
+    return Now() - since < services_.settings.request_timeout ? client::Error() : error;
+  }
+
+  Task<client::Error> SendRecords(PartitionRead& read) {
+    const client::Error error = UnpackRead(read, topic_id_, kStreamPollBytes);
+    if (!error.ok()) co_return error;
+    size_t bytes = 0;
+    for (const client::BatchView& batch : read.result.batches) bytes += batch.records.size();
+    const MemoryBudget::Reservation held = services_.response_memory.Take(bytes);
+    client::RecordCursor record(read.result);
+    while (IsWanted() && record.Next()) {
+      cursor_[read.partition] = record.offset() + 1;
+      if (query_.filter.Matches(record)) AppendRecord(read.partition, record);
+      if (events_.size() < kStreamPollBytes) continue;
+      co_await Flush();
+      co_await Yield(services_.loop);
+    }
+    if (!record.ok()) co_return MalformedResponse("Fetch");
+    if (IsWanted()) cursor_[read.partition] = read.result.next_offset;
+    co_return client::Error();
+  }
+
+  void AppendRecord(int32_t partition, const client::RecordCursor& record) {
+    if (cursor_.size() <= kStreamIdPartitionsMax) events_ += "id: " + CursorText(cursor_) + "\n";
+    else event_without_id_ = events_.size();
+    events_.append("data: ").append(cli::RecordJson(query_.topic, partition, record, query_.truncate_bytes)).append("\n\n");
+    --records_left_;
+  }
+
+  Task<void> Flush() {
+    if (events_.empty() || !connected_) co_return;
+    if (event_without_id_) events_.insert(*event_without_id_, "id: " + CursorText(cursor_) + "\n");
+    event_without_id_.reset();
+    const MemoryBudget::Reservation held = services_.response_memory.Take(events_.size());
+    const Task<bool> write = context_.writer.Write(Bytes(std::exchange(events_, {})));
+    connected_ = co_await write;
+    keep_alive_at_ = Now() + kStreamKeepAlive;
+  }
+
+  const Services& services_;
+  Context& context_;
+  const ReadQuery& query_;
+  const std::string topic_id_;
+
+  // After the records that are sent or in `events_`.
+  Cursor cursor_;
+  int64_t records_left_;
+  bool connected_ = true;
+  size_t polls_ = 0;
+  std::map<int32_t, MonotonicTime> failing_since_;
+  MonotonicTime keep_alive_at_;
+  // Not written yet.
+  std::string events_;
+  // Where the last record's event begins in `events_`, if it has no id.
+  std::optional<size_t> event_without_id_;
+};
+
+}  // namespace
+
+Task<client::Error> ServeEventStream(const Services& services, Context& context, const ReadQuery& query) {
+  Caller& caller = context.caller;
+  const client::Result<ReadRanges> resolved = co_await ResolveReadRanges(services, caller, query);
+  if (!resolved.ok()) co_return resolved.error();
+  EventStream stream(services, context, query, *resolved);
+  co_await stream.Run();
+  co_return client::Error();
+}
+
+}  // namespace flotilla::gateway::web

@@ -1,0 +1,104 @@
+#include "client/gateway/http/read_query.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "client/cli/text.h"
+#include "client/gateway/http/record_limits.h"
+#include "client/gateway/http/record_parameters.h"
+
+namespace flotilla::gateway::web {
+namespace {
+
+// memmem takes linear time for any input; std::string::find does not.
+bool ContainsIgnoringCase(std::string_view bytes, std::string_view lower_case) {
+  if (bytes.size() < lower_case.size()) return false;
+  std::string folded(bytes);
+  for (char& c : folded) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  return memmem(folded.data(), folded.size(), lower_case.data(), lower_case.size()) != nullptr;
+}
+
+RecordFilter ParseRecordFilter(Parameters& parameters) {
+  RecordFilter filter;
+  filter.search = cli::LowerCase(std::string(parameters.Text("search").value_or("")));
+  if (const auto key = parameters.Text("key")) filter.key = std::string(*key);
+  const std::optional<std::string_view> parts = parameters.Text("in");
+  if (!parts) return filter;
+  filter.in_key = filter.in_value = filter.in_headers = false;
+  for (const std::string_view part : SplitAtCommas(*parts)) {
+    if (part == "key") filter.in_key = true;
+    else if (part == "value") filter.in_value = true;
+    else if (part == "headers") filter.in_headers = true;
+    else parameters.Fail("in has '" + cli::Excerpt(part) + "'; use key, value or headers, separated by commas");
+  }
+  return filter;
+}
+
+std::set<int32_t> ParsePartitionList(Parameters& parameters) {
+  std::set<int32_t> partitions;
+  const std::optional<std::string_view> list = parameters.Text("partition");
+  if (!list) return partitions;
+  for (const std::string_view item : SplitAtCommas(*list)) {
+    if (const auto number = ParseDecimal(item, INT32_MAX)) partitions.insert(static_cast<int32_t>(*number));
+    else parameters.Fail("partition is '" + cli::Excerpt(*list) + "'; use a number from 0, or a list such as 0,2");
+  }
+  return partitions;
+}
+
+void ParseStartPosition(Parameters& parameters, std::string_view last_event_id, int64_t now_ms, ReadQuery& query) {
+  const std::optional<std::string_view> from = parameters.Text("from");
+  const std::optional<int64_t> offset = parameters.Number("offset", 0, INT64_MAX);
+  std::optional<std::string_view> cursor = parameters.Text("cursor");
+  if ((from && offset) || (cursor && (from || offset))) parameters.Fail("use only one of from, offset and cursor");
+  if (!last_event_id.empty()) cursor = last_event_id;
+
+  if (cursor) {
+    client::Result<Cursor> parsed = ParseCursor(*cursor);
+    if (parsed.ok()) query.start_cursor = *std::move(parsed);
+    else parameters.Fail(std::string(parsed.error().message()));
+    query.start = ReadQuery::Start::kCursor;
+  } else if (offset) {
+    query.start = ReadQuery::Start::kOffset;
+    query.start_offset = *offset;
+  } else if (from && from != "earliest" && from != "latest") {
+    query.start = ReadQuery::Start::kTime;
+    query.start_time_ms = std::max<int64_t>(0, parameters.Time("from", now_ms).value_or(0));
+  } else {
+    const bool latest = from ? from == "latest" : query.newest_first || query.is_stream;
+    query.start = latest ? ReadQuery::Start::kLatest : ReadQuery::Start::kEarliest;
+  }
+}
+
+}  // namespace
+
+bool RecordFilter::Matches(const client::RecordCursor& record) const {
+  if (key && record.key() != std::string_view(*key)) return false;
+  if (search.empty()) return true;
+  if (in_key && ContainsIgnoringCase(record.key().value_or(""), search)) return true;
+  if (in_value && ContainsIgnoringCase(record.value().value_or(""), search)) return true;
+  if (!in_headers || record.headers_count() == 0) return false;
+  const std::vector<client::HeaderView> headers = record.Headers();
+  return std::any_of(headers.begin(), headers.end(), [this](const client::HeaderView& header) {
+    return ContainsIgnoringCase(header.key, search) || ContainsIgnoringCase(header.value, search);
+  });
+}
+
+client::Result<ReadQuery> ParseReadQuery(const std::string& topic, const Request& request, const Target& target, int64_t now_ms) {
+  Parameters parameters(target, {"order", "from", "offset", "cursor", "partition", "limit", "search", "in", "key", "truncate"});
+  ReadQuery query;
+  query.topic = topic;
+  const std::string accept = cli::LowerCase(std::string(FindField(request.headers, "accept").value_or("")));
+  query.is_stream = accept.find("text/event-stream") != std::string::npos;
+  query.newest_first = parameters.Choice("order", {"oldest", "newest"}) == "newest";
+  if (query.is_stream && query.newest_first) parameters.Fail("an event stream is always oldest first; leave out order=newest");
+  const std::string_view last_event_id = query.is_stream ? FindField(request.headers, "last-event-id").value_or("") : "";
+  ParseStartPosition(parameters, last_event_id, now_ms, query);
+  query.partitions = ParsePartitionList(parameters);
+  query.limit = parameters.Number("limit", 1, kPageRecordsMax).value_or(query.is_stream ? INT64_MAX : kPageRecordsDefault);
+  query.truncate_bytes = parameters.TruncateBytes();
+  query.filter = ParseRecordFilter(parameters);
+  if (!parameters.error().ok()) return parameters.error();
+  return query;
+}
+
+}  // namespace flotilla::gateway::web
