@@ -44,7 +44,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
                   impersonation kafka_topics keeping keys leaderless locks peer_authority pipes produce profiles released retention topics)
   flotilla_scenes(light console_command listings)
   flotilla_scenes(light group_transactions isolation transaction_commands transactional_keys transactions)
-  flotilla_scenes(light http_api)
+  flotilla_scenes(light http_api http_records)
   # The longest first.
   flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval bank)
   # Kafka clients against gateways (gateway_scene.py): every gateway_NAME_test.py.
