@@ -184,7 +184,7 @@ class HttpRecordsAccessTest(RecordCalls, SecuredGatewayScene):
     GATEWAY_SETTINGS = {**HTTP, "tls": {"cert": None, "key": None, "ca": None, "client_auth": None}}
 
     def test_each_route_needs_the_callers_own_grant(self):
-        self.do(f"topic create {self.topic} -r 1 --set cleanup=compact")
+        self.do(f"topic create {self.topic} -p 1 -r 1 --set cleanup=compact")
         writer, reader = (
             {"Authorization": "Bearer " + self.make_user(action, f"{action} topic:{self.topic}")["FLOTILLA_API_KEY"]}
             for action in ("write", "read")
