@@ -8,9 +8,9 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*)
 add_custom_command(
   OUTPUT ${files}
   COMMAND ${CMAKE_COMMAND} -E env NODE_PATH=${FLOTILLA_NODE_PATH} ${FLOTILLA_ESBUILD} src/main.tsx --bundle --minify --target=es2020
-          --log-level=warning --outfile=${dist}/console.js
+          --jsx=automatic --log-level=warning --outfile=${dist}/console.js
   COMMAND ${CMAKE_COMMAND} -E copy src/index.html src/icon.svg ${dist}
-  DEPENDS ${sources}
+  DEPENDS ${sources} tsconfig.json
   WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}
   COMMENT "Bundling the web console"
   VERBATIM)

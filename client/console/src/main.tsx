@@ -1,1 +1,29 @@
+import { createRoot } from "react-dom/client";
+import { toApiError } from "./api/errors";
+import { logInWithLink } from "./api/session";
+import { getToken, requestTokenFromOtherTabs } from "./api/token";
+import { App } from "./app/App";
 import "./console.css";
+import { startTheme } from "./hooks/useTheme";
+import { replaceRoute } from "./lib/route";
+
+/** `flotilla console` prints an address that ends in #link=CODE. */
+function linkCode(): string | undefined {
+  return /^#link=(.+)$/.exec(location.hash)?.[1];
+}
+
+async function findToken(): Promise<void> {
+  const code = linkCode();
+  if (code !== undefined) replaceRoute("#/");
+  if (getToken() === null) await requestTokenFromOtherTabs();
+  if (code !== undefined) await logInWithLink(code);
+}
+
+async function start(): Promise<void> {
+  startTheme();
+  const linkError = await findToken().then(() => undefined, toApiError);
+  addEventListener("hashchange", () => linkCode() !== undefined && location.reload());
+  createRoot(document.getElementById("root") as HTMLElement).render(<App linkError={linkError} />);
+}
+
+void start();

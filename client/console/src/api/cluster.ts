@@ -1,0 +1,43 @@
+import { Int64, read, readList, TopicRef } from "./rpc";
+
+export type HealthStatus = `HEALTH_STATUS_${"UNSPECIFIED" | "OK" | "WARNING" | "FAILED"}`;
+
+export interface HealthProblem {
+  severity: HealthStatus;
+  kind: string;
+  message: string;
+  topic?: TopicRef;
+}
+
+export interface Health {
+  status: HealthStatus;
+  problems: HealthProblem[];
+  controllerNodeId: number;
+  nodes: number;
+  nodesAlive: number;
+  partitions: number;
+  partitionsLeaderless: number;
+  partitionsUnderReplicated: number;
+}
+
+export interface ClusterNode {
+  nodeId: number;
+  name: string;
+  rack: string;
+  clientAddress: string;
+  state: `NODE_STATE_${"UNSPECIFIED" | "ALIVE" | "DEAD"}`;
+  mode: `NODE_MODE_${"UNSPECIFIED" | "ACTIVE" | "DRAINING" | "DECOMMISSIONING"}`;
+  softwareVersion: string;
+  replicaCount: number;
+  leaderCount: number;
+  diskTotalBytes: Int64;
+  diskFreeBytes: Int64;
+}
+
+export function getHealth(signal: AbortSignal): Promise<Health> {
+  return read("ClusterService/GetHealth", {}, signal);
+}
+
+export function listNodes(signal: AbortSignal): Promise<ClusterNode[]> {
+  return readList("ClusterService/ListNodes", "nodes", {}, signal);
+}

@@ -1,0 +1,40 @@
+/** The body of every error response of the gateway. */
+export interface ErrorBody {
+  code: string;
+  reason: string;
+  message: string;
+  hint: string;
+}
+
+export class ApiError extends Error {
+  readonly code: string;
+  readonly reason: string;
+  readonly hint: string;
+
+  constructor(body: ErrorBody) {
+    super(body.message);
+    this.code = body.code;
+    this.reason = body.reason;
+    this.hint = body.hint;
+  }
+
+  /** The same request may succeed later. */
+  get transient(): boolean {
+    return ["unavailable", "deadline_exceeded", "resource_exhausted"].includes(this.code);
+  }
+}
+
+export function unreachable(message: string): ApiError {
+  const hint = "Check that the gateway is running and that this browser can reach it.";
+  return new ApiError({ code: "unavailable", reason: "GATEWAY_UNREACHABLE", message, hint });
+}
+
+export function toApiError(thrown: unknown): ApiError {
+  if (thrown instanceof ApiError) return thrown;
+  const message = thrown instanceof Error ? thrown.message : String(thrown);
+  return new ApiError({ code: "unknown", reason: "", message, hint: "" });
+}
+
+export function hasReason(thrown: unknown, reason: string): boolean {
+  return thrown instanceof ApiError && thrown.reason === reason;
+}

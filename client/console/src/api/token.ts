@@ -1,0 +1,46 @@
+// The bearer token. It lives in sessionStorage, so it ends with the last tab. Open tabs share it over a channel.
+
+type Message = { type: "request" } | { type: "token"; token: string | null };
+
+const NAME = `flotilla.token:${location.pathname}`; // one proxy may serve several clusters
+const OTHER_TABS_TIMEOUT_MS = 150;
+
+const channel = new BroadcastChannel(NAME);
+const listeners = new Set<() => void>();
+
+export function getToken(): string | null {
+  return sessionStorage.getItem(NAME);
+}
+
+/** Logs all tabs in, or out with null. */
+export function setToken(token: string | null): void {
+  store(token);
+  post({ type: "token", token });
+}
+
+export function subscribeToToken(listener: () => void): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+/** Asks the open tabs for their token, and waits briefly for an answer. */
+export async function requestTokenFromOtherTabs(): Promise<void> {
+  post({ type: "request" });
+  await new Promise((resolve) => setTimeout(resolve, OTHER_TABS_TIMEOUT_MS));
+}
+
+function store(token: string | null): void {
+  if (token === getToken()) return;
+  if (token === null) sessionStorage.removeItem(NAME);
+  else sessionStorage.setItem(NAME, token);
+  listeners.forEach((listener) => listener());
+}
+
+function post(message: Message): void {
+  channel.postMessage(message);
+}
+
+channel.onmessage = ({ data }: MessageEvent<Message>) => {
+  if (data.type === "token") store(data.token);
+  else if (getToken() !== null) post({ type: "token", token: getToken() });
+};

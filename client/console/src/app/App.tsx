@@ -1,0 +1,40 @@
+import { useEffect, useMemo, useSyncExternalStore } from "react";
+import { ApiError } from "../api/errors";
+import { UNAUTHENTICATED_EVENT } from "../api/http";
+import { getSession, Session } from "../api/session";
+import { getToken, subscribeToToken } from "../api/token";
+import { Failure } from "../components/States";
+import { refreshQueries, useQuery } from "../hooks/useQuery";
+import { SessionContext } from "../hooks/useSession";
+import { TrafficMeter } from "../lib/traffic";
+import { LoginPage } from "../pages/login/LoginPage";
+import { Shell } from "./Shell";
+
+export function App({ linkError }: { linkError?: ApiError }) {
+  const token = useSyncExternalStore(subscribeToToken, getToken);
+  const { data: session, error } = useQuery(token, (signal) => getSession(token, signal));
+
+  // Permissions were turned on while an anonymous user had the console open.
+  useEffect(() => {
+    addEventListener(UNAUTHENTICATED_EVENT, refreshQueries, { once: true });
+    return () => removeEventListener(UNAUTHENTICATED_EVENT, refreshQueries);
+  }, [token]);
+
+  if (session?.authenticated) return <LoggedIn session={session} />;
+  if (session) return <LoginPage method={session.login} linkError={linkError} />;
+  return (
+    <main className="centered">
+      {error ? <Failure error={error} /> : <span className="spinner" role="status" aria-label="Loading" />}
+    </main>
+  );
+}
+
+function LoggedIn({ session }: { session: Session }) {
+  const meter = useMemo(() => new TrafficMeter(), []);
+  const scope = useMemo(() => ({ session, meter }), [session, meter]);
+  return (
+    <SessionContext.Provider value={scope}>
+      <Shell />
+    </SessionContext.Provider>
+  );
+}

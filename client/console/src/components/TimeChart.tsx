@@ -1,0 +1,128 @@
+import {
+  Chart,
+  ChartConfiguration,
+  Filler,
+  LinearScale,
+  LineController,
+  LineElement,
+  PointElement,
+  Tooltip,
+} from "chart.js";
+import { useEffect, useRef } from "react";
+import { useTheme } from "../hooks/useTheme";
+import { formatClock, Quantity } from "../lib/format";
+import { Card } from "./Layout";
+
+Chart.register(Filler, LinearScale, LineController, LineElement, PointElement, Tooltip);
+
+export interface Series {
+  label: string;
+  points: { x: number; y: number }[]; // x is a time in milliseconds; a y of NaN is a gap
+}
+
+interface TimeChartProps {
+  title: string;
+  series: Series[];
+  format: (value: Quantity) => string;
+}
+
+const SPAN_MIN_MS = 30_000;
+
+export function TimeChart({ title, series, format }: TimeChartProps) {
+  const canvas = useRef<HTMLCanvasElement>(null);
+  const chart = useRef<Chart<"line">>();
+  const theme = useTheme();
+
+  useEffect(() => {
+    if (!canvas.current) return;
+    chart.current = new Chart(canvas.current, configuration(format));
+    return () => chart.current?.destroy();
+  }, [format, theme]);
+
+  useEffect(() => {
+    if (chart.current) draw(chart.current, series);
+  }, [series, format, theme]);
+
+  const legend = series.map(({ label, points }, index) => {
+    const latest = points[points.length - 1]?.y;
+    return (
+      <span key={label} className={`legend series-${index}`}>
+        {label} <strong>{format(Number.isNaN(latest) ? undefined : latest)}</strong>
+      </span>
+    );
+  });
+
+  return (
+    <Card title={title} aside={<span className="row">{legend}</span>}>
+      <div className="chart">
+        <canvas ref={canvas} role="img" aria-label={`${title} over time`} />
+      </div>
+    </Card>
+  );
+}
+
+function cssVariable(name: string): string {
+  return getComputedStyle(document.documentElement).getPropertyValue(name).trim();
+}
+
+function draw(chart: Chart<"line">, series: Series[]): void {
+  const times = series[0]?.points.map(({ x }) => x) ?? [];
+  const end = times[times.length - 1] ?? Date.now();
+  Object.assign(chart.options.scales?.x ?? {}, { min: Math.min(times[0] ?? end, end - SPAN_MIN_MS), max: end });
+  chart.data.datasets = series.map(({ label, points }, index) => {
+    const color = cssVariable(`--series-${index}`);
+    const pointRadius = points.map((_, position) => (position === points.length - 1 ? 2.5 : 0));
+    return {
+      label,
+      data: points,
+      pointRadius,
+      fill: true,
+      borderColor: color,
+      pointBackgroundColor: color,
+      backgroundColor: `${color}18`,
+    };
+  });
+  chart.update();
+}
+
+function configuration(format: (value: Quantity) => string): ChartConfiguration<"line"> {
+  const ticks = { color: cssVariable("--text-muted"), font: { family: cssVariable("--font"), size: 11 } };
+  return {
+    type: "line",
+    data: { datasets: [] },
+    options: {
+      animation: false,
+      maintainAspectRatio: false,
+      interaction: { mode: "index", intersect: false },
+      elements: { line: { borderWidth: 1.75, cubicInterpolationMode: "monotone" } },
+      scales: {
+        x: {
+          type: "linear",
+          grid: { display: false, drawBorder: false },
+          ticks: {
+            ...ticks,
+            maxTicksLimit: 5,
+            maxRotation: 0,
+            includeBounds: false,
+            callback: (time) => formatClock(Number(time)),
+          },
+        },
+        y: {
+          min: 0,
+          suggestedMax: 4,
+          grid: { color: cssVariable("--border"), drawBorder: false, drawTicks: false },
+          ticks: { ...ticks, maxTicksLimit: 5, padding: 8, precision: 0, callback: (value) => format(Number(value)) },
+        },
+      },
+      plugins: {
+        tooltip: {
+          displayColors: false,
+          callbacks: {
+            title: ([item]) => (item ? formatClock(item.parsed.x) : ""),
+            label: ({ dataset, parsed }) => `${dataset.label ?? ""}: ${format(parsed.y)}`,
+          },
+        },
+      },
+    },
+  };
+}

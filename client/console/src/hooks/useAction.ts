@@ -1,0 +1,24 @@
+import { useState } from "react";
+import { ApiError, toApiError } from "../api/errors";
+
+export interface ActionState {
+  run: (action: () => Promise<void>) => void;
+  busy: boolean;
+  error?: ApiError;
+}
+
+/** Tracks a request that the user started. */
+export function useAction(): ActionState {
+  const [busy, setBusy] = useState(false);
+  const [error, setError] = useState<ApiError>();
+
+  function run(action: () => Promise<void>) {
+    setBusy(true);
+    setError(undefined);
+    action()
+      .catch((thrown) => setError(toApiError(thrown)))
+      .finally(() => setBusy(false));
+  }
+
+  return { run, busy, error };
+}

@@ -1,0 +1,35 @@
+// Decides which controls to show, by the rules of server/security/permission.cc. The nodes enforce them.
+import { Action, Grant, ResourceKind } from "../api/security";
+import { Session } from "../api/session";
+
+/** Instead of a name: at least one resource of the kind. */
+export const ANY = Symbol("any");
+
+type Name = string | typeof ANY;
+
+export class Access {
+  constructor(private readonly session: Session) {}
+
+  allows(action: Action, kind: ResourceKind, name: Name = ""): boolean {
+    const { permissions, grants } = this.session;
+    if (!permissions) return true;
+    // Older nodes report no grants. A user who sees a topic or group has some, so the nodes decide.
+    if (grants.length === 0) return name !== ANY && (kind === "TOPIC" || kind === "GROUP");
+    const applying = grants.filter((grant) => applies(grant, action, kind, name));
+    return applying.length > 0 && !applying.some((grant) => grant.deny);
+  }
+
+  allowsChange(action: Action, kind: ResourceKind, name: Name = ""): boolean {
+    return !this.session.readOnly && this.allows(action, kind, name);
+  }
+}
+
+function applies(grant: Grant, action: Action, kind: ResourceKind, name: Name): boolean {
+  const admin = grant.action === "ACTION_ADMIN";
+  if (admin && grant.kind === "RESOURCE_KIND_CLUSTER") return true;
+  if (grant.kind !== `RESOURCE_KIND_${kind}`) return false;
+  const implied = action === "DESCRIBE" && !grant.deny;
+  if (grant.action !== `ACTION_${action}` && !admin && !implied) return false;
+  if (name === ANY) return !grant.deny || (grant.prefix && grant.name === "");
+  return grant.prefix ? name.startsWith(grant.name) : name === grant.name;
+}

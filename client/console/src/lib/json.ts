@@ -1,0 +1,86 @@
+// Lossless JSON. JSON.parse rounds numbers to doubles, drops duplicate keys and reorders keys that look like numbers.
+
+export interface JsonMember {
+  name?: string; // as written, with quotes; absent in an array
+  value: Json;
+}
+
+export type Json =
+  { kind: "object" | "array"; members: JsonMember[] } | { kind: "string" | "number" | "literal"; text: string };
+
+const SEPARATORS = /[\s,:]*/y;
+const SCALAR = /[^\s,\]}]+/y;
+
+/** Throws if the text is not JSON. */
+export function parseJson(text: string): Json {
+  JSON.parse(text); // validates, so the parser can assume correct syntax
+  return new Parser(text).value();
+}
+
+/** Null: the text is no JSON object or array, or is nested too deeply. */
+export function tryParseDocument(text: string): Json | null {
+  try {
+    return /^\s*[[{]/.test(text) ? parseJson(text) : null;
+  } catch {
+    return null;
+  }
+}
+
+/** As JSON.parse would return it, but with numbers as strings. */
+export function toPlain(json: Json): unknown {
+  switch (json.kind) {
+    case "object":
+      return Object.fromEntries(
+        json.members.map(({ name = "", value }) => [JSON.parse(name) as string, toPlain(value)]),
+      );
+    case "array":
+      return json.members.map(({ value }) => toPlain(value));
+    case "number":
+      return json.text;
+    default:
+      return JSON.parse(json.text);
+  }
+}
+
+class Parser {
+  private position = 0;
+
+  constructor(private readonly text: string) {}
+
+  value(): Json {
+    const first = this.peek();
+    if (first === "{") return { kind: "object", members: this.members("}") };
+    if (first === "[") return { kind: "array", members: this.members("]") };
+    if (first === '"') return { kind: "string", text: this.string() };
+    return { kind: "tfn".includes(first) ? "literal" : "number", text: this.take(SCALAR) };
+  }
+
+  private members(close: "}" | "]"): JsonMember[] {
+    const members: JsonMember[] = [];
+    this.position++;
+    while (this.peek() !== close) {
+      const name = close === "}" ? this.string() : undefined;
+      members.push({ name, value: this.value() });
+    }
+    this.position++;
+    return members;
+  }
+
+  private string(): string {
+    const start = this.position++;
+    while (this.text[this.position] !== '"') this.position += this.text[this.position] === "\\" ? 2 : 1;
+    return this.text.slice(start, ++this.position);
+  }
+
+  private peek(): string {
+    this.take(SEPARATORS);
+    return this.text.charAt(this.position);
+  }
+
+  private take(pattern: RegExp): string {
+    pattern.lastIndex = this.position;
+    const taken = pattern.exec(this.text)?.[0] ?? "";
+    this.position += taken.length;
+    return taken;
+  }
+}

@@ -1,0 +1,62 @@
+import { getHealth, listNodes } from "../../api/cluster";
+import { listGroups } from "../../api/groups";
+import { Card, Page, Stat, Stats } from "../../components/Layout";
+import { Loaded } from "../../components/States";
+import { usePolling } from "../../hooks/useQuery";
+import { useTraffic } from "../../hooks/useSession";
+import { formatBytes, formatCompact, formatCount, plural, sum, UNKNOWN } from "../../lib/format";
+import { href } from "../../lib/route";
+import { HealthSummary } from "./HealthSummary";
+import { LaggingGroups } from "./LaggingGroups";
+import { NodeTable } from "./NodeTable";
+import { TrafficCharts } from "./TrafficCharts";
+
+export function OverviewPage() {
+  const health = usePolling("health", getHealth);
+  const nodes = usePolling("nodes", listNodes);
+  const groups = usePolling("groups", listGroups);
+  const traffic = useTraffic();
+
+  const topics = traffic.data?.topics;
+  const sizeKnown = topics?.every(({ stats }) => stats?.partitionsUnknown === 0);
+  const lagKnown = groups.data?.every(({ lag }) => lag?.partitionsUnknown === 0);
+
+  return (
+    <Page title="Overview">
+      <Card>
+        <Loaded query={health}>{(data) => <HealthSummary health={data} />}</Loaded>
+      </Card>
+      <Stats>
+        <Stat
+          label="Nodes alive"
+          value={health.data ? `${health.data.nodesAlive} of ${health.data.nodes}` : UNKNOWN}
+          note={health.data?.controllerNodeId ? `Controller: node ${health.data.controllerNodeId}` : undefined}
+        />
+        <Stat
+          label="Topics"
+          value={formatCount(topics?.length)}
+          note={topics && plural(sum(topics.map((topic) => topic.partitionCount)), "partition")}
+        />
+        <Stat
+          label="Size"
+          value={formatBytes(sizeKnown ? sum(topics?.map(({ stats }) => stats?.sizeBytes) ?? []) : undefined)}
+          note="Before replication"
+        />
+        <Stat
+          label="Total lag"
+          value={formatCompact(lagKnown ? sum(groups.data?.map(({ lag }) => lag?.lagRecords) ?? []) : undefined)}
+          note={groups.data && `Records, in ${plural(groups.data.length, "group")}`}
+        />
+      </Stats>
+      <Loaded query={traffic}>{({ history }) => <TrafficCharts history={history} />}</Loaded>
+      <div className="columns">
+        <Card title="Nodes">
+          <Loaded query={nodes}>{(data) => <NodeTable nodes={data} />}</Loaded>
+        </Card>
+        <Card title="Groups with the most lag" aside={<a href={href(["groups"])}>All groups</a>}>
+          <Loaded query={groups}>{(data) => <LaggingGroups groups={data} />}</Loaded>
+        </Card>
+      </div>
+    </Page>
+  );
+}

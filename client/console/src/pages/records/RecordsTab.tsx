@@ -1,0 +1,59 @@
+import { useEffect, useState } from "react";
+import { isCompacted, Topic } from "../../api/topics";
+import { Card } from "../../components/Layout";
+import { useRoute } from "../../hooks/useRoute";
+import { navigate, replaceRoute, topicHref, withParameters } from "../../lib/route";
+import { KeyLookup } from "./KeyLookup";
+import { RecordDrawer } from "./RecordDrawer";
+import { RecordList } from "./RecordList";
+import { RecordToolbar } from "./RecordToolbar";
+import { parametersOf, RecordView, startsAtEnd, viewOf } from "./view";
+import { RECORD_WRITTEN_EVENT } from "./WriteRecordDialog";
+
+export function RecordsTab({ topic }: { topic: Topic }) {
+  const { parameters } = useRoute();
+  const { name } = topic.topic;
+  const view = viewOf(parameters);
+  const isLookup =
+    isCompacted(topic) && view.scope === "exact" && view.search !== "" && startsAtEnd(view) && !view.partition;
+  const live = parameters.live === "1" && startsAtEnd(view);
+  const [reloads, setReloads] = useState(0);
+
+  useEffect(() => {
+    const reloadUnlessLive = () => live || setReloads((count) => count + 1);
+    addEventListener(RECORD_WRITTEN_EVENT, reloadUnlessLive);
+    return () => removeEventListener(RECORD_WRITTEN_EVENT, reloadUnlessLive);
+  }, [live]);
+
+  function show(next: RecordView, nextLive: boolean) {
+    navigate(topicHref(name, { ...parametersOf(next), live: nextLive && startsAtEnd(next) ? "1" : undefined }));
+  }
+
+  const listKey = JSON.stringify([view, reloads]);
+  return (
+    <>
+      <RecordToolbar
+        topic={topic}
+        view={view}
+        live={live}
+        onChange={(next) => show(next, live)}
+        onToggleLive={() => show({ ...view, order: "newest", from: "", offset: "" }, !live)}
+        onReload={() => setReloads(reloads + 1)}
+      />
+      <Card>
+        {isLookup && !live ? (
+          <KeyLookup key={listKey} topic={name} recordKey={view.search} />
+        ) : (
+          <RecordList key={listKey} topic={name} initialView={view} live={live} />
+        )}
+      </Card>
+      {parameters.record && (
+        <RecordDrawer
+          topic={topic}
+          id={parameters.record}
+          onClose={() => replaceRoute(withParameters({ record: undefined }))}
+        />
+      )}
+    </>
+  );
+}

@@ -1,0 +1,9 @@
+import { formatBytes, formatDuration } from "../../lib/format";
+
+/** "7 d" for retention_ms=604800000. Empty for a setting without a unit. */
+export function readableValue(name: string, value: string): string {
+  if (value === "-1" && name.startsWith("retention_")) return "Unlimited";
+  if (!/^\d+$/.test(value)) return "";
+  if (/_ms(_|$)/.test(name)) return formatDuration(value);
+  return /_bytes(_|$)/.test(name) ? formatBytes(value) : "";
+}

@@ -1,0 +1,90 @@
+import { ComponentType } from "react";
+import { listGroups } from "../../api/groups";
+import { getTopic, isCompacted, listPartitions, PartitionDetails, Topic } from "../../api/topics";
+import { DialogButton } from "../../components/DialogButton";
+import { Card, Page, Tabs } from "../../components/Layout";
+import { Empty, Loaded } from "../../components/States";
+import { Query, usePolling } from "../../hooks/useQuery";
+import { useParameter } from "../../hooks/useRoute";
+import { useAccess } from "../../hooks/useSession";
+import { capitalize, formatBytes, plural, sum } from "../../lib/format";
+import { href, topicHref } from "../../lib/route";
+import { GroupTable } from "../groups/GroupTable";
+import { RecordsTab } from "../records/RecordsTab";
+import { WriteRecordDialog } from "../records/WriteRecordDialog";
+import { SettingsTab } from "../settings/SettingsTab";
+import { DeleteTopicDialog } from "./DeleteTopicDialog";
+import { PartitionsTab, recordCount } from "./PartitionsTab";
+
+const TABS = new Map<string, ComponentType<{ topic: Topic; partitions: Query<PartitionDetails[]> }>>([
+  ["records", RecordsTab],
+  ["partitions", PartitionsTab],
+  ["groups", GroupsTab],
+  ["settings", SettingsTab],
+]);
+
+export function TopicPage({ name }: { name: string }) {
+  const topic = usePolling(name, (signal) => getTopic(name, signal));
+  const partitions = usePolling(name, (signal) => listPartitions({ name }, signal));
+  const [chosenTab] = useParameter("tab");
+  const readable = useAccess().allows("READ", "TOPIC", name);
+
+  const tabs = [...TABS.keys()].filter((tab) => readable || tab !== "records");
+  const current = tabs.find((tab) => tab === chosenTab) ?? (readable ? "records" : "partitions");
+  const Tab = TABS.get(current) ?? PartitionsTab;
+
+  return (
+    <Page
+      title={name}
+      parent={{ label: "Topics", href: href(["topics"]) }}
+      subtitle={topic.data && describe(topic.data, partitions.data)}
+      actions={topic.data && <Actions topic={topic.data} />}
+    >
+      <Tabs
+        tabs={tabs.map((tab) => ({ label: capitalize(tab), href: topicHref(name, tab === "records" ? {} : { tab }) }))}
+        current={capitalize(current)}
+      />
+      <Loaded query={topic}>{(data) => <Tab key={data.topic.topicId} topic={data} partitions={partitions} />}</Loaded>
+    </Page>
+  );
+}
+
+function describe(topic: Topic, partitions?: PartitionDetails[]): string {
+  const facts = [plural(topic.partitionCount, "partition"), plural(topic.replicationFactor, "replica")];
+  if (isCompacted(topic)) facts.push("compacted");
+  if (partitions?.every(({ leaderAnswered }) => leaderAnswered)) {
+    facts.push((isCompacted(topic) ? "up to " : "") + plural(sum(partitions.map(recordCount)), "record"));
+    facts.push(formatBytes(sum(partitions.map(({ sizeBytes }) => sizeBytes))));
+  }
+  return facts.join(" · ");
+}
+
+function Actions({ topic }: { topic: Topic }) {
+  const access = useAccess();
+  return (
+    <>
+      {access.allowsChange("DELETE", "TOPIC", topic.topic.name) && (
+        <DialogButton label="Delete" icon="trash">
+          {(close) => <DeleteTopicDialog topic={topic.topic} onClose={close} />}
+        </DialogButton>
+      )}
+      {access.allowsChange("WRITE", "TOPIC", topic.topic.name) && (
+        <DialogButton label="Write record" icon="plus" variant="primary">
+          {(close) => <WriteRecordDialog topic={topic} onClose={close} />}
+        </DialogButton>
+      )}
+    </>
+  );
+}
+
+function GroupsTab({ topic: { topic } }: { topic: Topic }) {
+  const groups = usePolling("groups", listGroups);
+  const empty = <Empty icon="groups" title="No group has committed offsets in this topic" />;
+  return (
+    <Card>
+      <Loaded query={groups}>
+        {(all) => <GroupTable groups={all.filter(({ topics }) => topics.includes(topic.name))} empty={empty} />}
+      </Loaded>
+    </Card>
+  );
+}
