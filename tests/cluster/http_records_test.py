@@ -112,7 +112,7 @@ class HttpRecordsTest(RecordCalls, GatewayScene):
     def test_pages_merge_compressed_partitions_by_time_and_search(self):
         self.create_topic(partitions=3, config={"compression": "zstd"})
         start_ms, values = 1_700_000_000_000, [f"value {number} " + "x" * 100 for number in range(300)]
-        records = [{"key": f"key{i}", "value": value, "timestamp_ms": start_ms + i, "headers": {"n": f"h{i}."}} for i, value in enumerate(values)]
+        records = [{"key": f"key{i}", "value": values[i], "timestamp_ms": start_ms + i, "headers": {"n": f"h{i}."}} for i in range(300)]
         self.ok(self.post_lines(*records))
         self.assertEqual(self.values("limit=70"), values)
         self.assertEqual(self.values("limit=70&order=newest"), values[::-1])
@@ -194,6 +194,7 @@ class HttpRecordsAccessTest(RecordCalls, SecuredGatewayScene):
         for path in ("records", "keys/k", "partitions/0/records/0"):
             self.assertEqual(self.ok(self.get(path, reader))["value"], "v")
             self.assert_refused(self.get(path, writer), 403, "PERMISSION_DENIED")
+        self.assert_refused(self.get("records?from=latest", writer), 403, "PERMISSION_DENIED")
         self.assert_refused(self.get("records", {**writer, "Accept": "text/event-stream"}), 403, "PERMISSION_DENIED")
 
 

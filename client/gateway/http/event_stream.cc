@@ -27,20 +27,20 @@ class EventStream {
     Response response{.content_type = "text/event-stream", .body = Bytes(PositionEvent())};
     response.headers.push_back({"X-Accel-Buffering", "no"});
     const Task<bool> begin = context_.writer.Begin(std::move(response));
-    connected_ = co_await begin;
+    const bool began = co_await begin;
+    connected_ = began;
     const MonotonicTime end = Now() + kStreamDurationMax;
     keep_alive_at_ = Now() + kStreamKeepAlive;
     MonotonicTime describe_at = Now() + kStreamMetadataInterval;
 
     client::Error error;
     while (error.ok() && IsWanted() && Now() < end) {
-      if (Now() >= describe_at) {
-        error = co_await AddNewPartitions();
-        describe_at = Now() + kStreamMetadataInterval;
-      } else {
-        const MonotonicTime until = std::min({end, keep_alive_at_, describe_at});
-        error = co_await Poll(until);
-      }
+      const bool describes = Now() >= describe_at;
+      const MonotonicTime until = std::min({end, keep_alive_at_, describe_at});
+      const Task<client::Error> step = describes ? AddNewPartitions() : Poll(until);
+      const client::Error outcome = co_await step;
+      error = outcome;
+      if (describes) describe_at = Now() + kStreamMetadataInterval;
       if (Now() >= std::min(keep_alive_at_, end)) events_ += PositionEvent();
       co_await Flush();
     }
@@ -95,8 +95,7 @@ class EventStream {
     co_await fetch;
     const bool stalled = std::none_of(reads.begin(), reads.end(), std::mem_fn(&PartitionRead::advances));
     for (PartitionRead& read : reads) {
-      client::Error error = CheckRead(read);
-      if (error.ok() && read.advances()) error = co_await SendRecords(read);
+      const client::Error error = co_await SendRecords(read);
       if (!error.ok()) co_return error.Prefixed("partition " + std::to_string(read.partition));
       read.result = {};
     }
@@ -122,6 +121,8 @@ class EventStream {
   }
 
   Task<client::Error> SendRecords(PartitionRead& read) {
+    if (!read.advances()) co_return CheckRead(read);
+    failing_since_.erase(read.partition);
     const client::Error error = UnpackRead(read, topic_id_, kStreamPollBytes);
     if (!error.ok()) co_return error;
     size_t bytes = 0;
@@ -153,7 +154,8 @@ class EventStream {
     event_without_id_.reset();
     const MemoryBudget::Reservation held = services_.response_memory.Take(events_.size());
     const Task<bool> write = context_.writer.Write(Bytes(std::exchange(events_, {})));
-    connected_ = co_await write;
+    const bool written = co_await write;
+    connected_ = written;
     keep_alive_at_ = Now() + kStreamKeepAlive;
   }
 

@@ -105,7 +105,8 @@ class ProduceHandler {
     if (error.reason() == client::reasons::kPartitionNotFound && plan_->NothingWasAppended()) {
       // The topic may have grown, or have been recreated, since its metadata was cached.
       queue_->InvalidateMetadata();
-      error = co_await PlanAndSend();
+      const client::Error second_error = co_await PlanAndSend();
+      error = second_error;
     }
     context_.caller.Note(error);
     if (!error.ok() && !(was_sent_ && has_lines())) co_return error;
@@ -142,14 +143,8 @@ class ProduceHandler {
     if (!topic.ok()) co_return topic.error();
     const bool may_be_keyless = !query_.fields.key && !query_.fields.partition;
     plan_.emplace(*topic, may_be_keyless ? queue_->NextKeylessPartition(**topic) : 0);
-    client::Error error;
-    if (has_lines()) {
-      error = co_await PlanLines();
-    } else {
-      cli::OwnedRecord record = query_.fields;
-      if (!query_.tombstone) record.value = context_.request.body.view();
-      error = plan_->Add(std::move(record), 1);
-    }
+    const Task<client::Error> plan = has_lines() ? PlanLines() : PlanOneRecord();
+    const client::Error error = co_await plan;
     if (!error.ok()) co_return error;
 
     was_sent_ = true;
@@ -157,6 +152,12 @@ class ProduceHandler {
     const Task<void> all = ForEachConcurrently(partitions.size(), kCallItemsMax, [&](size_t i) { return SendInOrder(partitions[i]); });
     co_await all;
     co_return plan_->FirstError(has_lines());
+  }
+
+  Task<client::Error> PlanOneRecord() {
+    cli::OwnedRecord record = query_.fields;
+    if (!query_.tombstone) record.value = context_.request.body.view();
+    co_return plan_->Add(std::move(record), 1);
   }
 
   Task<client::Error> PlanLines() {

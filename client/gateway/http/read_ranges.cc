@@ -58,6 +58,14 @@ ReadRange ReadRangeOf(const ReadQuery& query, int32_t partition, const v1::Parti
   return {.partition = partition, .begin = begin, .end = std::max(begin, stable_end)};
 }
 
+// Describe and ListOffsets do not need the READ grant. Only a denial is returned: the reads that follow handle other errors.
+Task<client::Error> CheckReadGrant(const Services& services, Caller& caller, const ReadQuery& query, int32_t partition) {
+  PartitionRead read{.topic = query.topic, .partition = partition, .offsets_only = true};
+  const Task<void> fetch = services.backend.Read(caller, std::span(&read, 1), LongPoll());
+  co_await fetch;
+  co_return read.result.error.code() == client::ErrorCode::kPermissionDenied ? read.result.error : client::Error();
+}
+
 }  // namespace
 
 Task<client::Result<ReadRanges>> ResolveReadRanges(const Services& services, Caller& caller, const ReadQuery& query) {
@@ -83,6 +91,13 @@ Task<client::Result<ReadRanges>> ResolveReadRanges(const Services& services, Cal
     const int32_t partition = request.items(i).partition();
     if (result.has_error()) co_return client::Error::From(result.error()).Prefixed("partition " + std::to_string(partition));
     resolved.ranges.push_back(ReadRangeOf(query, partition, result.offsets()));
+  }
+  // A stream sends its status before its first fetch, and an empty page fetches nothing.
+  const auto is_empty = [](const ReadRange& range) { return range.begin == range.end; };
+  if (query.is_stream || std::all_of(resolved.ranges.begin(), resolved.ranges.end(), is_empty)) {
+    const int32_t partition = partitions->front();
+    const client::Error denial = co_await CheckReadGrant(services, caller, query, partition);
+    if (!denial.ok()) co_return denial;
   }
   co_return std::move(resolved);
 }

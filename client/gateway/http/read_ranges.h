@@ -23,7 +23,7 @@ struct ReadRanges {
   std::vector<ReadRange> ranges;
 };
 
-// Makes one Describe and one ListOffsets call. The references outlive the task.
+// The number of calls does not depend on the number of partitions. The references outlive the task.
 Task<client::Result<ReadRanges>> ResolveReadRanges(const Services& services, Caller& caller, const ReadQuery& query);
 
 // INVALID_ARGUMENT if one request cannot read so many partitions.

@@ -67,6 +67,7 @@ class RecordsBackend final : public Backend {
 
   Task<void> Read(Caller& /*caller*/, std::span<PartitionRead> reads, LongPoll /*poll*/) override {
     co_await Yield(loop_);
+    if (reads.front().offsets_only) co_return;
     ++fetches;
     if (before_fetch) before_fetch();
     for (PartitionRead& read : reads) Fetch(read);
