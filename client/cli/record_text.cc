@@ -96,6 +96,8 @@ client::Result<std::optional<std::string>> BytesFrom(std::string_view json) {
 }
 
 std::optional<int64_t> NumberFrom(std::string_view text, int64_t min, int64_t max) {
+  // Parsing an object takes quadratic time in its keys, and stack in proportion to its depth.
+  if (text.front() == '{' || text.front() == '[') return std::nullopt;
   const Json json = Json::parse(text);
   if (!json.is_number_integer()) return std::nullopt;
   if (json.is_number_unsigned() && json.get<uint64_t>() > static_cast<uint64_t>(max)) return std::nullopt;

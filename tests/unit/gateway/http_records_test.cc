@@ -201,6 +201,11 @@ TEST_F(HttpRecordsTest, NothingIsSentIfALineIsBad) {
   EXPECT_TRUE(backend_.produces.empty());
 }
 
+TEST_F(HttpRecordsTest, ADeeplyNestedObjectInPlaceOfANumberIsRefused) {
+  const std::string nested = std::string(200'000, '[') + std::string(200'000, ']');
+  EXPECT_THAT(PostLines("records", R"({"partition":{"a":)" + nested + R"(,"b":1}})").body, HasSubstr("is not a whole number"));
+}
+
 // --- Pages
 
 TEST_F(HttpRecordsTest, PagesReturnEveryRecordOnceAndInOrderWhateverTheGaps) {
