@@ -125,8 +125,11 @@ Response ProducePlan::LinesResponse() const {
     list.append(",\"offset\":").append(std::to_string(**batch.result + location.record)).append("}");
   }
   const std::string members = "\"acknowledged\":" + std::to_string(acknowledged) + ",\"records\":[" + list + "]";
-  if (acknowledged < records_.size()) return ErrorResponse(FirstError(/*name_line=*/true), members);
-  return JsonResponse("{\"topic\":\"" + topic_->topic().topic().name() + "\"," + members + "}");
+  if (acknowledged == records_.size()) return JsonResponse("{\"topic\":\"" + topic_->topic().topic().name() + "\"," + members + "}");
+  const client::Error first = FirstError(/*name_line=*/true);
+  if (first.retry() != client::Retry::kSafe || NothingWasAppended()) return ErrorResponse(first, members);
+  // Sending the whole request again would duplicate records.
+  return ErrorResponse(client::Error(first.code(), first.reason(), client::Retry::kIfIdempotent, std::string(first.message())), members);
 }
 
 }  // namespace flotilla::gateway::web

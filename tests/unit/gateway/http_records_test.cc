@@ -188,6 +188,15 @@ TEST_F(HttpRecordsTest, AnUnknownOutcomeIsNotRetriedAndTheResponseListsEveryLine
   EXPECT_EQ(backend_.logs[1].end, 0);
 }
 
+TEST_F(HttpRecordsTest, APartlyWrittenRequestIsNotSafeToRetry) {
+  settings_.request_timeout = std::chrono::seconds(1);  // too short for the gateway's own retry
+  backend_.logs.resize(2);
+  backend_.errors[1] = {NoLeader(), NoLeader()};
+  EXPECT_THAT(PostLines("records?partition=1", "{}").body, HasSubstr(R"("retry":"safe","metadata")"));
+  EXPECT_THAT(PostLines("records?partition=1", "{}\n{\"partition\":0}").body,
+              testing::AllOf(HasSubstr(R"("retry":"if_idempotent","metadata")"), HasSubstr(R"("reason":"NO_LEADER","retry":"safe"})")));
+}
+
 TEST_F(HttpRecordsTest, ANewPartitionIsWritableDespiteCachedMetadata) {
   EXPECT_EQ(Completed(Queue("POST", "records?partition=1")).status, 404);
   backend_.logs.resize(2);
