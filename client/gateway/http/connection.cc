@@ -80,7 +80,7 @@ class HttpConnection {
     if (error.ok()) co_return co_await Respond(parser);
     memory.ShrinkTo(0);
     if (closed_) co_return false;
-    SocketWriter writer(socket_, {.head_only = request.method == "HEAD", .stall_timeout = kLingerTimeout, .stop = stop_});
+    SocketWriter writer(loop_, socket_, {.head_only = request.method == "HEAD", .stall_timeout = kLingerTimeout, .stop = stop_});
     co_await services_.router.Refuse(request, writer, error);
     co_await Linger();
     co_return false;
@@ -146,11 +146,15 @@ class HttpConnection {
     if (input_.empty()) input_.shrink_to_fit();
     std::stop_source cancel;
     const std::stop_token cancelled = cancel.get_token();
-    SocketWriter writer(socket_, {.framing = parser.framing(),
-                                  .head_only = request.method == "HEAD",
-                                  .stall_timeout = settings_.request_timeout,
-                                  .stop = cancelled,
-                                  .server_stop = stop_});
+    SocketWriter writer(loop_, socket_,
+                        {.framing = parser.framing(),
+                         .head_only = request.method == "HEAD",
+                         .stall_timeout = settings_.request_timeout,
+                         .response_memory = &services_.response_memory,
+                         // Well before the requests that wait for the memory time out.
+                         .contended_timeout = settings_.request_timeout / 3,
+                         .stop = cancelled,
+                         .server_stop = stop_});
     std::optional<Timer> grace;
     const std::stop_callback<CancelAtShutdown> on_stop(stop_, CancelAtShutdown{&loop_, &writer, &cancel, &grace});
     std::stop_source responded;

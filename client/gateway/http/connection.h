@@ -14,6 +14,7 @@ struct ConnectionServices {
   const Settings& settings;
   Router& router;
   MemoryBudget& request_memory;
+  const MemoryBudget& response_memory;
 };
 
 // After `stop` an event stream ends at once, and any other request in flight gets a few seconds to finish.

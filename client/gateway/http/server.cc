@@ -20,7 +20,8 @@ struct Server::State {
         response_memory(loop, settings.response_memory_bytes),
         services{.loop = loop, .settings = settings, .backend = backend, .response_memory = response_memory},
         router(services, authenticator),
-        connections{.loop = loop, .settings = settings, .router = router, .request_memory = request_memory} {}
+        connections{
+            .loop = loop, .settings = settings, .router = router, .request_memory = request_memory, .response_memory = response_memory} {}
 
   MemoryBudget request_memory;
   MemoryBudget response_memory;

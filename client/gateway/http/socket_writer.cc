@@ -10,6 +10,7 @@ namespace {
 
 // Up to this size the pieces of a write are joined, so that TLS sends one record.
 constexpr size_t kJoinedWriteBytesMax = size_t{16} << 10;
+constexpr Duration kContentionCheckInterval = std::chrono::milliseconds(250);
 
 std::string_view ReasonPhrase(int status) {
   switch (status) {
@@ -113,10 +114,33 @@ Task<bool> SocketWriter::WritePieces(std::vector<Bytes> pieces) {
     for (const Bytes& piece : pieces) joined += piece.view();
     pieces.assign(1, Bytes(std::move(joined)));
   }
-  const Task<IoStatus> write = socket_.Write(std::move(pieces), options_.stop, options_.stall_timeout);
+  const bool holds_memory = options_.response_memory != nullptr && size > kJoinedWriteBytesMax;
+  const Task<IoStatus> write =
+      holds_memory ? WriteUnlessContended(std::move(pieces)) : socket_.Write(std::move(pieces), options_.stop, options_.stall_timeout);
   const IoStatus status = co_await write;
   failed_ = status != IoStatus::kOk;
   co_return !failed_;
+}
+
+// The stall timeout restarts with every byte, so by itself it would let a few slow clients hold all response memory indefinitely.
+Task<IoStatus> SocketWriter::WriteUnlessContended(std::vector<Bytes> pieces) {
+  std::stop_source cancel;
+  const std::stop_callback<RequestStop> on_stop(options_.stop, RequestStop{&cancel});
+  const Task<void> watch = CancelWhenContended(cancel);
+  const Task<IoStatus> write = socket_.Write(std::move(pieces), cancel.get_token(), options_.stall_timeout);
+  watch.Start();
+  const IoStatus status = co_await write;
+  cancel.request_stop();
+  co_await watch;
+  co_return status;
+}
+
+Task<void> SocketWriter::CancelWhenContended(std::stop_source& cancel) {
+  const std::stop_token stop = cancel.get_token();
+  for (Duration pause = options_.contended_timeout; !stop.stop_requested(); pause = kContentionCheckInterval) {
+    co_await Sleep(loop_, pause, stop);
+    if (options_.response_memory->has_waiters()) cancel.request_stop();
+  }
 }
 
 }  // namespace flotilla::gateway::web
