@@ -216,6 +216,8 @@ Task<client::Error> Router::Admit(const Request& head, std::stop_token stop) {
   State& state = *state_;
   const client::Result<MatchedRoute> route = state.Match(head);
   if (!route.ok()) co_return route.error();
+  // An event stream would hold the memory of its body for minutes.
+  if (head.method != "POST") co_return BadRequest("only a POST request takes a body");
   const std::string address = ClientAddressOf(head, state.services.settings);
   const client::Result<Caller> caller = co_await state.authenticator.Authenticate(head, address, stop);
   co_return caller.error();

@@ -71,6 +71,12 @@ struct KeptResponse final : ResponseWriter {
   Response response{.status = 0};
 };
 
+Task<void> AdmitInto(Router& router, const Request& head, client::Error& refusal) {
+  const std::stop_token never;
+  const client::Error error = co_await router.Admit(head, never);
+  refusal = error;
+}
+
 class HttpRouterTest : public testing::Test {
  protected:
   static Request Post(const std::string& method, std::vector<Field> headers = {}, const std::string& body = "") {
@@ -239,6 +245,17 @@ TEST_F(HttpRouterTest, FullResponseMemoryRefusesLargeReadsOnly) {
   EXPECT_EQ(refused.status, 503);
   EXPECT_THAT(std::string(refused.body.view()), HasSubstr("http.response_memory is 64MiB"));
   EXPECT_EQ(StatusWith({}), 200);
+}
+
+TEST_F(HttpRouterTest, OnlyAPostGetsRequestMemory) {
+  Router router(services_, authenticator_);
+  Request head = Health();
+  client::Error refusal;
+  RunUntilDone(loop_, AdmitInto(router, head, refusal));
+  EXPECT_TRUE(refusal.ok()) << refusal;
+  head.method = "GET";
+  RunUntilDone(loop_, AdmitInto(router, head, refusal));
+  EXPECT_EQ(StatusOf(refusal), 400);
 }
 
 TEST_F(HttpRouterTest, BasePathIsOptionalAndMatchesWholeSegments) {
