@@ -10,8 +10,10 @@
 #include <charconv>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "client/cli/text.h"
+#include "client/cpp/wire_walk.h"
 #include "client/gateway/http/errors.h"
 
 namespace flotilla::gateway::web {
@@ -24,6 +26,8 @@ constexpr std::string_view kConnectProto = "application/proto";
 constexpr std::chrono::milliseconds kCallTimeoutMax = std::chrono::seconds(120);
 // A response up to this size is sent even when the response memory is overdrawn.
 constexpr size_t kSmallResponseBytes = size_t{64} << 10;
+// Parsing blocks the event loop, and a field of two bytes can take a hundred in memory.
+constexpr size_t kCallFieldsMax = 250'000;
 
 std::unique_ptr<ProtoMessage> NewMessage(const google::protobuf::Descriptor* type) {
   return std::unique_ptr<ProtoMessage>(google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());
@@ -42,11 +46,48 @@ client::Error CheckCall(const Context& context, const ApiMethod& method, const s
                        "the Content-Type is \"" + cli::Excerpt(media_type) + "\"; use application/json or application/proto");
 }
 
+// Members and array elements. An empty object or array counts as one more.
+size_t CountJsonFields(std::string_view body) {
+  size_t fields = 0;
+  bool in_string = false;
+  for (size_t i = 0; i < body.size(); ++i) {
+    const char c = body[i];
+    if (c == '\\') ++i;
+    else if (c == '"') in_string = !in_string;
+    else if (!in_string && (c == ',' || c == '{' || c == '[')) ++fields;
+  }
+  return fields;
+}
+
+// Stops above kCallFieldsMax. Nothing: the body is malformed.
+std::optional<size_t> CountProtoFields(std::string_view body, const google::protobuf::Descriptor* type) {
+  size_t fields = 0;
+  std::vector<std::pair<std::string_view, const google::protobuf::Descriptor*>> messages = {{body, type}};
+  while (!messages.empty()) {
+    const auto [bytes, descriptor] = messages.back();
+    messages.pop_back();
+    client::WireWalk walk(bytes);
+    while (walk.Next()) {
+      if (++fields > kCallFieldsMax) return fields;
+      const google::protobuf::FieldDescriptor* field = descriptor->FindFieldByNumber(static_cast<int>(walk.field()));
+      if (walk.is_bytes() && field != nullptr && field->message_type() != nullptr)
+        messages.emplace_back(walk.bytes(), field->message_type());
+    }
+    if (!walk.ok()) return std::nullopt;
+  }
+  return fields;
+}
+
 client::Error ParseCall(std::string_view body, bool json, ProtoMessage& call) {
+  const std::optional<size_t> count = json ? CountJsonFields(body) : CountProtoFields(body, call.GetDescriptor());
+  if (count.value_or(0) > kCallFieldsMax) {
+    return client::Error(client::ErrorCode::kInvalidArgument, "REQUEST_TOO_LARGE", client::Retry::kNever,
+                         "a request has at most " + std::to_string(kCallFieldsMax) + " fields and list items; send several requests");
+  }
   // Protobuf would log every string that is not UTF-8.
   const google::protobuf::LogSilencer silencer;
   if (!json) {
-    if (call.ParseFromArray(body.data(), static_cast<int>(body.size()))) return {};
+    if (count && call.ParseFromArray(body.data(), static_cast<int>(body.size()))) return {};
     return BadRequest("the body does not decode as " + call.GetTypeName());
   }
   if (body.starts_with("\xEF\xBB\xBF")) body.remove_prefix(3);

@@ -247,6 +247,19 @@ TEST_F(HttpRouterTest, FullResponseMemoryRefusesLargeReadsOnly) {
   EXPECT_EQ(StatusWith({}), 200);
 }
 
+TEST_F(HttpRouterTest, ACallWithTooManyFieldsIsRefusedBeforeItIsParsed) {
+  std::string json_items;
+  std::string proto_items;
+  for (int i = 0; i <= 250'000; ++i) {
+    json_items += "{},";
+    proto_items += std::string{static_cast<char>(v1::AddGrantsRequest::kGrantsFieldNumber * 8 + 2), 0};
+  }
+  EXPECT_EQ(Serve(Post("SecurityService/AddGrants", {}, R"({"grants":[)" + json_items + "{}]}")).status, 413);
+  EXPECT_EQ(Serve(Post("SecurityService/AddGrants", {{"content-type", "application/proto"}}, proto_items)).status, 413);
+  EXPECT_EQ(Serve(Post("SecurityService/AddGrants", {{"content-type", "application/proto"}}, proto_items.substr(0, 20))).status, 200);
+  EXPECT_EQ(Serve(Post("SecurityService/AddGrants", {}, R"({"requestId":"\")" + json_items + "\"}")).status, 200);
+}
+
 TEST_F(HttpRouterTest, OnlyAPostGetsRequestMemory) {
   Router router(services_, authenticator_);
   Request head = Health();
