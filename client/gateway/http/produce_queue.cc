@@ -64,7 +64,7 @@ Task<client::Result<TopicPointer>> ProduceQueue::Metadata(std::stop_token stop, 
     RefreshMetadataAfter(kMetadataRefreshAge);
     if (metadata_ == nullptr && describing_) {
       const bool in_time = co_await described_.Wait(stop, deadline);
-      if (stop.stop_requested()) co_return RequestCancelled();
+      if (stop.stop_requested()) co_return CancelledError();
       if (!in_time) co_return RequestTimedOut(services_.settings, "the cluster did not describe the topic", client::Retry::kSafe);
     }
     if (metadata_ != nullptr) co_return metadata_;
@@ -132,7 +132,7 @@ Task<client::Result<int64_t>> ProduceQueue::Attempt(int32_t partition, Bytes rec
 
   const bool was_sent = std::exchange(batch->state, Batch::State::kAbandoned) == Batch::State::kInFlight;
   batch->records = Bytes();
-  if (stop.stop_requested()) co_return RequestCancelled();
+  if (stop.stop_requested()) co_return CancelledError();
   if (was_sent) co_return RequestTimedOut(services_.settings, "the records were not acknowledged", client::Retry::kIfIdempotent);
   co_return RequestTimedOut(services_.settings, "the records could not be sent", client::Retry::kSafe);
 }

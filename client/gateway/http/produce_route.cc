@@ -42,11 +42,6 @@ void ParseOneRecordParameters(Parameters& parameters, const Context& context, in
 }
 
 client::Result<ProduceQuery> ParseProduceQuery(const Context& context, int64_t now_ms) {
-  const std::string encoding = cli::LowerCase(std::string(FindField(context.request.headers, "content-encoding").value_or("identity")));
-  if (encoding != "identity") {
-    return client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
-                         "Content-Encoding '" + cli::Excerpt(encoding) + "' is not supported; send the body uncompressed");
-  }
   const std::string media_type = MediaTypeOf(context.request);
   const bool has_lines = media_type == "application/x-ndjson" || media_type == "application/jsonl";
   Parameters parameters = has_lines ? Parameters(context.target, {"key", "partition", "format"})

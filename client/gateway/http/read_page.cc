@@ -50,7 +50,7 @@ class PageReader {
   Task<client::Error> Run() {
     const MonotonicTime began = services_.loop.Now();
     while (!starved_.empty() && !IsFull()) {
-      if (caller_.stop.stop_requested()) co_return RequestCancelled();
+      if (caller_.stop.stop_requested()) co_return CancelledError();
       const Duration elapsed = services_.loop.Now() - began;
       if ((elapsed >= kPageDuration || fetched_bytes_ >= kPageFetchedBytesMax) && Position() != start_) break;
       if (elapsed >= services_.settings.request_timeout) {

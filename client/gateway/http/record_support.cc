@@ -11,13 +11,10 @@ Task<client::Result<MemoryBudget::Reservation>> ReserveResponseMemory(const Serv
   MemoryBudget& budget = services.response_memory;
   if (!budget.has_waiters() && bytes <= budget.free_bytes()) co_return budget.Take(bytes);
 
-  std::stop_source cancel;
-  const std::stop_callback<RequestStop> on_stop(stop, RequestStop{&cancel});
-  const Timer timer(services.loop, services.loop.Now() + services.settings.request_timeout, RequestStop{&cancel});
-  const Task<std::optional<MemoryBudget::Reservation>> reserve = budget.Reserve(bytes, cancel.get_token());
-  std::optional<MemoryBudget::Reservation> reservation = co_await reserve;
+  const MonotonicTime deadline = services.loop.Now() + services.settings.request_timeout;
+  std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(bytes, stop, deadline);
   if (reservation) co_return std::move(*reservation);
-  if (stop.stop_requested()) co_return RequestCancelled();
+  if (stop.stop_requested()) co_return CancelledError();
   co_return Overloaded("the memory for responses is in use", "http.response_memory", services.settings.response_memory_bytes);
 }
 
@@ -37,10 +34,6 @@ client::Error PartitionNotFound(const v1::TopicMetadata& topic, int32_t partitio
   return {client::ErrorCode::kNotFound, client::reasons::kPartitionNotFound, client::Retry::kNever,
           "topic \"" + topic.topic().topic().name() + "\" has no partition " + std::to_string(partition) + "; it has 0 to " +
               std::to_string(topic.partitions_size() - 1)};
-}
-
-client::Error RequestCancelled() {
-  return {client::ErrorCode::kCancelled, "CANCELLED", client::Retry::kIfIdempotent, "the request was cancelled"};
 }
 
 client::Error RequestTimedOut(const Settings& settings, std::string_view what, client::Retry retry) {

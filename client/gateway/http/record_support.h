@@ -17,7 +17,6 @@ Task<client::Error> SendReserved(const Services& services, Context& context, Res
 Response JsonResponse(std::string json);
 
 client::Error PartitionNotFound(const v1::TopicMetadata& topic, int32_t partition);
-client::Error RequestCancelled();
 // TIMED_OUT. The message names http.request_timeout.
 client::Error RequestTimedOut(const Settings& settings, std::string_view what, client::Retry retry);
 // A response of the nodes that does not fit its request.
