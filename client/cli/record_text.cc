@@ -115,6 +115,10 @@ client::Error TakeHeader(std::string key, std::string_view value, OwnedRecord* r
 client::Error TakeHeaders(std::string_view json, OwnedRecord* record) {
   if (json.front() != '{' && json.front() != '[') return Invalid("headers are an object, or an array of {\"key\",\"value\"}");
   const auto items = ItemsOf(json);
+  // Far above the nodes' limit, which they report themselves. A header takes many times its text in memory.
+  constexpr size_t kHeadersMax = 10'000;
+  const size_t count = json.front() == '{' ? items.size() / 2 : items.size();
+  if (count > kHeadersMax) return Invalid("the record has too many headers: " + std::to_string(count));
   if (json.front() == '{') {
     for (size_t i = 0; i < items.size(); i += 2) {
       if (client::Error error = TakeHeader(StringFrom(items[i]), items[i + 1], record); !error.ok()) return error;

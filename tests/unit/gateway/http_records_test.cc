@@ -215,6 +215,12 @@ TEST_F(HttpRecordsTest, ADeeplyNestedObjectInPlaceOfANumberIsRefused) {
   EXPECT_THAT(PostLines("records", R"({"partition":{"a":)" + nested + R"(,"b":1}})").body, HasSubstr("is not a whole number"));
 }
 
+TEST_F(HttpRecordsTest, ALineWithFarTooManyHeadersIsRefusedBeforeTheyAreBuilt) {
+  std::string headers = R"("":0)";
+  for (int i = 0; i < 10'000; ++i) headers += R"(,"":0)";
+  EXPECT_THAT(PostLines("records", R"({"headers":{)" + headers + "}}").body, HasSubstr("too many headers: 10001"));
+}
+
 // --- Pages
 
 TEST_F(HttpRecordsTest, PagesReturnEveryRecordOnceAndInOrderWhateverTheGaps) {
