@@ -227,7 +227,9 @@ class HttpRecordsFailoverTest(RecordCalls, GatewayScene):
             node.kill()
         for method in ("POST", "GET"):
             response = self.request(method, f"/topics/{self.topic}/records", port=port_of(gateway))
-            self.assertIn(response.status, (503, 504), response.body)
+            # A leader that survives takes the batch before it steps down.
+            unknown = method == "POST" and json.loads(response.body).get("reason") == "OUTCOME_UNKNOWN"
+            self.assertIn(response.status, (500,) if unknown else (503, 504), response.body)
 
 
 if __name__ == "__main__":
