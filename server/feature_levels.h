@@ -44,6 +44,9 @@ inline constexpr Feature kWrappingSequences{6, "Producer sequences that wrap at 
 inline constexpr Feature kImpersonation{6, "Gateways authenticate their clients and call on their behalf."};
 inline constexpr Feature kTransactions{6, "Transactions, their settings, and grants on transactional ids."};
 
+inline constexpr Feature kCopies{7, "Topics that are copies or read-only, and gaps in a log."};
+inline constexpr Feature kAccessExport{7, "Exporting and importing users with their hashed secrets."};
+
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
                                     kProduceConditions,
@@ -65,7 +68,9 @@ inline constexpr std::array kAll = {kBase,
                                     kKafkaTopics,
                                     kWrappingSequences,
                                     kImpersonation,
-                                    kTransactions};
+                                    kTransactions,
+                                    kCopies,
+                                    kAccessExport};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -76,7 +76,7 @@ flotilla_library(
           watch.cc
   HEADERS messages
   PUBLIC flotilla_cli_text flotilla_client flotilla_messages
-  PRIVATE flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
+  PRIVATE flotilla_copy flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
 if(NOT FLOTILLA_UNITY)
   flotilla_unite(flotilla_cli_program)
 endif()

@@ -177,6 +177,7 @@ void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompres
     }
     case storage::EntryKind::kData: return metadata ? ShowMetadata(entry, talk) : ShowRecords(entry, decompressor, talk);
     case storage::EntryKind::kControl: return metadata ? ShowMetadata(entry, talk) : ShowMarkers(entry, talk);
+    case storage::EntryKind::kGap:
     case storage::EntryKind::kNoop: return;
   }
 }

@@ -99,6 +99,9 @@ constexpr std::array kRefusals = {
     RefusalRow{Refusal::kTransactionNotFound, "TRANSACTION_NOT_FOUND", kNotFound},
     RefusalRow{Refusal::kTransactionsDisabled, "TRANSACTIONS_DISABLED", kFailedPrecondition},
     RefusalRow{Refusal::kConcurrentTransactions, "CONCURRENT_TRANSACTIONS", kFailedPrecondition},
+    RefusalRow{Refusal::kTopicIsCopy, "TOPIC_IS_COPY", kFailedPrecondition},
+    RefusalRow{Refusal::kTopicReadOnly, "TOPIC_READ_ONLY", kFailedPrecondition},
+    RefusalRow{Refusal::kModeChanged, "MODE_CHANGED", kFailedPrecondition},
 };
 
 constexpr bool RowsStandAtTheirRefusal() {

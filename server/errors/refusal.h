@@ -100,8 +100,12 @@ enum class Refusal : uint8_t {
   kTransactionNotFound,     // transaction_id or transactional_id
   kTransactionsDisabled,    // topic
   kConcurrentTransactions,  // transactional_id, transaction_id
+  // Copies.
+  kTopicIsCopy,
+  kTopicReadOnly,
+  kModeChanged,
 };
-inline constexpr Refusal kLastRefusal = Refusal::kConcurrentTransactions;
+inline constexpr Refusal kLastRefusal = Refusal::kModeChanged;
 
 std::string_view RefusalName(Refusal refusal);
 // The number of google.rpc.Code, some of which flotilla::Code does not have. `refusal` is not kNone.

@@ -61,6 +61,7 @@ Result<Shared<Image>> MetadataMachine::Replay(const Shared<Image>& image, const 
     case storage::EntryKind::kConfiguration: return image;
     case storage::EntryKind::kControl: break;
     case storage::EntryKind::kData:
+    case storage::EntryKind::kGap:
     case storage::EntryKind::kTrim:
       return Status(Reason::kReplicaFaulted, std::string("an entry of kind ") + storage::EntryKindName(entry.header.kind) + " at index " +
                                                  std::to_string(entry.index().value()) + " of the metadata's log");

@@ -11,6 +11,9 @@
 
 namespace flotilla::partition {
 
+// Which writes a topic accepts, with the numbers of flotilla.v1.TopicMode.
+enum class TopicMode : uint8_t { kWritable = 1, kReadOnly = 2, kCopy = 3 };
+
 // Of the topic; may change while the partition runs. Only the leader looks at it, so replicas may learn of a
 // change at different times.
 struct PartitionConfig {
@@ -41,6 +44,10 @@ struct PartitionConfig {
   bool shelved = false;
   // A topic of the cluster itself. Readers in groups depend on it, so it may use the disk's reserve.
   bool vital = false;
+  TopicMode mode = TopicMode::kWritable;
+  // Grows with each change of the mode; 0: it was never set. The leader writes a newer epoch into the log before its next append. A
+  // leader whose log has a newer epoch than this has stale metadata, and rejects every append with NO_LEADER.
+  uint32_t mode_epoch = 0;
 
   // Whether keys were kept at the first entry of the log. Never changes.
   bool began_with_keys() const { return keeps_keys == (key_epoch % 2 == 0); }

@@ -269,6 +269,7 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
   CHECK_EQ(entry.index(), applied_ + 1);
   switch (entry.header.kind) {
     case storage::EntryKind::kNoop:
+    case storage::EntryKind::kGap:
     case storage::EntryKind::kConfiguration: break;
     case storage::EntryKind::kData: FLOTILLA_RETURN_IF_ERROR(ApplyData(entry)); break;
     case storage::EntryKind::kTrim: {

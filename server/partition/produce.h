@@ -45,6 +45,18 @@ struct KeyCondition {
   std::optional<KeyPosition> stored = {};
 };
 
+// An append to a copy, or a barrier; flotilla.v1.CopyAppend has the rules. The caller has validated the numbers. A call without records
+// has an empty RecordBuffer and `summary.records` 0. The result's `base_offset` is `base_offset`, or the end offset at a barrier.
+// NO_LEADER: `mode_epoch` is newer than the leader's config. MODE_CHANGED: it is older, or the topic is not a copy. OFFSET_MISMATCH.
+struct CopyAppend {
+  uint32_t mode_epoch = 0;
+  Offset expected_end_offset = {};
+  Offset base_offset = {};  // at most limits::kGapOffsetsMax above `expected_end_offset`
+  int64_t append_timestamp_ms = 0;
+  TimestampType timestamp_type = TimestampType::kCreateTime;
+  bool barrier = false;
+};
+
 struct ProduceCall {
   PreparedBatch batch;
   // producer_id 0: not deduplicated.
@@ -65,6 +77,9 @@ struct ProduceCall {
   // 0: none. The batch opens the transaction unless it is open, so the caller has enlisted it (Partition::IsTransactionOpen). Needs
   // Acks::kQuorum. TRANSACTIONS_DISABLED; OVERLOADED: too many are open; SEQUENCE_REUSED: the sequence belongs to another transaction.
   TransactionId transaction = {};
+  // Needs Acks::kQuorum, and excludes a producer, a transaction and every condition. Absent: TOPIC_IS_COPY or TOPIC_READ_ONLY unless the
+  // topic is writable; a duplicate is recognized first.
+  std::optional<CopyAppend> copy = {};
 };
 
 // Of an answer: nothing was appended, because no surely leading replica took the batch. Whoever passes it on sends it again.

@@ -16,6 +16,8 @@ inline constexpr size_t kGiB = 1024 * kMiB;
 inline constexpr size_t kEntryPayloadBytesMax = 8 * kMiB;
 // Records in one entry: bounds what a walk over a batch costs, and keeps the count within 32 bits with room.
 inline constexpr uint32_t kEntryRecordsMax = 1 << 20;
+// Offsets that one gap entry skips: the count also fits a signed 32-bit number.
+inline constexpr uint32_t kGapOffsetsMax = (uint32_t{1} << 31) - 1;
 // Entries in one append message. A message of tiny entries must not take a follower long to check.
 inline constexpr size_t kAppendEntriesMax = 4096;
 // Bytes of entries coalesced into one append message: above about 1 MiB a connection only queues.

@@ -2,7 +2,8 @@
 //
 // An entry has two coordinates: its Raft index, and the offsets of the records in it, [base_offset, end_offset()).
 // Entries that carry no client records (no-op, configuration, trim, control) have record_count 0, so that clients see
-// dense offsets. `base_offset` equals the previous entry's end_offset(): a broken chain shows divergence at once.
+// dense offsets. Only a gap takes offsets without having records. `base_offset` equals the previous entry's end_offset(): a broken chain
+// shows divergence at once.
 #pragma once
 
 #include <algorithm>
@@ -23,6 +24,7 @@ enum class EntryKind : uint8_t {
   kConfiguration = 3,  // the members of the group (payload: raft/core/configuration.h)
   kTrim = 4,           // the log's start moves (payload is the state machine's)
   kControl = 5,        // the state machine's own
+  kGap = 6,            // skips `record_count` offsets, 1 to limits::kGapOffsetsMax; no payload and no timestamps
 };
 bool IsEntryKind(uint8_t number);
 const char* EntryKindName(EntryKind kind);

@@ -62,7 +62,7 @@ Status CorruptEntry(const EntryHeader& header, const std::string& what) {
 }  // namespace
 
 bool IsEntryKind(uint8_t number) {
-  return number >= static_cast<uint8_t>(EntryKind::kNoop) && number <= static_cast<uint8_t>(EntryKind::kControl);
+  return number >= static_cast<uint8_t>(EntryKind::kNoop) && number <= static_cast<uint8_t>(EntryKind::kGap);
 }
 
 const char* EntryKindName(EntryKind kind) {
@@ -72,6 +72,7 @@ const char* EntryKindName(EntryKind kind) {
     case EntryKind::kConfiguration: return "configuration";
     case EntryKind::kTrim: return "trim";
     case EntryKind::kControl: return "control";
+    case EntryKind::kGap: return "gap";
   }
   return "unknown";
 }

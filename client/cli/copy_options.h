@@ -1,0 +1,24 @@
+// What the commands `mirror` and `backup` share.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "client/cli/session.h"
+
+namespace flotilla::cli {
+
+// The connection for a value of --from or --to: a profile's name, or else addresses. Addresses use the session's TLS options and
+// credentials. A profile uses only its own, so the secret of one cluster never reaches the other.
+client::Result<client::ClientOptions> ClusterOptions(Session& session, const std::string& profile_or_addresses);
+
+struct CopyProgress {
+  int64_t offsets_done = 0;
+  int64_t offsets_total = 0;
+  uint64_t bytes = 0;
+  Duration elapsed{};
+};
+// A progress bar with percent, bytes and rate, for Session::ShowProgress.
+std::string CopyProgressText(const CopyProgress& progress);
+
+}  // namespace flotilla::cli

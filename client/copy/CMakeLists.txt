@@ -1,0 +1,39 @@
+# Mirror, backup and restore. Only the CLI links this, so libcurl and librdkafka stay out of the C++ client and the daemon.
+find_library(FLOTILLA_CURL curl REQUIRED)       # libcurl4-openssl-dev
+find_library(FLOTILLA_RDKAFKA rdkafka REQUIRED) # librdkafka-dev
+
+# The stored formats. They are no API, so they are not in proto/.
+set(generated_dir ${CMAKE_CURRENT_BINARY_DIR}/generated)
+file(MAKE_DIRECTORY ${generated_dir})
+set(format_code "")
+foreach(name backup/manifest mirror/status)
+  set(proto ${CMAKE_CURRENT_SOURCE_DIR}/${name}.proto)
+  set(code ${generated_dir}/client/copy/${name}.pb)
+  add_custom_command(
+    OUTPUT ${code}.h ${code}.cc
+    COMMAND protobuf::protoc --proto_path=${PROJECT_SOURCE_DIR}/proto --proto_path=${PROJECT_SOURCE_DIR} --cpp_out=${generated_dir} ${proto}
+    DEPENDS ${proto} protobuf::protoc
+    COMMENT "Generating code from ${proto}"
+    VERBATIM)
+  list(APPEND format_code ${code}.h ${code}.cc)
+endforeach()
+add_library(flotilla_copy_formats STATIC ${format_code})
+target_include_directories(flotilla_copy_formats SYSTEM PUBLIC ${generated_dir})
+target_link_libraries(flotilla_copy_formats PUBLIC flotilla_messages)
+target_compile_options(flotilla_copy_formats PRIVATE -w -g0)
+
+# The engine, and the clusters that it reads and writes.
+set(engine_sources patterns.cc)
+
+# mirror/
+set(mirror_sources)
+
+# backup/
+set(backup_sources)
+
+flotilla_library(
+  flotilla_copy
+  SOURCES ${engine_sources} ${mirror_sources} ${backup_sources}
+  HEADERS messages
+  PUBLIC flotilla_client flotilla_messages flotilla_copy_formats
+  PRIVATE flotilla_tls ${FLOTILLA_CURL} ${FLOTILLA_RDKAFKA})

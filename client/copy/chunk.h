@@ -1,0 +1,53 @@
+// The unit of copying: a range of offsets of one partition, with all its committed records.
+#pragma once
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "client/cpp/compression.h"
+#include "client/cpp/error.h"
+#include "storage/base/bytes.h"
+
+namespace flotilla::copy {
+
+using client::Error;
+using client::Result;
+
+// A topic at a source or a sink. With an id, another topic of the same name is never read or written instead.
+struct TopicKey {
+  std::string name;
+  std::string id;  // empty: Kafka reports none
+  auto operator<=>(const TopicKey&) const = default;
+};
+
+// Records with consecutive offsets, as the source stores them. Producer and transaction ids are not copied.
+struct Batch {
+  int64_t base_offset = 0;
+  int32_t record_count = 0;  // at least 1
+  int64_t append_timestamp_ms = 0;
+  bool append_time = false;  // the records' timestamp is `append_timestamp_ms`
+  client::Codec codec = client::Codec::kNone;
+  size_t uncompressed_bytes = 0;  // with a codec
+  uint32_t crc32c = 0;            // of `content`; the sink verifies it
+  Bytes content = {};             // a serialized RecordSet, or one frame of it
+
+  int64_t end_offset() const { return base_offset + record_count; }
+};
+
+// The offsets [first_offset, end_offset), at least one. An offset outside the batches has no committed record at the source.
+struct Chunk {
+  int64_t first_offset = 0;
+  int64_t end_offset = 0;
+  std::vector<Batch> batches = {};  // ascending, and inside the range; may be empty
+};
+
+// The bytes of its batches, and a fixed overhead for each.
+size_t MemoryBytes(const Chunk& chunk);
+
+// The records of `batch` in [first_offset, end_offset), at least one. Opens the batch only if it must be cut. CORRUPT_MESSAGE.
+Result<Batch> SliceBatch(const Batch& batch, int64_t first_offset, int64_t end_offset);
+
+}  // namespace flotilla::copy

@@ -1,0 +1,12 @@
+// Selects topics and groups by name.
+#pragma once
+
+#include <string>
+#include <vector>
+
+namespace flotilla::copy {
+
+// Whether `name` matches one of the shell patterns, such as "orders*". An empty list matches every name.
+bool MatchesAny(const std::vector<std::string>& patterns, const std::string& name);
+
+}  // namespace flotilla::copy

@@ -1,0 +1,53 @@
+// A cluster that holds copies. Every call has a timeout, and fails if any part of it fails. One thread at a time; a Writer may run on
+// another. A backup is written through a Writer alone.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/copy/source.h"
+
+namespace flotilla::copy {
+
+inline TopicKey KeyOf(const v1::Topic& topic) { return {.name = topic.topic().name(), .id = topic.topic().topic_id()}; }
+
+class Sink {
+ public:
+  virtual ~Sink() = default;
+
+  // Its cluster id. UNSUPPORTED, naming `cluster upgrade`, below the feature level of copies: call this first.
+  virtual Result<std::string> ClusterId() = 0;
+  // The topics that match (patterns.h), by name, in every mode.
+  virtual Result<std::vector<v1::Topic>> ListTopics(const std::vector<std::string>& patterns) = 0;
+  // Creates a copy with the name, partitions and settings of `like`. `replication_factor` 0: the cluster's default. TOPIC_EXISTS.
+  virtual Result<v1::Topic> CreateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) = 0;
+  // Adds partitions up to those of `like`, and sets the settings that differ. It removes no partition.
+  virtual Result<v1::Topic> Follow(const v1::Topic& topic, const SourceTopic& like) = 0;
+  // SetTopicMode, if `topic.mode_version` is still current: else VERSION_MISMATCH. Without `info`, Topic.copy is unchanged.
+  virtual Result<v1::Topic> SetMode(const v1::Topic& topic, v1::TopicMode mode, const std::optional<v1::CopyInfo>& info) = 0;
+  // Sends a barrier with `topic.mode_epoch` to every partition. Returns the end offsets, by partition.
+  virtual Result<std::vector<int64_t>> Barrier(const v1::Topic& topic) = 0;
+  // As Source::ListOffsets.
+  virtual Result<std::vector<PartitionOffsets>> ListOffsets(const v1::Topic& topic) = 0;
+  // The append time of the partition's last batch; 0: it has none.
+  virtual Result<int64_t> LastAppendTime(const v1::Topic& topic, int32_t partition) = 0;
+  // Advances the end offset of each partition that ends before its CopyInfo.start_offsets to there, and trims it to there. Idempotent.
+  virtual Error ApplyStartOffsets(const v1::Topic& topic) = 0;
+
+  // Commits with `copies_only`. Topics have the sink's names. CONSUMER_GROUP_ACTIVE, MODE_CHANGED.
+  virtual Error CommitOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) = 0;
+  // Splits the request into calls of the allowed size, and merges the responses. Roles are imported first, and deletions last.
+  virtual Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) = 0;
+  // Returns false, and changes nothing, if the key exists and `overwrite` is false.
+  virtual Result<bool> PutKey(const std::string& key, const std::string& value, bool overwrite) = 0;
+  virtual Result<std::optional<std::string>> GetKey(const std::string& key) = 0;
+
+  // The sink outlives it.
+  virtual std::unique_ptr<Writer> NewWriter() = 0;
+};
+
+}  // namespace flotilla::copy

@@ -1,0 +1,74 @@
+// Where topics are copied from: a Flotilla cluster, a Kafka cluster or a backup. Every call has a timeout. One thread at a time; a Reader
+// may run on another. A call that a source cannot serve fails with UNSUPPORTED.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "client/copy/transfer.h"
+#include "flotilla/v1/coordination.pb.h"
+#include "flotilla/v1/security.pb.h"
+
+namespace flotilla::copy {
+
+// The root of the keys in which mirrors report their status. It is never copied.
+inline constexpr char kMirrorRoot[] = "/flotilla.mirror";
+
+struct SourceTopic {
+  TopicKey key;
+  int32_t partition_count = 0;
+  int32_t replication_factor = 0;
+  // The topic's effective settings under Flotilla's names, including those that it inherits from its cluster.
+  std::map<std::string, std::string> config = {};
+};
+
+struct PartitionOffsets {
+  int64_t log_start_offset = 0;
+  int64_t last_stable_offset = 0;
+  int64_t high_watermark = 0;
+};
+
+struct CommittedOffset {
+  std::string topic;
+  int32_t partition = 0;
+  int64_t offset = 0;
+  std::string metadata = {};
+  bool operator==(const CommittedOffset&) const = default;
+};
+// By group name.
+using GroupOffsets = std::map<std::string, std::vector<CommittedOffset>>;
+
+struct AccessExport {
+  std::string fingerprint;
+  std::vector<v1::ExportedSubject> subjects = {};  // empty if the fingerprint was known
+};
+
+class Source {
+ public:
+  virtual ~Source() = default;
+
+  virtual v1::CopyOriginKind kind() const = 0;
+  // Of a backup: the id of the cluster that it was taken from.
+  virtual Result<std::string> ClusterId() = 0;
+  // The topics that match (patterns.h), by name, without internal topics.
+  virtual Result<std::vector<SourceTopic>> ListTopics(const std::vector<std::string>& patterns) = 0;
+  // By partition, and not older than the call. An error of one partition fails the call.
+  virtual Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) = 0;
+  // By partition: the ReadFrom::read_since_ms of a read that starts now. At least 1 in a compacted topic of a Flotilla cluster, else 0.
+  virtual Result<std::vector<int64_t>> ReadSince(const SourceTopic& topic) = 0;
+  // The committed offsets in `topics` of the groups that match. Pending offsets of transactions are not included.
+  virtual Result<GroupOffsets> ListGroupOffsets(const std::vector<std::string>& group_patterns, const std::vector<TopicKey>& topics) = 0;
+  // One consistent export.
+  virtual Result<AccessExport> ExportAccess(const std::string& known_fingerprint) = 0;
+  // Visits the persistent keys of the key-value store, outside kMirrorRoot. Stops at the first error of `visit`.
+  virtual Error VisitKeys(const std::function<Error(const v1::KeyValue&)>& visit) = 0;
+
+  // The source outlives it.
+  virtual std::unique_ptr<Reader> NewReader() = 0;
+};
+
+}  // namespace flotilla::copy

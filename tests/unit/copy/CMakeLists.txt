@@ -1,0 +1,14 @@
+# The engine, and the clusters that it reads and writes.
+set(engine_tests patterns_test.cc)
+
+# mirror/
+set(mirror_tests)
+
+# backup/
+set(backup_tests)
+
+flotilla_test(
+  copy_test
+  SOURCES ${engine_tests} ${mirror_tests} ${backup_tests}
+  HEADERS message_tests
+  LIBRARIES flotilla_copy flotilla_proto)
