@@ -27,6 +27,7 @@ flotilla_library(
           config_text.cc
           console_command.cc
           consume_command.cc
+          copy_options.cc
           files.cc
           group_commands.cc
           group_consume.cc

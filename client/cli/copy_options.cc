@@ -1,0 +1,59 @@
+#include "client/cli/copy_options.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "client/cli/profiles.h"
+#include "client/cli/text.h"
+
+namespace flotilla::cli {
+namespace {
+
+constexpr int64_t kCopyBarWidth = 20;
+
+client::Result<client::ClientOptions> ProfileClusterOptions(Session& session, const std::string& name, const Profile& profile) {
+  client::ClientOptions options{.brokers = profile.brokers,
+                                .call_timeout = session.timeout(),
+                                .tls = profile.tls,
+                                .api_key = profile.api_key,
+                                .user = profile.user,
+                                .password = profile.password};
+  if (options.user.empty() || !options.password.empty() || !options.api_key.empty()) return options;
+  options.password = session.AskSecret("password of " + options.user + " in the profile " + name + ": ");
+  if (!options.password.empty()) return options;
+  return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever,
+                       "the profile " + name + " has no password for the user " + options.user +
+                           "; type it on a terminal, or store a password or an API key in the profile");
+}
+
+}  // namespace
+
+client::Result<client::ClientOptions> ClusterOptions(Session& session, const std::string& profile_or_addresses) {
+  const client::Result<Profiles> profiles = LoadProfiles(session.config_directory());
+  if (!profiles.ok()) return profiles.error();
+  const client::Result<Profile> profile = profiles->Find(profile_or_addresses);
+  if (profile.ok()) return ProfileClusterOptions(session, profile_or_addresses, *profile);
+  // A bare word is more likely a mistyped profile than a host, and that host must not get the session's credentials.
+  if (profile_or_addresses.find_first_of(":.,") == std::string::npos) {
+    return client::Error(profile.error().code(), profile.error().reason(), client::Retry::kNever,
+                         std::string(profile.error().message()) + "; for a broker, write HOST:PORT");
+  }
+  const auto brokers = client::ParseBrokers({profile_or_addresses});
+  if (!brokers.ok()) return brokers.error();
+  client::ClientOptions options = session.client_options();
+  options.brokers = *brokers;
+  return options;
+}
+
+std::string CopyProgressText(const CopyProgress& progress) {
+  const double done =
+      progress.offsets_total <= 0 ? 1 : static_cast<double>(progress.offsets_done) / static_cast<double>(progress.offsets_total);
+  const auto percent = static_cast<int64_t>(std::clamp(done, 0.0, 1.0) * 100);
+  const auto filled = static_cast<size_t>(percent * kCopyBarWidth / 100);
+  const double seconds = std::chrono::duration<double>(progress.elapsed).count();
+  const auto rate = static_cast<int64_t>(seconds > 0 ? static_cast<double>(progress.bytes) / seconds : 0);
+  return "[" + std::string(filled, '#') + std::string(static_cast<size_t>(kCopyBarWidth) - filled, '.') + "] " + std::to_string(percent) +
+         "% " + ByteText(static_cast<int64_t>(progress.bytes)) + " " + ByteText(rate) + "/s";
+}
+
+}  // namespace flotilla::cli
