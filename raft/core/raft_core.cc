@@ -195,9 +195,9 @@ Result<LogIndex> RaftCore::Propose(std::span<const Proposal> proposals) {
       return refuse(Status(Reason::kLimitExceeded, "an entry of " + std::to_string(proposal.payload.size()) + " bytes; the limit is " +
                                                        std::to_string(limits::kEntryPayloadBytesMax)));
     }
-    if (proposal.record_count > limits::kEntryRecordsMax) {
+    if (proposal.record_count > storage::RecordCountMax(proposal.kind)) {
       return refuse(Status(Reason::kLimitExceeded, "an entry of " + std::to_string(proposal.record_count) + " records; the limit is " +
-                                                       std::to_string(limits::kEntryRecordsMax)));
+                                                       std::to_string(storage::RecordCountMax(proposal.kind))));
     }
   }
   if (proposals.empty()) return refuse(Status(Reason::kInvalidArgument, "no entry to append"));

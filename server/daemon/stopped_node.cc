@@ -18,6 +18,7 @@
 #include "server/partition/codec.h"
 #include "server/partition/compacted_records.h"
 #include "server/partition/partition_machine.h"
+#include "server/partition/topic_mode.h"
 #include "server/partition/transaction_marker.h"
 #include "storage/rocks/stopped_store.h"
 
@@ -162,6 +163,16 @@ void ShowMarkers(const storage::Entry& entry, const Talk& talk) {
   }
 }
 
+void ShowControl(const storage::Entry& entry, const Talk& talk) {
+  if (!partition::IsModeEpochEntry(entry.payload.view())) return ShowMarkers(entry, talk);
+  const Result<uint32_t> epoch = partition::DecodeModeEpoch(entry.payload.view());
+  if (epoch.ok()) {
+    talk.out << "    mode_epoch=" << *epoch << '\n';
+  } else {
+    talk.out << "    " << epoch.status() << '\n';
+  }
+}
+
 void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompressor, const Talk& talk) {
   const bool metadata = entry.header.group == metadata::kMetadataGroup;
   switch (entry.header.kind) {
@@ -176,7 +187,7 @@ void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompres
       return;
     }
     case storage::EntryKind::kData: return metadata ? ShowMetadata(entry, talk) : ShowRecords(entry, decompressor, talk);
-    case storage::EntryKind::kControl: return metadata ? ShowMetadata(entry, talk) : ShowMarkers(entry, talk);
+    case storage::EntryKind::kControl: return metadata ? ShowMetadata(entry, talk) : ShowControl(entry, talk);
     case storage::EntryKind::kGap:
     case storage::EntryKind::kNoop: return;
   }
@@ -184,7 +195,8 @@ void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompres
 
 void ShowEntry(const storage::EntryHeader& header, const Talk& talk) {
   talk.out << header.index << " term=" << header.term << ' ' << storage::EntryKindName(header.kind) << " offset=" << header.base_offset
-           << " records=" << header.record_count << " bytes=" << header.payload_bytes;
+           << (header.kind == storage::EntryKind::kGap ? " skipped=" : " records=") << header.record_count
+           << " bytes=" << header.payload_bytes;
   if (header.max_timestamp_ms != kNoTimestamp) talk.out << " time_ms=" << header.min_timestamp_ms << ".." << header.max_timestamp_ms;
   talk.out << '\n';
 }

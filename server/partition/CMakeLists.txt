@@ -40,6 +40,7 @@ flotilla_library(
     retention.cc
     time_index.cc
     time_search.cc
+    topic_mode.cc
     transaction_index.cc
     transaction_marker.cc
     unapplied_keys.cc

@@ -382,9 +382,10 @@ void FetchPath::Unpark(Row* row, uint64_t number) {
 }
 
 void FetchPath::Advance() {
-  // Only a lost leadership and a trim concern rows that wait for more than there is.
+  // Only a lost leadership, a trim and a gap concern rows that wait for more than there is.
   const bool trimmed = std::exchange(log_start_seen_, context_.machine.log_start()) != context_.machine.log_start();
-  const bool everybody = trimmed || !context_.MayServe().ok();
+  const bool skipped = std::exchange(gaps_seen_, context_.machine.applied_gaps()) != context_.machine.applied_gaps();
+  const bool everybody = trimmed || skipped || !context_.MayServe().ok();
   const Offset stable = context_.machine.last_stable_offset();
   const bool released = std::exchange(last_stable_offset_seen_, stable) != stable;
   std::vector<uint64_t> due;

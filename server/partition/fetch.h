@@ -217,6 +217,7 @@ class FetchPath final : public raft::ReadSink {
   LogIndex places_of_;  // the revision of the segments when they were noted
   Offset log_start_seen_;
   Offset last_stable_offset_seen_;
+  uint64_t gaps_seen_ = 0;
   FetchCounters counters_;
 };
 

@@ -50,7 +50,11 @@ Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor) {
 Result<BatchSelection> SelectBatches(std::span<const storage::Entry> entries, const SelectionRule& rule) {
   BatchSelection selected{.next_offset = rule.from, .next_index = entries.front().index()};
   for (const storage::Entry& entry : entries) {
-    if (entry.header.record_count != 0 && entry.header.end_offset() > rule.from) {
+    if (entry.header.kind == storage::EntryKind::kGap && entry.header.end_offset() > rule.from) {
+      if (entry.header.base_offset >= rule.end) break;
+      selected.skipped_bytes += entry.bytes();
+      selected.next_offset = entry.header.end_offset();
+    } else if (entry.header.record_count != 0 && entry.header.end_offset() > rule.from) {
       if (entry.header.base_offset >= rule.end) break;
       if (!selected.batches.empty() && selected.bytes + entry.payload.size() > rule.bytes_max) break;
       Result<FetchedBatch> batch = FetchedBatchOf(entry);

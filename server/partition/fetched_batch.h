@@ -37,7 +37,7 @@ struct SelectionRule {
 struct BatchSelection {
   std::vector<FetchedBatch> batches = {};
   size_t bytes = 0;
-  size_t skipped_bytes = 0;  // of the entries of aborted batches
+  size_t skipped_bytes = 0;  // of the entries of aborted batches and gaps
   // Where the next read starts.
   Offset next_offset;
   LogIndex next_index;

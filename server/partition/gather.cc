@@ -82,6 +82,11 @@ class Gatherer {
       ++at().position;
       return {};
     }
+    if (entry.header.kind == storage::EntryKind::kGap) {
+      read_bytes_ += entry.bytes();
+      at() = {.next = entry.header.end_offset(), .position = at().position + 1};
+      return {};
+    }
     Result<CompactedBatch> batch = OpenEntry(entry);
     if (!batch.ok()) return batch.status();
     for (const CompactedRun& run : batch->runs) read_bytes_ += run.records.size();

@@ -22,7 +22,10 @@ class GroupHandle {
   GroupId group() const { return group_; }
   // As RaftHost's of the same names; but a replica that has stopped says what Stopped says.
   Result<LogIndex> Propose(const raft::Proposal& proposal, uint64_t token, raft::ProposalSink& sink) {
-    Result<LogIndex> index = host_.Propose(group_, std::span(&proposal, 1), token, sink);
+    return Propose(std::span(&proposal, 1), token, sink);
+  }
+  Result<LogIndex> Propose(std::span<const raft::Proposal> proposals, uint64_t token, raft::ProposalSink& sink) {
+    Result<LogIndex> index = host_.Propose(group_, proposals, token, sink);
     if (!index.ok() && IsFault(index.status())) return Stopped(index.status());
     return index;
   }

@@ -56,7 +56,7 @@ Status PassCompacted(const storage::Entry& entry, const Segment& segment, const 
 }
 
 Status PassNew(const storage::Entry& entry, const FrontRule& rule, LogFront* front) {
-  if (entry.header.record_count == 0) return {};
+  if (!entry.header.has_records()) return {};
   const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
   if (!header.ok()) return header.status();
   FrontRule by_age = rule;

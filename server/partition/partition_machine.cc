@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/partition/topic_mode.h"
 #include "server/partition/transaction_marker.h"
 #include "storage/base/coding.h"
 
@@ -17,6 +18,8 @@ constexpr uint8_t kCheckpointWithKeysVersion = 2;
 constexpr uint8_t kCheckpointWithKeyModeVersion = 3;
 // Precedes the version: the open transactions come first, then a checkpoint of any version.
 constexpr char kOpenTransactionsTag = 'T';
+// Precedes even that: the mode epoch, unless it is 0.
+constexpr char kCheckpointModeEpochTag = 'M';
 constexpr char kCheckpointKey[] = "checkpoint";
 
 Status Corrupt(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; the format is unknown"); }
@@ -51,6 +54,10 @@ Result<Offset> DecodeTrim(std::string_view payload) {
 
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
   std::string out;
+  if (checkpoint.mode_epoch != 0) {
+    out.push_back(kCheckpointModeEpochTag);
+    AppendLittle<uint32_t>(checkpoint.mode_epoch, &out);
+  }
   if (checkpoint.transactions.used()) {
     out.push_back(kOpenTransactionsTag);
     checkpoint.transactions.EncodeTo(&out);
@@ -71,8 +78,12 @@ Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
 }
 
 Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits& limits) {
-  const bool transactional = bytes.starts_with(kOpenTransactionsTag);
-  ByteReader in(bytes.substr(transactional ? 1 : 0));
+  ByteReader in(bytes);
+  const auto take_tag = [&in, bytes](char tag) {
+    return bytes.substr(bytes.size() - in.remaining()).starts_with(tag) && !in.Take(1).empty();
+  };
+  const uint32_t mode_epoch = take_tag(kCheckpointModeEpochTag) ? in.Little<uint32_t>() : 0;
+  const bool transactional = take_tag(kOpenTransactionsTag);
   Result<TransactionIndex> transactions = transactional ? TransactionIndex::Decode(&in) : Result<TransactionIndex>(TransactionIndex());
   if (!transactions.ok()) return transactions.status();
   const auto version = in.Little<uint8_t>();
@@ -101,7 +112,8 @@ Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits
                     .producers = *std::move(producers),
                     .compaction = std::move(compaction),
                     .key_mode = *key_mode,
-                    .transactions = *std::move(transactions)};
+                    .transactions = *std::move(transactions),
+                    .mode_epoch = mode_epoch};
 }
 
 const CompactionState& PartitionMachine::compaction() const {
@@ -135,6 +147,7 @@ void PartitionMachine::StartAt(const storage::LogAnchor& anchor) {
       .applied = applied_, .end_offset = anchor.end_offset, .log_start = anchor.end_offset, .producers = ProducerState(options_.producers)};
   anchor_ = applied_;
   counted_from_ = anchor.end_offset;
+  trailing_gap_ = 0;
   bytes_since_checkpoint_ = 0;
   entries_since_checkpoint_ = 0;
   keys_.Void();
@@ -214,6 +227,7 @@ Status PartitionMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsh
   state_.producers = std::move(checkpoint->producers);
   state_.compaction = std::move(checkpoint->compaction);
   state_.key_mode = checkpoint->key_mode;
+  state_.mode_epoch = checkpoint->mode_epoch;
   if (checkpoint->transactions.used()) {
     state_.transactions.MarkUsed();
     ResetKeyIndex();
@@ -269,8 +283,8 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
   CHECK_EQ(entry.index(), applied_ + 1);
   switch (entry.header.kind) {
     case storage::EntryKind::kNoop:
-    case storage::EntryKind::kGap:
     case storage::EntryKind::kConfiguration: break;
+    case storage::EntryKind::kGap: ApplyGap(entry.header); break;
     case storage::EntryKind::kData: FLOTILLA_RETURN_IF_ERROR(ApplyData(entry)); break;
     case storage::EntryKind::kTrim: {
       const Result<Offset> log_start = DecodeTrim(entry.payload.view());
@@ -288,7 +302,21 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
   return {};
 }
 
+void PartitionMachine::ApplyGap(const storage::EntryHeader& gap) {
+  trailing_gap_ = gap.end_offset() - batches_end();
+  state_.end_offset = gap.end_offset();
+  ++applied_gaps_;
+}
+
+Status PartitionMachine::ApplyModeEpoch(const storage::Entry& entry) {
+  const Result<uint32_t> epoch = DecodeModeEpoch(entry.payload.view());
+  if (!epoch.ok()) return epoch.status();
+  state_.mode_epoch = std::max(state_.mode_epoch, *epoch);
+  return {};
+}
+
 Status PartitionMachine::ApplyControl(const storage::Entry& entry) {
+  if (IsModeEpochEntry(entry.payload.view())) return ApplyModeEpoch(entry);
   if (IsMarkerEntry(entry.payload.view())) return ApplyMarkers(entry);
   if (IsKeyChange(entry.payload.view())) return ApplyKeyChange(entry);
   return IsFoundKeys(entry.payload.view()) ? ApplyFoundKeys(entry) : ApplyCompactionStep(entry);
@@ -381,6 +409,7 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
   const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
   if (!header.ok()) return header.status();
   state_.end_offset = entry.header.end_offset();
+  trailing_gap_ = 0;
   applied_bytes_ += entry.payload.size();
   last_append_ms_ = header->append_timestamp_ms;
   if (header->transaction != TransactionId{}) {

@@ -48,6 +48,8 @@ struct Checkpoint {
   KeyMode key_mode = {};
   // Only its open transactions are encoded.
   TransactionIndex transactions = {};
+  // The newest in the log (topic_mode.h); 0: none.
+  uint32_t mode_epoch = 0;
 };
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint);
 // CORRUPT_MESSAGE.
@@ -74,6 +76,11 @@ class PartitionMachine final : public raft::StateMachine {
   LogIndex applied() const { return applied_; }
   // One past the newest committed record.
   Offset high_watermark() const { return state_.end_offset; }
+  // The high watermark without the gaps after the newest batch, as far as they were applied since the start.
+  Offset batches_end() const { return state_.end_offset - trailing_gap_; }
+  // Gap entries applied since the start.
+  uint64_t applied_gaps() const { return applied_gaps_; }
+  uint32_t mode_epoch() const { return state_.mode_epoch; }
   // The oldest record that may be read.
   Offset log_start() const { return state_.log_start; }
   const ProducerState& producers() const { return state_.producers; }
@@ -131,6 +138,8 @@ class PartitionMachine final : public raft::StateMachine {
   void StartKeyCursor(Offset offset);
   Status ApplyOne(const storage::Entry& entry);
   Status ApplyData(const storage::Entry& entry);
+  void ApplyGap(const storage::EntryHeader& gap);
+  Status ApplyModeEpoch(const storage::Entry& entry);
   Status ApplyCompacted(const storage::Entry& entry);
   Status ApplyControl(const storage::Entry& entry);
   Status ApplyMarkers(const storage::Entry& entry);
@@ -158,6 +167,8 @@ class PartitionMachine final : public raft::StateMachine {
   Checkpoint state_;
   LogIndex anchor_;
   uint64_t applied_bytes_ = 0;
+  uint64_t applied_gaps_ = 0;
+  uint64_t trailing_gap_ = 0;  // offsets
   Offset counted_from_;
   int64_t last_append_ms_ = kNoTimestamp;
   size_t bytes_since_checkpoint_ = 0;

@@ -165,23 +165,51 @@ Status ProducePath::CheckKey(const ProduceCall& call) const {
   return actual == call.key_condition->offset ? Status() : KeyChanged({.expected = call.key_condition->offset, .actual = actual});
 }
 
+Status ProducePath::CheckEndOffset(Offset expected) const {
+  const Offset end = context_.handle.end().end_offset;
+  if (expected == end) return {};
+  return Refuse(Refusal::kOffsetMismatch, "the batch expects to get offset " + std::to_string(expected.value()) + ", and " +
+                                              std::to_string(end.value()) + " is next; read the new records before you retry")
+      .With("expected", expected.value())
+      .With("actual", end.value());
+}
+
+Status ProducePath::CheckCopy(const ProduceCall& call, const CopyAppend& copy) const {
+  const bool conditional = call.expected_next_offset || call.key_condition || call.fence;
+  if (conditional || call.producer != ProducerBatch{} || call.transaction != TransactionId{} || call.acks != Acks::kQuorum) {
+    return Status(Reason::kInvalidArgument, "an append to a copy needs acks QUORUM, and has no producer id, transaction or condition");
+  }
+  FLOTILLA_RETURN_IF_ERROR(ValidateCopyAppend(copy, call.batch.summary.records));
+  FLOTILLA_RETURN_IF_ERROR(CheckAcceptsCopyAppend(context_.config, copy));
+  return copy.barrier ? Status() : CheckEndOffset(copy.expected_end_offset);
+}
+
+uint32_t ProducePath::LogModeEpoch() const {
+  const uint32_t applied = context_.machine.mode_epoch();
+  // Proposals of an earlier term are applied or lost by the time this replica serves again.
+  return proposed_mode_epoch_ > applied && proposed_mode_epoch_in_ == context_.handle.term() ? proposed_mode_epoch_ : applied;
+}
+
 SequenceVerdict ProducePath::Decide(const ProduceCall& call, bool linked, int64_t now_ms) const {
   if (Status status = context_.MayServe(); !status.ok()) return Refused(status);
+  if (Status status = CheckModeIsCurrent(context_.config, LogModeEpoch()); !status.ok()) return Refused(status);
   if (!linked) return Refused(Refuse(Refusal::kOutOfOrder, "the previous batch of the same stream has not arrived; send that one first"));
+  if (call.copy) {
+    const Status status = CheckCopy(call, *call.copy);
+    return status.ok() ? SequenceVerdict() : Refused(status);
+  }
   if (Status status = CheckTransaction(call); !status.ok()) return Refused(status);
   SequenceVerdict verdict;
   if (call.producer.producer_id != 0) verdict = pending_.Judge(context_.machine.producers(), SequenceOf(call));
+  if (verdict.kind == SequenceVerdict::Kind::kDuplicate) return verdict;
+  // Before a sequence error: the batches behind a rejected one are out of order only because of the mode.
+  if (Status status = CheckWritable(context_.config); !status.ok()) return Refused(status);
   if (verdict.kind != SequenceVerdict::Kind::kNew) return verdict;
   if (Status status = call.fence ? call.fence() : Status(); !status.ok()) return Refused(status);
   if (Status status = CheckLimits(call); !status.ok()) return Refused(status);
   if (Status status = CheckTimes(call.batch.summary, now_ms); !status.ok()) return Refused(status);
-  const Offset end = context_.handle.end().end_offset;
-  if (call.expected_next_offset && *call.expected_next_offset != end) {
-    return Refused(Refuse(Refusal::kOffsetMismatch, "the batch expects to get offset " +
-                                                        std::to_string(call.expected_next_offset->value()) + ", and " +
-                                                        std::to_string(end.value()) + " is next; read the new records before you retry")
-                       .With("expected", call.expected_next_offset->value())
-                       .With("actual", end.value()));
+  if (call.expected_next_offset) {
+    if (Status status = CheckEndOffset(*call.expected_next_offset); !status.ok()) return Refused(status);
   }
   if (call.key_condition) {
     if (Status status = CheckKey(call); !status.ok()) return Refused(status);
@@ -248,7 +276,7 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
     return {};
   }
   const Acks acks = call.acks;
-  const Status proposed = Propose(std::move(call), now_ms, number, &waiting->second);
+  const Status proposed = ProposeAccepted(std::move(call), now_ms, waiting);
   if (!proposed.ok()) {
     ++counters_.refused;
     if (IsWithoutLeader(proposed)) chains_.Break(chain);
@@ -258,6 +286,14 @@ Status ProducePath::Produce(ProduceCall call, uint64_t token, ProduceSink& sink)
   }
   AnswerLeaderAcks();
   return {};
+}
+
+Status ProducePath::ProposeAccepted(ProduceCall call, int64_t now_ms, Calls::iterator waiting) {
+  const std::optional<CopyAppend> copy = call.copy;
+  if (copy && copy->barrier) return ProposeModeEpoch(waiting);
+  if (context_.config.mode_epoch > LogModeEpoch()) FLOTILLA_RETURN_IF_ERROR(ProposeModeEpoch(calls_.end()));
+  if (copy) return ProposeCopy(std::move(call), *copy, waiting);
+  return Propose(std::move(call), now_ms, waiting->first, &waiting->second);
 }
 
 Status ProducePath::Propose(ProduceCall call, int64_t now_ms, uint64_t number, Waiting* waiting) {
@@ -286,7 +322,7 @@ Status ProducePath::Propose(ProduceCall call, int64_t now_ms, uint64_t number, W
 
 void ProducePath::OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) {
   const auto joined = joined_proposals_.extract(token);
-  if (!joined) return Settle(token, status, header.base_offset);
+  if (!joined) return Settle(token, status, header.kind == storage::EntryKind::kGap ? header.end_offset() : header.base_offset);
   Offset offset = header.base_offset;
   for (const JoinedBatches::Part& part : joined.mapped()) Settle(part.call, status, std::exchange(offset, offset + part.records));
 }
@@ -297,6 +333,45 @@ void ProducePath::Settle(uint64_t number, const Status& status, Offset base_offs
   if (!status.ok()) return Fail(call, status);
   CHECK_EQ(base_offset, call->second.answer.base_offset);
   Answer(call, call->second.answer);
+}
+
+// --- Copies
+
+Status ProducePath::ProposeCopy(ProduceCall call, const CopyAppend& copy, Calls::iterator waiting) {
+  const uint32_t records = call.batch.summary.records;
+  FLOTILLA_RETURN_IF_ERROR(context_.MayWrite(records == 0 ? Need::kRecords : NeedOf(call.batch, context_.config)));
+  std::vector<raft::Proposal> proposals;
+  if (const auto skipped = static_cast<uint32_t>(copy.base_offset - copy.expected_end_offset); skipped != 0) {
+    proposals.push_back({.kind = storage::EntryKind::kGap, .record_count = skipped});
+  }
+  if (records != 0) proposals.push_back(MakeProposal(std::move(call), copy.timestamp_type, copy.append_timestamp_ms));
+  const Result<LogIndex> first = context_.handle.Propose(proposals, waiting->first, *this);
+  if (!first.ok()) return first.status();
+  waiting->second.index = *first + (proposals.size() - 1);
+  waiting->second.term = context_.machine.leadership().term;
+  waiting->second.answer = {.status = {},
+                            .base_offset = copy.base_offset,
+                            .record_count = records,
+                            .append_timestamp_ms = records == 0 ? 0 : copy.append_timestamp_ms};
+  counters_.appended_batches += records == 0 ? 0 : 1;
+  counters_.appended_records += records;
+  counters_.appended_bytes += proposals.back().payload.size();
+  return {};
+}
+
+Status ProducePath::ProposeModeEpoch(Calls::iterator waiting) {
+  CHECK(joined_.parts().empty());  // they were accepted in an earlier mode, and belong before the entry
+  FLOTILLA_RETURN_IF_ERROR(context_.MayWrite(Need::kMaintenance));
+  const raft::Proposal proposal{.kind = storage::EntryKind::kControl, .payload = EncodeModeEpoch(context_.config.mode_epoch)};
+  const Result<LogIndex> index = context_.handle.Propose(proposal, waiting == calls_.end() ? 0 : waiting->first, *this);
+  if (!index.ok()) return index.status();
+  proposed_mode_epoch_ = context_.config.mode_epoch;
+  proposed_mode_epoch_in_ = context_.handle.term();
+  if (waiting == calls_.end()) return {};
+  waiting->second.index = *index;
+  waiting->second.term = context_.machine.leadership().term;
+  waiting->second.answer.base_offset = context_.handle.end().end_offset;
+  return {};
 }
 
 // --- Transactions
@@ -337,6 +412,7 @@ bool ProducePath::Joins(const ProduceCall& call) const {
   // An entry has one producer, one codec and one transaction, and a condition is about the log as it is now.
   const bool plain = call.producer.producer_id == 0 && call.batch.codec == Codec::kNone && call.transaction == TransactionId{};
   const bool conditional = call.expected_next_offset || call.fence || call.key_condition || context_.config.keeps_keys;
+  if (call.copy || context_.config.mode_epoch != LogModeEpoch()) return false;
   return plain && !conditional && call.acks == Acks::kQuorum && call.batch.records.size() <= limits::kJoinableBytesMax && Busy();
 }
 
@@ -560,7 +636,9 @@ void ProducePath::RefuseSurely(uint64_t number, const Status& refusal) {
   const Refusal kind = RefusalOf(refusal);
   const bool by_log = kind == Refusal::kOutOfOrder || kind == Refusal::kUnknownProducer || kind == Refusal::kOffsetMismatch ||
                       kind == Refusal::kSequenceReused || kind == Refusal::kLockFenced;
-  if (!by_log) return Fail(call, refusal);
+  // The next leader may have a newer mode, or the first attempt of this batch.
+  const bool by_mode = kind == Refusal::kTopicIsCopy || kind == Refusal::kTopicReadOnly;
+  if (!by_log && !by_mode) return Fail(call, refusal);
   call->second.refusal = refusal;
   call->second.term = context_.machine.leadership().term;
   if (const Status asked = context_.handle.ReadIndex(number, *this); !asked.ok()) Fail(call, asked);

@@ -28,6 +28,7 @@
 #include "server/partition/pending_batches.h"
 #include "server/partition/pending_transactions.h"
 #include "server/partition/repeated_batch.h"
+#include "server/partition/topic_mode.h"
 
 namespace flotilla::partition {
 
@@ -43,18 +44,6 @@ struct KeyCondition {
   std::optional<Offset> offset = {};
   // Where the store says that the newest record stands; only the partition fills it in.
   std::optional<KeyPosition> stored = {};
-};
-
-// An append to a copy, or a barrier; flotilla.v1.CopyAppend has the rules. The caller has validated the numbers. A call without records
-// has an empty RecordBuffer and `summary.records` 0. The result's `base_offset` is `base_offset`, or the end offset at a barrier.
-// NO_LEADER: `mode_epoch` is newer than the leader's config. MODE_CHANGED: it is older, or the topic is not a copy. OFFSET_MISMATCH.
-struct CopyAppend {
-  uint32_t mode_epoch = 0;
-  Offset expected_end_offset = {};
-  Offset base_offset = {};  // at most limits::kGapOffsetsMax above `expected_end_offset`
-  int64_t append_timestamp_ms = 0;
-  TimestampType timestamp_type = TimestampType::kCreateTime;
-  bool barrier = false;
 };
 
 struct ProduceCall {
@@ -78,7 +67,7 @@ struct ProduceCall {
   // Acks::kQuorum. TRANSACTIONS_DISABLED; OVERLOADED: too many are open; SEQUENCE_REUSED: the sequence belongs to another transaction.
   TransactionId transaction = {};
   // Needs Acks::kQuorum, and excludes a producer, a transaction and every condition. Absent: TOPIC_IS_COPY or TOPIC_READ_ONLY unless the
-  // topic is writable; a duplicate is recognized first.
+  // topic is writable; a duplicate is recognized first. Present: OFFSET_MISMATCH, and the errors in topic_mode.h.
   std::optional<CopyAppend> copy = {};
 };
 
@@ -164,10 +153,20 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   KeyPosition NewestOfKey(const ProduceCall& call) const;
   // KEY_CHANGED (expected, actual).
   Status CheckKey(const ProduceCall& call) const;
+  // OFFSET_MISMATCH (expected, actual).
+  Status CheckEndOffset(Offset expected) const;
+  Status CheckCopy(const ProduceCall& call, const CopyAppend& copy) const;
+  // The newest mode epoch in the log, applied or proposed.
+  uint32_t LogModeEpoch() const;
   // What to do with the call; the offset of a duplicate.
   // `linked`: the batch is in no chain, or follows its link.
   SequenceVerdict Decide(const ProduceCall& call, bool linked, int64_t now_ms) const;
+  // Proposes an accepted call, after the mode epoch if the log lacks it.
+  Status ProposeAccepted(ProduceCall call, int64_t now_ms, Calls::iterator waiting);
   Status Propose(ProduceCall call, int64_t now_ms, uint64_t number, Waiting* waiting);
+  Status ProposeCopy(ProduceCall call, const CopyAppend& copy, Calls::iterator waiting);
+  // `waiting`: the barrier that is answered when the entry is applied; calls_.end(): none.
+  Status ProposeModeEpoch(Calls::iterator waiting);
   Status ProposeMarkers(std::span<const TransactionMarker> markers, Calls::iterator call);
 
   // Whether the batch waits for others, to share an entry with them.
@@ -212,6 +211,8 @@ class ProducePath final : public raft::ProposalSink, private raft::ReadSink, pri
   Term joined_in_;
   std::map<uint64_t, std::vector<JoinedBatches::Part>> joined_proposals_;  // by token
   Term pending_term_;
+  uint32_t proposed_mode_epoch_ = 0;  // counts only in `proposed_mode_epoch_in_`
+  Term proposed_mode_epoch_in_;
   std::multimap<Offset, uint64_t> duplicates_;             // by the watermark they wait for
   std::deque<std::pair<LogIndex, uint64_t>> leader_acks_;  // waiting for the leader's disk
   raft::Tick deadline_ = raft::kNever;                     // not later than the first of calls_

@@ -22,6 +22,8 @@ constexpr Duration kEvery = seconds(15);
 constexpr Duration kEveryMin = milliseconds(500);
 // Log entries that are sampled between two time index entries. Two rounds are precise enough for a week's retention.
 constexpr uint64_t kSamples = 16;
+// Small, because a batch usually follows a gap at once.
+constexpr size_t kGapSkipReadBytes = 16 * limits::kKiB;
 constexpr int64_t kHourMillis = int64_t{60} * 60 * 1000;
 
 bool IsOldByAppendTime(int64_t appended_ms, int64_t retention_ms, const RetentionTime& now) {
@@ -37,6 +39,21 @@ bool IsOld(const TimeIndexEntry& mark, int64_t retention_ms, const RetentionTime
 // Log order is time order. A record that seems older than its predecessors had a slow clock, unless they had a fast one.
 int64_t AppendedBehind(const TimeIndexEntry& before, int64_t appended_ms, int64_t now_ms) {
   return appended_ms < before.appended_ms && before.appended_ms <= now_ms ? before.appended_ms : appended_ms;
+}
+
+// The entry at `index`. A gap has no append time, so the next batch is returned for it.
+std::optional<storage::Entry> ReadSampledEntry(const storage::LogReader& log, GroupId group, LogIndex index) {
+  Result<std::vector<storage::Entry>> read = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
+  if (!read.ok() || read->empty()) return std::nullopt;
+  if (read->front().header.kind != storage::EntryKind::kGap) return read->front();
+  const Result<storage::LogBounds> bounds = log.Bounds(group);
+  while (bounds.ok() && read->back().index() < bounds->last_index()) {
+    read = log.Read(group, read->back().index() + 1, bounds->last_index() + 1, {.bytes = kGapSkipReadBytes});
+    if (!read.ok() || read->empty()) break;
+    const auto batch = std::find_if(read->begin(), read->end(), [](const storage::Entry& entry) { return entry.header.has_records(); });
+    if (batch != read->end()) return *batch;
+  }
+  return std::nullopt;
 }
 
 }  // namespace
@@ -109,13 +126,14 @@ void Retention::Advance() {
     front_.reset();
     Hurry();
   }
-  if (machine.high_watermark() <= marks_.end().end) return;
+  // A gap expires with the batch after it. So a committed offset in a gap stays in range while there is a record to read.
+  if (machine.batches_end() <= marks_.end().end) return;
   if (marks_.empty()) Hurry();  // the oldest record must be sampled
   const Clock& clock = context_.around.clock;
   // In a compacted partition, a snapshot moves the end past retained records that were never applied here as new records.
   const int64_t newest_ms = machine.has_compaction_state() ? machine.compaction().time_ms() : machine.last_append_ms();
   const int64_t appended_ms = AppendedBehind(marks_.end(), newest_ms, clock.WallMillis());
-  marks_.Reach({machine.high_watermark(), bytes_before_ + machine.applied_bytes(), appended_ms, clock.Now()}, spacing());
+  marks_.Reach({machine.batches_end(), bytes_before_ + machine.applied_bytes(), appended_ms, clock.Now()}, spacing());
 }
 
 TimeIndex::Spacing Retention::spacing() const {
@@ -226,9 +244,9 @@ Retention::EntrySamples Retention::Sample(const storage::LogReader& log, GroupId
   double bytes = 0;
   for (uint64_t i = 0; i < sample_count; ++i) {
     const LogIndex index = first->index + entries * i / sample_count;
-    const auto read = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
-    if (!read.ok() || read->empty() || read->front().header.kind != storage::EntryKind::kData) continue;
-    const storage::Entry& entry = read->front();
+    const std::optional<storage::Entry> read = ReadSampledEntry(log, group, index);
+    if (!read || read->header.kind != storage::EntryKind::kData) continue;
+    const storage::Entry& entry = *read;
     const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
     if (!header.ok()) continue;
     const double own = static_cast<double>(entry.payload.size() * sample_count) / static_cast<double>(entries);

@@ -77,7 +77,7 @@ Result<TimeMatch> SearchUncompacted(const TimeSearch& search, const storage::Log
     for (const storage::Entry& entry : *entries) {
       at = entry.index() + 1;
       if (entry.header.base_offset >= search.to) return TimeMatch();
-      if (entry.header.record_count == 0 || entry.header.max_timestamp_ms < search.timestamp_ms) continue;
+      if (!entry.header.has_records() || entry.header.max_timestamp_ms < search.timestamp_ms) continue;
       const Result<CompactedBatch> batch = OpenEntry(entry);
       if (!batch.ok()) return batch.status();
       if (const TimeMatch match = SearchRun(batch->runs.front(), search.timestamp_ms, from)) return match;

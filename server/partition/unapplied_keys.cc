@@ -31,7 +31,7 @@ bool UnappliedKeys::Read(const Context& context) {
     if (!entries || entries->empty()) return false;
     for (const storage::Entry& entry : *entries) {
       // Compacted records change nothing about which one is the newest.
-      const Result<CompactedBatch> batch = entry.header.record_count == 0 ? Result<CompactedBatch>(CompactedBatch()) : OpenEntry(entry);
+      const Result<CompactedBatch> batch = entry.header.has_records() ? OpenEntry(entry) : Result<CompactedBatch>(CompactedBatch());
       if (!batch.ok() || IsTransactional(*batch)) return false;
       ForEachKeyOf(*batch, [&](const RecordView& record, Offset offset) {
         keys_[std::string(*record.key)] = {.index = entry.index(), .offset = offset, .deleted = !record.has_value};

@@ -13,6 +13,7 @@
 
 #include "storage/base/bytes.h"
 #include "storage/base/ids.h"
+#include "storage/base/limits.h"
 #include "storage/base/status.h"
 
 namespace flotilla::storage {
@@ -28,6 +29,8 @@ enum class EntryKind : uint8_t {
 };
 bool IsEntryKind(uint8_t number);
 const char* EntryKindName(EntryKind kind);
+// The largest record_count of an entry of this kind.
+inline uint32_t RecordCountMax(EntryKind kind) { return kind == EntryKind::kGap ? limits::kGapOffsetsMax : limits::kEntryRecordsMax; }
 
 // A position of the log by which logs are compared (Raft §5.4.1): later term wins, then larger index.
 struct EntryId {
@@ -55,6 +58,8 @@ struct EntryHeader {
 
   EntryId id() const { return {term, index}; }
   Offset end_offset() const { return base_offset + record_count; }
+  // Whether there is a record at each of its offsets, and at least one.
+  bool has_records() const { return kind == EntryKind::kData && record_count != 0; }
   bool operator==(const EntryHeader&) const = default;
 };
 

@@ -44,6 +44,12 @@ Status CheckSizes(const WriteTask& task) {
   return {};
 }
 
+bool IsWellFormedGap(const Entry& gap) {
+  const EntryHeader& header = gap.header;
+  return header.record_count != 0 && gap.payload.empty() && header.min_timestamp_ms == kNoTimestamp &&
+         header.max_timestamp_ms == kNoTimestamp;
+}
+
 // Whether `entry` may follow what ends at `before`.
 Status CheckEntry(GroupId group, const LogAnchor& before, const Entry& entry) {
   const EntryHeader& header = entry.header;
@@ -56,8 +62,8 @@ Status CheckEntry(GroupId group, const LogAnchor& before, const Entry& entry) {
     return TooLarge(group, "the payload of an entry in bytes", entry.payload.size(), limits::kEntryPayloadBytesMax)
         .With("index", header.index.value());
   }
-  if (header.record_count > limits::kEntryRecordsMax) {
-    return TooLarge(group, "the number of records in an entry", header.record_count, limits::kEntryRecordsMax)
+  if (header.record_count > RecordCountMax(header.kind)) {
+    return TooLarge(group, "the number of records in an entry", header.record_count, RecordCountMax(header.kind))
         .With("index", header.index.value());
   }
   if (!IsEntryKind(static_cast<uint8_t>(header.kind))) {
@@ -72,7 +78,10 @@ Status CheckEntry(GroupId group, const LogAnchor& before, const Entry& entry) {
   if (header.base_offset != before.end_offset) {
     return RefuseEntry(header, "has base offset ", header.base_offset, " where the log ends at offset ", before.end_offset);
   }
-  if (header.record_count != 0 && header.kind != EntryKind::kData) {
+  if (header.kind == EntryKind::kGap && !IsWellFormedGap(entry)) {
+    return RefuseEntry(header, "is a gap, which has at least one offset, no payload and no timestamps");
+  }
+  if (header.record_count != 0 && header.kind != EntryKind::kData && header.kind != EntryKind::kGap) {
     return RefuseEntry(header, "is ", EntryKindName(header.kind), " and claims ", header.record_count, " records");
   }
   if (header.running_max_timestamp_ms != std::max(before.running_max_timestamp_ms, header.max_timestamp_ms)) {

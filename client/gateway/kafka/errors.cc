@@ -35,6 +35,8 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"FENCED", KafkaCode::kProducerFenced, ErrorScope::kTransaction},
     {"FENCED", KafkaCode::kInvalidProducerEpoch},
     {"UNKNOWN_PRODUCER", KafkaCode::kUnknownProducerId},
+    {"TOPIC_IS_COPY", KafkaCode::kPolicyViolation},
+    {"TOPIC_READ_ONLY", KafkaCode::kPolicyViolation},
     {"DISK_FULL", KafkaCode::kKafkaStorageError, ErrorScope::kProduce},
     {"DATA_LOSS", KafkaCode::kKafkaStorageError},
     {"REPLICA_FAULTED", KafkaCode::kKafkaStorageError},

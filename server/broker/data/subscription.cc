@@ -20,7 +20,9 @@ constexpr Duration kStartWithin = std::chrono::seconds(3);
 constexpr uint64_t kProof = uint64_t{1} << 32;
 
 ReadEnd::Gaps GapsIn(const metadata::Topic* topic) {
-  return topic != nullptr && metadata::AcceptsTransactions(*topic) ? ReadEnd::Gaps::kCompactionOrAborts : ReadEnd::Gaps::kCompaction;
+  if (topic == nullptr) return ReadEnd::Gaps::kCompaction;
+  // The gaps of a copy count as aborted records: no newer record replaces them.
+  return metadata::AcceptsTransactions(*topic) || topic->mode != nullptr ? ReadEnd::Gaps::kCompactionOrAborts : ReadEnd::Gaps::kCompaction;
 }
 
 }  // namespace
