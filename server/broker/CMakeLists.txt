@@ -90,6 +90,7 @@ flotilla_library(
     locks/lock_handler.cc
     locks/lock_stream.cc
     locks/lock_waits.cc
+    messages/copy_info.cc
     messages/describe.cc
     messages/paging.cc
     replicas/leader_table.cc

@@ -40,6 +40,7 @@ struct ProducePart {
   partition::ProducerBatch producer = {};
   std::optional<Offset> expected_next_offset = {};
   std::optional<partition::KeyCondition> key_condition = {};
+  std::optional<partition::CopyAppend> copy = {};
 };
 // One item of a ProduceRequest: refused as a whole, or split into parts by ascending partition.
 struct ProduceItem {

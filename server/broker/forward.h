@@ -32,6 +32,7 @@ struct ForwardAppend {
   // As in ProduceCommand.
   TransactionId transaction = {};
   bool from_coordinator = false;
+  std::optional<partition::CopyAppend> copy = {};
 };
 struct ForwardFetch {
   partition::StartPosition start;

@@ -51,6 +51,7 @@ flotilla_library(
           request_memory.cc
           deleted_topics.cc
           survivors.cc
+          topic_modes.cc
           topic_rules.cc
           topics.cc
           transactional_topics.cc

@@ -172,6 +172,18 @@ struct MetadataRecovery {
 // Settings by name, as text in the form of the schema (config_schema.h).
 using Configs = std::map<std::string, std::string, std::less<>>;
 
+// Which writes a topic accepts, with the numbers of flotilla.v1.TopicMode.
+enum class TopicMode : uint8_t { kWritable = 1, kReadOnly = 2, kCopy = 3 };
+
+// The fields are those of record::TopicModeChanged.
+struct ModeState {
+  TopicMode mode = TopicMode::kWritable;
+  uint32_t epoch = 0;
+  uint64_t version = 0;
+  std::string copy = {};
+  std::string origin = {};
+};
+
 // A topic that was deleted, and whose records are kept for a while.
 struct Shelved {
   std::string name;  // that it had, and gets again
@@ -191,6 +203,7 @@ struct Topic {
   int64_t created_at_ms = 0;
   std::optional<Shelved> shelved = {};  // nothing: it is in use
   uint32_t key_epoch = 0;               // how often it began or ceased to keep keys
+  Shared<ModeState> mode = {};          // null: it was never set
 };
 
 struct TopicName {

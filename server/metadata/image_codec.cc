@@ -6,6 +6,7 @@
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/replay.h"
+#include "server/metadata/topic_modes.h"
 #include "storage/base/coding.h"
 #include "storage/base/crc32c.h"
 
@@ -212,6 +213,7 @@ void ForEachRecord(const Image& image, Emit emit) {
     emit(RecordOf(*topic));
     if (topic->shelved) emit(RecordOf(*topic, *topic->shelved));
     for (const Shared<Partition>& partition : topic->partitions) emit(RecordOf(*topic, *partition));
+    if (topic->mode != nullptr) emit(RecordOfMode(topic->id, *topic->mode));
     for (const Shared<Partition>& partition : topic->partitions) {
       if (partition->preferred_leader != partition->replicas.front().node) emit(PreferenceOf(*partition));
       const Shared<Survival>* survival = image.survivals.Find(partition->group);

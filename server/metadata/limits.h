@@ -52,6 +52,11 @@ inline constexpr size_t kConfigChangesMax = 100;
 inline constexpr size_t kKafkaConfigsMax = 64;
 inline constexpr size_t kKafkaConfigNameBytesMax = 128;
 inline constexpr size_t kKafkaConfigValueBytesMax = kKiB;
+// A copy's CopyInfo: enough for the offsets of the largest topic and its holes. With its origin it is one record of a snapshot.
+inline constexpr size_t kCopyInfoBytesMax = 252 * kKiB;
+inline constexpr size_t kCopyOriginBytesMax = 2 * kKiB;
+inline constexpr size_t kCopyOriginIdBytesMax = 255;
+inline constexpr size_t kCopyHolesMax = 1000;
 // Changes kept for watchers that are a little behind. One that is further behind gets the whole image.
 inline constexpr size_t kFeedChangesMax = 1024;
 // Decisions proposed and not yet applied: each waits for one sync of a majority, all of them share it.
@@ -60,6 +65,8 @@ inline constexpr size_t kPendingDecisionsMax = 4096;
 // What a record of a partition takes at most, five replicas and all varints at their longest.
 inline constexpr size_t kPartitionRecordBytesMax = 256;
 static_assert(kPartitionsPerTopicMax * kPartitionRecordBytesMax <= kEntryPayloadBytesMax, "the largest topic must fit into one entry");
+static_assert(kCopyInfoBytesMax + kCopyOriginBytesMax + kKiB <= kSnapshotChunkBytes);
+static_assert(3 * kCopyOriginIdBytesMax + kTopicNameBytesMax + 64 <= kCopyOriginBytesMax);
 static_assert(kMetadataVotersMax <= kNodesMax);
 static_assert(2 * kReplicasPerNodeMax <= kGroupsPerNodeMax);
 static_assert(kKafkaConfigsMax * (kKafkaConfigNameBytesMax + kKafkaConfigValueBytesMax) <= kSnapshotChunkBytes / 2,

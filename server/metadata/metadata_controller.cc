@@ -39,6 +39,7 @@ struct DecideRequest {
   Result<Decision> operator()(const CancelBalance& request) const { return DecideBalanceCancellation(request, image, context); }
   Result<Decision> operator()(const SetReplicationFactor& request) const { return DecideReplicationFactor(request, image, context); }
   Result<Decision> operator()(const ChangeAccess& request) const { return DecideAccessChange(request, image, context); }
+  Result<Decision> operator()(const SetTopicMode& request) const { return DecideTopicMode(request, image, context); }
   Result<Decision> operator()(const ResetPartition& request) const { return DecidePartitionReset(request, image, context); }
 };
 

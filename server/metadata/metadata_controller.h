@@ -48,10 +48,10 @@
 
 namespace flotilla::metadata {
 
-using Request =
-    std::variant<Founding, RegisterNode, RaiseFeatureLevel, CreateTopic, DeleteTopic, AddPartitions, ChangeConfig, PreferLeader,
-                 InitProducer, ReserveProducerIds, ChangeNodeMode, RemoveNode, MoveReplica, RebuildReplica, CancelMove, SettleReplicas,
-                 ChooseSurvivor, StartBalance, CancelBalance, SetReplicationFactor, ResetPartition, UndeleteTopic, ChangeAccess>;
+using Request = std::variant<Founding, RegisterNode, RaiseFeatureLevel, CreateTopic, DeleteTopic, AddPartitions, ChangeConfig, PreferLeader,
+                             InitProducer, ReserveProducerIds, ChangeNodeMode, RemoveNode, MoveReplica, RebuildReplica, CancelMove,
+                             SettleReplicas, ChooseSurvivor, StartBalance, CancelBalance, SetReplicationFactor, ResetPartition,
+                             UndeleteTopic, ChangeAccess, SetTopicMode>;
 
 // The one place where a request finds its decider. Pure.
 Result<Decision> Decide(const Request& request, const Image& image, const Context& context);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "server/metadata/topic_modes.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::metadata {
@@ -123,7 +124,9 @@ std::vector<PartitionAction> PlanChange(const Image& before, const Image& after,
   for (const Changed<Topic>& topic : difference.topics) {
     if (topic.before == nullptr || topic.after == nullptr) continue;
     const bool shelved = topic.before->shelved.has_value() != topic.after->shelved.has_value();
-    if (shelved || topic.before->config_version != topic.after->config_version) PlanSettings(*topic.before, *topic.after, self, &plan);
+    const bool mode = ModeStateOf(*topic.before).epoch != ModeStateOf(*topic.after).epoch;
+    const bool settings = topic.before->config_version != topic.after->config_version;
+    if (shelved || mode || settings) PlanSettings(*topic.before, *topic.after, self, &plan);
   }
   return std::move(plan).InOrder();
 }

@@ -76,6 +76,7 @@ Status ImageBuilder::Apply(const Record& record) {
     case Record::kPartitionsAdded: return Add(record.partitions_added());
     case Record::kTopicDeleted: return Add(record.topic_deleted());
     case Record::kReplicationFactorChanged: return Add(record.replication_factor_changed());
+    case Record::kTopicModeChanged: return Add(record.topic_mode_changed());
     case Record::kTopicShelved: return Add(record.topic_shelved());
     case Record::kTopicUnshelved: return Add(record.topic_unshelved());
     case Record::kConfigChanged: return Add(record.config_changed());

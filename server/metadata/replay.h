@@ -49,6 +49,7 @@ class ImageBuilder {
   Status Add(const record::PartitionsAdded& record);
   Status Add(const record::TopicDeleted& record);
   Status Add(const record::ReplicationFactorChanged& record);
+  Status Add(const record::TopicModeChanged& record);
   Status Add(const record::TopicShelved& record);
   Status Add(const record::TopicUnshelved& record);
   Status Add(const record::ConfigChanged& record);

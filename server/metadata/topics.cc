@@ -24,6 +24,7 @@ uint64_t FingerprintOf(const CreateTopic& request) {
   Fingerprint fingerprint("create_topic");
   Add(request.topic, &fingerprint).Add(request.partition_count).Add(request.replication_factor);
   for (const auto& [name, value] : request.configs) fingerprint.Add(name).Add(value);
+  if (request.copy) fingerprint.Add(request.copy->copy);
   return fingerprint.value();
 }
 uint64_t FingerprintOf(const DeleteTopic& request) {
@@ -179,6 +180,11 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
                                              .count = static_cast<uint32_t>(partitions),
                                              .replication_factor = static_cast<uint32_t>(replication_factor)},
                                             image, context, &decision.records));
+  if (request.copy) {
+    Result<Record> mode = RecordOfNewCopy(context.fresh_id, *request.copy, image);
+    if (!mode.ok()) return mode.status();
+    decision.records.push_back(*std::move(mode));
+  }
   return decision;
 }
 

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "server/metadata/decision.h"
+#include "server/metadata/topic_modes.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::metadata {
@@ -28,6 +29,8 @@ struct CreateTopic {
   RequestTag tag = {};
   // In the namespace of the cluster's own topics; not for clients.
   bool system = false;
+  // Present: it is created as a copy. UNSUPPORTED.
+  std::optional<EncodedCopyInfo> copy = {};
 };
 // Outcome::topic. INVALID_ARGUMENT, LIMIT_EXCEEDED (also when living nodes have no room for the replicas),
 // TOPIC_EXISTS, NOT_ENOUGH_NODES, UNKNOWN_CONFIG.

@@ -31,19 +31,6 @@ Status Invalid(std::string field, std::string message) {
   return Status(Reason::kInvalidArgument, std::move(message)).With("field", std::move(field));
 }
 
-Status CheckCount(size_t count, size_t limit, const std::string& what) {
-  if (count <= limit) return {};
-  return Status(Reason::kLimitExceeded, std::to_string(count) + " " + what + "; the limit is " + std::to_string(limit))
-      .With("limit", limit)
-      .With("value", count);
-}
-
-Status CheckName(std::string_view name, const std::string& field) {
-  if (IsValidName(name)) return {};
-  return Invalid(field, Quoted(name) + " cannot be the name of a user or role; use 1 to " + std::to_string(limits::kNameBytesMax) +
-                            " letters, digits, '.', '_', '-' and '@'");
-}
-
 // Nodes that do not support the action must never find it in the metadata log.
 Status CheckImpersonationGrant(const v1::Grant& grant, const Image& image) {
   if (grant.action() != v1::ACTION_IMPERSONATE) return {};
@@ -64,26 +51,6 @@ ChangeAccess Once(const Request& request, decltype(ChangeAccess::decide) decide)
   change.tag.request_id = request.request_id();
   change.fingerprint = metadata::Fingerprint(request.GetTypeName()).Add(request.SerializeAsString()).value();
   return change;
-}
-
-metadata::Record Removal(const std::string& name) {
-  metadata::Record out;
-  out.mutable_subject_removed()->set_name(name);
-  return out;
-}
-
-// A role or "*" exists only while it has content.
-Records RecordsOf(const Image& image, Subject subject) {
-  if (IsUser(subject.name()) || !subject.grants().empty() || !subject.limits().empty()) return {RecordOf(std::move(subject))};
-  return image.subjects.Contains(subject.name()) ? Records{Removal(subject.name())} : Records{};
-}
-
-Result<Records> UnlessLockingOut(const Image& image, Records records) {
-  if (ModeOf(image) != Mode::kOn) return records;
-  metadata::ImageBuilder builder(image, metadata::RecordSource::kLog);
-  for (const metadata::Record& record : records) FLOTILLA_RETURN_IF_ERROR(builder.Apply(record));
-  if (!Administrators(**builder.Finish(image.version)).empty() || Administrators(image).empty()) return records;
-  return Refuse(Refusal::kNoAdministrator, "nobody could administer the cluster after that; make another administrator first");
 }
 
 enum class Whom : uint8_t { kUser, kUserOrEverybody, kAnySubject };
@@ -166,6 +133,51 @@ Status CheckSettings(const v1::AuthSettings& wanted) {
 const google::protobuf::FieldDescriptor* QuotaField(int index) { return v1::Quota::descriptor()->FindFieldByNumber(index + 1); }
 
 }  // namespace
+
+Status CheckCount(size_t count, size_t limit, const std::string& what) {
+  if (count <= limit) return {};
+  return Status(Reason::kLimitExceeded, std::to_string(count) + " " + what + "; the limit is " + std::to_string(limit))
+      .With("limit", limit)
+      .With("value", count);
+}
+
+Status CheckName(std::string_view name, const std::string& field) {
+  if (IsValidName(name)) return {};
+  return Invalid(field, Quoted(name) + " cannot be the name of a user or role; use 1 to " + std::to_string(limits::kNameBytesMax) +
+                            " letters, digits, '.', '_', '-' and '@'");
+}
+
+metadata::Record Removal(const std::string& name) {
+  metadata::Record out;
+  out.mutable_subject_removed()->set_name(name);
+  return out;
+}
+
+Records RecordsOf(const Image& image, Subject subject) {
+  if (IsUser(subject.name()) || !subject.grants().empty() || !subject.limits().empty()) return {RecordOf(std::move(subject))};
+  return image.subjects.Contains(subject.name()) ? Records{Removal(subject.name())} : Records{};
+}
+
+Result<Records> UnlessLockingOut(const Image& image, Records records) {
+  if (ModeOf(image) != Mode::kOn) return records;
+  metadata::ImageBuilder builder(image, metadata::RecordSource::kLog);
+  for (const metadata::Record& record : records) FLOTILLA_RETURN_IF_ERROR(builder.Apply(record));
+  if (!Administrators(**builder.Finish(image.version)).empty() || Administrators(image).empty()) return records;
+  return Refuse(Refusal::kNoAdministrator, "nobody could administer the cluster after that; make another administrator first");
+}
+
+Status ApplyQuota(const v1::Quota& quota, Subject* subject) {
+  subject->mutable_limits()->Resize(kLimits, kNotSet);
+  for (int i = 0; i < kLimits; ++i) {
+    const google::protobuf::FieldDescriptor* field = QuotaField(i);
+    if (!v1::Quota::GetReflection()->HasField(quota, field)) continue;
+    const int64_t value = v1::Quota::GetReflection()->GetInt64(quota, field);
+    if (value < kNotSet) return Invalid(field->name(), field->name() + " is " + std::to_string(value) + "; use a limit, 0 or -1");
+    subject->set_limits(i, value);
+  }
+  if (std::count(subject->limits().begin(), subject->limits().end(), kNotSet) == kLimits) subject->clear_limits();
+  return {};
+}
 
 ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std::string& caller) {
   return Once(request, [wanted = request.settings(), caller](const Image& image, const Context&) -> Result<Records> {
@@ -285,18 +297,7 @@ ChangeAccess ChangeOf(const v1::RemoveGrantsRequest& request) {
 }
 
 ChangeAccess ChangeOf(const v1::SetQuotaRequest& request) {
-  const Edit edit = [quota = request.quota()](const Image&, const Context&, Subject* subject) {
-    subject->mutable_limits()->Resize(kLimits, kNotSet);
-    for (int i = 0; i < kLimits; ++i) {
-      const google::protobuf::FieldDescriptor* field = QuotaField(i);
-      if (!v1::Quota::GetReflection()->HasField(quota, field)) continue;
-      const int64_t value = v1::Quota::GetReflection()->GetInt64(quota, field);
-      if (value < kNotSet) return Invalid(field->name(), field->name() + " is " + std::to_string(value) + "; use a limit, 0 or -1");
-      subject->set_limits(i, value);
-    }
-    if (std::count(subject->limits().begin(), subject->limits().end(), kNotSet) == kLimits) subject->clear_limits();
-    return Status();
-  };
+  const Edit edit = [quota = request.quota()](const Image&, const Context&, Subject* subject) { return ApplyQuota(quota, subject); };
   return Once(request, Editing(request.user(), Whom::kUserOrEverybody, edit));
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "flotilla/v1/security.pb.h"
 #include "server/metadata/access.h"
@@ -36,5 +37,19 @@ Result<SubjectGrant> GrantOf(const v1::Grant& grant);
 v1::Grant DescribeGrant(const SubjectGrant& grant);
 v1::Quota DescribeQuota(const Subject& subject);
 Status NoSuchUser(std::string_view name);
+
+// --- The parts of a change
+
+// LIMIT_EXCEEDED.
+Status CheckCount(size_t count, size_t limit, const std::string& what);
+// INVALID_ARGUMENT: not the name of a user or role.
+Status CheckName(std::string_view name, const std::string& field);
+// Sets the limits that `quota` has. INVALID_ARGUMENT.
+Status ApplyQuota(const v1::Quota& quota, Subject* subject);
+metadata::Record Removal(const std::string& name);
+// Stores the subject: at most one record. A role or "*" exists only while it has content.
+std::vector<metadata::Record> RecordsOf(const metadata::Image& image, Subject subject);
+// Returns `records`. NO_ADMINISTRATOR: they would remove the last administrator.
+Result<std::vector<metadata::Record>> UnlessLockingOut(const metadata::Image& image, std::vector<metadata::Record> records);
 
 }  // namespace flotilla::security

@@ -30,6 +30,14 @@ inline constexpr size_t kPasswordBytesMin = 8;
 inline constexpr size_t kPasswordBytesMax = 1'024;
 // Within what clients of Kafka's SCRAM accept (4,096 to 16,384); a login takes some milliseconds.
 inline constexpr uint32_t kPasswordIterations = 8'192;
+// The credentials that an import accepts. A larger iteration count would make every login of that user slow.
+inline constexpr int32_t kImportedIterationsMin = 4'096;
+inline constexpr int32_t kImportedIterationsMax = 16'384;
+inline constexpr size_t kImportedSaltBytesMax = 64;
+// One import is one entry of the metadata log.
+inline constexpr size_t kImportSubjectsMax = 100;
+inline constexpr size_t kImportBytesMax = flotilla::limits::kMiB;
+inline constexpr size_t kOriginClusterIdBytesMax = 255;
 // Logins queued at a node: a few seconds of work.
 inline constexpr size_t kLoginsWaitingMax = 512;
 // The response to a wrong password is delayed by this long. While the maximum of such responses is pending for one user name and host,

@@ -10,6 +10,7 @@
 
 #include "flotilla/internal/v1/raw.pb.h"
 #include "flotilla/v1/common.pb.h"
+#include "flotilla/v1/security.pb.h"
 #include "server/security/limits.h"
 
 namespace flotilla::security {
@@ -108,6 +109,7 @@ constexpr Rule kRules[] = {
     {"AdminService/UndeleteTopic", kChange, {DeletedTopic(kCreate), DeletedTopic(kRead), Topic(kCreate, "new_name", kIfAny)}},
     {"AdminService/SetReplicationFactor", kChange, {Topic(kAlter)}},
     {"AdminService/AddPartitions", kChange, {Topic(kAlter)}},
+    {"AdminService/SetTopicMode", kChange, {Topic(kAlter)}},
     {"AdminService/ListPartitions", 0, {Topic(kDescribe, "topic", kIfAny)}},
     {"AdminService/TrimPartition", kChange, {Topic(kDelete, "partition.topic")}},
     {"AdminService/MovePartition", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic")}},
@@ -182,6 +184,9 @@ constexpr Rule kRules[] = {
     {"SecurityService/ListQuotas", kUnthrottled, {Cluster(kAdmin)}},
     {"SecurityService/ListAuditEvents", kUnthrottled, {Cluster(kAdmin)}},
     {"SecurityService/GetTopicUsage", 0, {Topic(kDescribe)}},
+    // Its handler audits it, and only if it returns subjects.
+    {"SecurityService/ExportAccess", kSecret | kUnthrottled, {Cluster(kAdmin)}},
+    {"SecurityService/ImportAccess", kChange | kSecret | kUnthrottled, {Cluster(kAdmin)}},
 };
 // NOLINTEND(bugprone-invalid-enum-default-initialization)
 
@@ -196,6 +201,14 @@ std::unique_ptr<Message> Decode(const Rule& rule, std::string_view bytes) {
   if (rule.call == "TransactionService/Commit") descriptor = internal::v1::RawCommitRequest::descriptor();
   std::unique_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()->GetPrototype(descriptor)->New());
   return request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ? std::move(request) : nullptr;
+}
+
+void KeepOnlyNames(v1::ImportAccessRequest* request) {
+  for (v1::ExportedSubject& subject : *request->mutable_subjects()) {
+    std::string name = subject.subject();
+    subject.Clear();
+    subject.set_subject(std::move(name));
+  }
 }
 
 // Gathers the needs of one term.
@@ -293,6 +306,7 @@ RequestText TextOf(const Rule& rule, std::string_view request) {
                    .had_password = password != nullptr && !fields.GetString(*message, password).empty(),
                    .validate_only = validate_only != nullptr && fields.GetBool(*message, validate_only)};
   if (told.had_password) fields.SetString(message.get(), password, "(secret)");
+  if (auto* access = dynamic_cast<v1::ImportAccessRequest*>(message.get())) KeepOnlyNames(access);
   message->DiscardUnknownFields();
   told.text = message->ShortDebugString().substr(0, limits::kAuditDetailBytesMax);  // escaped, so it can be cut anywhere
   return told;

@@ -17,7 +17,7 @@ namespace flotilla::security {
 // Properties of a call.
 enum Trait : uint16_t {
   kOpen = 1U << 0U,         // allowed without authentication
-  kSecret = 1U << 1U,       // the response contains a secret: TLS only
+  kSecret = 1U << 1U,       // the request or the response contains a secret: TLS only
   kIdentity = 1U << 2U,     // requires a user in every auth mode
   kChange = 1U << 3U,       // recorded in the audit log
   kUnthrottled = 1U << 4U,  // never throttled
@@ -64,7 +64,7 @@ Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, s
 
 // A request as the audit log records it.
 struct RequestText {
-  std::string text;  // without a password
+  std::string text;  // without a password or a hash
   bool had_password = false;
   bool validate_only = false;
 };

@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <functional>
+#include <memory>
 #include <utility>
 
 #include "flotilla/internal/v1/access.pb.h"
@@ -10,8 +11,12 @@
 #include "server/broker/access/services.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/paging.h"
+#include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
+#include "server/security/access_transfer.h"
 #include "server/security/changes.h"
 #include "server/security/gate.h"
+#include "server/security/identity.h"
 #include "server/security/limits.h"
 #include "server/security/warnings.h"
 
@@ -39,12 +44,14 @@ class SecurityCalls final : public CallService {
     AtLeader("/flotilla.v1.SecurityService/AddGrants", &SecurityCalls::ChangeWithWarnings<v1::AddGrantsRequest, v1::AddGrantsResponse>);
     AtLeader("/flotilla.v1.SecurityService/RemoveGrants", &SecurityCalls::Change<v1::RemoveGrantsRequest>);
     AtLeader("/flotilla.v1.SecurityService/SetQuota", &SecurityCalls::Change<v1::SetQuotaRequest>);
+    AtLeader("/flotilla.v1.SecurityService/ImportAccess", &SecurityCalls::ImportAccess);
     AtLeader(kResetAdmin, &SecurityCalls::ResetAdmin);
     Here("/flotilla.v1.SecurityService/GetAuth", &SecurityCalls::GetAuth);
     Here("/flotilla.v1.SecurityService/ListUsers", &SecurityCalls::List<v1::ListUsersRequest, v1::ListUsersResponse>);
     Here("/flotilla.v1.SecurityService/ListGrants", &SecurityCalls::List<v1::ListGrantsRequest, v1::ListGrantsResponse>);
     Here("/flotilla.v1.SecurityService/ListQuotas", &SecurityCalls::List<v1::ListQuotasRequest, v1::ListQuotasResponse>);
     Here("/flotilla.v1.SecurityService/CheckAccess", &SecurityCalls::CheckAccess);
+    Here("/flotilla.v1.SecurityService/ExportAccess", &SecurityCalls::ExportAccess);
     if (!context.options.admin_reset.empty()) reset_at_ = 0;
   }
 
@@ -136,6 +143,21 @@ class SecurityCalls final : public CallService {
     Submit(id, security::ChangeOf(request, key.kept), [response](const metadata::Image&) { return response.SerializeAsString(); });
   }
 
+  void ImportAccess(uint64_t id, const v1::ImportAccessRequest& request) {
+    const Result<security::AccessImport> parsed = security::ParseAccessImport(request, context_.options.secrets);
+    if (!parsed.ok()) return member_.board.Fail(id, parsed.status());
+    // The response describes the image that the change was decided on.
+    const auto response = std::make_shared<v1::ImportAccessResponse>();
+    const auto decide = [wanted = *parsed, caller = member_.board.PrincipalOf(id), response](
+                            const metadata::Image& image, const metadata::Context&) -> Result<std::vector<metadata::Record>> {
+      Result<security::ImportPlan> plan = security::PlanAccessImport(wanted, caller, image);
+      if (!plan.ok()) return plan.status();
+      *response = std::move(plan->response);
+      return std::move(plan->records);
+    };
+    Submit(id, {.decide = decide}, [response](const metadata::Image&) { return response->SerializeAsString(); });
+  }
+
   void ResetAdmin(uint64_t id, const internal::v1::AdminReset& reset) {
     security::HashedKey key;
     key.set_key_id(reset.key_id());
@@ -184,10 +206,50 @@ class SecurityCalls final : public CallService {
     member_.board.Answer(id, response);
   }
 
+  // A stale export would restore a revoked key in the other cluster.
+  void ExportAccess(uint64_t id, const v1::ExportAccessRequest& request) {
+    member_.board.SyncMetadata(
+        [this, id, request](const Status& synced) { synced.ok() ? Export(id, request) : member_.board.Fail(id, synced); });
+  }
+
+  void Export(uint64_t id, const v1::ExportAccessRequest& request) {
+    const Caller* caller = member_.board.CallerOf(id);
+    if (caller == nullptr) return;
+    const metadata::Image& image = member_.image();
+    if (const Status level = metadata::CheckLevel("ExportAccess", feature::kAccessExport.level, image); !level.ok()) {
+      return member_.board.Fail(id, level);
+    }
+    if (std::exchange(fingerprint_version_, image.version) != image.version) fingerprint_ = security::AccessFingerprint(image);
+    Result<v1::ExportAccessResponse> response = v1::ExportAccessResponse();
+    if (request.known_fingerprint() != fingerprint_) response = ListPage<v1::ExportAccessRequest, v1::ExportAccessResponse>(id, request);
+    if (!response.ok()) return member_.board.Fail(id, response.status());
+    response->set_fingerprint(fingerprint_);
+    if (!response->subjects().empty()) AuditExport(*caller, *response);
+    member_.board.Answer(id, *response);
+  }
+
+  void AuditExport(const Caller& caller, const v1::ExportAccessResponse& response) {
+    v1::AuditEvent event;
+    event.set_kind(v1::AUDIT_KIND_CHANGE);
+    event.set_user(caller.principal);
+    event.set_address(std::string(security::HostOf(caller.address)));
+    event.set_call("SecurityService/ExportAccess");
+    event.set_detail(std::to_string(response.subjects_size()) + " subjects, " + Quoted(response.subjects(0).subject()) + " to " +
+                     Quoted(response.subjects().rbegin()->subject()));
+    event.set_outcome("OK");
+    context_.gate.audit().Add(std::move(event));
+  }
+
   template <typename Request, typename Response>
   void List(uint64_t id, const Request& request) {
+    const Result<Response> response = ListPage<Request, Response>(id, request);
+    response.ok() ? member_.board.Answer(id, *response) : member_.board.Fail(id, response.status());
+  }
+
+  template <typename Request, typename Response>
+  Result<Response> ListPage(uint64_t id, const Request& request) const {
     const Result<Page> page = PageOf(request.page_size(), request.page_token());
-    if (!page.ok()) return member_.board.Fail(id, page.status());
+    if (!page.ok()) return page.status();
     Response response;
     size_t rows = 0;
     size_t bytes = 0;
@@ -198,7 +260,7 @@ class SecurityCalls final : public CallService {
       response.set_next_page_token(TokenAfter(name));
       return false;
     });
-    member_.board.Answer(id, response);
+    return response;
   }
 
   // The AddRow overloads return false if the subject does not belong in the list.
@@ -239,10 +301,18 @@ class SecurityCalls final : public CallService {
     return true;
   }
 
+  static bool AddRow(uint64_t /*id*/, const v1::ExportAccessRequest& /*request*/, const Subject& subject,
+                     v1::ExportAccessResponse* response) {
+    *response->add_subjects() = security::ExportSubject(subject);
+    return true;
+  }
+
   const AccessContext context_;
   const MemberContext member_;
   size_t deriving_ = 0;  // new passwords whose keys are being derived
   raft::Tick reset_at_ = raft::kNever;
+  std::string fingerprint_;  // of the subjects in the image of `fingerprint_version_`
+  LogIndex fingerprint_version_;
 };
 
 }  // namespace

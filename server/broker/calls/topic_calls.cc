@@ -9,6 +9,7 @@
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
+#include "server/broker/messages/copy_info.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
 #include "server/metadata/compacted_topics.h"
@@ -21,6 +22,8 @@ namespace {
 
 // An answer that waits for leaders leaves so long before the deadline, with what there is.
 constexpr Duration kAnswerMargin = std::chrono::milliseconds(500);
+// A page of topics ends when their CopyInfo takes this much, so that any stub can receive it.
+constexpr size_t kPageCopyInfoBytes = flotilla::limits::kMiB;
 
 v1::ConfigSource SourceOf(metadata::ConfigSource source) {
   switch (source) {
@@ -135,6 +138,9 @@ TopicCalls::TopicCalls(const MemberContext& member, Decisions& decisions, GroupD
   board.Register<v1::AddPartitionsRequest>(
       "/flotilla.v1.AdminService/AddPartitions",
       {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { AddPartitions(id, r); }});
+  board.Register<v1::SetTopicModeRequest>(
+      "/flotilla.v1.AdminService/SetTopicMode",
+      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { SetMode(id, r); }});
   board.Register<v1::UpdateConfigRequest>(
       "/flotilla.v1.AdminService/UpdateConfig",
       {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { UpdateConfig(id, r); }});
@@ -161,6 +167,11 @@ void TopicCalls::Create(uint64_t id, const v1::CreateTopicRequest& request) {
   if (request.has_partition_count()) create.partition_count = request.partition_count();
   if (request.has_replication_factor()) create.replication_factor = request.replication_factor();
   create.configs.insert(request.config().begin(), request.config().end());
+  if (request.has_copy()) {
+    Result<metadata::EncodedCopyInfo> copy = EncodeCopyInfo(request.copy());
+    if (!copy.ok()) return member_.board.Fail(id, copy.status());
+    create.copy = *std::move(copy);
+  }
   if (request.validate_only()) {
     Result<v1::Topic> preview = Preview(create, {});
     if (!preview.ok()) return member_.board.Fail(id, preview.status());
@@ -186,6 +197,31 @@ void TopicCalls::AddPartitions(uint64_t id, const v1::AddPartitionsRequest& requ
     return member_.board.Answer(id, response);
   }
   decisions_.Submit(add, [this, id](const metadata::Answer& answer) { Grow(id, answer, false); });
+}
+
+void TopicCalls::SetMode(uint64_t id, const v1::SetTopicModeRequest& request) {
+  const Result<metadata::TopicSelector> selector = SelectorOf(request.topic());
+  if (!selector.ok()) return member_.board.Fail(id, selector.status());
+  const Result<metadata::TopicMode> mode = TopicModeOf(request.mode());
+  if (!mode.ok()) return member_.board.Fail(id, mode.status());
+  metadata::SetTopicMode change{.topic = *selector, .mode = *mode, .expected_version = request.expected_version(), .tag = TagOf(request)};
+  if (request.has_copy()) {
+    Result<metadata::EncodedCopyInfo> copy = EncodeCopyInfo(request.copy());
+    if (!copy.ok()) return member_.board.Fail(id, copy.status());
+    change.copy = *std::move(copy);
+  }
+  decisions_.Submit(change, [this, id, change](const metadata::Answer& answer) {
+    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+    const Result<metadata::Shared<metadata::Image>> after = ImageForAnswer(change, member_);
+    if (!after.ok()) return member_.board.Fail(id, after.status());
+    const metadata::Topic* topic = (*after)->FindTopic(answer.outcome.topic);
+    if (topic == nullptr)
+      return member_.board.Fail(id, Refuse(Refusal::kTopicNotFound, "the topic was deleted right after it was changed"));
+    v1::SetTopicModeResponse response;
+    *response.mutable_topic() = DescribeTopic(*topic, member_.leaders);
+    response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
+    member_.board.Answer(id, response, answer.version);
+  });
 }
 
 Result<v1::Topic> TopicCalls::Preview(const metadata::Request& request, const Uuid& topic) const {
@@ -366,14 +402,16 @@ void TopicCalls::List(uint64_t id, const v1::ListTopicsRequest& request) {
   const metadata::Image& image = member_.image();
   const std::string& prefix = request.name_prefix();
   const metadata::TopicName from{std::string(metadata::kDefaultNamespace), std::max(page->after, prefix)};
+  size_t copy_bytes = 0;
   image.topic_names.ForEachFrom(from, [&](const metadata::TopicName& name, const Uuid& topic) {
     if (name.topic_namespace != metadata::kDefaultNamespace || name.name.compare(0, prefix.size(), prefix) != 0) return false;
     if (name.name <= page->after || !security::Sees(image, member_.board.PrincipalOf(id), *image.FindTopic(topic))) return true;
-    if (static_cast<size_t>(response.topics_size()) == page->size) {
+    if (static_cast<size_t>(response.topics_size()) == page->size || copy_bytes >= kPageCopyInfoBytes) {
       response.set_next_page_token(TokenAfter(response.topics().rbegin()->topic().name()));
       return false;
     }
     *response.add_topics() = DescribeTopic(*image.FindTopic(topic), member_.leaders);
+    copy_bytes += metadata::ModeStateOf(*image.FindTopic(topic)).copy.size();
     return true;
   });
   if (request.with_stats()) return AnswerWithStats(id, std::move(response));
@@ -405,12 +443,14 @@ void TopicCalls::ListDeleted(uint64_t id, const v1::ListTopicsRequest& request) 
   }
   v1::ListTopicsResponse response;
   std::string last;
+  size_t copy_bytes = 0;
   for (auto at = topics.upper_bound(page->after); at != topics.end(); ++at) {
-    if (static_cast<size_t>(response.topics_size()) == page->size) {
+    if (static_cast<size_t>(response.topics_size()) == page->size || copy_bytes >= kPageCopyInfoBytes) {
       response.set_next_page_token(TokenAfter(last));
       break;
     }
     *response.add_topics() = DescribeTopic(*at->second, member_.leaders);
+    copy_bytes += metadata::ModeStateOf(*at->second).copy.size();
     last = at->first;
   }
   member_.board.Answer(id, response);

@@ -37,6 +37,7 @@ class TopicCalls final : public CallService {
   void Delete(uint64_t id, const v1::DeleteTopicRequest& request);
   void Undelete(uint64_t id, const v1::UndeleteTopicRequest& request);
   void AddPartitions(uint64_t id, const v1::AddPartitionsRequest& request);
+  void SetMode(uint64_t id, const v1::SetTopicModeRequest& request);
   void GetConfig(uint64_t id, const v1::GetConfigRequest& request);
   void UpdateConfig(uint64_t id, const v1::UpdateConfigRequest& request);
 

@@ -85,7 +85,8 @@ void AppendLane::Send(uint64_t number, Item* item) {
                                              .key_condition = call.key_condition,
                                              .fence = call.fence,
                                              .transaction = call.transaction,
-                                             .from_coordinator = call.from_coordinator}};
+                                             .from_coordinator = call.from_coordinator,
+                                             .copy = call.copy}};
   item->tried = true;
   item->state = State::kSent;
   ++sent_;

@@ -50,6 +50,7 @@ struct LaneCall {
   // As in ProduceCommand.
   TransactionId transaction = {};
   bool from_coordinator = false;
+  std::optional<partition::CopyAppend> copy = {};
 };
 
 class AppendLane final : private AttemptSink, private LeaderWaitSink {

@@ -41,6 +41,9 @@ RawItem RawItemOf(const internal::v1::RawProduceItem& item) {
     raw.refusal = Status(Reason::kInvalidArgument, "a batch of a Commit has a producer_id; leave it out, the Commit itself is deduplicated")
                       .With("field", "batch.producer_id");
   }
+  if (item.has_copy()) {
+    raw.refusal = Status(Reason::kInvalidArgument, "an item of a Commit has copy; send it with Produce").With("field", "copy");
+  }
   RefuseUnknownFields(item, Unskippable::kCondition, "ProduceItem", &raw.refusal);
   RefuseUnknownFields(item.batch(), Unskippable::kBatchAttribute, "RecordBatch", &raw.refusal);
   if (item.has_partition()) raw.partition = item.partition();

@@ -85,7 +85,7 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
   row.group = attempt.group;
   const auto* append = std::get_if<ForwardAppend>(&attempt.operation);
   row.append = append != nullptr;
-  row.repeatable = append == nullptr || append->producer.producer_id != 0 || append->from_coordinator;
+  row.repeatable = append == nullptr || append->producer.producer_id != 0 || append->from_coordinator || append->copy.has_value();
   row.markers = std::holds_alternative<ForwardMarkers>(attempt.operation);
   if (row.append) row.begin = around_.time.clock().Now();
   if (attempt.caller != nullptr && !std::holds_alternative<ForwardLocate>(attempt.operation)) {
@@ -150,7 +150,8 @@ void Dispatcher::AppendHere(uint64_t ticket, partition::Partition& partition, At
                                           .key_condition = append.key_condition,
                                           .fence = std::move(fence),
                                           .deadline = attempt.deadline,
-                                          .transaction = append.transaction},
+                                          .transaction = append.transaction,
+                                          .copy = append.copy},
                                          ticket, *this);
   if (!taken.ok()) Answer(ticket, {.status = taken});
 }

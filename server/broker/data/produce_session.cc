@@ -82,7 +82,8 @@ void ProduceSessionImpl::Submit(ProduceCommand command, const Caller& caller, ui
                    .require_leader = caller.require_leader,
                    .alone = command.alone && command.items.size() == 1,
                    .transaction = command.transaction,
-                   .from_coordinator = command.from_coordinator});
+                   .from_coordinator = command.from_coordinator,
+                   .copy = part.copy});
     }
   }
   const auto found = requests_.find(number);

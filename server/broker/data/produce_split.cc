@@ -14,6 +14,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/topic_modes.h"
 #include "server/metadata/topic_rules.h"
 #include "server/metadata/transactional_topics.h"
 #include "server/partition/record_walk.h"
@@ -83,6 +84,16 @@ Status CheckNumbers(const RawItem& item) {
   return {};
 }
 
+Status CheckItemPartition(int32_t partition, const metadata::Topic& topic) {
+  const auto there = static_cast<int64_t>(topic.partitions.size());
+  if (partition >= 0 && partition < there) return {};
+  return Refuse(Refusal::kPartitionNotFound, "topic " + Quoted(topic.name) + " has no partition " + std::to_string(partition) +
+                                                 "; it has 0 to " + std::to_string(there - 1))
+      .With("topic", topic.name)
+      .With("partition", std::to_string(partition))
+      .With("partition_count", static_cast<uint64_t>(there));
+}
+
 Status CheckWrappingSequence(const RawItem& item, const metadata::Image& image) {
   const RawBatch& batch = *item.batch;
   if (!batch.sequence_wraps) return {};
@@ -105,6 +116,13 @@ Result<partition::Codec> CodecOfContent(const RawBatch& batch) {
   if ((*codec != partition::Codec::kNone) == batch.compressed) return codec;
   return Refuse(Refusal::kCorruptRecords, batch.compressed ? "compressed_records with codec NONE; use `records`"
                                                            : "`records` with a codec; use compressed_records, or codec NONE");
+}
+
+partition::BatchClaims ClaimsOf(const RawBatch& batch, partition::Codec codec) {
+  return {.codec = codec,
+          .crc32c = batch.crc32c,
+          .record_count = static_cast<uint32_t>(batch.record_count),
+          .uncompressed_bytes = static_cast<uint32_t>(batch.uncompressed_bytes)};
 }
 
 partition::ProducerBatch ProducerOf(const RawItem& item) {
@@ -199,6 +217,42 @@ Status CheckKeyCondition(const RawItem& item, uint32_t records, const metadata::
   return item.partition ? Status() : metadata::CheckKeyDeterminesPartition(topic);
 }
 
+// --- Copies
+
+Result<partition::CopyAppend> CopyAppendOf(const RawCopyAppend& raw) {
+  if (raw.mode_epoch < 0) return Negative("copy.mode_epoch", raw.mode_epoch);
+  if (raw.expected_end_offset < 0) return Negative("copy.expected_end_offset", raw.expected_end_offset);
+  if (raw.base_offset < 0) return Negative("copy.base_offset", raw.base_offset);
+  if (!v1::TimestampType_IsValid(raw.timestamp_type)) {
+    return Invalid("copy.timestamp_type",
+                   "timestamp type " + std::to_string(raw.timestamp_type) + " is not known; use CREATE_TIME or APPEND_TIME");
+  }
+  const bool append_time = raw.timestamp_type == static_cast<int32_t>(partition::TimestampType::kAppendTime);
+  return partition::CopyAppend{
+      .mode_epoch = static_cast<uint32_t>(raw.mode_epoch),
+      .expected_end_offset = Offset{static_cast<uint64_t>(raw.expected_end_offset)},
+      .base_offset = Offset{static_cast<uint64_t>(raw.base_offset)},
+      .append_timestamp_ms = raw.append_timestamp_ms,
+      .timestamp_type = append_time ? partition::TimestampType::kAppendTime : partition::TimestampType::kCreateTime,
+      .barrier = raw.barrier};
+}
+
+// The records are validated, and otherwise stay as they are.
+Result<PreparedBatch> PrepareCopiedBatch(RawItem item, partition::Decompressor& decompressor) {
+  if (item.expected_next_offset || item.expected_key_offset || item.expected_key_absent) {
+    return Invalid("copy", "an append to a copy has another condition; leave it out");
+  }
+  if (!item.batch) return partition::EmptyBatch();
+  RawBatch& batch = *item.batch;
+  if (!batch.content) return Invalid("batch.records", "a batch without records; send at least one, or no batch");
+  if (batch.producer_id != 0) return Invalid("batch.producer_id", "an append to a copy has a producer_id; leave it out");
+  FLOTILLA_RETURN_IF_ERROR(CheckNumbers(item));
+  const Result<partition::Codec> codec = CodecOfContent(batch);
+  if (!codec.ok()) return codec.status();
+  const partition::BatchClaims claims = ClaimsOf(batch, *codec);
+  return partition::PrepareBatch(*std::move(batch.content), claims, decompressor);
+}
+
 }  // namespace
 
 bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image) {
@@ -206,8 +260,11 @@ bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image
   if (!topic.ok()) return RefusalOf(topic.status()) == Refusal::kTopicNotFound;
   if (request.transaction_id != 0 && !metadata::AcceptsTransactions(**topic)) return true;
   const auto there = static_cast<int64_t>((*topic)->partitions.size());
-  return request.partition_count > there || std::any_of(request.items.begin(), request.items.end(),
-                                                        [there](const RawItem& item) { return item.partition.value_or(0) >= there; });
+  const int64_t mode_epoch = metadata::ModeStateOf(**topic).epoch;
+  const auto is_ahead = [there, mode_epoch](const RawItem& item) {
+    return item.partition.value_or(0) >= there || (item.copy && item.copy->mode_epoch > mode_epoch);
+  };
+  return request.partition_count > there || std::any_of(request.items.begin(), request.items.end(), is_ahead);
 }
 
 struct ProduceSplitter::Target {
@@ -216,6 +273,7 @@ struct ProduceSplitter::Target {
   int32_t spread_over;
   bool spread_was_said;
   Compression compression;
+  bool allows_copy;  // the request has acks QUORUM, no fence and no transaction
 };
 
 Result<ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata::Image& image) {
@@ -234,7 +292,8 @@ Result<ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata
                       .topic = **topic,
                       .spread_over = *spread,
                       .spread_was_said = request.partition_count != 0,
-                      .compression = CompressionOf(**topic, image)};
+                      .compression = CompressionOf(**topic, image),
+                      .allows_copy = *acks == partition::Acks::kQuorum && !request.fence && request.transaction_id == 0};
   ProduceCommand command;
   command.topic.set_name(target.topic.name);
   command.topic.set_topic_namespace(target.topic.topic_namespace);
@@ -257,7 +316,7 @@ ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
     split.refusal = parts.status();
   }
   for (ProducePart& part : split.parts) {
-    if (part.batch.records.size() > target.compression.batch_bytes_max) continue;
+    if (part.copy || part.batch.records.size() > target.compression.batch_bytes_max) continue;
     // The leader looks into these before it takes them: for the condition, and because deletions may use a full disk's reserve.
     if (part.key_condition || (metadata::IsCompacted(target.topic) && partition::OnlyDeletes(part.batch.records.view()))) continue;
     part.batch = partition::CompressBatch(std::move(part.batch), target.compression.codec, compressor_);
@@ -267,17 +326,11 @@ ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
 
 Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Target& target) {
   if (!item.refusal.ok()) return item.refusal;
+  if (const std::optional<RawCopyAppend> copy = item.copy) return CopyParts(std::move(item), *copy, target);
   if (!item.batch || !item.batch->content) return Invalid("batch.records", "an item without records; send at least one");
   FLOTILLA_RETURN_IF_ERROR(CheckNumbers(item));
   FLOTILLA_RETURN_IF_ERROR(CheckWrappingSequence(item, target.image));
-  const auto there = static_cast<int64_t>(target.topic.partitions.size());
-  if (item.partition && (*item.partition < 0 || *item.partition >= there)) {
-    return Refuse(Refusal::kPartitionNotFound, "topic " + Quoted(target.topic.name) + " has no partition " +
-                                                   std::to_string(*item.partition) + "; it has 0 to " + std::to_string(there - 1))
-        .With("topic", target.topic.name)
-        .With("partition", std::to_string(*item.partition))
-        .With("partition_count", static_cast<uint64_t>(there));
-  }
+  if (item.partition) FLOTILLA_RETURN_IF_ERROR(CheckItemPartition(*item.partition, target.topic));
   const Result<partition::Codec> codec = CodecOfContent(*item.batch);
   if (!codec.ok()) return codec.status();
   if (!item.partition && *codec != partition::Codec::kNone) {
@@ -289,10 +342,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
                    "partition_count is missing; with a producer id and without a partition every retry must be partitioned the same way, "
                    "so send the number from InitProducer");
   }
-  const partition::BatchClaims claims{.codec = *codec,
-                                      .crc32c = item.batch->crc32c,
-                                      .record_count = static_cast<uint32_t>(item.batch->record_count),
-                                      .uncompressed_bytes = static_cast<uint32_t>(item.batch->uncompressed_bytes)};
+  const partition::BatchClaims claims = ClaimsOf(*item.batch, *codec);
   Result<PreparedBatch> batch = partition::PrepareBatch(*std::move(item.batch->content), claims, decompressor_);
   if (!batch.ok()) return batch.status();
   const std::optional<partition::KeyCondition> condition = KeyConditionOf(item);
@@ -319,6 +369,25 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
   if (item.expected_next_offset) {
     parts[0].expected_next_offset = Offset{static_cast<uint64_t>(*item.expected_next_offset)};
   }
+  return parts;
+}
+
+Result<std::vector<ProducePart>> ProduceSplitter::CopyParts(RawItem item, const RawCopyAppend& raw, const Target& target) {
+  FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("an append to a copy", feature::kCopies.level, target.image));
+  if (!target.allows_copy) return Invalid("copy", "an append to a copy needs acks QUORUM, and has no fence and no transaction");
+  if (!item.partition) return Invalid("partition", "copy without a partition; offsets are per partition, so set the partition");
+  const int32_t number = *item.partition;
+  FLOTILLA_RETURN_IF_ERROR(CheckItemPartition(number, target.topic));
+  const Result<partition::CopyAppend> copy = CopyAppendOf(raw);
+  if (!copy.ok()) return copy.status();
+  Result<PreparedBatch> batch = PrepareCopiedBatch(std::move(item), decompressor_);
+  if (!batch.ok()) return batch.status();
+  FLOTILLA_RETURN_IF_ERROR(partition::ValidateCopyAppend(*copy, batch->summary.records));
+  // The image is current if the append's epoch is newer (NamesWhatIsNotThere), so no leader should wait for that epoch.
+  const uint32_t mode_epoch = metadata::ModeStateOf(target.topic).epoch;
+  if (copy->mode_epoch != mode_epoch) return partition::ModeEpochMismatch(*copy, mode_epoch);
+  std::vector<ProducePart> parts;
+  parts.push_back({.partition = static_cast<uint32_t>(number), .batch = *std::move(batch), .copy = *copy});
   return parts;
 }
 

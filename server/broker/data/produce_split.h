@@ -18,8 +18,8 @@
 
 namespace flotilla::broker {
 
-// Whether the request names what is not in the image: a topic, partitions of it, or its setting `transactions`. They may have been
-// created through another node a moment ago; an image that is newer may have them.
+// Whether the request names what is not in the image: a topic, partitions of it, a mode epoch, or its setting `transactions`. They
+// may have been created through another node a moment ago; an image that is newer may have them.
 bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image);
 
 // Keeps the working memory of the codecs: one per thread.
@@ -37,6 +37,7 @@ class ProduceSplitter {
 
   ProduceItem SplitItem(RawItem item, const Target& target);
   Result<std::vector<ProducePart>> Parts(RawItem item, const Target& target);
+  Result<std::vector<ProducePart>> CopyParts(RawItem item, const RawCopyAppend& raw, const Target& target);
   Result<std::vector<ProducePart>> ByKey(const RawItem& item, partition::PreparedBatch batch, const Target& target);
 
   partition::Decompressor decompressor_;

@@ -27,6 +27,16 @@ struct RawBatch {
   bool compressed = false;
 };
 
+// A CopyAppend.
+struct RawCopyAppend {
+  int32_t mode_epoch = 0;
+  int64_t expected_end_offset = 0;
+  int64_t base_offset = 0;
+  int64_t append_timestamp_ms = 0;
+  int32_t timestamp_type = 0;
+  bool barrier = false;
+};
+
 struct RawItem {
   // OK, or why it cannot be taken although the request can be read: CORRUPT_RECORDS for records given twice, UNSUPPORTED for a
   // condition or an attribute of the batch that is not known.
@@ -36,6 +46,7 @@ struct RawItem {
   std::optional<int64_t> expected_next_offset;
   std::optional<int64_t> expected_key_offset;
   bool expected_key_absent = false;
+  std::optional<RawCopyAppend> copy;
 };
 
 // A TopicRef.

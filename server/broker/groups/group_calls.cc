@@ -76,6 +76,7 @@ uint32_t LevelOfHeartbeat(const v1::HeartbeatRequest& request) {
 uint32_t LevelOfLeave(const v1::LeaveGroupRequest& request) { return KafkaLevelIf(!request.members().empty()); }
 
 uint32_t LevelOfCommit(const v1::CommitOffsetsRequest& request) {
+  if (request.copies_only()) return feature::kCopies.level;
   if (request.transaction_id() != 0) return feature::kTransactions.level;
   const auto has_metadata = [](const v1::GroupOffset& offset) { return !offset.metadata().empty(); };
   const bool with_metadata = std::any_of(request.offsets().begin(), request.offsets().end(), has_metadata);

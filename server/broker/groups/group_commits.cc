@@ -6,6 +6,7 @@
 #include "server/coordinator/groups/classic_group.h"
 #include "server/coordinator/groups/consumer_group.h"
 #include "server/coordinator/groups/group_errors.h"
+#include "server/metadata/topic_modes.h"
 
 namespace flotilla::broker {
 namespace {
@@ -34,11 +35,25 @@ Status Fenced(const v1::CommitOffsetsRequest& request, const groups::PartitionId
       .With("partition", partition.partition);
 }
 
+Status CheckAllAreCopies(const std::map<groups::PartitionId, groups::OffsetCommit>& offsets, const metadata::Image& image) {
+  for (const auto& [partition, commit] : offsets) {
+    const metadata::Topic* topic = TopicInUse(image, partition.topic);
+    if (topic != nullptr && metadata::ModeStateOf(*topic).mode == metadata::TopicMode::kCopy) continue;
+    const std::string name = topic == nullptr ? partition.topic.ToString() : topic->name;
+    return Refuse(Refusal::kModeChanged, "topic " + Quoted(name) + " is not a copy, so nothing was committed; describe the topic again")
+        .With("topic", name);
+  }
+  return {};
+}
+
 }  // namespace
 
 void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
-  const Status valid = CheckCommit(request);
-  valid.ok() ? ResolveCommit(id, request, false) : member_.board.Fail(id, valid);
+  if (const Status valid = CheckCommit(request); !valid.ok()) return member_.board.Fail(id, valid);
+  if (!request.copies_only()) return ResolveCommit(id, request, false);
+  // Stale metadata would take a promoted topic for a copy.
+  member_.board.SyncMetadata(
+      [this, id, request](const Status& synced) { synced.ok() ? ResolveCommit(id, request, true) : member_.board.Fail(id, synced); });
 }
 
 void GroupCalls::ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced) {
@@ -72,6 +87,9 @@ void GroupCalls::EnlistAndCommit(uint64_t id, const v1::CommitOffsetsRequest& re
 
 void GroupCalls::FenceAndCommit(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
                                 Coordinator& coordinator) {
+  if (request.copies_only()) {
+    if (const Status status = CheckAllAreCopies(offsets, member_.image()); !status.ok()) return member_.board.Fail(id, status);
+  }
   if (request.has_generation()) return CommitWithGeneration(id, request, offsets, coordinator);
   if (IsFencedByEpoch(request)) return CommitWithEpochs(id, request, offsets, coordinator);
   if (request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <string>
 
+#include "server/broker/messages/copy_info.h"
 #include "server/errors/refusal.h"
 
 namespace flotilla::broker {
@@ -55,6 +56,7 @@ v1::Topic DescribeTopic(const metadata::Topic& topic, const LeaderTable& leaders
     // No election was ever won: it is not in use yet. Later a partition can be leaderless, and the topic is ready.
     if (leaders.Of(partition->group).epoch.value() == 0) described.set_state(v1::TOPIC_STATE_CREATING);
   }
+  if (topic.mode != nullptr) DescribeTopicMode(*topic.mode, &described);
   if (topic.shelved) {
     described.mutable_topic()->set_name(topic.shelved->name);
     described.mutable_topic()->set_topic_namespace(std::string(metadata::kDefaultNamespace));

@@ -9,6 +9,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/topic_modes.h"
 #include "server/metadata/transactional_topics.h"
 
 namespace flotilla::broker {
@@ -60,6 +61,8 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.tombstone_retention_ms = number("tombstone_retention_ms");
   config.transactions = metadata::AcceptsTransactions(topic);
   config.shelved = topic.shelved.has_value();
+  config.mode = static_cast<partition::TopicMode>(metadata::ModeStateOf(topic).mode);
+  config.mode_epoch = metadata::ModeStateOf(topic).epoch;
   if (topic.topic_namespace == metadata::kSystemNamespace && topic.name == metadata::kAuditTopic) {
     config.retention_ms = number("retention_ms");
     return config;  // not vital: strangers could fill a disk's reserve with their refusals

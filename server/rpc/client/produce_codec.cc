@@ -143,6 +143,20 @@ void ReadFence(MessageReader& in, broker::Fence* fence) {
   }
 }
 
+void ReadCopyAppend(MessageReader& in, broker::RawCopyAppend* copy) {
+  while (in.Next()) {
+    switch (in.field()) {
+      case 1: copy->mode_epoch = in.Int32(); break;
+      case 2: copy->expected_end_offset = in.Int64(); break;
+      case 3: copy->base_offset = in.Int64(); break;
+      case 4: copy->append_timestamp_ms = in.Int64(); break;
+      case 5: copy->timestamp_type = in.Int32(); break;
+      case 6: copy->barrier = in.Int64() != 0; break;
+      default: in.Skip();
+    }
+  }
+}
+
 struct BatchTarget {
   RawBatch* batch;
   Status* refusal;
@@ -194,6 +208,7 @@ void ReadItem(MessageReader& in, RawItem* item) {
       case 3: item->expected_next_offset = in.Int64(); break;
       case 32: item->expected_key_offset = in.Int64(); break;
       case 33: item->expected_key_absent = in.Int64() != 0; break;
+      case 40: in.Message(item->copy ? &*item->copy : &item->copy.emplace(), ReadCopyAppend); break;
       default: RefuseUnknown(Unskippable::kCondition, in.field(), "ProduceItem", &item->refusal); in.Skip();
     }
   }

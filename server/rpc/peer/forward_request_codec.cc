@@ -154,8 +154,35 @@ void ReadFields(WireReader& in, IncomingBatch* batch) {
 // --- Operations
 
 template <typename Out>
+void PutFields(Out& out, const partition::CopyAppend& copy) {
+  out.Varint(1, copy.mode_epoch);
+  out.Varint(2, copy.expected_end_offset.value());
+  out.Varint(3, copy.base_offset.value());
+  out.Varint(4, static_cast<uint64_t>(copy.append_timestamp_ms));
+  out.Varint(5, static_cast<uint64_t>(copy.timestamp_type));
+  out.Varint(6, copy.barrier ? 1 : 0);
+}
+void ReadFields(WireReader& in, partition::CopyAppend* copy) {
+  uint64_t type = 0;
+  while (in.Next()) {
+    switch (in.field()) {
+      case 1: copy->mode_epoch = in.Varint32(); break;
+      case 2: copy->expected_end_offset = Offset{in.Varint()}; break;
+      case 3: copy->base_offset = Offset{in.Varint()}; break;
+      case 4: copy->append_timestamp_ms = in.Signed(); break;
+      case 5: type = in.Varint(); break;
+      case 6: copy->barrier = in.Bool(); break;
+      default: in.Skip();
+    }
+  }
+  if (type > static_cast<uint64_t>(partition::TimestampType::kAppendTime))
+    return in.Fail("the unknown timestamp type " + std::to_string(type));
+  if (type != 0) copy->timestamp_type = static_cast<partition::TimestampType>(type);
+}
+
+template <typename Out>
 void PutFields(Out& out, const ForwardAppend& append) {
-  PutMessage(out, 1, OutgoingBatch{append});
+  if (!append.copy || append.batch.summary.records != 0) PutMessage(out, 1, OutgoingBatch{append});
   out.Varint(2, static_cast<uint64_t>(append.acks) + 1);
   if (append.expected_next_offset) out.AlwaysVarint(3, append.expected_next_offset->value());
   if (append.after) out.AlwaysVarint(4, *append.after);
@@ -169,6 +196,7 @@ void PutFields(Out& out, const ForwardAppend& append) {
   }
   out.Fixed64(34, append.transaction.value());
   out.Varint(35, append.from_coordinator ? 1 : 0);
+  if (append.copy) PutMessage(out, 40, *append.copy);
 }
 struct IncomingAppend {
   Status refusal;
@@ -181,6 +209,7 @@ struct IncomingAppend {
   std::optional<broker::Fence> fence;
   TransactionId transaction;
   bool from_coordinator = false;
+  std::optional<partition::CopyAppend> copy;
 };
 Acks ReadAcks(WireReader& in) {
   const uint64_t number = in.Varint();
@@ -205,6 +234,7 @@ void ReadFields(WireReader& in, IncomingAppend* append) {
       case 33: fence().token = static_cast<int64_t>(in.Varint()); break;
       case 34: append->transaction = TransactionId{in.Fixed64()}; break;
       case 35: append->from_coordinator = in.Bool(); break;
+      case 40: ReadMessage(in, &append->copy.emplace()); break;
       default: RefuseUnknown(Unskippable::kCondition, in.field(), "ForwardedAppend", &append->refusal); in.Skip();
     }
   }
@@ -350,8 +380,11 @@ Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& de
   const Result<Codec> codec = append.batch.codec == 0 ? Codec::kNone : partition::CodecOf(append.batch.codec);
   if (!codec.ok()) return codec.status();
   append.batch.claims.codec = *codec;
+  const bool without_batch = append.copy && !append.batch.records;
   if (!append.batch.records) append.batch.records.emplace(0);
-  Result<partition::PreparedBatch> batch = partition::PrepareBatch(*std::move(append.batch.records), append.batch.claims, decompressor);
+  Result<partition::PreparedBatch> batch =
+      without_batch ? partition::EmptyBatch()
+                    : partition::PrepareBatch(*std::move(append.batch.records), append.batch.claims, decompressor);
   if (!batch.ok()) return batch.status();
   return ForwardAppend{.batch = *std::move(batch),
                        .producer = append.batch.producer,
@@ -362,7 +395,8 @@ Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& de
                        .key_condition = append.key_condition,
                        .fence = append.fence,
                        .transaction = append.transaction,
-                       .from_coordinator = append.from_coordinator};
+                       .from_coordinator = append.from_coordinator,
+                       .copy = append.copy};
 }
 
 // What the parts of an operation become; those that need no checking are what they were read as.

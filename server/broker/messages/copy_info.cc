@@ -1,0 +1,79 @@
+#include "server/broker/messages/copy_info.h"
+
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+
+#include <string>
+
+#include "server/metadata/limits.h"
+#include "server/partition/config.h"
+
+namespace flotilla::broker {
+namespace {
+
+static_assert(static_cast<int>(metadata::TopicMode::kReadOnly) == v1::TOPIC_MODE_READ_ONLY &&
+              static_cast<int>(metadata::TopicMode::kCopy) == v1::TOPIC_MODE_COPY &&
+              static_cast<int>(partition::TopicMode::kReadOnly) == v1::TOPIC_MODE_READ_ONLY &&
+              static_cast<int>(partition::TopicMode::kCopy) == v1::TOPIC_MODE_COPY);
+
+Status InvalidCopyInfo(const std::string& field, const std::string& problem) {
+  return Status(Reason::kInvalidArgument, field + " " + problem).With("field", field);
+}
+
+Status CheckOriginText(const std::string& field, const std::string& text, size_t bytes_min, size_t bytes_max) {
+  if (bytes_min <= text.size() && text.size() <= bytes_max) return {};
+  return InvalidCopyInfo("copy.origin." + field, "has " + std::to_string(text.size()) + " bytes; use " + std::to_string(bytes_min) +
+                                                     " to " + std::to_string(bytes_max));
+}
+
+Status CheckCopyOrigin(const v1::CopyOrigin& origin) {
+  if (origin.kind() == v1::COPY_ORIGIN_KIND_UNSPECIFIED)
+    return InvalidCopyInfo("copy.origin.kind", "is missing; say how the origin is read");
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("cluster_id", origin.cluster_id(), 1, metadata::limits::kCopyOriginIdBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("topic_id", origin.topic_id(), 0, metadata::limits::kCopyOriginIdBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("topic_name", origin.topic_name(), 1, metadata::limits::kTopicNameBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("backup_id", origin.backup_id(), 0, metadata::limits::kCopyOriginIdBytesMax));
+  if (origin.ByteSizeLong() <= metadata::limits::kCopyOriginBytesMax) return {};
+  return InvalidCopyInfo("copy.origin", "takes more than " + std::to_string(metadata::limits::kCopyOriginBytesMax) + " bytes");
+}
+
+// The default serialization orders the entries of a map arbitrarily.
+std::string SerializeDeterministically(const google::protobuf::MessageLite& message) {
+  std::string bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream out(&stream);
+    out.SetSerializationDeterministic(true);
+    message.SerializeToCodedStream(&out);
+  }
+  return bytes;
+}
+
+}  // namespace
+
+Result<metadata::TopicMode> TopicModeOf(v1::TopicMode mode) {
+  if (mode != v1::TOPIC_MODE_UNSPECIFIED && v1::TopicMode_IsValid(mode)) return static_cast<metadata::TopicMode>(mode);
+  return InvalidCopyInfo("mode", "is " + std::to_string(mode) + "; use WRITABLE, READ_ONLY or COPY");
+}
+
+Result<metadata::EncodedCopyInfo> EncodeCopyInfo(const v1::CopyInfo& info) {
+  FLOTILLA_RETURN_IF_ERROR(CheckCopyOrigin(info.origin()));
+  const auto holes = static_cast<size_t>(info.holes_size());
+  if (holes > metadata::limits::kCopyHolesMax) {
+    return Status(Reason::kLimitExceeded, "copy has " + std::to_string(holes) + " holes; the limit is " +
+                                              std::to_string(metadata::limits::kCopyHolesMax) + ", merge some")
+        .With("field", "copy.holes")
+        .With("limit", metadata::limits::kCopyHolesMax)
+        .With("value", holes);
+  }
+  return metadata::EncodedCopyInfo{.copy = SerializeDeterministically(info), .origin = SerializeDeterministically(info.origin())};
+}
+
+void DescribeTopicMode(const metadata::ModeState& state, v1::Topic* topic) {
+  topic->set_mode(static_cast<v1::TopicMode>(state.mode));
+  topic->set_mode_epoch(static_cast<int32_t>(state.epoch));
+  topic->set_mode_version(static_cast<int64_t>(state.version));
+  if (!state.copy.empty()) topic->mutable_copy()->ParseFromString(state.copy);  // EncodeCopyInfo wrote these bytes
+}
+
+}  // namespace flotilla::broker

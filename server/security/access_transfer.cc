@@ -1,0 +1,213 @@
+#include "server/security/access_transfer.h"
+
+#include <set>
+#include <utility>
+
+#include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
+#include "server/security/changes.h"
+#include "server/security/limits.h"
+#include "storage/base/base64.h"
+#include "storage/tls/digests.h"
+
+namespace flotilla::security {
+namespace {
+
+constexpr size_t kImportedHashBytes = 32;
+
+Status InvalidImport(const std::string& field, const std::string& problem) {
+  return Status(Reason::kInvalidArgument, field + " " + problem).With("field", field);
+}
+
+Status CheckImportedBytes(const std::string& field, const std::string& bytes, size_t min, size_t max) {
+  if (min <= bytes.size() && bytes.size() <= max) return {};
+  return InvalidImport(field, "has " + std::to_string(bytes.size()) + " bytes; use " + (min == max ? "" : std::to_string(min) + " to ") +
+                                  std::to_string(max));
+}
+
+Status CheckSubjectName(const std::string& name, const std::string& field) {
+  if (name == kEverybody) return {};
+  return CheckName(IsUser(name) ? name : name.substr(kRolePrefix.size()), field);
+}
+
+Status ImportPassword(const v1::ExportedPassword& password, const SecretSource& secrets, Subject* user) {
+  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("password.salt", password.salt(), 1, limits::kImportedSaltBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("password.stored_key", password.stored_key(), kImportedHashBytes, kImportedHashBytes));
+  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("password.server_key", password.server_key(), kImportedHashBytes, kImportedHashBytes));
+  if (password.iterations() < limits::kImportedIterationsMin || password.iterations() > limits::kImportedIterationsMax) {
+    return InvalidImport("password.iterations", "is " + std::to_string(password.iterations()) + "; use " +
+                                                    std::to_string(limits::kImportedIterationsMin) + " to " +
+                                                    std::to_string(limits::kImportedIterationsMax));
+  }
+  PasswordKeys& keys = *user->mutable_password() = NewPasswordKeys(secrets);
+  keys.set_salt(password.salt());
+  keys.set_iterations(static_cast<uint32_t>(password.iterations()));
+  keys.set_stored_key(password.stored_key());
+  keys.set_server_key(password.server_key());
+  return {};
+}
+
+Status ImportUserFields(const v1::ExportedSubject& exported, const SecretSource& secrets, Subject* user) {
+  FLOTILLA_RETURN_IF_ERROR(CheckCount(static_cast<size_t>(exported.roles_size()), limits::kRolesMax, "roles of one user"));
+  FLOTILLA_RETURN_IF_ERROR(CheckCount(static_cast<size_t>(exported.keys_size()), limits::kKeysMax, "keys of one user"));
+  for (const std::string& role : exported.roles()) {
+    FLOTILLA_RETURN_IF_ERROR(CheckName(role, "roles"));
+    user->add_roles(std::string(kRolePrefix) + role);
+  }
+  for (const v1::ExportedApiKey& key : exported.keys()) {
+    FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("keys.key_id", key.key_id(), 1, limits::kCredentialIdBytesMax));
+    FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("keys.hash", key.hash(), kImportedHashBytes, kImportedHashBytes));
+    HashedKey& hashed = *user->add_keys();
+    hashed.set_key_id(key.key_id());
+    hashed.set_hash(key.hash());
+    hashed.set_created_at_ms(key.create_time_ms());
+  }
+  user->set_created_at_ms(exported.create_time_ms());
+  return exported.has_password() ? ImportPassword(exported.password(), secrets, user) : Status();
+}
+
+Result<Subject> ImportSubject(const v1::ExportedSubject& exported, const SecretSource& secrets) {
+  const std::string& name = exported.subject();
+  FLOTILLA_RETURN_IF_ERROR(CheckSubjectName(name, "subject"));
+  FLOTILLA_RETURN_IF_ERROR(CheckCount(static_cast<size_t>(exported.grants_size()), limits::kGrantsMax, "grants of one subject"));
+  Subject subject;
+  subject.set_name(name);
+  for (const v1::Grant& wanted : exported.grants()) {
+    Result<SubjectGrant> grant = GrantOf(wanted);
+    if (!grant.ok()) return grant.status();
+    *subject.add_grants() = *std::move(grant);
+  }
+  FLOTILLA_RETURN_IF_ERROR(ApplyQuota(exported.quota(), &subject));
+  if (name.starts_with(kRolePrefix) && !subject.limits().empty()) return InvalidImport("quota", "is set for the role " + Quoted(name));
+  if (IsUser(name)) {
+    FLOTILLA_RETURN_IF_ERROR(ImportUserFields(exported, secrets, &subject));
+  } else if (exported.has_password() || !exported.keys().empty() || !exported.roles().empty()) {
+    return InvalidImport("subject", Quoted(name) + " is not a user, so it has no password, keys or roles");
+  }
+  return subject;
+}
+
+// The serialized content of a subject, without its origin.
+std::string ContentOf(const Subject& subject) {
+  v1::ExportedSubject exported = ExportSubject(subject);
+  exported.clear_origin_cluster_id();
+  return exported.SerializeAsString();
+}
+
+// Tokens stay valid unless the password changes.
+void KeepTokenKey(const Subject& existing, Subject* imported) {
+  if (!existing.has_password() || !imported->has_password()) return;
+  PasswordKeys same = imported->password();
+  same.set_token_key(existing.password().token_key());
+  if (same.SerializeAsString() == existing.password().SerializeAsString()) *imported->mutable_password() = std::move(same);
+}
+
+void PlanSubjectImport(Subject subject, const AccessImport& request, const std::string& caller, const metadata::Image& image,
+                       ImportPlan* plan) {
+  const std::string name = subject.name();
+  if (const Subject* existing = FindSubject(image, name); existing != nullptr) {
+    const bool differs = ContentOf(*existing) != ContentOf(subject);
+    if (name == caller || request.keep_existing) {
+      if (differs) plan->response.add_skipped_subjects(name);
+      return;
+    }
+    // An equal subject gets the new origin too, so that its deletion there is followed.
+    if (!differs && existing->origin_cluster_id() == request.origin_cluster_id) return;
+    KeepTokenKey(*existing, &subject);
+  } else if (name == caller) {  // a certificate may name a user that does not exist
+    return plan->response.add_skipped_subjects(name);
+  }
+  subject.set_origin_cluster_id(request.origin_cluster_id);
+  for (metadata::Record& record : RecordsOf(image, std::move(subject))) {
+    plan->records.push_back(std::move(record));
+    plan->response.add_changed_subjects(name);
+  }
+}
+
+Status CheckSubjectCountAfter(const std::vector<metadata::Record>& records, const metadata::Image& image) {
+  size_t count = image.subjects.size();
+  for (const metadata::Record& record : records) {
+    if (record.has_subject_removed()) --count;
+    if (record.has_subject_changed() && !image.subjects.Contains(record.subject_changed().name())) ++count;
+  }
+  return CheckCount(count, limits::kSubjectsMax, "users and roles");
+}
+
+}  // namespace
+
+v1::ExportedSubject ExportSubject(const Subject& subject) {
+  v1::ExportedSubject exported;
+  exported.set_subject(subject.name());
+  for (const SubjectGrant& grant : subject.grants()) *exported.add_grants() = DescribeGrant(grant);
+  for (const std::string& role : subject.roles()) exported.add_roles(role.substr(kRolePrefix.size()));
+  if (subject.has_password()) {
+    v1::ExportedPassword& password = *exported.mutable_password();
+    password.set_salt(subject.password().salt());
+    password.set_iterations(static_cast<int32_t>(subject.password().iterations()));
+    password.set_stored_key(subject.password().stored_key());
+    password.set_server_key(subject.password().server_key());
+  }
+  for (const HashedKey& hashed : subject.keys()) {
+    v1::ExportedApiKey& key = *exported.add_keys();
+    key.set_key_id(hashed.key_id());
+    key.set_hash(hashed.hash());
+    key.set_create_time_ms(hashed.created_at_ms());
+  }
+  if (!subject.limits().empty()) *exported.mutable_quota() = DescribeQuota(subject);
+  exported.set_create_time_ms(subject.created_at_ms());
+  exported.set_origin_cluster_id(subject.origin_cluster_id());
+  return exported;
+}
+
+std::string AccessFingerprint(const metadata::Image& image) {
+  std::string hashes;
+  image.subjects.ForEach([&hashes](const std::string&, const metadata::Shared<Subject>& subject) {
+    hashes += tls::Sha256(ExportSubject(*subject).SerializeAsString());
+  });
+  return ToBase64(tls::Sha256(hashes));
+}
+
+Result<AccessImport> ParseAccessImport(const v1::ImportAccessRequest& request, const SecretSource& secrets) {
+  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("origin_cluster_id", request.origin_cluster_id(), 1, limits::kOriginClusterIdBytesMax));
+  const size_t count = static_cast<size_t>(request.subjects_size()) + static_cast<size_t>(request.deleted_subjects_size());
+  FLOTILLA_RETURN_IF_ERROR(CheckCount(count, limits::kImportSubjectsMax, "subjects in one import"));
+  FLOTILLA_RETURN_IF_ERROR(CheckCount(request.ByteSizeLong(), limits::kImportBytesMax, "bytes in one import"));
+  AccessImport parsed{.origin_cluster_id = request.origin_cluster_id(), .keep_existing = request.keep_existing()};
+  std::set<std::string> names;
+  for (const v1::ExportedSubject& exported : request.subjects()) {
+    Result<Subject> subject = ImportSubject(exported, secrets);
+    if (!subject.ok()) return subject.status().With("subject", exported.subject().substr(0, limits::kNameBytesMax));
+    names.insert(exported.subject());
+    parsed.subjects.push_back(*std::move(subject));
+  }
+  for (const std::string& name : request.deleted_subjects()) {
+    FLOTILLA_RETURN_IF_ERROR(CheckSubjectName(name, "deleted_subjects"));
+    names.insert(name);
+    parsed.deleted_subjects.push_back(name);
+  }
+  if (names.size() != count) return InvalidImport("subjects", "and deleted_subjects name a subject twice; name each once");
+  return parsed;
+}
+
+Result<ImportPlan> PlanAccessImport(const AccessImport& request, const std::string& caller, const metadata::Image& image) {
+  FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("ImportAccess", feature::kAccessExport.level, image));
+  ImportPlan plan;
+  for (const Subject& subject : request.subjects) PlanSubjectImport(subject, request, caller, image, &plan);
+  for (const std::string& name : request.deleted_subjects) {
+    const Subject* existing = FindSubject(image, name);
+    if (existing == nullptr) continue;
+    if (name == caller || request.keep_existing || existing->origin_cluster_id() != request.origin_cluster_id) {
+      plan.response.add_skipped_subjects(name);
+      continue;
+    }
+    plan.records.push_back(Removal(name));
+    plan.response.add_changed_subjects(name);
+  }
+  FLOTILLA_RETURN_IF_ERROR(CheckSubjectCountAfter(plan.records, image));
+  Result<std::vector<metadata::Record>> records = UnlessLockingOut(image, std::move(plan.records));
+  if (!records.ok()) return records.status();
+  plan.records = *std::move(records);
+  return plan;
+}
+
+}  // namespace flotilla::security
