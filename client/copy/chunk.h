@@ -49,5 +49,10 @@ size_t MemoryBytes(const Chunk& chunk);
 
 // The records of `batch` in [first_offset, end_offset), at least one. Opens the batch only if it must be cut. CORRUPT_MESSAGE.
 Result<Batch> SliceBatch(const Batch& batch, int64_t first_offset, int64_t end_offset);
+// The chunk [first_offset, end_offset), with those records of `chunk` that are in this range. CORRUPT_MESSAGE.
+Result<Chunk> SliceChunk(Chunk chunk, int64_t first_offset, int64_t end_offset);
+
+// `batch` with the serialized RecordSet `records` as its content, and their CRC. They are compressed if that makes them smaller.
+Batch WithRecords(Batch batch, const Bytes& records, client::Codec codec);
 
 }  // namespace flotilla::copy

@@ -1,0 +1,35 @@
+// The blocking calls that the Flotilla source and sink share.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "client/copy/source.h"
+#include "client/cpp/client.h"
+#include "flotilla/v1/cluster.pb.h"
+#include "flotilla/v1/consume.pb.h"
+
+namespace flotilla::copy {
+
+inline constexpr char kFetchMethod[] = "/flotilla.v1.ConsumeService/Fetch";
+inline constexpr char kListOffsetsMethod[] = "/flotilla.v1.ConsumeService/ListOffsets";
+// The API's limit for the items, partitions or offsets of a request, and for a page.
+inline constexpr int32_t kItemsPerRequestMax = 1000;
+
+v1::TopicRef TopicRefOf(const TopicKey& topic);
+// The error of one item of a response, with its topic and partition.
+Error PartitionItemError(const TopicKey& topic, int32_t partition, const v1::Error& error);
+Error MalformedResponseError(const std::string& method);
+
+// Repeats an idempotent `attempt` after transient errors, for the client's call timeout. Client::Call retries only errors of a whole call.
+Error RetryTransientErrors(client::Client& client, const std::function<Error()>& attempt);
+
+// Of a node that knows its cluster's id and feature level.
+Result<v1::GetServerInfoResponse> ReadServerInfo(client::Client& client);
+Result<std::vector<v1::Topic>> ListMatchingTopics(client::Client& client, const std::vector<std::string>& patterns);
+Result<std::vector<PartitionOffsets>> ListPartitionOffsets(client::Client& client, const TopicKey& topic, int32_t partition_count);
+
+}  // namespace flotilla::copy

@@ -1,0 +1,302 @@
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/copy/clusters.h"
+#include "client/copy/flotilla_calls.h"
+#include "client/copy/flotilla_writer.h"
+#include "client/copy/sink_changes.h"
+#include "flotilla/v1/admin.pb.h"
+#include "flotilla/v1/group.pb.h"
+#include "flotilla/v1/produce.pb.h"
+#include "storage/base/limits.h"
+
+namespace flotilla::copy {
+namespace {
+
+constexpr char kSinkProduceMethod[] = "/flotilla.v1.ProduceService/Produce";
+constexpr int32_t kSinkFeatureLevelMin = 7;
+
+class FlotillaSink final : public Sink {
+ public:
+  explicit FlotillaSink(client::Client& client) : client_(client) {}
+
+  Result<std::string> ClusterId() override {
+    const Result<v1::GetServerInfoResponse> info = ReadServerInfo(client_);
+    if (!info.ok()) return info.error();
+    if (info->feature_level() >= kSinkFeatureLevelMin) return info->cluster_id();
+    return Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
+                 "copies need feature level " + std::to_string(kSinkFeatureLevelMin) + ", and cluster " + info->cluster_name() + " is at " +
+                     std::to_string(info->feature_level()) +
+                     "; when all nodes run the new version, raise it with: flotilla cluster upgrade");
+  }
+
+  Result<std::vector<v1::Topic>> ListTopics(const std::vector<std::string>& patterns) override {
+    return ListMatchingTopics(client_, patterns);
+  }
+
+  Result<v1::Topic> CreateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) override {
+    v1::CreateTopicRequest request;
+    request.mutable_topic()->set_name(like.key.name);
+    request.set_partition_count(like.partition_count);
+    if (replication_factor != 0) request.set_replication_factor(replication_factor);
+    for (const auto& [name, value] : like.config) (*request.mutable_config())[name] = value;
+    *request.mutable_copy() = info;
+    request.set_request_id(client::NewRequestId());
+    v1::CreateTopicResponse response;
+    if (Error error = client_.Call("/flotilla.v1.AdminService/CreateTopic", request, &response); !error.ok()) return error;
+    return response.topic();
+  }
+
+  Result<v1::Topic> Follow(const v1::Topic& topic, const SourceTopic& like) override {
+    v1::Topic followed = topic;
+    // The old settings may allow new partitions and the new ones not, or the other way round.
+    Error error = AcceptsNewPartitions(topic) ? AddPartitions(like, &followed) : Error();
+    if (error.ok()) error = UpdateSettings(like, &followed);
+    if (error.ok()) error = AddPartitions(like, &followed);
+    if (!error.ok()) return error;
+    return followed;
+  }
+
+  Result<v1::Topic> SetMode(const v1::Topic& topic, v1::TopicMode mode, const std::optional<v1::CopyInfo>& info) override {
+    v1::SetTopicModeRequest request;
+    *request.mutable_topic() = topic.topic();
+    request.set_mode(mode);
+    if (info) *request.mutable_copy() = *info;
+    request.set_expected_version(topic.mode_version());
+    request.set_request_id(client::NewRequestId());
+    v1::SetTopicModeResponse response;
+    if (Error error = client_.Call("/flotilla.v1.AdminService/SetTopicMode", request, &response); !error.ok()) return error;
+    return response.topic();
+  }
+
+  Result<std::vector<int64_t>> Barrier(const v1::Topic& topic) override {
+    std::vector<int64_t> ends;
+    while (std::ssize(ends) < topic.partition_count()) {
+      if (Error error = RetryTransientErrors(client_, [&] { return SendNextBarriers(topic, &ends); }); !error.ok()) return error;
+    }
+    return ends;
+  }
+
+  Result<std::vector<PartitionOffsets>> ListOffsets(const v1::Topic& topic) override {
+    return ListPartitionOffsets(client_, KeyOf(topic), topic.partition_count());
+  }
+
+  Result<int64_t> LastAppendTime(const v1::Topic& topic, int32_t partition) override {
+    int64_t time_ms = 0;
+    if (Error error = RetryTransientErrors(client_, [&] { return FindLastAppendTime(topic, partition, &time_ms); }); !error.ok())
+      return error;
+    return time_ms;
+  }
+
+  Error ApplyStartOffsets(const v1::Topic& topic) override {
+    const auto& starts = topic.copy().start_offsets();
+    if (std::all_of(starts.begin(), starts.end(), [](int64_t offset) { return offset == 0; })) return {};
+    return RetryTransientErrors(client_, [&] { return TryStartOffsets(topic); });
+  }
+
+  Error CommitOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) override {
+    for (size_t next = 0; next < offsets.size();) {
+      v1::CommitOffsetsRequest request;
+      request.set_group(group);
+      request.set_copies_only(true);
+      for (; next < offsets.size() && request.offsets_size() < kItemsPerRequestMax; ++next) {
+        v1::GroupOffset& offset = *request.add_offsets();
+        offset.mutable_topic()->set_name(offsets[next].topic);
+        offset.set_partition(offsets[next].partition);
+        offset.set_offset(offsets[next].offset);
+        offset.set_metadata(offsets[next].metadata);
+      }
+      v1::CommitOffsetsResponse response;
+      if (Error error = client_.Call("/flotilla.v1.GroupService/CommitOffsets", request, &response); !error.ok()) return error;
+    }
+    return {};
+  }
+
+  Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) override {
+    v1::ImportAccessResponse merged;
+    for (const v1::ImportAccessRequest& part : SplitAccessImport(request)) {
+      v1::ImportAccessResponse response;
+      if (Error error = client_.Call("/flotilla.v1.SecurityService/ImportAccess", part, &response); !error.ok()) return error;
+      merged.MergeFrom(response);
+    }
+    return merged;
+  }
+
+  Result<bool> PutKey(const std::string& key, const std::string& value, bool overwrite) override {
+    v1::PutRequest request;
+    request.set_key(key);
+    request.set_value(value);
+    if (!overwrite) request.set_expected_revision(0);
+    request.set_request_id(client::NewRequestId());
+    v1::PutResponse response;
+    const Error error = client_.Call("/flotilla.v1.CoordinationService/Put", request, &response);
+    if (error.ok() || error.reason() == "REVISION_MISMATCH") return error.ok();
+    return error;
+  }
+
+  Result<std::optional<std::string>> GetKey(const std::string& key) override {
+    v1::GetRequest request;
+    request.set_key(key);
+    v1::GetResponse response;
+    if (Error error = client_.Call("/flotilla.v1.CoordinationService/Get", request, &response); !error.ok()) return error;
+    return response.has_entry() ? std::optional(response.entry().value()) : std::nullopt;
+  }
+
+  std::unique_ptr<Writer> NewWriter() override { return NewFlotillaWriter(client_); }
+
+ private:
+  Error AddPartitions(const SourceTopic& like, v1::Topic* topic) {
+    if (like.partition_count <= topic->partition_count()) return {};
+    v1::AddPartitionsRequest request;
+    *request.mutable_topic() = topic->topic();
+    request.set_partition_count(like.partition_count);
+    request.set_request_id(client::NewRequestId());
+    v1::AddPartitionsResponse response;
+    Error error = client_.Call("/flotilla.v1.AdminService/AddPartitions", request, &response);
+    if (error.ok()) topic->set_partition_count(like.partition_count);
+    return error;
+  }
+
+  Error UpdateSettings(const SourceTopic& like, v1::Topic* topic) {
+    const SettingsUpdate update = SettingsToFollow(*topic, like);
+    if (update.set.empty() && update.unset.empty()) return {};
+    v1::UpdateConfigRequest request;
+    *request.mutable_resource()->mutable_topic() = topic->topic();
+    for (const auto& [name, value] : update.set) (*request.mutable_set_values())[name] = value;
+    for (const std::string& name : update.unset) request.add_unset_names(name);
+    request.set_request_id(client::NewRequestId());
+    v1::UpdateConfigResponse response;
+    if (Error error = client_.Call("/flotilla.v1.AdminService/UpdateConfig", request, &response); !error.ok()) return error;
+    // GetTopic might reach a node that does not have the change yet.
+    for (const auto& [name, value] : update.set) (*topic->mutable_config())[name] = value;
+    for (const std::string& name : update.unset) topic->mutable_config()->erase(name);
+    topic->set_config_version(response.version());
+    return {};
+  }
+
+  static v1::CopyAppend& AddCopyItem(const v1::Topic& topic, int32_t partition, v1::ProduceRequest* request) {
+    *request->mutable_topic() = topic.topic();
+    v1::ProduceItem& item = *request->add_items();
+    item.set_partition(partition);
+    item.mutable_copy()->set_mode_epoch(topic.mode_epoch());
+    return *item.mutable_copy();
+  }
+
+  // Appends the end offsets of the next partitions, as many as one request takes.
+  Error SendNextBarriers(const v1::Topic& topic, std::vector<int64_t>* ends) {
+    v1::ProduceRequest request;
+    const auto first = static_cast<int32_t>(ends->size());
+    for (int32_t partition = first; partition < std::min(topic.partition_count(), first + kItemsPerRequestMax); ++partition) {
+      AddCopyItem(topic, partition, &request).set_barrier(true);
+    }
+    v1::ProduceResponse response;
+    if (Error error = client_.Call(kSinkProduceMethod, request, &response); !error.ok()) return error;
+    if (response.results_size() != request.items_size()) return MalformedResponseError(kSinkProduceMethod);
+    for (const v1::ProduceResult& result : response.results()) {
+      if (result.has_error()) return PartitionItemError(KeyOf(topic), static_cast<int32_t>(ends->size()), result.error());
+      if (result.placements_size() != 1 || !result.placements(0).has_base_offset()) return MalformedResponseError(kSinkProduceMethod);
+      ends->push_back(result.placements(0).base_offset());
+    }
+    return {};
+  }
+
+  Error TryStartOffsets(const v1::Topic& topic) {
+    const Result<std::vector<PartitionOffsets>> offsets = ListOffsets(topic);
+    if (!offsets.ok()) return offsets.error();
+    for (int32_t partition = 0; partition < std::min(topic.partition_count(), topic.copy().start_offsets_size()); ++partition) {
+      const PartitionOffsets& present = (*offsets)[static_cast<size_t>(partition)];
+      const int64_t start = topic.copy().start_offsets(partition);
+      if (present.high_watermark > start || present.log_start_offset >= start) continue;
+      if (Error error = AppendGap(topic, partition, present.high_watermark, start); !error.ok()) return error;
+      v1::TrimPartitionRequest request;
+      *request.mutable_partition()->mutable_topic() = topic.topic();
+      request.mutable_partition()->set_partition(partition);
+      request.set_before_offset(start);
+      v1::TrimPartitionResponse response;
+      if (Error error = client_.Call("/flotilla.v1.AdminService/TrimPartition", request, &response); !error.ok()) return error;
+    }
+    return {};
+  }
+
+  Error AppendGap(const v1::Topic& topic, int32_t partition, int64_t offset, int64_t end_offset) {
+    while (offset < end_offset) {
+      v1::ProduceRequest request;
+      while (offset < end_offset && request.items_size() < kItemsPerRequestMax) {
+        v1::CopyAppend& gap = AddCopyItem(topic, partition, &request);
+        gap.set_expected_end_offset(offset);
+        offset += std::min<int64_t>(end_offset - offset, limits::kGapOffsetsMax);
+        gap.set_base_offset(offset);
+      }
+      v1::ProduceResponse response;
+      if (Error error = client_.Call(kSinkProduceMethod, request, &response); !error.ok()) return error;
+      for (const v1::ProduceResult& result : response.results()) {
+        if (!result.has_error()) continue;
+        Error error = PartitionItemError(KeyOf(topic), partition, result.error());
+        if (error.reason() != "OFFSET_MISMATCH") return error;
+        // An earlier attempt or another copier was faster. The next attempt reads the end offset again.
+        return Error(error.code(), error.reason(), client::Retry::kSafe, std::string(error.message()));
+      }
+    }
+    return {};
+  }
+
+  // The log may end with a gap of any width. So this searches backwards in growing steps until it finds a batch, and then bisects.
+  Error FindLastAppendTime(const v1::Topic& topic, int32_t partition, int64_t* time_ms) {
+    const Result<v1::FetchedPartition> at_end = FetchOnce(topic, partition, std::nullopt);
+    if (!at_end.ok()) return at_end.error();
+    int64_t low = at_end->log_start_offset();  // a later batch than the one found has an offset in [low, high)
+    int64_t high = at_end->high_watermark();
+    bool found = false;
+    for (int64_t step = 1; low < high; step = std::min(step, high / 4 + 1) * 2) {
+      const int64_t from = found ? low + (high - low) / 2 : std::max(low, high - step);
+      Result<v1::FetchedPartition> fetched = FetchOnce(topic, partition, from);
+      while (fetched.ok() && fetched->batches().empty() && fetched->next_offset() > fetched->start_offset() &&
+             fetched->next_offset() < high) {
+        fetched = FetchOnce(topic, partition, fetched->next_offset());
+      }
+      if (!fetched.ok()) return fetched.error();
+      if (fetched->batches().empty() || fetched->batches(0).base_offset() >= high) {
+        high = from;
+        continue;
+      }
+      found = true;
+      *time_ms = fetched->batches().rbegin()->append_timestamp_ms();
+      low = fetched->next_offset();
+    }
+    return {};
+  }
+
+  // Without `offset`, at the end.
+  Result<v1::FetchedPartition> FetchOnce(const v1::Topic& topic, int32_t partition, std::optional<int64_t> offset) {
+    v1::FetchRequest request;
+    request.set_max_wait_ms(0);
+    request.set_max_bytes(1);
+    request.set_isolation_level(v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
+    request.add_accepted_codecs(v1::CODEC_LZ4);
+    request.add_accepted_codecs(v1::CODEC_ZSTD);
+    v1::FetchPartition& wanted = *request.add_partitions();
+    *wanted.mutable_topic() = topic.topic();
+    wanted.set_partition(partition);
+    if (offset) wanted.mutable_start()->set_offset(*offset);
+    else wanted.mutable_start()->set_point(v1::START_POINT_LATEST);
+    v1::FetchResponse response;
+    if (Error error = client_.Call(kFetchMethod, request, &response); !error.ok()) return error;
+    if (response.partitions_size() != 1) return MalformedResponseError(kFetchMethod);
+    if (!response.partitions(0).has_error()) return std::move(*response.mutable_partitions(0));
+    Error error = PartitionItemError(KeyOf(topic), partition, response.partitions(0).error());
+    if (error.reason() != "OFFSET_OUT_OF_RANGE") return error;
+    // Retention has moved the log start offset. The next attempt reads it again.
+    return Error(error.code(), error.reason(), client::Retry::kSafe, std::string(error.message()));
+  }
+
+  client::Client& client_;
+};
+
+}  // namespace
+
+std::unique_ptr<Sink> NewFlotillaSink(client::Client& client) { return std::make_unique<FlotillaSink>(client); }
+
+}  // namespace flotilla::copy
