@@ -66,6 +66,7 @@ flotilla_library(
           table.cc
           topic_commands.cc
           topic_delete_command.cc
+          topic_mode_command.cc
           tracked_output.cc
           transaction_commands.cc
           transaction_text.cc

@@ -57,6 +57,8 @@ std::string HintFor(const client::Error& error) {
   if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists succeeds if the topic exists";
   if (reason == client::reasons::kDeadlineExceeded && !names_command) return "increase --timeout";
   if (reason == client::reasons::kNoLeader) return "flotilla partition list --leaderless; flotilla cluster health";
+  if (reason == "TOPIC_IS_COPY") return "flotilla mirror status; flotilla mirror promote makes a copy writable";
+  if (reason == "TOPIC_READ_ONLY") return "flotilla topic describe TOPIC; flotilla topic set-mode TOPIC writable";
   if (reason == "TRANSACTION_NOT_FOUND") {
     const std::string name = error.Metadata("transactional_id").value_or("");
     const bool is_number = !name.empty() && name.find_first_not_of("0123456789") == std::string::npos;

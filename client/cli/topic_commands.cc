@@ -1,4 +1,5 @@
 
+#include <algorithm>
 #include <map>
 #include <memory>
 
@@ -13,6 +14,7 @@
 #include "client/cli/session.h"
 #include "client/cli/table.h"
 #include "client/cli/text.h"
+#include "client/cli/topic_mode_command.h"
 #include "client/cli/transaction_text.h"
 #include "flotilla/v1/admin.pb.h"
 
@@ -29,6 +31,7 @@ struct TopicOptions {
   std::vector<std::string> unset;
   RetentionOptions retention;
   std::string new_name;
+  std::string mode;
   bool deleted = false;
   bool stats = false;
   bool dry_run = false;
@@ -44,6 +47,8 @@ void PrintTopics(Session& session, const std::vector<const v1::Topic*>& topics, 
   std::vector<std::string> header = {"TOPIC", "PARTITIONS", "REPLICAS", "STATE"};
   if (deleted) header.insert(header.end(), {"DELETED", "KEPT UNTIL"});
   if (session.wide()) header.insert(header.end(), {"CREATED", "ID", "CONFIG"});
+  const bool with_modes = !std::all_of(topics.begin(), topics.end(), [](const v1::Topic* topic) { return IsWritable(*topic); });
+  if (with_modes) header.emplace_back("MODE");
   Table table(header);
   for (const v1::Topic* topic : topics) {
     std::vector<std::string> row = {TopicText(topic->topic()), std::to_string(topic->partition_count()),
@@ -56,6 +61,7 @@ void PrintTopics(Session& session, const std::vector<const v1::Topic*>& topics, 
       for (const auto& [name, value] : sorted) config += (config.empty() ? "" : ",") + name + "=" + Excerpt(value);
       row.insert(row.end(), {TimeText(topic->create_time_ms()), topic->topic().topic_id(), config});
     }
+    if (with_modes) row.push_back(TopicModeText(*topic));
     table.Add(std::move(row));
   }
   table.Print(session.out());
@@ -190,6 +196,7 @@ int Describe(Session& session, const TopicOptions& options) {
     return kExitOk;
   }
   PrintTopics(session, {&topic.topic()});
+  PrintCopyOrigin(session, topic.topic());
   session.out() << "\n";
   Table table({"PARTITION", "LEADER", "EPOCH", "REPLICAS", "START", "END", "SIZE"});
   for (const v1::PartitionDetails& details : partitions.partitions()) {
@@ -225,6 +232,8 @@ int SetReplicas(Session& session, const TopicOptions& options) {
   PrintTopics(session, {&response.topic()});
   return kExitOk;
 }
+
+int SetMode(Session& session, const TopicOptions& options) { return SetTopicMode(session, options.topic, options.mode); }
 
 int Alter(Session& session, const TopicOptions& options) {
   std::vector<std::string> settings = options.set;
@@ -350,6 +359,11 @@ void AddTopicCommands(Command app, Session& session) {
     take_name(command, options);
     command.AddOption("--total,COUNT", options.partitions, "New total number of partitions").Required();
     take_dry_run(command, options);
+  }
+  {
+    auto [command, options] = add("set-mode", "Make a topic read-only, or writable again", SetMode);
+    take_name(command, options);
+    command.AddOption("MODE", options.mode, "writable or read-only").Required();
   }
   AddTopicDeleteCommand(topic, session);
   {

@@ -45,6 +45,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_scenes(light console_command listings)
   flotilla_scenes(light group_transactions isolation transaction_commands transactional_keys transactions)
   flotilla_scenes(light http_api http_records)
+  flotilla_scenes(light access_transfer copies)
   # The longest first.
   flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval bank)
   # Kafka clients against gateways (gateway_scene.py): every gateway_NAME_test.py.

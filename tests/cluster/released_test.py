@@ -100,6 +100,7 @@ class ReleasedTest(unittest.TestCase):
         self.assertIn("cluster upgrade", flotilla(self.cluster, *compress, fails=True))
         self.assert_kafka_groups_are_refused()
         self.assert_transactions_are_refused()
+        self.assertIn("cluster upgrade", flotilla(self.cluster, "topic", "set-mode", "plain", "read-only", fails=True))
         # Nodes serve before they have told the cluster of their new version.
         wait_until("all nodes have told their version", lambda: "would go" in flotilla(self.cluster, "cluster", "upgrade", "--dry-run"))
         self.assertEqual(self.formats(), {"format: 1"})

@@ -23,6 +23,8 @@ LIMITS = {
         "`kafka.*` settings of a topic": "kKafkaConfigsMax",
         "Partitions of a topic": "kPartitionsPerTopicMax",
         "Name of a topic (`A-Z a-z 0-9 . _ -`)": "kTopicNameBytesMax",
+        "Holes of a copy": "kCopyHolesMax",
+        "Origin, offsets and holes of a copy (`CopyInfo`)": "kCopyInfoBytesMax",
     },
     "server/rpc/client": {"Request": "kRequestBytesMax", "Items in a request": "kItemsMax"},
     "server/partition": {

@@ -130,7 +130,7 @@ class Dispatcher final : public ReplicaListener,
     NodeId remote;              // 0: here
     uint64_t fetch_ticket = 0;  // of Partition::Fetch
     Term epoch;                 // in which `remote` led when it was asked
-    bool repeatable = false;    // may be given up early: a read, markers, or an append that is deduplicated or will be aborted
+    bool repeatable = false;    // may be given up early: a read, markers, or an append that is deduplicated, aborted or copied
     raft::Tick give_up = raft::kNever;
     MonotonicTime begin{};         // of an append
     std::shared_ptr<Usage> usage;  // null: it is not counted

@@ -29,12 +29,12 @@ Status CheckOriginText(const std::string& field, const std::string& text, size_t
 Status CheckCopyOrigin(const v1::CopyOrigin& origin) {
   if (origin.kind() == v1::COPY_ORIGIN_KIND_UNSPECIFIED)
     return InvalidCopyInfo("copy.origin.kind", "is missing; say how the origin is read");
-  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("cluster_id", origin.cluster_id(), 1, metadata::limits::kCopyOriginIdBytesMax));
-  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("topic_id", origin.topic_id(), 0, metadata::limits::kCopyOriginIdBytesMax));
-  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("topic_name", origin.topic_name(), 1, metadata::limits::kTopicNameBytesMax));
-  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("backup_id", origin.backup_id(), 0, metadata::limits::kCopyOriginIdBytesMax));
-  if (origin.ByteSizeLong() <= metadata::limits::kCopyOriginBytesMax) return {};
-  return InvalidCopyInfo("copy.origin", "takes more than " + std::to_string(metadata::limits::kCopyOriginBytesMax) + " bytes");
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("cluster_id", origin.cluster_id(), 1, flotilla::limits::kCopyOriginIdBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("topic_id", origin.topic_id(), 0, flotilla::limits::kCopyOriginIdBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("topic_name", origin.topic_name(), 1, flotilla::limits::kTopicNameBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckOriginText("backup_id", origin.backup_id(), 0, flotilla::limits::kCopyOriginIdBytesMax));
+  if (origin.ByteSizeLong() <= flotilla::limits::kCopyOriginBytesMax) return {};
+  return InvalidCopyInfo("copy.origin", "takes more than " + std::to_string(flotilla::limits::kCopyOriginBytesMax) + " bytes");
 }
 
 // The default serialization orders the entries of a map arbitrarily.
@@ -59,11 +59,11 @@ Result<metadata::TopicMode> TopicModeOf(v1::TopicMode mode) {
 Result<metadata::EncodedCopyInfo> EncodeCopyInfo(const v1::CopyInfo& info) {
   FLOTILLA_RETURN_IF_ERROR(CheckCopyOrigin(info.origin()));
   const auto holes = static_cast<size_t>(info.holes_size());
-  if (holes > metadata::limits::kCopyHolesMax) {
+  if (holes > flotilla::limits::kCopyHolesMax) {
     return Status(Reason::kLimitExceeded, "copy has " + std::to_string(holes) + " holes; the limit is " +
-                                              std::to_string(metadata::limits::kCopyHolesMax) + ", merge some")
+                                              std::to_string(flotilla::limits::kCopyHolesMax) + ", merge some")
         .With("field", "copy.holes")
-        .With("limit", metadata::limits::kCopyHolesMax)
+        .With("limit", flotilla::limits::kCopyHolesMax)
         .With("value", holes);
   }
   return metadata::EncodedCopyInfo{.copy = SerializeDeterministically(info), .origin = SerializeDeterministically(info.origin())};

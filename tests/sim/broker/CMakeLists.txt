@@ -5,6 +5,8 @@ flotilla_library(flotilla_broker_sim
     classic_members.cc
     commit_clients.cc
     connections.cc
+    copy_clients.cc
+    copy_ledger.cc
     end_check.cc
     access_clients.cc
     group_workers.cc
@@ -41,7 +43,8 @@ flotilla_binary(flotilla-broker-sim SOURCES flotilla_broker_sim.cc LIBRARIES flo
 
 flotilla_test(
   sim_broker_test
-  SOURCES ledger_test.cc
+  SOURCES copy_ledger_test.cc
+          ledger_test.cc
           simulation_test.cc
           transaction_ledger_test.cc
   HEADERS message_tests
@@ -60,6 +63,9 @@ flotilla_background_test(sim.BrokerPaths flotilla-broker-sim --seeds 40000001..4
 flotilla_background_test(sim.BrokerPermissions flotilla-broker-sim --seeds 50000001..50000050 --jobs 1)
 flotilla_background_test(sim.BrokerClassicGroups flotilla-broker-sim --seeds 60000001..60000050 --jobs 1)
 flotilla_background_test(sim.BrokerTransactions flotilla-broker-sim --seeds 70000001..70000040 --jobs 1)
+flotilla_background_test(sim.BrokerCopies flotilla-broker-sim --seeds 80000001..80000040 --jobs 1)
+add_test(NAME sim.BrokerCopiesLong COMMAND flotilla-broker-sim --seeds 80000041..80001000 --jobs 2)
+set_tests_properties(sim.BrokerCopiesLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerTransactionsLong COMMAND flotilla-broker-sim --seeds 70000041..70001000 --jobs 2)
 set_tests_properties(sim.BrokerTransactionsLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerPathsLong COMMAND flotilla-broker-sim --seeds 40000061..40003000 --jobs 2)

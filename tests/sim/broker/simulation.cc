@@ -12,6 +12,7 @@
 #include "tests/sim/broker/classic_members.h"
 #include "tests/sim/broker/commit_clients.h"
 #include "tests/sim/broker/compacted_topic_client.h"
+#include "tests/sim/broker/copy_clients.h"
 #include "tests/sim/broker/end_check.h"
 #include "tests/sim/broker/group_workers.h"
 #include "tests/sim/broker/key_users.h"
@@ -82,6 +83,7 @@ class Simulation {
     add(path_clients, [this] { return std::make_unique<KeyUser>(world_, keys_); });
     add(path_clients, [this] { return std::make_unique<KeyWatcher>(world_, keys_); });
     if (swarm.transaction_clients != 0) AddTransactionClients(swarm.transaction_clients);
+    if (swarm.copiers != 0) AddCopyClients(swarm.copiers);
   }
 
   void Run() {
@@ -110,6 +112,15 @@ class Simulation {
       clients_.push_back(std::make_unique<AtomicWriter>(world_, transactions_));
       clients_.push_back(std::make_unique<TransactionalProducer>(world_, transactions_, Role::kWritesInput));
       clients_.push_back(std::make_unique<CommitWorker>(world_, transactions_));
+    }
+  }
+
+  void AddCopyClients(uint32_t copiers) {
+    clients_.push_back(std::make_unique<CopyOperator>(world_, copies_));
+    clients_.push_back(std::make_unique<CopyReader>(world_, copies_));
+    for (uint32_t i = 0; i < copiers; ++i) {
+      clients_.push_back(std::make_unique<Copier>(world_, copies_));
+      clients_.push_back(std::make_unique<CopyWriter>(world_, copies_));
     }
   }
 
@@ -318,6 +329,7 @@ class Simulation {
   LockFacts lock_;
   KeyFacts keys_;
   TransactionFacts transactions_{world_.verdict()};
+  CopyFacts copies_{world_.verdict(), world_.swarm().compacted_copy};
   Nemesis nemesis_;
   std::vector<std::unique_ptr<Client>> clients_;
 };

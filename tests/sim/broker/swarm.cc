@@ -144,6 +144,14 @@ void MakeTransactions(Random& random, Swarm* swarm) {
   MakeCompaction(swarm->seed, swarm);
 }
 
+void MakeCopies(Random& random, Swarm* swarm) {
+  swarm->copiers = 2;
+  swarm->compacted_copy = random.OneIn(2);
+  swarm->group_workers = swarm->partition_producers = swarm->topic_producers = swarm->subscribers = 0;
+  swarm->plain_producers = swarm->fetchers = 1;
+  MakeCompaction(swarm->seed, swarm);
+}
+
 // Clocks jump on one machine alone then (Nemesis): the majority is right.
 void MakeRetention(Random& random, Swarm* swarm) {
   swarm->retention = static_cast<Time>(random.Between(3, 20)) * kSecond;
@@ -199,7 +207,8 @@ Swarm MakeSwarm(uint64_t seed) {
   MakeDisks(random, &swarm);
   if (random.OneIn(4)) MakeUpgrades(random, &swarm);
   const bool transactions = seed >= Swarm::kSeedsWithTransactions && seed < Swarm::kSeedsWithTransactionsEnd;
-  if (!transactions && random.OneIn(swarm.moves ? 8 : 4)) MakeDisaster(random, &swarm);
+  const bool copies = seed >= Swarm::kSeedsWithCopies && seed < Swarm::kSeedsWithCopiesEnd;
+  if (!transactions && !copies && random.OneIn(swarm.moves ? 8 : 4)) MakeDisaster(random, &swarm);
   if (random.OneIn(3)) swarm.operations.look_often = OneOf<Time>(random, {100 * kMillisecond, kSecond});
   // Whatever has one copy for a while must not lose it.
   if (seed >= Swarm::kSeedsWithGroups && swarm.moves && !loses && swarm.lost_disks == 0) {
@@ -217,6 +226,10 @@ Swarm MakeSwarm(uint64_t seed) {
   }
   if (transactions) {
     MakeTransactions(random, &swarm);
+    return swarm;
+  }
+  if (copies) {
+    MakeCopies(random, &swarm);
     return swarm;
   }
   if (seed >= Swarm::kSeedsWithRetention) MakeRetention(random, &swarm);

@@ -80,7 +80,7 @@ struct Swarm {
   // The cluster is upgraded meanwhile, machine by machine. Programs know feature levels from 1 on, the newest up to this.
   bool upgrades = false;
   static constexpr uint32_t kFirstFeatureLevel = 2;  // of the program that the machines begin with
-  static constexpr uint32_t kNewestFeatureLevel = 6;
+  static constexpr uint32_t kNewestFeatureLevel = 7;
   // Two of five machines lose their disks at the same moment, and with them partitions their majorities.
   uint32_t lost_disks = 0;  // in one moment: 2, or 3, which is most of those that have the metadata
   Time hurt_for = 40 * kSecond;
@@ -124,6 +124,11 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithTransactions = 70'000'000;
   static constexpr uint64_t kSeedsWithTransactionsEnd = 80'000'000;
   uint32_t transaction_clients = 0;  // of each kind
+  // These seeds have a copy that is promoted, and never lose a majority.
+  static constexpr uint64_t kSeedsWithCopies = 80'000'000;
+  static constexpr uint64_t kSeedsWithCopiesEnd = 90'000'000;
+  uint32_t copiers = 0;
+  bool compacted_copy = false;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
   bool single_replicas = true;  // topics without redundancy, too

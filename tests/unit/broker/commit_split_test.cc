@@ -53,6 +53,11 @@ class CommitSplitTest : public ::testing::Test {
   ProduceSplitter splitter_{7};
 };
 
+TEST_F(CommitSplitTest, AnAppendToACopyIsInvalid) {
+  AddWrite("bills", {"abc"}).mutable_items(0)->mutable_copy()->set_mode_epoch(1);
+  EXPECT_EQ(Summary(Split().status()), "INVALID_ARGUMENT copy 0/0");
+}
+
 TEST_F(CommitSplitTest, ListsEachPartitionOnce) {
   // records.proto: of 12, "abc" goes to 3, and "foobar" to 6.
   AddWrite("bills", {"foobar", "abc"});

@@ -315,5 +315,79 @@ TEST_F(WrappingSplitTest, ItNeedsAProducerAPartitionAndASequenceOf31Bits) {
   EXPECT_EQ(SplitItem(items[2]).refusal.Detail("field"), "batch.base_sequence");
 }
 
+// --- Appends to a copy
+
+class CopySplitTest : public ProduceSplitTest {
+ protected:
+  CopySplitTest() {
+    item_.set_partition(0);
+    v1::CopyAppend& copy = *item_.mutable_copy();
+    copy.set_mode_epoch(2);
+    copy.set_expected_end_offset(5);
+    copy.set_base_offset(9);
+    copy.set_append_timestamp_ms(1234);
+    copy.set_timestamp_type(v1::TIMESTAMP_TYPE_APPEND_TIME);
+    MakeCompactedCopy(7);
+  }
+  void MakeCompactedCopy(uint32_t level) {
+    auto image = std::make_shared<metadata::Image>(*image_);
+    image->cluster.emplace().feature_level = level;
+    auto topic = std::make_shared<metadata::Topic>(*image->FindTopic(metadata::kDefaultNamespace, "orders"));
+    topic->configs = {{"cleanup", "compact"}, {"compression", "zstd"}};
+    topic->mode = std::make_shared<metadata::ModeState>(metadata::ModeState{.mode = metadata::TopicMode::kCopy, .epoch = 2});
+    image->topics = image->topics.With(topic->id, topic);
+    image_ = image;
+  }
+
+  v1::ProduceItem item_ = Item({std::string(1000, 'a'), "abc=of another partition"});
+};
+
+TEST_F(CopySplitTest, TheBatchStaysAsItIsWhateverTheTopicsSettings) {
+  const broker::ProducePart part = SplitItem(item_).parts.at(0);
+  const partition::CopyAppend expected{.mode_epoch = 2,
+                                       .expected_end_offset = Offset{5},
+                                       .base_offset = Offset{9},
+                                       .append_timestamp_ms = 1234,
+                                       .timestamp_type = partition::TimestampType::kAppendTime};
+  EXPECT_EQ(part.copy, expected);
+  EXPECT_EQ(part.batch.records.view(), item_.batch().records().SerializeAsString());
+  item_.clear_batch();
+  EXPECT_EQ(SplitItem(item_).parts.at(0).batch.summary.records, 0U);
+}
+
+TEST_F(CopySplitTest, ItNeedsLevel7TheTopicsEpochAndTheRightCrc) {
+  v1::ProduceItem damaged = item_;
+  damaged.mutable_batch()->set_crc32c(1);
+  EXPECT_EQ(ReasonOfItem(SplitItem(damaged)), "CRC_MISMATCH");
+  item_.mutable_copy()->set_mode_epoch(1);
+  EXPECT_EQ(ReasonOfItem(SplitItem(item_)), "MODE_CHANGED");
+  MakeCompactedCopy(6);
+  EXPECT_EQ(ReasonOfItem(SplitItem(item_)), "UNSUPPORTED");
+}
+
+TEST_F(CopySplitTest, ANewerEpochWaitsForTheMetadata) {
+  RawProduce request;
+  request.topic.name = "orders";
+  broker::RawCopyAppend& copy = request.items.emplace_back().copy.emplace(broker::RawCopyAppend{.mode_epoch = 2});
+  EXPECT_FALSE(broker::NamesWhatIsNotThere(request, *image_));
+  copy.mode_epoch = 3;
+  EXPECT_TRUE(broker::NamesWhatIsNotThere(request, *image_));
+}
+
+TEST_F(CopySplitTest, ItExcludesEveryOtherKindOfWrite) {
+  std::vector<v1::ProduceRequest> requests(8, RequestOf({item_}));
+  requests[0].mutable_items(0)->clear_partition();
+  requests[1].mutable_items(0)->mutable_batch()->set_producer_id(5);
+  requests[2].mutable_items(0)->set_expected_next_offset(5);
+  requests[3].mutable_items(0)->set_expected_key_absent(true);
+  requests[4].mutable_items(0)->mutable_copy()->set_expected_end_offset(-1);
+  requests[5].mutable_items(0)->mutable_batch()->Clear();
+  requests[6].set_acks(v1::ACKS_LEADER);
+  requests[7].mutable_fence()->set_name("/a/lock");
+  requests[7].mutable_fence()->set_token(1);
+  for (const v1::ProduceRequest& request : requests)
+    EXPECT_EQ(ReasonOfItem(SplitItem(request)), "INVALID_ARGUMENT") << request.DebugString();
+}
+
 }  // namespace
 }  // namespace flotilla::rpc::client

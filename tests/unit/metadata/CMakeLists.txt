@@ -23,6 +23,7 @@ flotilla_test(
           properties_test.cc
           replication_test.cc
           survivors_test.cc
+          topic_modes_test.cc
           topics_test.cc
           transactional_topics_test.cc
           uuid_test.cc

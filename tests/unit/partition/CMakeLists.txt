@@ -9,6 +9,7 @@ flotilla_test(
           cleanup_change_test.cc
           codec_test.cc
           compaction_state_test.cc
+          copies_test.cc
           fetch_test.cc
           joined_batches_test.cc
           keys_test.cc

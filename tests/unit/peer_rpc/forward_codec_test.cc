@@ -140,6 +140,29 @@ TEST(ForwardRequestCodec, AnAppendKeepsItsTransaction) {
   EXPECT_TRUE(Again<ForwardAppend>(request).from_coordinator);
 }
 
+TEST(ForwardRequestCodec, AnAppendToACopyKeepsItsPositionWithAndWithoutABatch) {
+  ForwardRequest request = Append(SetOf("x"));
+  auto& append = std::get<ForwardAppend>(request.operation);
+  append.copy = partition::CopyAppend{.mode_epoch = 2,
+                                      .expected_end_offset = Offset{3},
+                                      .base_offset = Offset{4},
+                                      .append_timestamp_ms = 5,
+                                      .timestamp_type = partition::TimestampType::kAppendTime,
+                                      .barrier = true};
+  wire::ForwardStreamRequest twin = GeneratedAppend(SetOf("x"));
+  v1::CopyAppend& copy = *twin.mutable_append()->mutable_copy();
+  copy.set_mode_epoch(2);
+  copy.set_expected_end_offset(3);
+  copy.set_base_offset(4);
+  copy.set_append_timestamp_ms(5);
+  copy.set_timestamp_type(v1::TIMESTAMP_TYPE_APPEND_TIME);
+  copy.set_barrier(true);
+  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Again<ForwardAppend>(request).copy, append.copy);
+  append.batch = partition::EmptyBatch();
+  EXPECT_EQ(Again<ForwardAppend>(request).batch.summary.records, 0U);
+}
+
 TEST(ForwardRequestCodec, MarkersKeepTheirOutcomes) {
   const TransactionMarker committed{.id = TransactionId{kLargest}, .outcome = TransactionOutcome::kCommitted};
   const TransactionMarker aborted{.id = TransactionId{258}, .outcome = TransactionOutcome::kAborted};
