@@ -64,7 +64,7 @@ void CheckSplit(const broker::ProduceCommand& command, size_t items) {
     CHECK_EQ(item.parts.empty(), !item.refusal.ok());
     for (const broker::ProducePart& part : item.parts) {
       CHECK_LT(part.partition, 5u);
-      CHECK_GT(part.batch.summary.records, 0u);
+      CHECK(part.batch.summary.records > 0 || part.copy.has_value());
     }
     CHECK(std::is_sorted(item.parts.begin(), item.parts.end(), [](const auto& a, const auto& b) { return a.partition < b.partition; }));
   }

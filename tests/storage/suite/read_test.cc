@@ -126,6 +126,25 @@ TEST_P(ReadTest, AnOffsetLeadsToTheEntryThatHoldsIt) {
                                   EXPECT_EQ(IndexOfOffset(4), 6u); EXPECT_EQ(IndexOfOffset(5), 6u));
 }
 
+TEST_P(ReadTest, AnOffsetInAGapLeadsToTheGap) {
+  ASSERT_THAT(Append({"a"}), IsOk());
+  const auto gap = [this](uint32_t offsets, const char* payload) {
+    Entry entry = AtEnd().Noop();
+    entry.header.kind = EntryKind::kGap;
+    entry.header.record_count = offsets;
+    entry.payload = Bytes::Copy(payload);
+    SealEntry(&entry);
+    return std::vector{entry};
+  };
+  EXPECT_THAT(Append(gap(0, "")), FailsWith(Reason::kInvalidArgument));
+  EXPECT_THAT(Append(gap(1, "a payload")), FailsWith(Reason::kInvalidArgument));
+  EXPECT_THAT(Append(gap(limits::kGapOffsetsMax + 1, "")), FailsWith(Reason::kLimitExceeded));
+  ASSERT_THAT(Append(gap(limits::kGapOffsetsMax, "")), IsOk());
+  ASSERT_THAT(Append({"b"}), IsOk());
+  FLOTILLA_NOW_AND_AFTER_RESTARTS(EXPECT_EQ(IndexOfOffset(1), 2U); EXPECT_EQ(IndexOfOffset(limits::kGapOffsetsMax), 2U);
+                                  EXPECT_EQ(IndexOfOffset(limits::kGapOffsetsMax + 1), 3U));
+}
+
 TEST_P(ReadTest, AnOffsetOutsideOfTheLogIsRefusedWithBothEnds) {
   EntryMaker make = AtEnd();
   ASSERT_THAT(Append({make.Data("[0,3)", {.records = 3}), make.Data("[3,6)", {.records = 3})}), IsOk());

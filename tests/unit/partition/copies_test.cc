@@ -322,8 +322,7 @@ TEST(TopicModeTest, TheEpochSurvivesASnapshotAndARestart) {
 }
 
 TEST(TopicModeTest, OnlyAnEpochAboveZeroChangesTheCheckpoint) {
-  Checkpoint checkpoint{
-      .applied = LogIndex{4}, .end_offset = Offset{3}, .log_start = Offset{0}, .producers = ProducerState(ProducerLimits{})};
+  Checkpoint checkpoint{.applied = LogIndex{4}, .end_offset = Offset{3}, .log_start = Offset{0}, .producers = ProducerState()};
   EXPECT_EQ(EncodeCheckpoint(checkpoint).view().front(), 1);
   checkpoint.transactions.MarkUsed();
   const std::string without(EncodeCheckpoint(checkpoint).view());
