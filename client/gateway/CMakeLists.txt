@@ -3,13 +3,17 @@ find_package(Boost 1.74 CONFIG REQUIRED) # libboost-dev: Asio is header-only
 find_package(CLI11 CONFIG REQUIRED)
 find_package(OpenSSL REQUIRED)
 
+flotilla_library(flotilla_gateway_logging SOURCES net/logging.cc PUBLIC flotilla_base)
+
+# The CLI links this too: a mirror from Kafka translates topic configs by the same table.
+flotilla_library(flotilla_kafka_topic_configs SOURCES kafka/topic_configs.cc PUBLIC flotilla_client PRIVATE flotilla_gateway_logging)
+
 # Asio's macros and templates stay out of the other sources' unit.
 set_source_files_properties(net/event_loop.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 flotilla_library(
   flotilla_gateway_net
   SOURCES net/event_loop.cc
           net/listener.cc
-          net/logging.cc
           net/memory_budget.cc
           net/peer_certificate.cc
           net/port_monitor.cc
@@ -17,7 +21,7 @@ flotilla_library(
           net/status_server.cc
           net/tls_context.cc
           net/wait.cc
-  PUBLIC flotilla_base flotilla_config_syntax flotilla_metrics flotilla_tls
+  PUBLIC flotilla_base flotilla_config_syntax flotilla_gateway_logging flotilla_metrics flotilla_tls
   PRIVATE Boost::headers OpenSSL::SSL)
 
 flotilla_library(
@@ -49,13 +53,13 @@ flotilla_library(
 
           kafka/delayed_request_filter.cc kafka/transaction_admin_handlers.cc kafka/transaction_calls.cc kafka/transaction_handlers.cc
 
-          kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_configs.cc kafka/topic_creation.cc kafka/topic_handlers.cc
+          kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_creation.cc kafka/topic_handlers.cc
           kafka/topic_settings.cc
 
           kafka/acl_handlers.cc kafka/acl_mapping.cc kafka/sasl_handlers.cc kafka/sasl_messages.cc
 
   HEADERS messages
-  PUBLIC flotilla_gateway_cluster flotilla_kafka_wire)
+  PUBLIC flotilla_gateway_cluster flotilla_kafka_topic_configs flotilla_kafka_wire)
 
 flotilla_library(
   flotilla_gateway_program
