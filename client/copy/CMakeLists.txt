@@ -31,7 +31,9 @@ set(engine_sources chunk.cc engine.cc holes.cc patterns.cc
 set(mirror_sources)
 
 # backup/
-set(backup_sources)
+set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc directory_store.cc format.cc job_runner.cc
+                   object_store.cc prune.cc restore.cc s3_protocol.cc s3_store.cc store_lock.cc verify.cc)
+list(TRANSFORM backup_sources PREPEND backup/)
 
 flotilla_library(
   flotilla_copy

@@ -27,11 +27,15 @@ class ObjectStore {
   virtual Error Put(const std::string& name, const Bytes& content) = 0;
   // ErrorCode::kNotFound; LIMIT_EXCEEDED if it is larger than `bytes_max`.
   virtual Result<Bytes> Get(const std::string& name, size_t bytes_max) = 0;
-  // All objects below a folder such as "manifests/", by name.
+  // All objects below a folder such as "manifests/", by name. A name that ends with ".tmp" is an unfinished Put.
+  // ErrorCode::kNotFound: the directory or bucket of the store does not exist.
   virtual Result<std::vector<ObjectInfo>> List(const std::string& folder) = 0;
   // OK if it does not exist.
   virtual Error Delete(const std::string& name) = 0;
 };
+
+// INVALID_ARGUMENT unless `name` follows the rule above.
+Error CheckObjectName(const std::string& name);
 
 // Credentials come only from here. No metadata service is asked.
 struct S3Options {

@@ -5,7 +5,7 @@ set(engine_tests patterns_test.cc)
 set(mirror_tests)
 
 # backup/
-set(backup_tests)
+set(backup_tests backup_format_test.cc backup_store_test.cc backup_test.cc)
 
 flotilla_test(
   copy_test

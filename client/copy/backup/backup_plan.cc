@@ -1,0 +1,139 @@
+#include "client/copy/backup/backup_plan.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+namespace flotilla::copy {
+namespace {
+
+constexpr int64_t kRestoreRetentionMarginMs = int64_t{24} * 60 * 60 * 1000;
+// At least what a batch takes in a broker's log besides its records.
+constexpr int64_t kRestoredBatchOverheadBytes = 64;
+
+std::vector<BlockRef*> AllBackupBlocks(Manifest* manifest) {
+  std::vector<BlockRef*> blocks;
+  for (BlockRef& block : *manifest->mutable_keys()) blocks.push_back(&block);
+  for (BlockRef& block : *manifest->mutable_access()) blocks.push_back(&block);
+  for (backup::v1::Topic& topic : *manifest->mutable_topics()) {
+    for (backup::v1::Partition& partition : *topic.mutable_partitions()) {
+      for (BlockRef& block : *partition.mutable_blocks()) blocks.push_back(&block);
+    }
+  }
+  return blocks;
+}
+
+bool RetentionCouldDelete(const std::string& setting, int64_t limit, const backup::v1::Partition& partition, int64_t now_ms) {
+  int64_t bytes = 0;
+  for (const BlockRef& block : partition.blocks()) {
+    if (block.record_count() == 0) continue;
+    if (setting == "retention_ms" && now_ms + kRestoreRetentionMarginMs - block.min_append_time_ms() >= limit) return true;
+    bytes += std::max(block.size_bytes(), block.uncompressed_bytes()) + block.batch_count() * kRestoredBatchOverheadBytes;
+  }
+  return setting == "retention_bytes" && bytes > limit;
+}
+
+}  // namespace
+
+std::string WhyFullBackup(const backup::v1::Topic& base, const LiveTopic& live) {
+  if (base.partitions_size() > live.topic.partition_count) return "it has fewer partitions than in the previous backup";
+  for (int index = 0; index < base.partitions_size(); ++index) {
+    const backup::v1::Partition& before = base.partitions(index);
+    const auto i = static_cast<size_t>(index);
+    const std::string partition = "partition " + std::to_string(index);
+    if (before.recovery_time_ms() != live.recovery_time_ms[i]) return partition + " had an unsafe recovery";
+    if (before.end_offset() > live.offsets[i].high_watermark) return partition + " ends before the previous backup of it";
+  }
+  return "";
+}
+
+backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopic& live, int64_t now_ms) {
+  backup::v1::Topic topic;
+  topic.set_name(live.topic.key.name);
+  topic.set_topic_id(live.topic.key.id);
+  topic.set_replication_factor(live.topic.replication_factor);
+  topic.mutable_config()->insert(live.topic.config.begin(), live.topic.config.end());
+  for (int32_t index = 0; index < live.topic.partition_count; ++index) {
+    const auto i = static_cast<size_t>(index);
+    const int64_t log_start = live.offsets[i].log_start_offset;
+    backup::v1::Partition* partition = topic.add_partitions();
+    partition->set_start_offset(log_start);
+    partition->set_end_offset(log_start);
+    partition->set_read_since_ms(live.read_since_ms[i]);
+    partition->set_recovery_time_ms(live.recovery_time_ms[i]);
+    if (base == nullptr) continue;
+    const backup::v1::Partition& before =
+        index < base->partitions_size() ? base->partitions(index) : backup::v1::Partition::default_instance();
+    if (before.end_offset() < log_start) *topic.add_holes() = TrimmedBackupHole(index, before.end_offset(), log_start, now_ms);
+    // No earlier record stays, so a tombstone that was trimmed or removed revives no key.
+    if (before.end_offset() <= log_start) continue;
+    partition->set_start_offset(std::max(log_start, before.start_offset()));
+    partition->set_end_offset(before.end_offset());
+    *partition->mutable_blocks() = before.blocks();
+    // 1: the topic became compacted after these records were read, so every tombstone that was removed since counts.
+    partition->set_read_since_ms(before.read_since_ms() != 0 ? before.read_since_ms() : std::min<int64_t>(live.read_since_ms[i], 1));
+    for (const v1::CopyHole& hole : base->holes()) {
+      if (hole.partition() == index && hole.end_offset() > partition->start_offset()) *topic.add_holes() = hole;
+    }
+  }
+  return topic;
+}
+
+v1::CopyHole TrimmedBackupHole(int32_t partition, int64_t first_offset, int64_t end_offset, int64_t now_ms) {
+  v1::CopyHole hole;
+  hole.set_kind(v1::COPY_HOLE_KIND_TRIMMED);
+  hole.set_partition(partition);
+  hole.set_first_offset(first_offset);
+  hole.set_end_offset(end_offset);
+  hole.set_offset_count(end_offset - first_offset);
+  hole.set_time_ms(now_ms);
+  return hole;
+}
+
+void DropUnusedBlocks(Manifest* manifest) {
+  for (backup::v1::Topic& topic : *manifest->mutable_topics()) {
+    for (backup::v1::Partition& partition : *topic.mutable_partitions()) {
+      int below = 0;
+      while (below < partition.blocks_size() && partition.blocks(below).end_offset() <= partition.start_offset()) ++below;
+      partition.mutable_blocks()->DeleteSubrange(0, below);
+    }
+  }
+  google::protobuf::RepeatedPtrField<backup::v1::File> files;
+  files.Swap(manifest->mutable_files());
+  std::map<std::string, std::vector<BlockRef*>> by_name;  // names sort by age
+  for (BlockRef* block : AllBackupBlocks(manifest)) by_name[DataFileName(files.Get(static_cast<int>(block->file())))].push_back(block);
+  for (const auto& [name, blocks] : by_name) {
+    const auto index = static_cast<uint32_t>(manifest->files_size());
+    *manifest->add_files() = files.Get(static_cast<int>(blocks.front()->file()));
+    for (BlockRef* block : blocks) block->set_file(index);
+  }
+}
+
+bool BackupTopicHasPolicy(const backup::v1::Topic& topic, const std::string& cleanup_policy) {
+  const auto found = topic.config().find("cleanup");
+  return found == topic.config().end() ? cleanup_policy == "delete" : found->second.find(cleanup_policy) != std::string::npos;
+}
+
+std::map<std::string, std::string> RetentionLimits(const backup::v1::Topic& topic) {
+  std::map<std::string, std::string> limits;
+  if (!BackupTopicHasPolicy(topic, "delete")) return limits;
+  for (const char* setting : {"retention_bytes", "retention_ms"}) {
+    const auto found = topic.config().find(setting);
+    if (found != topic.config().end() && found->second != "-1") limits[setting] = found->second;
+  }
+  return limits;
+}
+
+std::map<std::string, std::string> RetentionLimitsAtRisk(const backup::v1::Topic& topic, int64_t now_ms) {
+  std::map<std::string, std::string> at_risk;
+  for (const auto& [setting, value] : RetentionLimits(topic)) {
+    int64_t limit = 0;
+    std::from_chars(value.data(), value.data() + value.size(), limit);
+    for (const backup::v1::Partition& partition : topic.partitions()) {
+      if (RetentionCouldDelete(setting, limit, partition, now_ms)) at_risk[setting] = value;
+    }
+  }
+  return at_risk;
+}
+
+}  // namespace flotilla::copy

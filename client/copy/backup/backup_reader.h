@@ -1,0 +1,39 @@
+// Reads a backup. Every block is verified before any of it is returned.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "client/copy/backup/format.h"
+#include "client/copy/backup/object_store.h"
+#include "client/copy/transfer.h"
+
+namespace flotilla::copy {
+
+// Keeps the last data file in memory, so blocks are best read in the order of their files. BACKUP_DAMAGED.
+class BlockReader {
+ public:
+  // Both outlive the reader.
+  BlockReader(ObjectStore& store, const Manifest& manifest) : store_(store), manifest_(manifest) {}
+
+  Error Read(const BlockRef& block, google::protobuf::MessageLite* message);
+  Result<Chunk> ReadRecords(const BlockRef& block);
+
+ private:
+  Error Load(uint32_t file);
+
+  ObjectStore& store_;
+  const Manifest& manifest_;
+  std::optional<uint32_t> loaded_;
+  std::string name_;
+  Bytes content_;
+};
+
+// Reads each partition up to its end offset in `manifest`. Topics are found by name. Both arguments outlive the result.
+std::unique_ptr<Reader> NewBackupReader(ObjectStore& store, const Manifest& manifest);
+
+// Ends each partition before its first batch with an append time after `time_ms`, and removes the blocks after it.
+Error TruncateBackupAt(ObjectStore& store, int64_t time_ms, Manifest* manifest);
+
+}  // namespace flotilla::copy

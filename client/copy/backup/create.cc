@@ -1,0 +1,391 @@
+#include "client/copy/backup/create.h"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <utility>
+
+#include "client/copy/backup/backup_plan.h"
+#include "client/copy/backup/backup_writer.h"
+#include "client/copy/backup/errors.h"
+#include "client/copy/backup/store_lock.h"
+#include "storage/base/coding.h"
+#include "storage/tls/digests.h"
+
+namespace flotilla::copy {
+namespace {
+
+// How often one backup starts a topic again in full.
+constexpr int kBackupRestartsMax = 3;
+// How often it moves the end of a compacted topic. Each pass is shorter, so compaction is less and less likely to overtake it.
+constexpr int kBackupExtensionsMax = 8;
+
+struct TopicBackup {
+  enum class State : uint8_t { kCopying, kRestart, kDone, kDeleted };
+
+  LiveTopic live;
+  backup::v1::Topic entry = {};
+  std::vector<int64_t> pass_first_offsets = {};  // by partition: the offsets that this pass copies
+  std::vector<int64_t> pass_stop_offsets = {};
+  State state = State::kCopying;
+  int restarts = 0;
+  int extensions = 0;
+};
+
+bool BackupHasGapFrom(const backup::v1::Partition& partition, int64_t offset) {
+  return std::any_of(partition.blocks().begin(), partition.blocks().end(), [offset](const BlockRef& block) {
+    return block.first_offset() >= offset && block.record_count() < block.end_offset() - block.first_offset();
+  });
+}
+
+class BackupCreator {
+ public:
+  BackupCreator(Source& source, ObjectStore& store, const Clock& clock, const CreateBackupOptions& options, const BackupObserver& observer)
+      : source_(source),
+        store_(store),
+        clock_(clock),
+        options_(options),
+        observer_(observer),
+        lock_(store, clock, StoreLock::Kind::kCreate),
+        files_(store, manifest_, options.file_bytes) {}
+
+  Result<BackupSummary> Run() {
+    // The order matters. A worker's outputs precede its committed offset, so they are below the high watermarks that are read later.
+    for (const auto step : {&BackupCreator::Begin, &BackupCreator::ReadGroupOffsets, &BackupCreator::WriteKeys, &BackupCreator::WriteAccess,
+                            &BackupCreator::ReadEndOffsets, &BackupCreator::ContinueEarlierBackups, &BackupCreator::CopyRecords,
+                            &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
+      if (Error error = (this->*step)(); !error.ok()) return error;
+    }
+    return SummarizeBackup(manifest_);
+  }
+
+ private:
+  using State = TopicBackup::State;
+
+  Error Begin() {
+    manifest_.set_format(kBackupFormat);
+    manifest_.set_start_time_ms(clock_.WallMillis());
+    manifest_.set_id(MakeBackupId(manifest_.start_time_ms(), GetLittle<uint32_t>(tls::SecretBytes(sizeof(uint32_t)).data())));
+    const Result<std::string> cluster_id = source_.ClusterId();
+    if (!cluster_id.ok()) return cluster_id.error();
+    manifest_.set_cluster_id(*cluster_id);
+    if (Error error = lock_.Acquire(); !error.ok()) return error;
+    Result<BackupCatalog> catalog = ReadBackupCatalog(store_);
+    if (!catalog.ok()) return catalog.error();
+    for (const DamagedManifest& damaged : catalog->damaged) observer_.on_notice("warning: " + std::string(damaged.error.message()));
+    earlier_ = std::move(catalog->backups);
+    for (const BackupSummary& other : earlier_) {
+      if (other.cluster_id == *cluster_id) continue;
+      return BackupError(client::ErrorCode::kFailedPrecondition, "OTHER_CLUSTER",
+                         "this place has backups of cluster " + other.cluster_id + ", and this is cluster " + *cluster_id +
+                             "; use another directory or prefix");
+    }
+    manifest_.set_sequence(earlier_.empty() ? 1 : earlier_.back().sequence + 1);
+    return {};
+  }
+
+  Error KeepGoing() {
+    if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
+    return lock_.Renew();
+  }
+
+  Result<std::vector<TopicKey>> ListTopicKeys(const std::vector<std::string>& patterns) {
+    const Result<std::vector<SourceTopic>> listed = source_.ListTopics(patterns);
+    if (!listed.ok()) return listed.error();
+    std::vector<TopicKey> keys;
+    for (const SourceTopic& topic : *listed) keys.push_back(topic.key);
+    return keys;
+  }
+
+  Error ReadGroupOffsets() {
+    const Result<std::vector<TopicKey>> keys = ListTopicKeys(options_.topics);
+    if (!keys.ok()) return keys.error();
+    if (const std::string pattern = FindUnmatchedPattern(options_.topics, *keys); !pattern.empty()) {
+      return BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, "no topic matches '" + pattern + "'");
+    }
+    const Result<GroupOffsets> groups = source_.ListGroupOffsets({}, *keys);
+    if (!groups.ok()) return groups.error();
+    std::map<std::string, std::string> ids;
+    for (const TopicKey& key : *keys) ids[key.name] = key.id;
+    for (const auto& [group, offsets] : *groups) {
+      for (const CommittedOffset& offset : offsets) {
+        backup::v1::CommittedOffset& stored = group_offsets_[{.name = offset.topic, .id = ids[offset.topic]}].emplace_back();
+        stored.set_group(group);
+        stored.set_partition(offset.partition);
+        stored.set_offset(offset.offset);
+        stored.set_metadata(offset.metadata);
+      }
+    }
+    return {};
+  }
+
+  Error WriteKeys() {
+    if (!options_.keys) return {};
+    backup::v1::Keys keys;
+    size_t bytes = 0;
+    Error error = source_.VisitKeys([&](const v1::KeyValue& key) {
+      v1::KeyValue* stored = keys.add_keys();
+      stored->set_key(key.key());
+      stored->set_value(key.value());
+      bytes += stored->ByteSizeLong();
+      if (bytes < options_.block_bytes) return Error();
+      bytes = 0;
+      const Error written = files_.Append(std::exchange(keys, {}), manifest_.add_keys());
+      return written.ok() ? KeepGoing() : written;
+    });
+    if (!error.ok() || keys.keys().empty()) return error;
+    return files_.Append(keys, manifest_.add_keys());
+  }
+
+  Error WriteAccess() {
+    if (!options_.access) return {};
+    const Result<AccessExport> exported = source_.ExportAccess("");
+    if (!exported.ok()) return exported.error().Prefixed("cannot export users and grants");
+    backup::v1::Access subjects;
+    for (const v1::ExportedSubject& subject : exported->subjects) *subjects.add_subjects() = subject;
+    return files_.Append(subjects, manifest_.add_access());
+  }
+
+  // Lists the topics again: a worker's outputs may be in a topic or a partition that is newer than the first listing.
+  Error ReadEndOffsets() {
+    Result<RecoveryTimes> recoveries = options_.list_recoveries();
+    if (!recoveries.ok()) return recoveries.error();
+    recoveries_ = std::move(*recoveries);
+    const Result<std::vector<SourceTopic>> listed = source_.ListTopics(options_.topics);
+    if (!listed.ok()) return listed.error();
+    for (const SourceTopic& found : *listed) {
+      TopicBackup& topic = topics_[found.key];
+      topic.live.topic = found;
+      if (Error error = ForgiveDeletion(topic, StartInFull(topic)); !error.ok()) return error;
+      if (Error error = KeepGoing(); !error.ok()) return error;
+    }
+    return {};
+  }
+
+  Error StartInFull(TopicBackup& topic) {
+    LiveTopic& live = topic.live;
+    Result<std::vector<PartitionOffsets>> offsets = source_.ListOffsets(live.topic);
+    if (!offsets.ok()) return offsets.error();
+    Result<std::vector<int64_t>> read_since = source_.ReadSince(live.topic);
+    if (!read_since.ok()) return read_since.error();
+    live.offsets = std::move(*offsets);
+    live.read_since_ms = std::move(*read_since);
+    live.recovery_time_ms.clear();
+    topic.pass_stop_offsets.clear();
+    const std::map<int32_t, int64_t>& recovered = recoveries_[live.topic.key.id];
+    for (int32_t partition = 0; partition < live.topic.partition_count; ++partition) {
+      live.recovery_time_ms.push_back(recovered.contains(partition) ? recovered.at(partition) : 0);
+      topic.pass_stop_offsets.push_back(live.offsets[static_cast<size_t>(partition)].high_watermark);
+    }
+    topic.entry = StartTopicBackup(nullptr, live, clock_.WallMillis());
+    topic.state = State::kCopying;
+    return {};
+  }
+
+  // Returns `error`, unless the reason is that the topic was deleted. Then the backup goes on without it.
+  Error ForgiveDeletion(TopicBackup& topic, const Error& error) {
+    const TopicKey& key = topic.live.topic.key;
+    if (error.reason() == client::reasons::kTopicNotFound) {
+      const Result<std::vector<TopicKey>> keys = ListTopicKeys({key.name});
+      if (keys.ok() && std::count(keys->begin(), keys->end(), key) == 0) {
+        observer_.on_notice("warning: topic " + key.name + " was deleted during the backup, and is not in it");
+        topic.state = State::kDeleted;
+        return {};
+      }
+    }
+    return error.Prefixed("topic " + key.name);
+  }
+
+  // Each topic continues the newest backup that has it with all its files.
+  Error ContinueEarlierBackups() {
+    if (options_.full || earlier_.empty()) return {};
+    const Result<DataFileSizes> sizes = ListDataFiles(store_);
+    if (!sizes.ok()) return sizes.error();
+    std::map<TopicKey, TopicBackup*> undecided;
+    for (auto& [key, topic] : topics_) {
+      if (topic.state == State::kCopying) undecided[key] = &topic;
+    }
+    const auto is_undecided = [&undecided](const TopicKey& key) { return undecided.contains(key); };
+    for (auto summary = earlier_.rbegin(); summary != earlier_.rend(); ++summary) {
+      if (std::none_of(summary->topics.begin(), summary->topics.end(), is_undecided)) continue;
+      const Result<Manifest> earlier = ReadManifest(store_, summary->id);
+      if (!earlier.ok()) return earlier.error();
+      const auto first_file = static_cast<uint32_t>(manifest_.files_size());
+      manifest_.mutable_files()->MergeFrom(earlier->files());
+      for (const backup::v1::Topic& base : earlier->topics()) {
+        const auto found = undecided.find({.name = base.name(), .id = base.topic_id()});
+        if (found != undecided.end() && DecideOnBase(*found->second, base, first_file, *sizes)) undecided.erase(found);
+      }
+    }
+    return {};
+  }
+
+  // False: an older backup may serve. The files of `base` are in the new manifest from `first_file` on.
+  bool DecideOnBase(TopicBackup& topic, const backup::v1::Topic& base, uint32_t first_file, const DataFileSizes& sizes) {
+    if (const std::string why = WhyFullBackup(base, topic.live); !why.empty()) {
+      observer_.on_notice("topic " + base.name() + " is backed up in full: " + why);
+      return true;
+    }
+    backup::v1::Topic entry = StartTopicBackup(&base, topic.live, clock_.WallMillis());
+    for (backup::v1::Partition& partition : *entry.mutable_partitions()) {
+      for (BlockRef& block : *partition.mutable_blocks()) {
+        block.set_file(first_file + block.file());
+        const Error error = CheckDataFileListed(sizes, manifest_.files(static_cast<int>(block.file())));
+        if (error.ok()) continue;
+        observer_.on_notice("warning: " + std::string(error.message()) + "; its records of topic " + base.name() + " are backed up again");
+        return false;
+      }
+    }
+    topic.entry = std::move(entry);
+    return true;
+  }
+
+  Error CopyRecords() {
+    const auto is_copying = [](const auto& entry) { return entry.second.state == State::kCopying; };
+    while (std::any_of(topics_.begin(), topics_.end(), is_copying)) {
+      if (Error error = CopyPass(); !error.ok()) return error;
+      for (auto& [key, topic] : topics_) {
+        if (topic.state != State::kCopying && topic.state != State::kRestart) continue;
+        const Error error = topic.state == State::kRestart ? StartInFull(topic) : ExtendOrFinish(topic);
+        if (Error unforgiven = ForgiveDeletion(topic, error); !unforgiven.ok()) return unforgiven;
+      }
+    }
+    return files_.Finish();
+  }
+
+  Error CopyPass() {
+    const std::unique_ptr<Reader> reader = source_.NewReader();
+    BackupWriter writer(files_, options_.block_bytes);
+    JobRunner runner(*reader, writer, clock_, options_.limits, progress_);
+    for (auto& [key, topic] : topics_) {
+      if (topic.state != State::kCopying) continue;
+      topic.pass_first_offsets.clear();
+      for (int32_t index = 0; index < topic.entry.partitions_size(); ++index) {
+        backup::v1::Partition* partition = topic.entry.mutable_partitions(index);
+        topic.pass_first_offsets.push_back(partition->end_offset());
+        writer.AddPartition(key, index, partition);
+        runner.Start({.from = {.topic = key, .partition = index, .read_since_ms = partition->read_since_ms()},
+                      .to = {.topic = key, .partition = index},
+                      .stop_offset = topic.pass_stop_offsets[static_cast<size_t>(index)]},
+                     partition->end_offset());
+      }
+    }
+    while (!runner.done()) {
+      if (Error error = KeepGoing(); !error.ok()) return error;
+      const Result<std::optional<JobRunner::Stopped>> stopped = runner.Run();
+      if (!stopped.ok()) {
+        return BackupError(stopped.error().code(), stopped.error().reason(),
+                           std::string(stopped.error().message()) + "\na backup waits for open transactions: `flotilla transaction list`");
+      }
+      if (Error error = stopped->has_value() ? HandleStop(runner, **stopped) : Error(); !error.ok()) return error;
+      observer_.on_progress(progress_);
+    }
+    return writer.Flush();
+  }
+
+  Error HandleStop(JobRunner& runner, const JobRunner::Stopped& stopped) {
+    const TopicKey& key = stopped.job.from.topic;
+    TopicBackup& topic = topics_.at(key);
+    const v1::CopyHole& hole = stopped.progress.hole;
+    if (stopped.progress.state == JobState::kHole && hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) {
+      SkipTrimmed(runner, topic, stopped.job, hole.end_offset());
+      return {};
+    }
+    runner.RemoveTopic(key);
+    if (stopped.progress.state == JobState::kFailed) return ForgiveDeletion(topic, stopped.progress.error);
+    const std::string why = hole.kind() == v1::COPY_HOLE_KIND_MISSED_TOMBSTONES ? "compaction removed tombstones before they were backed up"
+                                                                                : "it no longer has records that were backed up";
+    if (++topic.restarts > kBackupRestartsMax) {
+      return BackupError(client::ErrorCode::kAborted, "BACKUP_OVERTAKEN",
+                         "topic " + key.name + " was started " + std::to_string(topic.restarts) + " times, and each time " + why +
+                             "; raise its tombstone_retention_ms, or --rate");
+    }
+    observer_.on_notice("topic " + key.name + " is backed up in full: " + why);
+    topic.state = State::kRestart;
+    return {};
+  }
+
+  void SkipTrimmed(JobRunner& runner, TopicBackup& topic, Job job, int64_t log_start_offset) {
+    backup::v1::Partition* partition = topic.entry.mutable_partitions(job.from.partition);
+    job.skip_to_offset = std::min(log_start_offset, *job.stop_offset);
+    int64_t first_offset = partition->end_offset();
+    if (BackupTopicHasPolicy(topic.entry, "compact")) {  // the hole may have the tombstones of the earlier records
+      first_offset = partition->start_offset();
+      partition->set_start_offset(job.skip_to_offset);
+    }
+    *topic.entry.add_holes() = TrimmedBackupHole(job.from.partition, first_offset, job.skip_to_offset, clock_.WallMillis());
+    runner.Start(job, partition->end_offset());
+  }
+
+  // Compaction may have removed a record before it was read, because its key has a newer record beyond the stop offset. The backup would
+  // lack the key. So a compacted partition that had a gap in this pass is copied on to its last stable offset.
+  Error ExtendOrFinish(TopicBackup& topic) {
+    topic.state = State::kDone;
+    if (!BackupTopicHasPolicy(topic.entry, "compact") || ++topic.extensions > kBackupExtensionsMax) return {};
+    const Result<std::vector<PartitionOffsets>> offsets = source_.ListOffsets(topic.live.topic);
+    if (!offsets.ok()) return offsets.error();
+    for (size_t i = 0; i < topic.pass_stop_offsets.size(); ++i) {
+      const int64_t stable = (*offsets)[i].last_stable_offset;
+      if (stable <= topic.pass_stop_offsets[i]) continue;
+      if (!BackupHasGapFrom(topic.entry.partitions(static_cast<int>(i)), topic.pass_first_offsets[i])) continue;
+      topic.pass_stop_offsets[i] = stable;
+      topic.state = State::kCopying;
+    }
+    return {};
+  }
+
+  Error CheckRecoveries() {
+    Result<RecoveryTimes> now = options_.list_recoveries();
+    if (!now.ok()) return now.error();
+    for (const auto& [key, topic] : topics_) {
+      if (!now->contains(key.id) || now->at(key.id) == recoveries_[key.id]) continue;
+      return BackupError(client::ErrorCode::kAborted, "BACKUP_OVERTAKEN",
+                         "topic " + key.name + " had an unsafe recovery during the backup; run the backup again");
+    }
+    return {};
+  }
+
+  Error WriteManifest() {
+    for (auto& [key, topic] : topics_) {
+      if (topic.state == State::kDeleted) continue;
+      for (const backup::v1::CommittedOffset& offset : group_offsets_[key]) *topic.entry.add_offsets() = offset;
+      *manifest_.add_topics() = std::move(topic.entry);
+    }
+    DropUnusedBlocks(&manifest_);
+    manifest_.set_end_time_ms(clock_.WallMillis());
+    const Result<Bytes> content = EncodeManifest(manifest_);
+    if (!content.ok()) return content.error();
+    // Never report a backup that a restore would reject.
+    if (const Result<Manifest> decoded = DecodeManifest(manifest_.id(), *content); !decoded.ok()) return decoded.error();
+    const Result<DataFileSizes> sizes = ListDataFiles(store_);
+    if (!sizes.ok()) return sizes.error();
+    for (const backup::v1::File& file : manifest_.files()) {
+      if (Error error = CheckDataFileListed(*sizes, file); !error.ok()) return error;
+    }
+    if (Error error = KeepGoing(); !error.ok()) return error;
+    return store_.Put(ManifestName(manifest_.id()), *content);
+  }
+
+  Source& source_;
+  ObjectStore& store_;
+  const Clock& clock_;
+  const CreateBackupOptions& options_;
+  const BackupObserver& observer_;
+  StoreLock lock_;
+  Manifest manifest_;
+  DataFileWriter files_;
+  std::vector<BackupSummary> earlier_;
+  RecoveryTimes recoveries_;
+  std::map<TopicKey, std::vector<backup::v1::CommittedOffset>> group_offsets_;
+  std::map<TopicKey, TopicBackup> topics_;
+  BackupProgress progress_;
+};
+
+}  // namespace
+
+Result<BackupSummary> CreateBackup(Source& source, ObjectStore& store, const Clock& clock, const CreateBackupOptions& options,
+                                   const BackupObserver& observer) {
+  return BackupCreator(source, store, clock, options, observer).Run();
+}
+
+}  // namespace flotilla::copy

@@ -1,0 +1,34 @@
+// Takes a backup of a running cluster.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "client/copy/backup/catalog.h"
+#include "client/copy/backup/job_runner.h"
+#include "client/copy/source.h"
+
+namespace flotilla::copy {
+
+// The time of each partition's last unsafe recovery, by topic id and partition. Partitions without one are left out.
+using RecoveryTimes = std::map<std::string, std::map<int32_t, int64_t>>;
+
+struct CreateBackupOptions {
+  std::vector<std::string> topics = {};  // patterns; each must match a topic
+  bool keys = true;
+  bool access = false;
+  bool full = false;  // build on no earlier backup
+  BackupLimits limits = {};
+  std::function<Result<RecoveryTimes>()> list_recoveries = [] { return Result<RecoveryTimes>(RecoveryTimes()); };
+  size_t block_bytes = kBackupBlockBytes;
+  size_t file_bytes = kBackupFileBytes;
+};
+
+// Reads committed offsets, keys and access, THEN the high watermarks, and copies the committed records up to those. The manifest is written
+// last, so after an error there is no new backup, and the earlier ones are unchanged.
+Result<BackupSummary> CreateBackup(Source& source, ObjectStore& store, const Clock& clock, const CreateBackupOptions& options,
+                                   const BackupObserver& observer);
+
+}  // namespace flotilla::copy

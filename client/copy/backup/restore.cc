@@ -1,0 +1,368 @@
+#include "client/copy/backup/restore.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "client/copy/backup/backup_plan.h"
+#include "client/copy/backup/backup_reader.h"
+#include "client/copy/backup/errors.h"
+#include "client/copy/holes.h"
+#include "client/copy/patterns.h"
+
+namespace flotilla::copy {
+namespace {
+
+struct TopicRestore {
+  const backup::v1::Topic* stored = nullptr;
+  std::string name;
+  std::optional<v1::Topic> topic = {};  // in the cluster
+
+  // The next state is read-only, and the last has a promotion.
+  bool is_copy() const { return topic->mode() == v1::TOPIC_MODE_COPY; }
+  bool promoted() const { return topic->copy().has_promotion(); }
+};
+
+bool IsUnfinishedRestore(const v1::Topic& topic) {
+  return topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP && !topic.copy().has_promotion() &&
+         topic.mode() != v1::TOPIC_MODE_WRITABLE;
+}
+
+// The topic as in the backup, except that the settings in `suspended` have no limit.
+SourceTopic RestoredTopicLike(const TopicRestore& restore, const std::map<std::string, std::string>& suspended) {
+  SourceTopic like{.key = {.name = restore.name, .id = restore.stored->topic_id()},
+                   .partition_count = restore.stored->partitions_size(),
+                   .replication_factor = restore.stored->replication_factor()};
+  for (const auto& setting : restore.stored->config())
+    like.config[setting.first] = suspended.contains(setting.first) ? "-1" : setting.second;
+  return like;
+}
+
+std::vector<int64_t> RestoredEndOffsets(const backup::v1::Topic& stored) {
+  std::vector<int64_t> ends;
+  for (const backup::v1::Partition& partition : stored.partitions()) ends.push_back(partition.end_offset());
+  return ends;
+}
+
+Error RestoreConflict(std::string message) {
+  return BackupError(client::ErrorCode::kAlreadyExists, "RESTORE_CONFLICT", std::move(message));
+}
+
+class BackupRestorer {
+ public:
+  BackupRestorer(ObjectStore& store, Sink& sink, const Clock& clock, const RestoreOptions& options, const BackupObserver& observer)
+      : store_(store), sink_(sink), clock_(clock), options_(options), observer_(observer) {}
+
+  Result<RestoreReport> Run() {
+    // The first four change nothing. Promotion is last, so a writable topic has its records and its committed offsets.
+    for (const auto step :
+         {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::CheckNames, &BackupRestorer::CheckFiles,
+          &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords, &BackupRestorer::CommitOffsets, &BackupRestorer::RestoreKeys,
+          &BackupRestorer::RestoreAccess, &BackupRestorer::PromoteCopies}) {
+      Error error = observer_.CheckInterrupt();
+      if (error.ok()) error = (this->*step)();
+      if (error.ok()) continue;
+      if (started_) observer_.on_notice("the restore of backup " + manifest_.id() + " is not finished; run the command again to resume it");
+      return error;
+    }
+    return report_;
+  }
+
+ private:
+  std::string TargetName(const std::string& stored_name) const { return options_.new_name.empty() ? stored_name : options_.new_name; }
+  bool restores_keys() const { return options_.topics.empty() && options_.new_name.empty(); }
+
+  Error ReadCluster() {
+    if (const Result<std::string> id = sink_.ClusterId(); !id.ok()) return id.error();
+    const Result<std::vector<v1::Topic>> listed = sink_.ListTopics({});
+    if (!listed.ok()) return listed.error();
+    for (const v1::Topic& topic : *listed) existing_[topic.topic().name()] = topic;
+    return {};
+  }
+
+  Result<std::string> ChooseBackup() const {
+    if (!options_.backup_id.empty()) return options_.backup_id;
+    const Result<BackupCatalog> catalog = ReadBackupCatalog(store_);
+    if (!catalog.ok()) return catalog.error();
+    std::vector<const BackupSummary*> candidates;
+    for (const BackupSummary& summary : catalog->backups) {
+      if (!FindUnmatchedPattern(options_.topics, summary.topics).empty()) continue;
+      if (IsBeingRestored(summary)) return summary.id;
+      candidates.push_back(&summary);
+    }
+    // It may be the newest one. Falling back to an older backup is the operator's decision.
+    if (!catalog->damaged.empty()) return catalog->damaged.front().error.Prefixed("choose a backup with --backup");
+    if (catalog->backups.empty()) return BackupNotFound("this place has no backup");
+    if (candidates.empty())
+      return BackupNotFound("no backup has a topic for each pattern of --topics; `flotilla backup list -o wide` shows the topics");
+    for (const BackupSummary* summary : candidates) {
+      if (options_.until_time_ms != 0 && summary->start_time_ms > options_.until_time_ms) return summary->id;
+    }
+    return candidates.back()->id;
+  }
+
+  bool IsBeingRestored(const BackupSummary& summary) const {
+    return std::any_of(summary.topics.begin(), summary.topics.end(), [&](const TopicKey& key) {
+      const auto found = existing_.find(TargetName(key.name));
+      return MatchesAny(options_.topics, key.name) && found != existing_.end() && IsUnfinishedRestore(found->second) &&
+             found->second.copy().origin().backup_id() == summary.id;
+    });
+  }
+
+  // Leaves in the manifest only what is to be restored.
+  Error ReadBackup() {
+    const Result<std::string> id = ChooseBackup();
+    if (!id.ok()) return id.error();
+    Result<Manifest> manifest = ReadManifest(store_, *id);
+    if (!manifest.ok()) return manifest.error();
+    manifest_ = std::move(*manifest);
+    report_.backup_id = *id;
+    if (const std::string pattern = FindUnmatchedPattern(options_.topics, SummarizeBackup(manifest_).topics); !pattern.empty()) {
+      return BackupNotFound("no topic of backup " + *id + " matches '" + pattern + "'");
+    }
+    if (options_.access && manifest_.access().empty()) return BackupNotFound("backup " + *id + " was created without --access");
+    google::protobuf::RepeatedPtrField<backup::v1::Topic> all;
+    all.Swap(manifest_.mutable_topics());
+    for (backup::v1::Topic& topic : all) {
+      if (MatchesAny(options_.topics, topic.name())) *manifest_.add_topics() = std::move(topic);
+    }
+    if (!options_.new_name.empty() && manifest_.topics_size() != 1) {
+      return InvalidBackupArgument("--as needs exactly one topic, and " + std::to_string(manifest_.topics_size()) +
+                                   " are selected; name one with --topics");
+    }
+    if (!restores_keys()) manifest_.clear_keys();
+    if (!options_.access) manifest_.clear_access();
+    if (Error error = options_.until_time_ms == 0 ? Error() : TruncateBackupAt(store_, options_.until_time_ms, &manifest_); !error.ok()) {
+      return error;
+    }
+    DropUnusedBlocks(&manifest_);
+    report_.holes = SummarizeBackup(manifest_).holes;
+    return {};
+  }
+
+  Error CheckNames() {
+    const bool resumes = IsBeingRestored(SummarizeBackup(manifest_));
+    std::string conflicts;
+    for (const backup::v1::Topic& stored : manifest_.topics()) {
+      TopicRestore& restore = topics_.emplace_back(TopicRestore{.stored = &stored, .name = TargetName(stored.name())});
+      const auto found = existing_.find(restore.name);
+      if (found == existing_.end()) continue;
+      restore.topic = found->second;
+      const v1::CopyOrigin& origin = found->second.copy().origin();
+      const bool unfinished = IsUnfinishedRestore(found->second);
+      const bool same = origin.kind() == v1::COPY_ORIGIN_KIND_BACKUP && origin.backup_id() == manifest_.id() &&
+                        origin.topic_id() == stored.topic_id() && origin.until_time_ms() == options_.until_time_ms;
+      if (same && (unfinished || (resumes && restore.promoted()))) continue;
+      // A restored topic that has changed since is not what the operator asks for.
+      const Result<bool> untouched = same && restore.promoted() ? IsAsRestored(restore) : Result<bool>(false);
+      if (!untouched.ok()) return untouched.error();
+      if (*untouched) continue;
+      conflicts += (conflicts.empty() ? "" : ", ") + restore.name;
+      if (!unfinished) continue;
+      conflicts += " (an unfinished restore with --backup " + origin.backup_id() +
+                   (origin.until_time_ms() == 0 ? "" : " --until " + std::to_string(origin.until_time_ms())) + ")";
+    }
+    if (conflicts.empty()) return {};
+    return RestoreConflict("nothing was restored, because these topics exist: " + conflicts +
+                           "; select others with --topics, restore under another name with --as, or delete them");
+  }
+
+  Result<bool> IsAsRestored(const TopicRestore& restore) {
+    const Result<std::vector<PartitionOffsets>> offsets = sink_.ListOffsets(*restore.topic);
+    if (!offsets.ok()) return offsets.error();
+    return std::equal(offsets->begin(), offsets->end(), restore.stored->partitions().begin(), restore.stored->partitions().end(),
+                      [](const PartitionOffsets& now, const backup::v1::Partition& stored) {
+                        return now.log_start_offset <= stored.start_offset() && now.high_watermark == stored.end_offset();
+                      });
+  }
+
+  Error CheckFiles() {
+    const Result<DataFileSizes> sizes = ListDataFiles(store_);
+    if (!sizes.ok()) return sizes.error();
+    for (const backup::v1::File& file : manifest_.files()) {
+      if (Error error = CheckDataFileListed(*sizes, file); !error.ok()) return error.Prefixed("nothing was restored");
+    }
+    return {};
+  }
+
+  v1::CopyInfo NewCopyInfo(const backup::v1::Topic& stored) const {
+    v1::CopyInfo info;
+    v1::CopyOrigin* origin = info.mutable_origin();
+    origin->set_kind(v1::COPY_ORIGIN_KIND_BACKUP);
+    origin->set_cluster_id(manifest_.cluster_id());
+    origin->set_topic_id(stored.topic_id());
+    origin->set_topic_name(stored.name());
+    origin->set_backup_id(manifest_.id());
+    origin->set_until_time_ms(options_.until_time_ms);
+    info.set_start_time_ms(clock_.WallMillis());
+    for (const backup::v1::Partition& partition : stored.partitions()) info.add_start_offsets(partition.start_offset());
+    for (const v1::CopyHole& hole : stored.holes()) AddHole(hole, &info);
+    for (const auto& [setting, value] : RetentionLimits(stored)) (*info.mutable_suspended_config())[setting] = value;
+    return info;
+  }
+
+  Error CreateCopies() {
+    for (TopicRestore& restore : topics_) {
+      if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
+      if (!restore.topic) {
+        const int32_t replicas = options_.replication_factor != 0 ? options_.replication_factor : restore.stored->replication_factor();
+        const SourceTopic like = RestoredTopicLike(restore, RetentionLimits(*restore.stored));
+        const Result<v1::Topic> created = sink_.CreateCopy(like, replicas, NewCopyInfo(*restore.stored));
+        const std::string advice = created.error().reason() == "NOT_ENOUGH_NODES" ? " (use --replicas)" : "";
+        if (!created.ok()) return created.error().Prefixed("cannot create topic " + restore.name + advice);
+        restore.topic = *created;
+      }
+      started_ = true;
+      if (!restore.is_copy()) continue;
+      if (Error error = sink_.ApplyStartOffsets(*restore.topic); !error.ok()) return error.Prefixed("topic " + restore.name);
+    }
+    return {};
+  }
+
+  Error CopyRecords() {
+    const std::unique_ptr<Reader> reader = NewBackupReader(store_, manifest_);
+    const std::unique_ptr<Writer> writer = sink_.NewWriter();
+    BackupProgress progress;
+    JobRunner runner(*reader, *writer, clock_, options_.limits, progress);
+    for (const TopicRestore& restore : topics_) {
+      for (int32_t index = 0; restore.is_copy() && index < restore.stored->partitions_size(); ++index) {
+        const backup::v1::Partition& partition = restore.stored->partitions(index);
+        runner.Start({.from = {.topic = {.name = restore.stored->name(), .id = restore.stored->topic_id()}, .partition = index},
+                      .to = {.topic = KeyOf(*restore.topic), .partition = index, .mode_epoch = restore.topic->mode_epoch()},
+                      .stop_offset = partition.end_offset()},
+                     partition.start_offset());
+      }
+    }
+    while (!runner.done()) {
+      if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
+      const Result<std::optional<JobRunner::Stopped>> stopped = runner.Run();
+      if (!stopped.ok()) return stopped.error();
+      if (stopped->has_value()) {
+        const auto& [job, state] = **stopped;
+        const Error error = state.state == JobState::kFailed ? state.error : RestoreConflict(DescribeHole(state.hole));
+        return error.Prefixed(job.to.topic.name + "/" + std::to_string(job.to.partition));
+      }
+      observer_.on_progress(progress);
+    }
+    return {};
+  }
+
+  // All offsets of the backup, not only those of the records that this run has added.
+  Error CommitOffsets() {
+    GroupOffsets groups;
+    for (const TopicRestore& restore : topics_) {
+      if (!options_.offsets || !restore.is_copy()) continue;
+      for (const backup::v1::CommittedOffset& offset : restore.stored->offsets()) {
+        groups[offset.group()].push_back({.topic = restore.name,
+                                          .partition = offset.partition(),
+                                          .offset = std::min(offset.offset(), restore.stored->partitions(offset.partition()).end_offset()),
+                                          .metadata = offset.metadata()});
+      }
+    }
+    std::string active;
+    for (const auto& [group, offsets] : groups) {
+      const Error error = sink_.CommitOffsets(group, offsets);
+      if (error.ok()) {
+        report_.groups.push_back(group);
+      } else if (error.reason() == "CONSUMER_GROUP_ACTIVE") {
+        active += (active.empty() ? "" : ", ") + group;
+      } else {
+        return error.Prefixed("cannot commit the offsets of group " + group);
+      }
+    }
+    if (active.empty()) return {};
+    return BackupError(client::ErrorCode::kFailedPrecondition, "CONSUMER_GROUP_ACTIVE",
+                       "the offsets of groups with members cannot be restored: " + active + "; stop their consumers, or add --no-offsets");
+  }
+
+  Error RestoreKeys() {
+    BlockReader blocks(store_, manifest_);
+    for (const BlockRef& block : manifest_.keys()) {
+      backup::v1::Keys keys;
+      if (Error error = blocks.Read(block, &keys); !error.ok()) return error;
+      for (const v1::KeyValue& key : keys.keys()) {
+        if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
+        const Result<bool> written = sink_.PutKey(key.key(), key.value(), /*overwrite=*/false);
+        if (!written.ok()) return written.error().Prefixed("cannot restore key " + key.key());
+        ++(*written ? report_.keys_restored : report_.keys_kept);
+      }
+    }
+    return {};
+  }
+
+  Error RestoreAccess() {
+    BlockReader blocks(store_, manifest_);
+    v1::ImportAccessRequest request;
+    request.set_origin_cluster_id(manifest_.cluster_id());
+    request.set_keep_existing(true);
+    for (const BlockRef& block : manifest_.access()) {
+      backup::v1::Access subjects;
+      if (Error error = blocks.Read(block, &subjects); !error.ok()) return error;
+      request.mutable_subjects()->MergeFrom(subjects.subjects());
+    }
+    if (request.subjects().empty()) return {};
+    const Result<v1::ImportAccessResponse> response = sink_.ImportAccess(request);
+    if (!response.ok()) return response.error().Prefixed("cannot restore users and grants");
+    report_.subjects_restored.assign(response->changed_subjects().begin(), response->changed_subjects().end());
+    report_.subjects_kept.assign(response->skipped_subjects().begin(), response->skipped_subjects().end());
+    return {};
+  }
+
+  Error PromoteCopies() {
+    for (TopicRestore& restore : topics_) {
+      RestoredTopic result{
+          .name = restore.name, .end_offsets = RestoredEndOffsets(*restore.stored), .already_restored = restore.promoted()};
+      if (Error error = restore.promoted() ? Error() : Promote(restore); !error.ok()) return error.Prefixed("topic " + restore.name);
+      for (const auto& setting : restore.topic->copy().suspended_config()) {
+        const auto now = restore.topic->config().find(setting.first);
+        if (now != restore.topic->config().end() && now->second == "-1") result.suspended_config[setting.first] = setting.second;
+      }
+      report_.topics.push_back(std::move(result));
+    }
+    return {};
+  }
+
+  // The barrier fences any other restore of the same topic, and proves the end offsets.
+  Error Promote(TopicRestore& restore) {
+    Result<v1::Topic> topic = sink_.SetMode(*restore.topic, v1::TOPIC_MODE_READ_ONLY, std::nullopt);
+    if (!topic.ok()) return topic.error();
+    const Result<std::vector<int64_t>> ends = sink_.Barrier(*topic);
+    if (!ends.ok()) return ends.error();
+    if (*ends != RestoredEndOffsets(*restore.stored)) {
+      return RestoreConflict("its partitions or end offsets differ from the backup's; delete the topic, and restore it again");
+    }
+    const std::map<std::string, std::string> suspended = RetentionLimitsAtRisk(*restore.stored, clock_.WallMillis());
+    topic = sink_.Follow(*topic, RestoredTopicLike(restore, suspended));
+    if (!topic.ok()) return topic.error();
+
+    v1::CopyInfo info = topic->copy();
+    info.clear_suspended_config();
+    info.mutable_suspended_config()->insert(suspended.begin(), suspended.end());
+    info.mutable_promotion()->mutable_end_offsets()->Add(ends->begin(), ends->end());
+    info.mutable_promotion()->set_time_ms(clock_.WallMillis());
+    topic = sink_.SetMode(*topic, v1::TOPIC_MODE_WRITABLE, info);
+    if (!topic.ok()) return topic.error();
+    restore.topic = *topic;
+    return sink_.Barrier(*topic).error();  // every leader accepts writes when the command returns
+  }
+
+  ObjectStore& store_;
+  Sink& sink_;
+  const Clock& clock_;
+  const RestoreOptions& options_;
+  const BackupObserver& observer_;
+  std::map<std::string, v1::Topic> existing_;
+  Manifest manifest_;
+  std::vector<TopicRestore> topics_;
+  bool started_ = false;
+  RestoreReport report_;
+};
+
+}  // namespace
+
+Result<RestoreReport> RestoreBackup(ObjectStore& store, Sink& sink, const Clock& clock, const RestoreOptions& options,
+                                    const BackupObserver& observer) {
+  return BackupRestorer(store, sink, clock, options, observer).Run();
+}
+
+}  // namespace flotilla::copy

@@ -1,0 +1,53 @@
+// Restores a backup into a cluster, with the original offsets. It overwrites nothing.
+//
+// The topics are created as copies, filled, and promoted last. All progress is in the cluster, so running it again resumes it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "client/copy/backup/catalog.h"
+#include "client/copy/backup/job_runner.h"
+#include "client/copy/sink.h"
+
+namespace flotilla::copy {
+
+struct RestoreOptions {
+  // Default: that of an unfinished restore. Else, among the backups that have the topics, the oldest that started after `until_time_ms`,
+  // or the newest.
+  std::string backup_id = {};
+  std::vector<std::string> topics = {};  // patterns; each must match. Keys are restored only if there is none.
+  int64_t until_time_ms = 0;             // 0: to the backup's end
+  std::string new_name = {};             // needs exactly one topic
+  bool offsets = true;
+  bool access = false;
+  int32_t replication_factor = 0;  // 0: as in the backup
+  BackupLimits limits = {};
+};
+
+struct RestoredTopic {
+  std::string name;
+  std::vector<int64_t> end_offsets = {};
+  bool already_restored = false;  // by an earlier run; this one did not touch it
+  // The retention settings that stay off because they could delete restored records, with their values in the backup.
+  std::map<std::string, std::string> suspended_config = {};
+};
+
+struct RestoreReport {
+  std::string backup_id;
+  std::vector<RestoredTopic> topics = {};
+  std::vector<BackupHole> holes = {};
+  std::vector<std::string> groups = {};
+  int64_t keys_restored = 0;
+  int64_t keys_kept = 0;  // they existed
+  std::vector<std::string> subjects_restored = {};
+  std::vector<std::string> subjects_kept = {};  // they existed, and differ from the backup
+};
+
+// Changes nothing if a topic exists that is not this restore's (RESTORE_CONFLICT), or if a needed file is missing (BACKUP_DAMAGED).
+Result<RestoreReport> RestoreBackup(ObjectStore& store, Sink& sink, const Clock& clock, const RestoreOptions& options,
+                                    const BackupObserver& observer);
+
+}  // namespace flotilla::copy

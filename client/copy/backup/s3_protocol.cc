@@ -1,0 +1,174 @@
+#include "client/copy/backup/s3_protocol.h"
+
+#include <algorithm>
+#include <charconv>
+#include <ctime>
+#include <optional>
+#include <utility>
+
+#include "client/copy/backup/errors.h"
+
+namespace flotilla::copy {
+namespace {
+
+constexpr std::string_view kUrlUnreserved = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
+constexpr size_t kS3MessageBytesMax = 300;
+
+bool IsUrlUnreserved(std::string_view text, std::string_view also = "") {
+  return std::all_of(text.begin(), text.end(),
+                     [also](char c) { return kUrlUnreserved.find(c) != std::string_view::npos || also.find(c) != std::string_view::npos; });
+}
+
+std::string S3PercentEncode(std::string_view text) {
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
+  std::string encoded;
+  for (const char c : text) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (kUrlUnreserved.find(c) != std::string_view::npos) {
+      encoded += c;
+    } else {
+      encoded += {'%', kDigits[byte >> 4], kDigits[byte & 15]};
+    }
+  }
+  return encoded;
+}
+
+// The content of the next element `tag`, which has no attributes. Advances `xml` past it.
+std::optional<std::string_view> TakeXmlElement(std::string_view* xml, const std::string& tag) {
+  const size_t open = xml->find("<" + tag + ">");
+  const size_t close = xml->find("</" + tag + ">", open);
+  if (close == std::string_view::npos) return std::nullopt;
+  const size_t first = open + tag.size() + 2;
+  const std::string_view content = xml->substr(first, close - first);
+  xml->remove_prefix(close + tag.size() + 3);
+  return content;
+}
+
+// The ASCII character that "&NAME;" stands for.
+std::optional<char> XmlEntity(std::string_view name) {
+  constexpr std::pair<std::string_view, char> kNamed[] = {{"amp", '&'}, {"lt", '<'}, {"gt", '>'}, {"quot", '"'}, {"apos", '\''}};
+  for (const auto& [known, character] : kNamed) {
+    if (name == known) return character;
+  }
+  if (!name.starts_with('#')) return std::nullopt;
+  const bool hex = name.starts_with("#x");
+  unsigned code = 0;
+  std::from_chars(name.data() + (hex ? 2 : 1), name.data() + name.size(), code, hex ? 16 : 10);
+  return code > 0 && code < 128 ? std::optional(static_cast<char>(code)) : std::nullopt;
+}
+
+// Empty if there is no such element.
+std::string XmlText(std::string_view xml, const std::string& tag) {
+  std::string text;
+  for (std::string_view rest = TakeXmlElement(&xml, tag).value_or(""); !rest.empty();) {
+    const size_t end = rest.front() == '&' ? rest.find(';') : std::string_view::npos;
+    const std::optional<char> entity = end == std::string_view::npos ? std::nullopt : XmlEntity(rest.substr(1, end - 1));
+    text += entity.value_or(rest.front());
+    rest.remove_prefix(entity ? end + 1 : 1);
+  }
+  return text;
+}
+
+std::optional<ObjectInfo> ParseS3Object(std::string_view xml) {
+  ObjectInfo object{.name = XmlText(xml, "Key")};
+  const std::string size = XmlText(xml, "Size");
+  const std::string modified = XmlText(xml, "LastModified");
+  std::tm utc = {};
+  if (object.name.empty() || std::from_chars(size.data(), size.data() + size.size(), object.size_bytes).ec != std::errc() ||
+      strptime(modified.c_str(), "%Y-%m-%dT%H:%M:%S", &utc) == nullptr) {
+    return std::nullopt;
+  }
+  object.modified_time_ms = int64_t{timegm(&utc)} * 1000;
+  return object;
+}
+
+bool IsS3Endpoint(std::string_view url) {
+  for (const std::string_view scheme : {"http://", "https://"}) {
+    if (!url.starts_with(scheme)) continue;
+    const std::string_view rest = url.substr(scheme.size());
+    return !rest.empty() && rest.front() != '/' && IsUrlUnreserved(rest, ":/[]");
+  }
+  return false;
+}
+
+}  // namespace
+
+Error CheckS3Options(const S3Options& options) {
+  if (options.bucket.empty() || options.bucket.front() == '.' || !IsUrlUnreserved(options.bucket)) {
+    return InvalidBackupArgument("'" + options.bucket + "' is not a bucket name; write s3://BUCKET/PREFIX");
+  }
+  const std::string path = "/" + S3KeyPrefix(options);
+  const auto has = [&path](const char* part) { return path.find(part) != std::string::npos; };
+  if (!IsUrlUnreserved(path, "/") || has("//") || has("/./") || has("/../")) {
+    return InvalidBackupArgument("the prefix '" + options.prefix + "' is not supported; use letters, digits, '-', '.', '_', '~' and '/'");
+  }
+  if (!options.endpoint.empty() && !IsS3Endpoint(options.endpoint)) {
+    return InvalidBackupArgument("the S3 endpoint is not a URL such as https://HOST:PORT, without credentials or a query");
+  }
+  if (options.region.empty() || !IsUrlUnreserved(options.region)) {
+    return InvalidBackupArgument("'" + options.region + "' is not a region; set AWS_REGION");
+  }
+  if (options.access_key_id.empty() || options.secret_access_key.empty()) {
+    return InvalidBackupArgument("S3 needs credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+  }
+  const std::string in_headers = options.access_key_id + options.session_token;
+  if (std::any_of(in_headers.begin(), in_headers.end(), [](char c) { return c <= ' ' || c > '~'; })) {
+    return InvalidBackupArgument("AWS_ACCESS_KEY_ID or AWS_SESSION_TOKEN has a space, a line break or another invalid character");
+  }
+  return {};
+}
+
+std::string S3BucketUrl(const S3Options& options) {
+  if (!options.endpoint.empty()) return options.endpoint + (options.endpoint.ends_with('/') ? "" : "/") + options.bucket + "/";
+  const std::string host = "s3." + options.region + (options.region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
+  if (options.bucket.find('.') != std::string::npos) return "https://" + host + "/" + options.bucket + "/";
+  return "https://" + options.bucket + "." + host + "/";
+}
+
+std::string S3KeyPrefix(const S3Options& options) {
+  return options.prefix.empty() || options.prefix.ends_with('/') ? options.prefix : options.prefix + "/";
+}
+
+std::string S3ListQuery(const std::string& key_prefix, const std::string& continuation_token) {
+  const std::string token = continuation_token.empty() ? "" : "continuation-token=" + S3PercentEncode(continuation_token) + "&";
+  return "?" + token + "list-type=2&prefix=" + S3PercentEncode(key_prefix);
+}
+
+Result<S3Page> ParseS3Page(std::string_view xml) {
+  const Error invalid = BackupError(client::ErrorCode::kUnavailable, "STORE_FAILED",
+                                    "the response is not a complete ListObjectsV2 result; check the S3 endpoint");
+  if (xml.find("</ListBucketResult>") == std::string_view::npos) return invalid;
+  S3Page page;
+  if (XmlText(xml, "IsTruncated") == "true") {
+    page.continuation_token = XmlText(xml, "NextContinuationToken");
+    if (page.continuation_token.empty()) return invalid;
+  }
+  while (const std::optional<std::string_view> contents = TakeXmlElement(&xml, "Contents")) {
+    std::optional<ObjectInfo> object = ParseS3Object(*contents);
+    if (!object) return invalid;
+    page.objects.push_back(std::move(*object));
+  }
+  return page;
+}
+
+Error S3ResponseError(long status, std::string_view xml) {
+  using client::ErrorCode;
+  const std::string code = XmlText(xml, "Code");
+  std::string said = (code + " " + XmlText(xml, "Message")).substr(0, kS3MessageBytesMax);
+  std::erase_if(said, [](char c) { return c < ' ' || c > '~'; });
+  const std::string message = "HTTP " + std::to_string(status) + (code.empty() ? "" : " " + said);
+  if ((status >= 500 && status != 501) || status == 408 || status == 429 || code == "RequestTimeout" || code == "SlowDown" ||
+      code == "OperationAborted") {
+    return Error(ErrorCode::kUnavailable, "STORE_FAILED", client::Retry::kSafe, message);
+  }
+  if (status == 404) return BackupError(ErrorCode::kNotFound, "STORE_FAILED", message);
+  if (status / 100 == 3 || code == "AuthorizationHeaderMalformed") {
+    return BackupError(ErrorCode::kFailedPrecondition, "STORE_FAILED", message + "; check AWS_REGION and the S3 endpoint");
+  }
+  if (status == 401 || status == 403) {
+    return BackupError(ErrorCode::kPermissionDenied, "STORE_FAILED", message + "; check the AWS credentials and the bucket's policy");
+  }
+  return BackupError(ErrorCode::kUnknown, "STORE_FAILED", message);
+}
+
+}  // namespace flotilla::copy

@@ -1,0 +1,100 @@
+#include "client/copy/backup/verify.h"
+
+#include <map>
+#include <utility>
+
+#include "client/copy/backup/errors.h"
+#include "storage/base/crc32c.h"
+
+namespace flotilla::copy {
+namespace {
+
+enum class BackupBlockKind : uint8_t { kRecords, kKeys, kAccess };
+
+struct FileToVerify {
+  backup::v1::File file;
+  std::map<uint64_t, std::pair<BackupBlockKind, BlockRef>> blocks;  // by position
+  std::set<std::string> backups;
+};
+using FilesToVerify = std::map<std::string, FileToVerify>;
+
+void AddFilesToVerify(const Manifest& manifest, FilesToVerify* files) {
+  std::vector<FileToVerify*> by_index;
+  for (const backup::v1::File& file : manifest.files()) {
+    FileToVerify& entry = (*files)[DataFileName(file)];
+    entry.file = file;
+    entry.backups.insert(manifest.id());
+    by_index.push_back(&entry);
+  }
+  const auto add = [&by_index](BackupBlockKind kind, const google::protobuf::RepeatedPtrField<BlockRef>& blocks) {
+    for (const BlockRef& block : blocks) by_index[block.file()]->blocks.try_emplace(block.position(), kind, block);
+  };
+  add(BackupBlockKind::kKeys, manifest.keys());
+  add(BackupBlockKind::kAccess, manifest.access());
+  for (const backup::v1::Topic& topic : manifest.topics()) {
+    for (const backup::v1::Partition& partition : topic.partitions()) add(BackupBlockKind::kRecords, partition.blocks());
+  }
+}
+
+Error VerifyBackupBlock(const std::string& name, const Bytes& content, BackupBlockKind kind, const BlockRef& block) {
+  if (kind == BackupBlockKind::kRecords) return DecodeRecordsBlock(name, content, block).error();
+  backup::v1::Keys keys;
+  backup::v1::Access subjects;
+  return kind == BackupBlockKind::kKeys ? DecodeBlock(name, content, block, &keys) : DecodeBlock(name, content, block, &subjects);
+}
+
+Error VerifyDataFile(ObjectStore& store, const std::string& name, const FileToVerify& entry) {
+  const Result<Bytes> content = ReadDataFile(store, entry.file);
+  if (!content.ok()) return content.error();
+  if (Error error = CheckDataFileListed({{name, content->size()}}, entry.file); !error.ok()) return error;
+  if (crc32c::Value(content->view()) != entry.file.crc32c()) return BackupDamaged(name, "is damaged: its checksum does not match");
+  for (const auto& [position, block] : entry.blocks) {
+    if (Error error = VerifyBackupBlock(name, *content, block.first, block.second); !error.ok()) return error;
+  }
+  return {};
+}
+
+Result<std::vector<std::string>> BackupsToVerify(ObjectStore& store, const std::string& id) {
+  if (!id.empty()) return std::vector<std::string>{id};
+  const Result<BackupCatalog> catalog = ReadBackupCatalog(store);
+  if (!catalog.ok()) return catalog.error();
+  std::vector<std::string> ids;
+  for (const BackupSummary& summary : catalog->backups) ids.push_back(summary.id);
+  for (const DamagedManifest& damaged : catalog->damaged) ids.push_back(damaged.id);
+  if (ids.empty()) return BackupNotFound("this place has no backup");
+  return ids;
+}
+
+}  // namespace
+
+Result<BackupVerification> VerifyBackups(ObjectStore& store, const std::string& id, const BackupObserver& observer) {
+  const Result<std::vector<std::string>> ids = BackupsToVerify(store, id);
+  if (!ids.ok()) return ids.error();
+  BackupVerification result;
+  FilesToVerify files;
+  for (const std::string& each : *ids) {
+    const Result<Manifest> manifest = ReadManifest(store, each);
+    if (manifest.ok()) {
+      result.backups.push_back(SummarizeBackup(*manifest));
+      AddFilesToVerify(*manifest, &files);
+    } else if (IsBackupDamage(manifest.error())) {
+      result.damaged.push_back({.name = ManifestName(each), .message = std::string(manifest.error().message()), .backups = {each}});
+    } else {
+      return manifest.error();
+    }
+  }
+  for (const auto& [name, entry] : files) {
+    if (Error interrupt = observer.CheckInterrupt(); !interrupt.ok()) return interrupt;
+    Error error = VerifyDataFile(store, name, entry);
+    if (!error.ok() && !IsBackupDamage(error)) return error;
+    if (!error.ok()) result.damaged.push_back({.name = name, .message = std::string(error.message()), .backups = entry.backups});
+    ++result.file_count;
+    result.size_bytes += entry.file.size_bytes();
+    observer.on_progress({.offsets_done = static_cast<int64_t>(result.file_count),
+                          .offsets_total = static_cast<int64_t>(files.size()),
+                          .bytes = result.size_bytes});
+  }
+  return result;
+}
+
+}  // namespace flotilla::copy
