@@ -17,6 +17,9 @@ flotilla_library(
   SOURCES acl_commands.cc
           admin_text.cc
           auth_commands.cc
+          backup_commands.cc
+          backup_place.cc
+          backup_text.cc
           balance_command.cc
           call_command.cc
           cert_commands.cc

@@ -28,6 +28,7 @@ void AddConsumeCommand(Command app, Session& session);
 void AddKeyCommands(Command app, Session& session);
 void AddLockCommands(Command app, Session& session);
 void AddKvCommands(Command app, Session& session);
+void AddBackupCommands(Command app, Session& session);
 void AddPerfCommands(Command app, Session& session);
 void AddConsoleCommand(Command app, Session& session);
 void AddCallCommand(Command app, Session& session);

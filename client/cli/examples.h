@@ -38,6 +38,8 @@ inline constexpr std::array kExamples = {
     Example{"transaction list", "--topic orders --older-than 1m"},
     Example{"transaction abort", "billing-1 --dry-run"},
     Example{"lock run", "/billing/nightly --wait 1m -- ./nightly.sh"},
+    Example{"backup create", "s3://backups/production --topics orders"},
+    Example{"backup restore", "/srv/backups --topics orders --until -2h --as orders-before"},
     Example{"user create", "billing --key"},
     Example{"acl grant", "billing read topic:orders group:billing"},
 };

@@ -1,0 +1,286 @@
+// `backup create|list|verify|prune|restore`.
+#include "client/cli/backup_commands.h"
+
+#include <memory>
+#include <optional>
+
+#include "client/cli/backup_place.h"
+#include "client/cli/backup_text.h"
+#include "client/cli/commands.h"
+#include "client/cli/copy_options.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/text.h"
+#include "client/copy/backup/create.h"
+#include "client/copy/backup/errors.h"
+#include "client/copy/clusters.h"
+#include "flotilla/v1/admin.pb.h"
+
+namespace flotilla::cli {
+namespace {
+
+constexpr Duration kBackupProgressInterval = std::chrono::milliseconds(200);
+
+// Values are checked while the command line is parsed.
+struct BackupArguments {
+  BackupPlace place;
+  std::vector<std::string> topics;
+  std::string backup_id;
+  std::string rate;
+  std::string wait = "5m";
+  std::string until;
+  std::string new_name;
+  std::string older_than;
+  std::optional<int32_t> keep;
+  std::optional<int32_t> replicas;
+  bool access = false;
+  bool full = false;
+  bool no_offsets = false;
+  bool dry_run = false;
+
+  copy::BackupLimits limits() const {
+    return {.bytes_per_second = static_cast<uint64_t>(ParseBytes(rate).value_or(0)), .wait = *ParseDuration(wait)};
+  }
+};
+
+// Shows the progress and the notices of one operation.
+class BackupDisplay {
+ public:
+  explicit BackupDisplay(Session& session) : session_(session) {}
+  ~BackupDisplay() { session_.EndProgress(); }
+  BackupDisplay(const BackupDisplay&) = delete;
+  BackupDisplay& operator=(const BackupDisplay&) = delete;
+
+  // Valid as long as the display.
+  copy::BackupObserver observer() {
+    return {.interrupted = [this] { return session_.interrupted(); },
+            .on_progress = [this](const copy::BackupProgress& progress) { Show(progress); },
+            .on_notice =
+                [this](const std::string& text) {
+                  session_.EndProgress();
+                  session_.Say(text);
+                }};
+  }
+
+ private:
+  void Show(const copy::BackupProgress& progress) {
+    const MonotonicTime now = clock_.Now();
+    const bool completes_bar = shown_ != started_ && progress.offsets_done == progress.offsets_total;
+    if (session_.json() || (now - shown_ < kBackupProgressInterval && !completes_bar)) return;
+    shown_ = now;
+    session_.ShowProgress(CopyProgressText({.offsets_done = progress.offsets_done,
+                                            .offsets_total = progress.offsets_total,
+                                            .bytes = progress.bytes,
+                                            .elapsed = now - started_}));
+  }
+
+  Session& session_;
+  const SystemClock clock_{};
+  const MonotonicTime started_ = clock_.Now();
+  MonotonicTime shown_ = started_;
+};
+
+int FailBackup(Session& session, const client::Error& error) {
+  const int code = session.Fail(error);
+  return error.reason() == "INTERRUPTED" ? kExitInterrupted : code;
+}
+
+client::Result<copy::RecoveryTimes> ListBackupRecoveries(client::Client& cluster) {
+  copy::RecoveryTimes times;
+  v1::ListPartitionsRequest request;
+  request.set_page_size(1000);
+  do {
+    v1::ListPartitionsResponse page;
+    if (client::Error error = cluster.Call("/flotilla.v1.AdminService/ListPartitions", request, &page); !error.ok()) return error;
+    for (const v1::PartitionDetails& details : page.partitions()) {
+      if (details.has_unsafe_recovery())
+        times[details.topic().topic_id()][details.partition().partition()] = details.unsafe_recovery().time_ms();
+    }
+    request.set_page_token(page.next_page_token());
+  } while (!request.page_token().empty());
+  return times;
+}
+
+client::Result<copy::BackupSummary> BackUpCluster(Session& session, client::Client& cluster, copy::ObjectStore& store,
+                                                  copy::CreateBackupOptions options) {
+  options.list_recoveries = [&cluster] { return ListBackupRecoveries(cluster); };
+  return copy::CreateBackup(*copy::NewFlotillaSource(cluster), store, cluster.clock(), options, BackupDisplay(session).observer());
+}
+
+// OK if nothing is damaged.
+client::Error BackupDamageError(const copy::BackupVerification& result) {
+  if (result.damaged.empty()) return {};
+  const size_t others = result.damaged.size() - 1;
+  return copy::BackupError(
+      client::ErrorCode::kDataLoss, "BACKUP_DAMAGED",
+      result.damaged.front().message + (others == 0 ? "" : "; other damaged or missing files: " + std::to_string(others)));
+}
+
+int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
+  const client::Result<copy::BackupSummary> summary =
+      BackUpCluster(session, session.client(), store,
+                    {.topics = arguments.topics, .access = arguments.access, .full = arguments.full, .limits = arguments.limits()});
+  if (!summary.ok()) return FailBackup(session, summary.error().Prefixed("no backup was created"));
+  PrintCreatedBackup(session, *summary);
+  return kExitOk;
+}
+
+int RunBackupList(Session& session, copy::ObjectStore& store, const BackupArguments& /*arguments*/) {
+  const client::Result<copy::BackupCatalog> catalog = copy::ReadBackupCatalog(store);
+  if (!catalog.ok()) return session.Fail(catalog.error());
+  PrintBackupCatalog(session, *catalog);
+  int code = kExitOk;
+  for (const copy::DamagedManifest& damaged : catalog->damaged) code = session.Fail(damaged.error);
+  return code;
+}
+
+int RunBackupVerify(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
+  const client::Result<copy::BackupVerification> result =
+      copy::VerifyBackups(store, arguments.backup_id, BackupDisplay(session).observer());
+  if (!result.ok()) return FailBackup(session, result.error());
+  PrintBackupVerification(session, *result);
+  return result->damaged.empty() ? kExitOk : session.Fail(BackupDamageError(*result));
+}
+
+int RunBackupPrune(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
+  const SystemClock clock{};
+  copy::PruneRule rule{.keep = static_cast<size_t>(arguments.keep.value_or(1))};
+  if (const std::optional<Duration> age = ParseDuration(arguments.older_than)) {
+    rule.keep_since_ms = clock.WallMillis() - std::chrono::duration_cast<std::chrono::milliseconds>(*age).count();
+  }
+  client::Result<copy::PrunePlan> plan = copy::PlanPrune(store, clock, rule);
+  if (!plan.ok()) return session.Fail(plan.error());
+  if (!arguments.dry_run && !(plan->backups.empty() && plan->files.empty())) {
+    if (!session.Confirm("deletes " + PrunePlanText(*plan) + " permanently", "prune")) return kExitUsage;
+    plan = copy::PruneBackups(store, clock, plan->backups, BackupDisplay(session).observer());
+    if (!plan.ok()) return FailBackup(session, plan.error());
+  }
+  PrintPrunePlan(session, *plan, arguments.dry_run);
+  return kExitOk;
+}
+
+int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
+  const Clock& clock = session.client().clock();
+  const int64_t until_time_ms = arguments.until.empty() ? 0 : ParseTime(arguments.until, clock.WallMillis()).value_or(0);
+  if (!arguments.until.empty() && until_time_ms <= 0) return session.FailUsage("--until must be after 1970-01-01");
+  if (LacksTimeZone(arguments.until)) {
+    session.Say("warning: --until '" + arguments.until + "' has no time zone and is read as UTC: " + TimeText(until_time_ms));
+  }
+  const copy::RestoreOptions options{.backup_id = arguments.backup_id,
+                                     .topics = arguments.topics,
+                                     .until_time_ms = until_time_ms,
+                                     .new_name = arguments.new_name,
+                                     .offsets = !arguments.no_offsets,
+                                     .access = arguments.access,
+                                     .replication_factor = arguments.replicas.value_or(0),
+                                     .limits = arguments.limits()};
+  const client::Result<copy::RestoreReport> report =
+      copy::RestoreBackup(store, *copy::NewFlotillaSink(session.client()), clock, options, BackupDisplay(session).observer());
+  if (!report.ok()) return FailBackup(session, report.error());
+  PrintRestoreReport(session, *report);
+  return kExitOk;
+}
+
+using BackupAction = int (*)(Session&, copy::ObjectStore&, const BackupArguments&);
+
+int RunInBackupPlace(Session& session, BackupAction action, const BackupArguments& arguments) {
+  const SystemClock clock{};
+  const client::Result<std::unique_ptr<copy::ObjectStore>> store = OpenBackupPlace(arguments.place, session.timeout(), clock);
+  return store.ok() ? action(session, **store, arguments) : session.Fail(store.error());
+}
+
+// The result lives as long as the command.
+BackupArguments& BindBackupCommand(Command command, Session& session, BackupAction action) {
+  auto arguments = std::make_shared<BackupArguments>();
+  command.AddOption("PLACE", arguments->place.place, "Where the backups are: a directory, or s3://BUCKET/PREFIX").Required();
+  command.AddOption("--s3-endpoint", arguments->place.s3_endpoint, "URL of an S3-compatible store; default: AWS_ENDPOINT_URL, or AWS")
+      .ValueName("URL");
+  const auto run = [&session, action, arguments] { return RunInBackupPlace(session, action, *arguments); };
+  command.OnParsed([&session, run] { session.action = run; });
+  return *arguments;
+}
+
+std::string CheckBackupDuration(const std::string& text) {
+  const std::optional<Duration> duration = ParseDuration(text);
+  return duration && *duration > Duration::zero() ? "" : "'" + text + "' is not a duration; use 30s, 5m or 7d";
+}
+
+void AddBackupTransferOptions(Command command, BackupArguments& arguments) {
+  command.AddOption("--topics", arguments.topics, "Only the topics that match, such as 'orders*'; repeatable; default: all topics")
+      .ValueName("PATTERN")
+      .CommaSeparated()
+      .RepeatableWithOneArgument();
+  command.AddFlag("--access", arguments.access, "Include users with their hashed secrets, roles, grants and quotas");
+  command.AddOption("--rate", arguments.rate, "Maximum bytes per second, such as 20MiB; default: no limit")
+      .ValueName("BYTES")
+      .Check([](const std::string& text) {
+        return ParseBytes(text).value_or(0) > 0 ? "" : "'" + text + "' is not a size; use 500KiB or 20MiB";
+      });
+  command.AddOption("--wait", arguments.wait, "Fail if no partition makes progress for this long")
+      .ValueName("TIME")
+      .Check(CheckBackupDuration);
+}
+
+void AddBackupRestoreCommand(Command parent, Session& session) {
+  const Command command =
+      parent.AddCommand("restore", "Restore topics with their original offsets; overwrites nothing, and can be resumed");
+  BackupArguments& arguments = BindBackupCommand(command, session, RunBackupRestore);
+  AddBackupTransferOptions(command, arguments);
+  command
+      .AddOption("--backup", arguments.backup_id,
+                 "Backup id; default: the newest that has the topics, or with --until the first that started after that time")
+      .ValueName("ID");
+  command
+      .AddOption("--until", arguments.until,
+                 "Only records appended up to this time: 2026-01-31T12:00:00Z, Unix milliseconds, or -10m; default: all records")
+      .ValueName("TIME")
+      .Check([](const std::string& text) { return ParseTime(text, SystemClock().WallMillis()) ? "" : WrongTime(text); });
+  command.AddOption("--as", arguments.new_name, "Restore one topic under this name; default: its name in the backup").ValueName("NAME");
+  command.AddOption("-r,--replicas", arguments.replicas, "Replication factor: 1, 3 or 5; default: as in the backup").InRange(1, 5);
+  command.AddFlag("--no-offsets", arguments.no_offsets, "Do not restore the committed offsets of consumer groups");
+}
+
+}  // namespace
+
+client::Result<std::string> SaveTopics(Session& session, client::Client& cluster, const std::vector<std::string>& topics,
+                                       const std::string& place) {
+  const client::Result<std::unique_ptr<copy::ObjectStore>> store = OpenBackupPlace({.place = place}, session.timeout(), cluster.clock());
+  if (!store.ok()) return store.error();
+  const client::Result<copy::BackupSummary> summary =
+      BackUpCluster(session, cluster, **store, {.topics = topics, .keys = false, .full = true});
+  if (!summary.ok()) return summary.error();
+  if (const std::string missing = copy::FindUnmatchedPattern(topics, summary->topics); !missing.empty()) {
+    return copy::BackupNotFound("topic " + missing + " was deleted during the backup");
+  }
+  const client::Result<copy::BackupVerification> result = copy::VerifyBackups(**store, summary->id, BackupDisplay(session).observer());
+  if (!result.ok()) return result.error();
+  if (client::Error error = BackupDamageError(*result); !error.ok()) return error;
+  return summary->id;
+}
+
+void AddBackupCommands(Command app, Session& session) {
+  const Command parent = app.AddCommand("backup", "Back up a running cluster to a directory or S3, and restore it").RequireSubcommand();
+
+  const Command create = parent.AddCommand("create", "Back up topics, committed offsets and keys; adds only what is new");
+  BackupArguments& creating = BindBackupCommand(create, session, RunBackupCreate);
+  AddBackupTransferOptions(create, creating);
+  create.AddFlag("--full", creating.full, "Copy all records, and use no file of an earlier backup");
+
+  BindBackupCommand(parent.AddCommand("list", "List the backups, oldest first"), session, RunBackupList);
+
+  const Command verify = parent.AddCommand("verify", "Read backups completely, and name damaged and missing files");
+  verify.AddOption("--backup", BindBackupCommand(verify, session, RunBackupVerify).backup_id, "Backup id; default: all backups")
+      .ValueName("ID");
+
+  const Command prune = parent.AddCommand("prune", "Delete old backups, but no file that the others need, and never the newest backup");
+  BackupArguments& pruning = BindBackupCommand(prune, session, RunBackupPrune);
+  const Command rule = prune.AddExclusiveOptions("Which backups");
+  rule.AddOption("--keep", pruning.keep, "Keep this many of the newest backups; default: use --older-than").InRange(1, 1'000'000);
+  rule.AddOption("--older-than", pruning.older_than, "Delete the backups that started longer ago, such as 30d; default: use --keep")
+      .ValueName("TIME")
+      .Check(CheckBackupDuration);
+  prune.AddFlag("--dry-run", pruning.dry_run, "Show what would be deleted, and change nothing");
+
+  AddBackupRestoreCommand(parent, session);
+}
+
+}  // namespace flotilla::cli
