@@ -46,6 +46,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_scenes(light group_transactions isolation transaction_commands transactional_keys transactions)
   flotilla_scenes(light http_api http_records)
   flotilla_scenes(light access_transfer copies)
+  flotilla_scenes(light backup backup_manual backup_s3)
   # The longest first.
   flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval bank)
   # Kafka clients against gateways (gateway_scene.py): every gateway_NAME_test.py.

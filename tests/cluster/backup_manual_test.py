@@ -1,0 +1,62 @@
+"""The commands of deploy/docs/backup.md, run by a shell as they stand there, one after the other, with access control enabled."""
+import pathlib
+import re
+import subprocess
+
+import s3_server
+from access_scene import AccessScene
+from backup_scene import clean_environment, commit, committed, contents
+from copy_calls import copy_item, create_copy, send, set_mode
+from nodes import Cluster, cli
+from scene import main
+from secured import run_cli, said
+
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/backup.md"
+
+
+class BackupManualTest(AccessScene):
+    def shell(self, line):
+        script = f'flotilla() {{ "$0" "$@"; }}\n{line}'
+        command = ["sh", "-c", script, cli()]
+        done = subprocess.run(command, cwd=self.folder, env=self.environment, capture_output=True, text=True, timeout=90)
+        self.assertEqual(done.returncode, 0, f"{line}: {done.stderr}")
+
+    def setUp(self):
+        self.new = self.enterContext(Cluster(1, settings={"tls": self.secured.settings}))
+        self.secured.enable(self.new)
+        self.s3 = self.enterContext(s3_server.S3Server())
+        root = self.secured.by_certificate("root")
+        self.environment = clean_environment(
+            **root, **self.s3.environment(), FLOTILLA_BROKERS=self.cluster.addresses(), XDG_CONFIG_HOME=str(self.folder / "config")
+        )
+        tls = "--ca {FLOTILLA_CA} --cert {FLOTILLA_CERT} --key {FLOTILLA_KEY}".format(**root)
+        self.shell(f"flotilla profile add new -b {self.new.addresses()} {tls}")
+
+    def test_every_example_works(self):
+        create_copy(self.client, "orders", replication_factor=1)
+        self.assert_written(send(self.client, "orders", copy_item(0, 0, b"long ago"))[0])
+        set_mode(self.client, "orders", "WRITABLE", 1)
+        self.do("produce orders", typed="just now\n")
+        self.client.create_topic("payments", 2, 1)
+        self.client.write("payments", b"paid")
+        commit(self.cluster, "billing", "orders", 1)
+        billing = self.make_user("billing", "read topic:orders")
+        before = {topic: contents(self.cluster, topic) for topic in ("orders", "payments")}
+
+        examples = re.findall(r"^    (flotilla .*)$", MANUAL.read_text(), re.MULTILINE)
+        self.assertGreater(len(examples), 10)
+        for line in examples:
+            self.shell(line)
+
+        for cluster in (self.cluster, self.new):
+            self.assertEqual({topic: contents(cluster, topic) for topic in before}, before)
+        self.assertEqual(committed(self.new, "billing", "orders"), [(1, b"")])
+        self.assertEqual(self.client.values("orders-before"), [b"long ago"])
+        consume = ("-b", self.new.addresses(), "consume", "--until-end")
+        self.assertEqual(said(run_cli(*consume, "orders", environment=billing)), "long ago\njust now\n")
+        self.assertNotEqual(run_cli(*consume, "payments", environment=billing).returncode, 0)
+        self.assertTrue(any(key.startswith("production/manifests/") for key in self.s3.objects))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,109 @@
+"""`flotilla backup` with S3: against `rclone serve s3`, and against a server that throttles and pages. Every endpoint is on loopback."""
+import itertools
+import json
+import os
+import shutil
+import socket
+import subprocess
+import unittest
+
+import s3_server
+from backup_scene import BackupScene, clean_environment
+from nodes import spawn, wait_until
+from ports import free_ports
+from scene import main
+
+
+def has_rclone():
+    """`serve s3` came with version 1.65."""
+    command = ["rclone", "serve", "s3", "--help"]
+    return shutil.which("rclone") and "--auth-key" in subprocess.run(command, capture_output=True, text=True).stdout
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+class BackupS3Test(BackupScene):
+    def setUp(self):
+        super().setUp()
+        self.server = self.enterContext(s3_server.S3Server())
+        self.place = f"s3://{s3_server.BUCKET}/Site_1/nightly"
+        self.environment = clean_environment(**self.server.environment())
+        self.create_topic()
+
+    def start_rclone(self, *files):
+        """Returns the directory of the place, which has these empty files."""
+        root = self.folder / "s3"
+        directory = root / self.place.removeprefix("s3://")
+        (root / s3_server.BUCKET).mkdir(parents=True)
+        for name in files:
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (directory / name).touch()
+        (port,) = free_ports(1)
+        key = f"{s3_server.ACCESS_KEY_ID},{s3_server.SECRET_ACCESS_KEY}"
+        command = ["rclone", "serve", "s3", root, "--addr", f"127.0.0.1:{port}", "--auth-key", key, "--config", "", "--quiet"]
+        rclone = self.enterContext(spawn(command, env=clean_environment(HOME=str(self.folder))))
+        self.addCleanup(rclone.kill)
+        self.environment["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{port}"
+        wait_until("rclone listens", lambda: is_listening(port))
+        return directory
+
+    def back_up_prune_and_restore(self):
+        ids = []
+        for arguments in ([], ["--full"], []):
+            self.client.write(self.topic, os.urandom(600_000), os.urandom(600_000))
+            ids.append(self.create(*arguments)["id"])
+        self.assertEqual([backup["id"] for backup in json.loads(self.backup("list", "-o", "json"))["backups"]], ids)
+        pruned = json.loads(self.backup("prune", "--keep", 1, "--yes", "-o", "json"))
+        self.assertEqual((pruned["deleted_backups"], pruned["deleted_file_count"]), (ids[:2], 1))
+        self.assertEqual(self.backup("verify"), f"backup {ids[2]} is intact\n")
+        self.backup("restore")
+        self.assert_restored()
+
+    @unittest.skipUnless(has_rclone(), "needs rclone 1.65 or later")
+    def test_rclone_stores_backups_that_are_also_valid_as_a_directory(self):
+        directory = self.start_rclone()
+        self.back_up_prune_and_restore()
+        self.assertIn("is intact", self.run_on(self.cluster, "backup", "verify", directory))
+        self.environment["AWS_SECRET_ACCESS_KEY"] = "wrong"
+        self.assertIn("SignatureDoesNotMatch", self.backup("list", code=6))
+
+    @unittest.skipUnless(has_rclone(), "needs rclone 1.65 or later")
+    def test_rclone_lists_a_backup_that_follows_more_than_a_page_of_other_objects(self):
+        self.start_rclone(*(f"manifests/0-{number}" for number in range(1100)))
+        self.assertIn(self.create()["id"], self.backup("list"))
+
+    def test_throttling_errors_lost_connections_and_pages_are_handled(self):
+        faults = itertools.cycle([(503, "SlowDown"), None, None, None, (500, "InternalError"), None, None, "drop", None, None, None])
+        self.server.fault = lambda method, path: next(faults)
+        self.back_up_prune_and_restore()
+        self.assertGreater(self.server.continued_listings, 0)
+        self.assertEqual([key for key in self.server.objects if "/locks/" in key or not key.startswith("Site_1/nightly/")], [])
+
+    def test_a_stalled_request_times_out_and_is_retried(self):
+        faults = iter(["stall"])
+        self.server.fault = lambda method, path: next(faults, None)
+        self.assertIn("ID", self.backup("list", "--timeout", "1s"))
+
+    def test_a_failed_upload_leaves_no_backup(self):
+        self.client.write(self.topic, b"a")
+        self.server.fault = lambda method, path: (403, "AccessDenied") if path.endswith(".data") else None
+        self.assertIn("AccessDenied", self.backup("create", "--topics", self.topic, code=6))
+        self.assertEqual(self.server.objects, {})
+
+    def test_errors_say_what_to_check_and_show_no_secret(self):
+        self.assertIn("NoSuchBucket", self.run_on(self.cluster, "backup", "list", "s3://typo", code=4))
+        self.server.fault = lambda method, path: (503, "SlowDown")
+        self.assertIn("attempts: HTTP 503 SlowDown", self.backup("list", "--timeout", "100ms", code=1))
+        self.server.fault = lambda method, path: (301, "PermanentRedirect")
+        output = self.backup("list", code=5)
+        self.assertIn("AWS_REGION", output)
+        self.assertNotIn(s3_server.SECRET_ACCESS_KEY, output)
+        del self.environment["AWS_SECRET_ACCESS_KEY"]
+        self.assertIn("AWS_SECRET_ACCESS_KEY", self.backup("list", code=2))
+
+
+if __name__ == "__main__":
+    main()

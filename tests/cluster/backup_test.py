@@ -1,0 +1,269 @@
+"""`flotilla backup` with a directory and real clusters."""
+import json
+import os
+import signal
+import time
+
+from backup_scene import BackupScene, commit, committed, contents
+from copy_calls import APPEND_TIME_MS, copy_item, create_copy, describe, send
+from load import Load
+from looks import metric
+from nodes import wait_until
+from open_transactions import TransactionalProducer
+from scene import long_scene, main
+
+
+def now_ms():
+    return time.time_ns() // 1_000_000
+
+
+class BackupTest(BackupScene):
+    def data_files(self):
+        return sorted(self.place.glob("data/*/*.data"))
+
+    def write_megabytes(self, count):
+        for _ in range(count):
+            self.assert_written(self.client.write(self.topic, os.urandom(500_000), os.urandom(500_000)))
+
+    def assert_no_topic(self):
+        self.assertNotIn(self.topic, self.run_on(self.target, "topic", "list"))
+
+    def test_a_restore_has_the_same_offsets_settings_groups_and_keys(self):
+        self.create_topic(3, transactions="true", compression="zstd", record_bytes_max="2000000")
+        self.client.create_topic(self.topic + ".empty", 2, 1)
+        self.client.write(self.topic, b"trimmed", b"first" * 100, b"second")
+        producer = TransactionalProducer(self.client, self.topic)
+        for value in (b"committed", b"aborted"):
+            producer.begin()
+            self.assert_written(producer.write(self.topic, value))
+            producer.end(commit=value == b"committed")
+        self.client.write(self.topic, b"a", b"b", partition=1)
+        for partition, before in ((0, 1), (1, 2)):
+            self.run_on(self.cluster, "topic", "trim", self.topic, "-p", partition, "--before", before, "--yes")
+        commit(self.cluster, "billing", self.topic, 2, metadata=b"note")
+        for cluster, key, value in ((self.cluster, "/app/a", "1"), (self.cluster, "/app/b", "2"), (self.target, "/app/b", "newer")):
+            self.run_on(cluster, "kv", "put", key, value)
+        self.create()
+        self.client.write(self.topic, b"in the second backup")
+        self.create()
+
+        report = json.loads(self.backup("restore", "-o", "json"))
+        self.assertEqual((report["groups"], report["keys_restored"], report["keys_kept"]), (["billing"], 1, 1))
+        self.assert_restored()
+        self.assert_restored(self.topic + ".empty")
+        target = self.target.nodes[0].client
+        self.assertEqual(target.values(self.topic), [b"first" * 100, b"second", b"committed", b"in the second backup"])
+        self.assertEqual(describe(target, self.topic).config["record_bytes_max"], "2000000")
+        self.assertEqual(committed(self.target, "billing", self.topic), [(2, b"note")])
+        self.assertEqual([self.run_on(self.target, "kv", "get", key).strip() for key in ("/app/a", "/app/b")], ["1", "newer"])
+        self.assertIn("was already restored", self.backup("restore"))
+        self.assert_written(target.write(self.topic, b"new"), base_offset=self.client.place(self.topic))
+        self.assertIn("these topics exist: " + self.topic + ";", self.backup("restore", code=5))
+
+    def test_a_restore_changes_nothing_if_one_topic_exists(self):
+        self.create_topic()
+        self.client.create_topic(self.topic + ".z", 1, 1)
+        self.create()
+        self.target.nodes[0].client.create_topic(self.topic + ".z", 1, 1)
+        self.assertIn(self.topic + ".z", self.backup("restore", code=5))
+        self.assertEqual(self.run_on(self.target, "topic", "list").count(self.topic), 1)
+        self.assertIn("exactly one topic", self.backup("restore", "--as", "other", code=2))
+
+    def test_until_ends_before_the_first_later_batch_and_clamps_committed_offsets(self):
+        self.create_topic()
+        self.client.write(self.topic, b"good", b"good")
+        until = self.client.fetch(self.topic).batches[0].append_timestamp_ms
+        wait_until("the clock has advanced", lambda: now_ms() > until)
+        self.client.write(self.topic, b"mistake")
+        commit(self.cluster, "until", self.topic, 3)
+        first = self.create()["id"]
+        self.create()
+        arguments = ("backup", "restore", self.place, "--topics", self.topic, "--until", until, "--as", "before")
+        self.assertIn(first, self.run_on(self.cluster, *arguments))
+        self.assertEqual(self.client.values("before"), [b"good", b"good"])
+        self.assertEqual(committed(self.cluster, "until", "before"), [(2, b"")])
+        self.assertEqual(committed(self.cluster, "until", self.topic), [(3, b"")])
+
+    def test_retention_that_would_delete_restored_records_stays_off_and_is_reported(self):
+        century, day = str(100 * 365 * 86_400_000), 86_400_000
+        soon = str(now_ms() - APPEND_TIME_MS + day // 2)
+        for name, retention in ((self.topic, soon), (self.topic + ".long", century)):
+            create_copy(self.client, name, replication_factor=1, retention_ms=retention)
+            self.assert_written(send(self.client, name, copy_item(0, 5, b"old"))[0])
+        self.create()
+        output = self.backup("restore", "--topics", self.topic + "*", "--quiet")
+        self.assertIn(f"flotilla topic alter {self.topic} --set retention_ms={soon}\n", output)
+        self.assertEqual(output.count("topic alter"), 1)
+        target = self.target.nodes[0].client
+        self.assertEqual([describe(target, name).config["retention_ms"] for name in (self.topic, self.topic + ".long")], ["-1", century])
+        self.assert_restored()
+
+    def test_verify_and_restore_name_a_flipped_bit_a_missing_file_and_a_cut_manifest(self):
+        self.create_topic()
+        self.client.write(self.topic, os.urandom(5000))
+        self.create()
+        data, manifest = self.data_files()[0], next(self.place.glob("manifests/*"))
+        flipped = bytearray(data.read_bytes())
+        flipped[-100] ^= 1
+        for path, damaged in ((manifest, manifest.read_bytes()[:-9]), (data, None), (data, flipped)):
+            self.assert_no_topic()
+            intact = path.read_bytes()
+            path.unlink()
+            if damaged:
+                path.write_bytes(damaged)
+            for command in (["verify"], ["restore", "--topics", self.topic]):
+                self.assertIn(str(path.relative_to(self.place)), self.backup(*command, code=1))
+            path.write_bytes(intact)
+        self.assertEqual(self.target.nodes[0].client.values(self.topic), [])
+        self.assertIn("is intact", self.backup("verify"))
+        self.backup("restore", "--topics", self.topic)
+        self.assert_restored()
+
+    def test_a_killed_restore_resumes_with_its_backup(self):
+        self.create_topic()
+        self.write_megabytes(4)
+        commit(self.cluster, "resumed", self.topic, 1)
+        first, expected = self.create()["id"], contents(self.cluster, self.topic)
+        target = self.target.nodes[0].client
+        restore = self.start(self.target, "backup", "restore", self.place, "--topics", self.topic, "--rate", "10KiB")
+        wait_until("the copy exists", lambda: self.topic in self.run_on(self.target, "topic", "list"))
+        wait_until("a part is restored", lambda: target.place(self.topic) > 0)
+        restore.kill()
+        self.assert_error(target.write(self.topic, b"too early").error, "TOPIC_IS_COPY")
+        self.client.write(self.topic, b"later")
+        self.create()
+        self.assertIn(first, self.backup("restore", "--topics", self.topic))
+        self.assertEqual(contents(self.target, self.topic), expected)
+        self.assertEqual(committed(self.target, "resumed", self.topic), [(1, b"")])
+
+    def test_an_interrupted_backup_is_none_and_harms_none(self):
+        self.create_topic()
+        self.client.write(self.topic, b"a")
+        first = self.create()["id"]
+        self.write_megabytes(4)
+        for ending, code in ((signal.SIGTERM, 130), (signal.SIGKILL, -signal.SIGKILL)):
+            create = self.start(self.cluster, "backup", "create", self.place, "--topics", self.topic, "--rate", "10KiB")
+            self.assertIn("%", create.stderr.readline())
+            self.assertIn("STORE_LOCKED", self.try_to_prune(first))
+            create.send_signal(ending)
+            self.assertEqual(create.wait(timeout=60), code)
+            self.assertEqual(self.backup("verify"), f"backup {first} is intact\n")
+        self.create()
+        self.backup("restore", "--topics", self.topic)
+        self.assert_restored()
+
+    def try_to_prune(self, backup_id):
+        """The output of a prune that has an unused file to delete."""
+        (self.place / "data" / backup_id / "00000099.data").write_bytes(b"unused")
+        return self.backup("prune", "--keep", 1, "--yes", code=5)
+
+    def test_a_backup_waits_for_an_open_transaction(self):
+        self.create_topic(transactions="true")
+        producer = TransactionalProducer(self.client, self.topic)
+        producer.begin()
+        self.assert_written(producer.write(self.topic, b"open"))
+        self.client.write(self.topic, b"acknowledged")
+        self.assertIn(f"{self.topic}/0 is at offset 0 of 2", self.backup("create", "--topics", self.topic, "--wait", "300ms", code=7))
+        create = self.start(self.cluster, "backup", "create", self.place, "--topics", self.topic)
+        self.assertIn("%", create.stderr.readline())
+        producer.end(commit=True)
+        self.assertIn("2 records", create.communicate(timeout=60)[0])
+
+    def test_offsets_of_an_active_group_fail_the_restore(self):
+        self.create_topic()
+        self.client.write(self.topic, b"a")
+        commit(self.cluster, "busy", self.topic, 0)
+        self.create()
+        member = self.start(self.cluster, "consume", self.topic, "--group", "busy")
+        self.assertEqual(member.stdout.readline(), "a\n")
+        restore = ("backup", "restore", self.place, "--as", "beside")
+        self.assertIn("busy", self.run_on(self.cluster, *restore, code=5))
+        self.run_on(self.cluster, *restore, "--no-offsets")
+        self.assert_written(self.client.write("beside", b"b"), base_offset=1)
+
+    def test_trimmed_records_are_a_hole_in_every_output(self):
+        self.create_topic()
+        self.create()
+        self.client.write(self.topic, b"a", b"b", b"c")
+        self.run_on(self.cluster, "topic", "trim", self.topic, "-p", 0, "--before", 2, "--yes")
+        self.assertEqual(self.create()["holes"], [{"topic": self.topic, "partition": 0, "first_offset": 0, "end_offset": 2}])
+        for output in (self.backup("verify"), self.backup("restore", "--topics", self.topic)):
+            self.assertIn("offsets 0 to 1 were trimmed", output)
+        self.assert_restored()
+
+    def test_prune_asks_first_and_keeps_what_later_backups_need(self):
+        self.create_topic()
+        ids = []
+        for value in (b"a", b"b"):
+            self.client.write(self.topic, value)
+            ids.append(self.create()["id"])
+        self.assertIn("--yes", self.backup("prune", "--keep", 1, code=2))
+        self.assertEqual(self.backup("prune", "--keep", 1, "--dry-run"), f"would delete backup {ids[0]}\n")
+        self.assertEqual(self.backup("prune", "--older-than", "1d"), "")
+        self.assertEqual(self.backup("prune", "--older-than", "1ms", "--yes"), f"deleted backup {ids[0]}\n")
+        self.assertEqual([backup["id"] for backup in json.loads(self.backup("list", "-o", "json"))["backups"]], ids[1:])
+        self.backup("restore", "--topics", self.topic)
+        self.assert_restored()
+
+    def test_bad_input_gets_a_clear_error(self):
+        self.create_topic()
+        self.assertIn("No such file or directory", self.backup("list", code=4))
+        self.assertIn("no topic matches 'typo'", self.backup("create", "--topics", "typo", code=4))
+        self.assertIn("has no backup", self.backup("verify", code=4))
+        self.create()
+        self.assertIn("OTHER_CLUSTER", self.run_on(self.target, "backup", "create", self.place, code=5))
+        self.assertIn("not a backup id", self.backup("verify", "--backup", "../x", code=2))
+        self.assertIn("without --access", self.backup("restore", "--access", code=4))
+        self.assertIn("--topics", self.backup("restore", "--topics", "typo", code=4))
+        self.assertIn("--keep", self.backup("prune", code=2))
+        self.assertIn("is not a size", self.backup("create", "--rate", "0", code=2))
+        self.assertIn("neither a directory nor", self.run_on(self.cluster, "backup", "list", "gs://bucket", code=2))
+
+    @long_scene
+    def test_a_key_whose_tombstone_was_removed_between_backups_is_not_revived(self):
+        self.create_topic(cleanup="compact", tombstone_retention_ms="0")
+
+        def produce(lines):
+            self.run_on(self.cluster, "produce", self.topic, "-K", "=", "--tombstones", stdin=lines)
+
+        def tombstone_is_removed():
+            produce(f"filler={'x' * 600_000}\n" * 2)
+            return all(record.key != b"gone" for _, record in self.client.read(self.topic)[0])
+
+        produce("gone=1\nstays=2\n")
+        self.create()
+        produce("gone=\n")
+        wait_until("compaction has removed the tombstone", tombstone_is_removed, timeout_s=120)
+        self.assertGreater(metric(self.cluster, "flotilla_cleanings_total", self.topic), 0)
+        self.assertEqual(self.create()["holes"], [])
+        self.backup("restore", "--topics", self.topic)
+        self.assertEqual(self.run_on(self.target, "get", self.topic, "stays"), "2\n")
+        self.run_on(self.target, "get", self.topic, "gone", code=4)
+
+
+@long_scene
+class BackupUnderLoadTest(BackupScene):
+    NODES = 3
+
+    def test_a_backup_under_load_has_everything_that_was_acknowledged_before_it(self):
+        self.create_topic(4)
+        with Load(self.cluster, self.topic) as load:
+            load.wait_for(2000)
+            self.create()
+            self.nodes[2].kill()
+            load.wait_for(2000)
+            acknowledged = [self.client.place(self.topic, partition=partition) for partition in range(4)]
+            self.create()
+            load.wait_for(100)
+        self.cluster.heal()
+        self.backup("verify")
+        self.backup("restore")
+        restored = contents(self.target, self.topic)
+        for partition, (_, _, records) in contents(self.cluster, self.topic).items():
+            end = restored[partition][1]
+            self.assertGreaterEqual(end, acknowledged[partition])
+            self.assertEqual(restored[partition], (0, end, records[:end]))
+
+
+if __name__ == "__main__":
+    main()

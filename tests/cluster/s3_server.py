@@ -1,0 +1,127 @@
+"""An S3 server in memory, on loopback, after S3's API reference: it checks signatures, pages its listings and can throttle."""
+import base64
+import datetime
+import hashlib
+import hmac
+import http.server
+import re
+import threading
+import urllib.parse
+
+ACCESS_KEY_ID = "test-key"
+SECRET_ACCESS_KEY = "test/secret+key"
+SESSION_TOKEN = "test/session+token="
+REGION = "eu-test-1"
+BUCKET = "backups"
+PAGE_KEYS = 2
+
+
+def signature_of(method, url, headers, signed_names):
+    """Signature Version 4."""
+    query = sorted(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
+    request = [method, url.path, urllib.parse.urlencode(query, quote_via=urllib.parse.quote)]
+    request += [f"{name}:{headers[name]}" for name in sorted(signed_names)]
+    request += ["", ";".join(sorted(signed_names)), headers["x-amz-content-sha256"]]
+    scope = [headers["x-amz-date"][:8], REGION, "s3", "aws4_request"]
+    text = ["AWS4-HMAC-SHA256", headers["x-amz-date"], "/".join(scope), hashlib.sha256("\n".join(request).encode()).hexdigest()]
+    key = b"AWS4" + SECRET_ACCESS_KEY.encode()
+    for part in [*scope, "\n".join(text)]:
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key.hex()
+
+
+class S3Server(http.server.ThreadingHTTPServer):
+    """`fault(method, path)` returns None, (status, code), "drop" to close the connection, or "stall" never to respond."""
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.objects = {}
+        self.fault = lambda method, path: None
+        self.continued_listings = 0
+        self.closing = threading.Event()
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def environment(self):
+        return {
+            "AWS_ENDPOINT_URL": self.url,
+            "AWS_REGION": REGION,
+            "AWS_ACCESS_KEY_ID": ACCESS_KEY_ID,
+            "AWS_SECRET_ACCESS_KEY": SECRET_ACCESS_KEY,
+            "AWS_SESSION_TOKEN": SESSION_TOKEN,
+        }
+
+    def __exit__(self, *_):
+        self.closing.set()
+        self.shutdown()
+        self.server_close()
+
+
+class _Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def log_message(self, *_):
+        pass
+
+    def respond(self, status, body=b""):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def refuse(self, status, code):
+        self.respond(status, f"<Error><Code>{code}</Code><Message>Refused.</Message></Error>".encode())
+
+    def is_signed(self, url, body):
+        found = re.fullmatch(rf"AWS4-HMAC-SHA256 Credential={ACCESS_KEY_ID}/\S+, ?SignedHeaders=(\S+), ?Signature=(\w+)",
+                             self.headers["authorization"])
+        names = found[1].split(";")
+        return (
+            {"host", *(name.lower() for name in self.headers if name.lower().startswith("x-amz-"))} <= set(names)
+            and all(len(self.headers.get_all(name, [])) == 1 for name in names)
+            and self.headers["x-amz-security-token"] == SESSION_TOKEN
+            and self.headers["x-amz-content-sha256"] == hashlib.sha256(body).hexdigest()
+            and found[2] == signature_of(self.command, url, self.headers, names)
+        )
+
+    def serve(self):
+        url = urllib.parse.urlsplit(self.path)
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        _, bucket, key = url.path.split("/", 2)
+        fault, objects = self.server.fault(self.command, self.path), self.server.objects
+        if fault in ("drop", "stall"):
+            self.server.closing.wait(0 if fault == "drop" else None)
+            self.close_connection = True
+        elif fault:
+            self.refuse(*fault)
+        elif not self.is_signed(url, body):
+            self.refuse(403, "SignatureDoesNotMatch")
+        elif bucket != BUCKET:
+            self.refuse(404, "NoSuchBucket")
+        elif self.command == "PUT":
+            objects[key] = (body, datetime.datetime.now(datetime.timezone.utc))
+            self.respond(200)
+        elif self.command == "DELETE":
+            objects.pop(key, None)
+            self.respond(204)
+        elif not key:
+            self.respond(200, self.page(dict(urllib.parse.parse_qsl(url.query))).encode())
+        elif key in objects:
+            self.respond(200, objects[key][0])
+        else:
+            self.refuse(404, "NoSuchKey")
+
+    do_GET = do_PUT = do_DELETE = serve
+
+    def page(self, query):
+        after = base64.b64decode(query.get("continuation-token", "").removeprefix("1+/=")).decode()
+        self.server.continued_listings += bool(after)
+        rest = sorted(item for item in self.server.objects.copy().items() if item[0].startswith(query["prefix"]) and item[0] > after)
+        xml = f"<IsTruncated>{str(len(rest) > PAGE_KEYS).lower()}</IsTruncated>"
+        if len(rest) > PAGE_KEYS:
+            xml += f"<NextContinuationToken>1+/={base64.b64encode(rest[PAGE_KEYS - 1][0].encode()).decode()}</NextContinuationToken>"
+        for key, (body, time) in rest[:PAGE_KEYS]:
+            xml += f"<Contents><Key>{key}</Key>"
+            xml += f"<LastModified>{time:%Y-%m-%dT%H:%M:%S}.000Z</LastModified><Size>{len(body)}</Size></Contents>"
+        return f'<?xml version="1.0" encoding="UTF-8"?><ListBucketResult>{xml}</ListBucketResult>'
