@@ -211,7 +211,7 @@ void AddBackupTransferOptions(Command command, BackupArguments& arguments) {
       .RepeatableWithOneArgument();
   command.AddFlag("--access", arguments.access, "Include users with their hashed secrets, roles, grants and quotas");
   command.AddOption("--rate", arguments.rate, "Maximum bytes per second, such as 20MiB; default: no limit")
-      .ValueName("BYTES")
+      .ValueName("SIZE")
       .Check([](const std::string& text) {
         return ParseBytes(text).value_or(0) > 0 ? "" : "'" + text + "' is not a size; use 500KiB or 20MiB";
       });

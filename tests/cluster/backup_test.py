@@ -83,6 +83,8 @@ class BackupTest(BackupScene):
         self.assertEqual(self.client.values("before"), [b"good", b"good"])
         self.assertEqual(committed(self.cluster, "until", "before"), [(2, b"")])
         self.assertEqual(committed(self.cluster, "until", self.topic), [(3, b"")])
+        too_early = self.start(self.target, "backup", "restore", self.place, "--topics", self.topic, "--until", until - 1)
+        self.assertIn("an older backup", too_early.communicate(timeout=60)[1])
 
     def test_retention_that_would_delete_restored_records_stays_off_and_is_reported(self):
         century, day = str(100 * 365 * 86_400_000), 86_400_000

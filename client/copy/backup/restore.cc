@@ -136,8 +136,19 @@ class BackupRestorer {
       return error;
     }
     DropUnusedBlocks(&manifest_);
+    if (options_.until_time_ms != 0) WarnOfEmptyTopics();
     report_.holes = SummarizeBackup(manifest_).holes;
     return {};
+  }
+
+  // A backup that started after a mistaken trim, or after the topic was recreated, lacks the records that the operator wants.
+  void WarnOfEmptyTopics() const {
+    const auto is_empty = [](const backup::v1::Partition& partition) { return partition.blocks().empty(); };
+    for (const backup::v1::Topic& topic : manifest_.topics()) {
+      if (!std::all_of(topic.partitions().begin(), topic.partitions().end(), is_empty)) continue;
+      observer_.on_notice("warning: backup " + manifest_.id() + " has no record of topic " + topic.name() +
+                          " up to that time; an older backup (--backup) may have some");
+    }
   }
 
   Error CheckNames() {
