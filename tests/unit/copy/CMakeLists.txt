@@ -1,5 +1,5 @@
 # The engine, and the clusters that it reads and writes.
-set(engine_tests patterns_test.cc)
+set(engine_tests chunk_test.cc copy_requests_test.cc engine_test.cc holes_test.cc kafka_source_test.cc patterns_test.cc sink_changes_test.cc)
 
 # mirror/
 set(mirror_tests)

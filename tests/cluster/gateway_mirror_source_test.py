@@ -1,0 +1,68 @@
+"""`mirror --from kafka://` with TLS and SASL. A gateway stands in for Kafka; ../kafka/mirror_kafka_test.py uses a real one."""
+import pathlib
+import re
+
+import confluent_kafka
+
+from flotilla.v1 import group_pb2
+from gateway_scene import SecuredGatewayScene, produce
+from nodes import PATIENCE_S, Cluster
+from scene import main
+from secured import run_cli, said
+
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/moving-from-kafka.md"
+PASSWORD = "correct horse"
+
+
+class MirrorSourceTest(SecuredGatewayScene):
+    @classmethod
+    def setUpClass(cls):
+        cls.sink = cls.enterClassContext(Cluster(1))  # before the environment asks for TLS
+        super().setUpClass()
+        (cls.folder / "password").write_text(PASSWORD)
+        for command in (f"user create mirror --password-file {cls.folder}/password", "acl grant mirror read,describe topic:*",
+                        "acl grant mirror describe group:*"):
+            said(run_cli("-b", cls.cluster.addresses(), *command.split(), environment=cls.secured.by_certificate("root")))
+
+    def mirror(self, password=PASSWORD, more=""):
+        """Copies this test's topic, with the properties of the manual."""
+        lines = re.findall(r"^    (.*)$", MANUAL.read_text().split("\n## TLS and SASL")[1].split("\n## ")[0], re.MULTILINE)
+        properties = "\n".join([*lines, more]).replace("ca.crt", str(self.secured.settings["ca"])).replace("=...", f"={password}")
+        (self.folder / "kafka.properties").write_text(properties)
+        return run_cli("mirror", "run", "--from", f"kafka://{self.gateway.address}", "--kafka-config", self.folder / "kafka.properties",
+                       "--to", self.sink.addresses(), "--topics", self.topic, "--until-end",
+                       "--timeout", f"{PATIENCE_S if password == PASSWORD else 2:.0f}s")
+
+    def test_committed_records_and_offsets_are_copied(self):
+        self.create_topic(config={"transactions": "true"})
+        producer = self.producer({**self.certificate("root"), "transactional.id": "writer"})
+        producer.init_transactions(PATIENCE_S)
+        for value, end in ((b"a", producer.commit_transaction), (b"aborted", producer.abort_transaction),
+                           (None, producer.commit_transaction), (b"aborted", producer.abort_transaction)):
+            producer.begin_transaction()
+            produce(producer, self.topic, value, key=b"k", headers=[("null", None)])
+            end(PATIENCE_S)
+        self.consumer(self.certificate("root")).commit(offsets=[confluent_kafka.TopicPartition(self.topic, 0, 1)], asynchronous=False)
+
+        said(self.mirror())
+        copy = self.sink.nodes[0].client
+        self.assertEqual(len(copy.read(self.topic)[0]), 2)
+        self.assertEqual(copy.read(self.topic), self.client.read(self.topic))
+        self.assertEqual(copy.place(self.topic), self.client.place(self.topic))
+        offsets = copy.groups.GetOffsets(group_pb2.GetOffsetsRequest(group=self.topic), timeout=PATIENCE_S).offsets
+        self.assertEqual([offset.offset for offset in offsets], [1])
+
+    def test_a_wrong_password_is_named_and_not_shown(self):
+        done = self.mirror(password="wrong horse")
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("SASL authentication", done.stderr)
+        self.assertNotIn("wrong horse", done.stderr)
+
+    def test_a_property_that_changes_what_is_read_is_rejected(self):
+        done = self.mirror(more="isolation.level=read_uncommitted")
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("isolation.level cannot be set", done.stderr)
+
+
+if __name__ == "__main__":
+    main()
