@@ -1,0 +1,384 @@
+// `mirror`: copies topics from another cluster, and fails over to the copies.
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <fstream>
+#include <memory>
+#include <optional>
+#include <thread>
+#include <utility>
+
+#include "client/cli/backup_commands.h"
+#include "client/cli/commands.h"
+#include "client/cli/copy_options.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/mirror_metrics.h"
+#include "client/cli/mirror_text.h"
+#include "client/cli/session.h"
+#include "client/cli/text.h"
+#include "client/copy/clusters.h"
+#include "client/copy/mirror/resolve.h"
+#include "client/copy/mirror/status.h"
+#include "server/http/http_server.h"
+#include "storage/service/address.h"
+
+namespace flotilla::cli {
+namespace {
+
+constexpr std::string_view kMirrorKafkaScheme = "kafka://";
+constexpr uint16_t kMirrorMetricsPort = 9654;
+// Longer rounds would make `mirror status` report a healthy mirror as stale.
+constexpr Duration kMirrorIntervalMax = std::chrono::seconds(30);
+constexpr Duration kMirrorInterruptCheck = std::chrono::milliseconds(20);
+// Session::Confirm has reported the refusal already.
+constexpr std::string_view kMirrorNotConfirmed = "NOT_CONFIRMED";
+constexpr std::string_view kMirrorInterrupted = "INTERRUPTED";
+
+struct MirrorLine {
+  std::string from;
+  std::string to;
+  std::string kafka_config;
+  std::vector<std::string> topics;
+  std::vector<std::string> groups;
+  bool access = false;
+  bool until_end = false;
+  std::string rate;
+  int32_t replicas = 0;
+  std::string interval = "1s";
+  std::string metrics_listen;
+  std::string wait = "60s";
+  bool abort_transactions = false;
+  bool accept = false;
+  bool recopy = false;
+  bool failback = false;
+  std::string save;
+
+  bool from_kafka() const { return from.starts_with(kMirrorKafkaScheme); }
+};
+
+client::Error MirrorUsage(const std::string& message) {
+  return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, message);
+}
+
+int FailMirror(Session& session, const client::Error& error) {
+  session.EndProgress();
+  if (error.reason() == kMirrorNotConfirmed) return kExitUsage;
+  if (error.reason() != kMirrorInterrupted) return session.Fail(error);
+  session.Say("interrupted; run the command again to finish");
+  return kExitInterrupted;
+}
+
+client::Error PauseMirror(const Session& session, Duration duration) {
+  const MonotonicTime end = SystemClock().Now() + duration;
+  while (!session.interrupted()) {
+    const Duration left = end - SystemClock().Now();
+    if (left <= Duration::zero()) return {};
+    std::this_thread::sleep_for(std::min(left, kMirrorInterruptCheck));
+  }
+  return client::Error(client::ErrorCode::kCancelled, kMirrorInterrupted, client::Retry::kSafe, "interrupted");
+}
+
+std::string MirrorProcessName() {
+  std::array<char, 256> name{};
+  return std::string(::gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "") + ":" + std::to_string(::getpid());
+}
+
+// The clusters that a command line names.
+class MirrorClusters {
+ public:
+  // `timestamps`: log lines begin with the time.
+  MirrorClusters(Session& session, bool timestamps)
+      : session_(session),
+        host_{.clock = clock_,
+              .name = MirrorProcessName(),
+              .log =
+                  [&session, timestamps](const std::string& text) {
+                    session.EndProgress();
+                    session.Say(timestamps ? TimeText(SystemClock().WallMillis()) + " " + text : text);
+                  },
+              .pause = [&session](Duration duration) { return PauseMirror(session, duration); }} {}
+
+  // Connects to nothing yet.
+  client::Error Open(const MirrorLine& line) {
+    if (line.to.starts_with(kMirrorKafkaScheme)) return MirrorUsage("--to must be a Flotilla cluster; to copy to Kafka, use MirrorMaker");
+    if (!line.kafka_config.empty() && !line.from_kafka()) return MirrorUsage("--kafka-config needs --from kafka://HOST:PORT");
+    client::Result<client::ClientOptions> to = session_.client_options();
+    if (!line.to.empty()) to = ClusterOptions(session_, line.to);
+    if (!to.ok()) return to.error().Prefixed("--to");
+    sink_.emplace(*to);
+    if (line.from.empty()) return {};
+    if (line.from_kafka()) return OpenKafka(line);
+    const auto from = ClusterOptions(session_, line.from);
+    if (!from.ok()) return from.error().Prefixed("--from");
+    source_.emplace(*from);
+    link_.emplace(copy::Link{.source = source_->source(), .source_site = &*source_, .sink_site = *sink_, .host = host_});
+    return {};
+  }
+
+  copy::Site& sink() { return *sink_; }
+  // With --from only.
+  const copy::Link& link() const { return *link_; }
+  const copy::MirrorHost& host() const { return host_; }
+
+ private:
+  client::Error OpenKafka(const MirrorLine& line) {
+    copy::KafkaOptions options{.bootstrap_servers = line.from.substr(kMirrorKafkaScheme.size()), .timeout = session_.timeout()};
+    if (options.bootstrap_servers.empty()) return MirrorUsage("--from has no address; write kafka://HOST:PORT");
+    if (!line.kafka_config.empty()) {
+      std::ifstream file(line.kafka_config);
+      std::string text;
+      for (std::string one; std::getline(file, one);) text += one + "\n";
+      if (!file.eof()) return MirrorUsage("--kafka-config: cannot read " + line.kafka_config);
+      const auto properties = copy::ParseKafkaProperties(text);
+      if (!properties.ok()) return properties.error().Prefixed(line.kafka_config);
+      options.properties = *properties;
+    }
+    auto source = copy::NewKafkaSource(options, clock_);
+    if (!source.ok()) return source.error();
+    kafka_ = std::move(*source);
+    link_.emplace(copy::Link{.source = *kafka_, .source_site = nullptr, .sink_site = *sink_, .host = host_});
+    return {};
+  }
+
+  Session& session_;
+  const SystemClock clock_{};
+  const copy::MirrorHost host_;
+  std::optional<copy::Site> sink_;
+  std::optional<copy::Site> source_;
+  std::unique_ptr<copy::Source> kafka_;
+  std::optional<copy::Link> link_;
+};
+
+copy::Mirror::Observer MirrorProgressBar(Session& session) {
+  return [&session, start = SystemClock().Now()](const copy::MirrorState& state) {
+    int64_t lag = 0;
+    for (const copy::CopyStatus& topic : state.topics) lag += topic.state() == mirror::v1::COPY_STATE_COPYING ? topic.lag_records() : 0;
+    if (lag + state.copied.offsets == 0) return;
+    session.ShowProgress(CopyProgressText({.offsets_done = state.copied.offsets,
+                                           .offsets_total = state.copied.offsets + lag,
+                                           .bytes = state.copied.bytes,
+                                           .elapsed = SystemClock().Now() - start}));
+  };
+}
+
+// With --yes the consequence is still shown: it may say what is lost.
+copy::Confirmation MirrorConfirmation(Session& session, const std::string& word) {
+  return [&session, word](const std::string& consequence) {
+    if (session.options.yes) session.Say(consequence);
+    return session.Confirm(consequence, word) ? client::Error() : copy::MirrorRefusal(kMirrorNotConfirmed, "not confirmed");
+  };
+}
+
+copy::TransactionWait MirrorTransactionWait(const Session& session, const MirrorLine& line) {
+  return {.wait = ParseDuration(line.wait).value_or(Duration{}), .abort = line.abort_transactions, .timeout = session.timeout()};
+}
+
+// Null without --metrics-listen.
+client::Result<std::unique_ptr<http::HttpServer>> ServeMirrorMetrics(const MirrorLine& line, MirrorMetrics& metrics, const copy::MirrorHost& host) {
+  if (line.metrics_listen.empty()) return std::unique_ptr<http::HttpServer>();
+  const auto address = config::ParseAddress(line.metrics_listen, kMirrorMetricsPort);
+  if (!address.ok()) return MirrorUsage("--metrics-listen: " + std::string(address.status().message()));
+  auto server = http::HttpServer::Start({.host = address->host, .port = address->port}, {&metrics}, {});
+  if (!server.ok()) return copy::MirrorRefusal("LISTEN_FAILED", "--metrics-listen: " + std::string(server.status().message()));
+  host.log("serving metrics address=" + config::ToString({.host = address->host, .port = (*server)->port()}));
+  return std::move(*server);
+}
+
+int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& running, MirrorMetrics& metrics) {
+  const copy::Mirror::Observer show = MirrorProgressBar(session);
+  const client::Error error = running.CatchUp(session.timeout(), [&](const copy::MirrorState& state) {
+    metrics.Publish(state);
+    show(state);
+  });
+  session.EndProgress();
+  const bool stopped = error.reason() == "MIRROR_STOPPED";
+  if (!error.ok() && !stopped) return FailMirror(session, error);
+  if (running.state().topics.empty() && !line.topics.empty()) {
+    return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
+                                      "the source has no topic to copy that matches " + JoinText(line.topics)));
+  }
+  PrintCopies(session, running.state().topics);
+  if (!stopped) return kExitOk;
+  session.Fail(error);
+  return kExitUnhealthy;
+}
+
+int RunMirror(Session& session, const MirrorLine& line) {
+  if (line.access && line.from_kafka()) return session.FailUsage("--access needs a Flotilla source; Kafka does not export its users");
+  MirrorClusters clusters(session, /*timestamps=*/true);
+  if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
+  MirrorMetrics metrics(SystemClock().WallMillis());
+  const auto server = ServeMirrorMetrics(line, metrics, clusters.host());
+  if (!server.ok()) return session.Fail(server.error());
+  copy::Mirror running(clusters.link(), {.topics = line.topics,
+                                         .groups = line.groups,
+                                         .access = line.access,
+                                         .replication_factor = line.replicas,
+                                         .bytes_per_second = static_cast<uint64_t>(ParseBytes(line.rate).value_or(0))});
+  if (line.until_end) return MirrorUntilEnd(session, line, running, metrics);
+  do {
+    const copy::MirrorState& state = running.Round();
+    if (!state.connected && copy::IsMisconfiguration(state.error)) return session.Fail(state.error);
+    metrics.Publish(state);
+  } while (PauseMirror(session, ParseDuration(line.interval).value_or(kMirrorIntervalMax)).ok());
+  return kExitOk;
+}
+
+int ShowMirrorStatus(Session& session, const MirrorLine& line) {
+  MirrorClusters clusters(session, /*timestamps=*/false);
+  if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
+  const auto topics =
+      line.from.empty() ? copy::ReadStatus(clusters.sink(), line.topics, clusters.host().clock) : copy::ReadStatus(clusters.link(), line.topics);
+  if (!topics.ok()) return session.Fail(topics.error());
+  if (topics->empty()) {
+    return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
+                                      std::string("the destination has no copies") + (line.topics.empty() ? "" : " that match --topics") +
+                                          "; `flotilla mirror run` creates them"));
+  }
+  PrintCopies(session, *topics);
+  return std::any_of(topics->begin(), topics->end(), copy::NeedsAttention) ? kExitUnhealthy : kExitOk;
+}
+
+int PromoteMirror(Session& session, const MirrorLine& line) {
+  if (line.abort_transactions && line.from_kafka()) return session.FailUsage("--abort-transactions needs a Flotilla source");
+  MirrorClusters clusters(session, /*timestamps=*/false);
+  if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
+  const copy::PromoteOptions options{.topics = line.topics,
+                                     .groups = line.groups,
+                                     .transactions = MirrorTransactionWait(session, line),
+                                     .confirm = MirrorConfirmation(session, "promote"),
+                                     .observe = MirrorProgressBar(session)};
+  const auto promoted = line.from.empty() ? copy::PromoteWithoutSource(clusters.sink(), options, clusters.host())
+                                          : copy::PromoteWithSource(clusters.link(), options);
+  if (!promoted.ok()) return FailMirror(session, promoted.error());
+  session.EndProgress();
+  PrintCopies(session, *promoted);
+  return kExitOk;
+}
+
+client::Result<std::vector<std::string>> FailBackMirror(Session& session, const MirrorLine& line, MirrorClusters& clusters) {
+  copy::FailbackOptions options{
+      .topics = line.topics, .transactions = MirrorTransactionWait(session, line), .confirm = MirrorConfirmation(session, "failback"), .save = {}};
+  if (!line.save.empty()) {
+    options.save = [&](const std::vector<std::string>& topics) {
+      const auto id = SaveTopics(session, clusters.sink().connection(), topics, line.save);
+      if (id.ok()) clusters.host().log("saved " + JoinText(topics, ", ") + " as backup " + *id + " in " + line.save + ", and verified it");
+      return id.error();
+    };
+  }
+  return copy::ResolveByFailback(clusters.link(), options);
+}
+
+int ResolveMirror(Session& session, const MirrorLine& line) {
+  if (line.failback && (line.from.empty() || line.from_kafka())) {
+    return session.FailUsage("--failback needs --from with the Flotilla cluster in which the topics were promoted");
+  }
+  if (!line.failback && (!line.from.empty() || !line.save.empty())) return session.FailUsage("--from and --save need --failback");
+  MirrorClusters clusters(session, /*timestamps=*/false);
+  if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
+  client::Result<std::vector<std::string>> changed = std::vector<std::string>();
+  if (line.accept) changed = copy::ResolveByAccepting(clusters.sink(), line.topics, MirrorConfirmation(session, "accept"));
+  if (line.recopy) changed = copy::ResolveByRecopying(clusters.sink(), line.topics, MirrorConfirmation(session, "recopy"));
+  if (line.failback) changed = FailBackMirror(session, line, clusters);
+  if (!changed.ok()) return FailMirror(session, changed.error());
+  if (session.json()) {
+    mirror::v1::ResolvedTopics resolved;
+    for (const std::string& name : *changed) resolved.add_topics(name);
+    session.PrintJson(resolved);
+  } else {
+    session.Say(changed->empty() ? "there was nothing to resolve" : "resolved " + JoinText(*changed, ", "));
+  }
+  return kExitOk;
+}
+
+Option AddMirrorPatterns(Command command, const std::string& name, std::vector<std::string>& patterns, const std::string& help) {
+  return command.AddOption(name, patterns, help).ValueName("PATTERN").CommaSeparated().Repeatable();
+}
+
+void AddMirrorDestination(Command command, MirrorLine& line) {
+  command.AddOption("--to", line.to, "The cluster with the copies: a profile, or HOST:PORT,...; default: that of the global options")
+      .ValueName("CLUSTER");
+}
+
+void AddMirrorKafkaConfig(Command command, MirrorLine& line) {
+  command.AddOption("--kafka-config", line.kafka_config, "File with librdkafka properties for TLS and SASL; default: plaintext").ValueName("FILE");
+}
+
+void AddMirrorTransactionOptions(Command command, MirrorLine& line) {
+  command.AddOption("--wait", line.wait, "How long open transactions at the old site get to end")
+      .ValueName("TIME")
+      .Check([](const std::string& text) { return ParseDuration(text) ? std::string() : "'" + text + "' is not a duration; use 0s, 30s or 5m"; })
+      .Needs("--from");
+  command.AddFlag("--abort-transactions", line.abort_transactions, "Abort the transactions that are still open after --wait").Needs("--from");
+}
+
+void AddMirrorRunOptions(Command command, MirrorLine& line) {
+  command.AddOption("--from", line.from, "The source: a profile, HOST:PORT,..., or kafka://HOST:PORT").ValueName("CLUSTER").Required();
+  AddMirrorDestination(command, line);
+  AddMirrorPatterns(command, "--topics", line.topics, "Topics to copy, such as 'orders*'; default: all");
+  AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are copied; default: all");
+  command.AddFlag("--access", line.access, "Also copy users with their hashed secrets, grants and quotas; needs admin at both clusters");
+  command.AddFlag("--until-end", line.until_end, "Exit once everything that the source has now is copied");
+  command.AddOption("--rate", line.rate, "Bytes per second, such as 20MiB; default: no limit").ValueName("SIZE").Check([](const std::string& text) {
+    return ParseBytes(text).value_or(0) > 0 ? std::string() : "'" + text + "' is not a size above 0; use 500KiB or 20MiB";
+  });
+  command.AddOption("-r,--replicas", line.replicas, "Replication factor of new copies: 1, 3 or 5; default: the destination's default")
+      .Check([](const std::string& text) { return text == "1" || text == "3" || text == "5" ? "" : "use 1, 3 or 5"; });
+  command.AddOption("--interval", line.interval, "How often topics, settings, committed offsets and users are compared")
+      .ValueName("TIME")
+      .Check([](const std::string& text) {
+        const Duration interval = ParseDuration(text).value_or(Duration{});
+        return interval > Duration{} && interval <= kMirrorIntervalMax ? std::string() : "'" + text + "' is not a duration from 1ms to 30s";
+      });
+  command.AddOption("--metrics-listen", line.metrics_listen, "Serve /metrics for Prometheus at this address; default: none").ValueName("HOST:PORT");
+  AddMirrorKafkaConfig(command, line);
+}
+
+}  // namespace
+
+void AddMirrorCommands(Command app, Session& session) {
+  const Command parent = app.AddCommand("mirror", "Copy topics from another cluster with the same offsets, and fail over").RequireSubcommand();
+  const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const MirrorLine&)) {
+    auto stored = std::make_shared<MirrorLine>();
+    const Command added = parent.AddCommand(verb, about);
+    added.OnParsed([&session, stored, run] { session.action = [&session, stored, run] { return run(session, *stored); }; });
+    return std::pair<Command, MirrorLine&>(added, *stored);
+  };
+  {
+    auto [command, line] = add("run", "Copy topics, settings and committed offsets continuously", RunMirror);
+    AddMirrorRunOptions(command, line);
+  }
+  {
+    auto [command, line] = add("status", "Show the lag and the holes of copies; exit code 9 if one needs attention", ShowMirrorStatus);
+    AddMirrorDestination(command, line);
+    command.AddOption("--from", line.from, "Measure the lag against this source; default: use the mirror's last report").ValueName("CLUSTER");
+    AddMirrorPatterns(command, "--topics", line.topics, "Topics to show; default: all copies");
+    AddMirrorKafkaConfig(command, line);
+  }
+  {
+    auto [command, line] = add("promote", "Make copies writable", PromoteMirror);
+    AddMirrorDestination(command, line);
+    AddMirrorPatterns(command, "--topics", line.topics, "Topics to promote, such as 'orders*'").Required();
+    command.AddOption("--from", line.from, "First stop writes at this source, and copy the rest; default: the source is lost").ValueName("CLUSTER");
+    AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are copied; default: all").Needs("--from");
+    AddMirrorTransactionOptions(command, line);
+    AddMirrorKafkaConfig(command, line);
+  }
+  {
+    auto [command, line] = add("resolve", "Decide about a stopped topic or a hole", ResolveMirror);
+    AddMirrorDestination(command, line);
+    AddMirrorPatterns(command, "--topics", line.topics, "Topics to resolve, such as 'orders*'").Required();
+    const Command decision = command.AddExclusiveOptions("Decision");
+    decision.AddFlag("--accept", line.accept, "Accept the holes, and continue with the copy");
+    decision.AddFlag("--recopy", line.recopy, "Delete the copy, so that the mirror copies the topic again");
+    decision.AddFlag("--failback", line.failback, "Turn the old site's topics, at --to, into copies of the promoted ones, at --from");
+    command.AddOption("--from", line.from, "With --failback: the cluster with the promoted topics; default: none").ValueName("CLUSTER");
+    command.AddOption("--save", line.save, "With --failback: back up replaced topics to this directory or s3://BUCKET/PREFIX; default: replace none")
+        .ValueName("PLACE");
+    AddMirrorTransactionOptions(command, line);
+  }
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,25 @@
+// The metrics of `mirror run`.
+#pragma once
+
+#include <mutex>
+
+#include "client/copy/mirror/mirror.h"
+#include "storage/service/metrics.h"
+
+namespace flotilla::cli {
+
+// Any thread.
+class MirrorMetrics final : public http::MetricSource {
+ public:
+  explicit MirrorMetrics(int64_t start_time_ms) : start_time_ms_(start_time_ms) {}
+
+  void Publish(const copy::MirrorState& state);
+  void Collect(http::MetricWriter& writer) override;
+
+ private:
+  const int64_t start_time_ms_;
+  std::mutex mutex_;
+  copy::MirrorState state_;  // guarded by mutex_
+};
+
+}  // namespace flotilla::cli

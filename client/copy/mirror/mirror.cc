@@ -1,0 +1,321 @@
+#include "client/copy/mirror/mirror.h"
+
+#include <algorithm>
+#include <chrono>
+#include <set>
+#include <utility>
+
+namespace flotilla::copy {
+namespace {
+
+constexpr Duration kCatchUpRoundPause = std::chrono::milliseconds(100);
+// Each report is a replicated write. An unchanged one is repeated less often the more topics there are.
+constexpr Duration kReportPausePerTopic = std::chrono::milliseconds(20);
+constexpr Duration kReportPauseMax = std::chrono::seconds(30);
+
+template <typename Names>
+std::string MirrorNameList(const Names& names) {
+  std::string text;
+  for (const std::string& name : names) text += (text.empty() ? "" : ",") + name;
+  return text;
+}
+
+std::string ConflictText(const v1::Topic& topic) {
+  const std::string& name = topic.topic().name();
+  if (topic.mode() != v1::TOPIC_MODE_COPY) {
+    return "the destination has a topic of this name that is not a copy; delete that topic, or leave it out of --topics";
+  }
+  return "the destination has a copy from another origin, cluster " + topic.copy().origin().cluster_id() +
+         "; check --from, or replace the copy with `flotilla mirror resolve --topics " + name + " --recopy`";
+}
+
+}  // namespace
+
+bool IsMisconfiguration(const Error& error) {
+  using client::ErrorCode;
+  return error.code() == ErrorCode::kInvalidArgument || error.code() == ErrorCode::kPermissionDenied ||
+         error.code() == ErrorCode::kUnauthenticated || error.code() == ErrorCode::kUnimplemented || error.reason() == "UNSUPPORTED";
+}
+
+Mirror::Mirror(const Link& link, MirrorOptions options)
+    : link_(link),
+      options_(std::move(options)),
+      reader_(link.source.NewReader()),
+      writer_(link.sink_site.sink().NewWriter()),
+      engine_(*reader_, *writer_, link.host.clock, {.bytes_per_second = options_.bytes_per_second}),
+      engine_thread_([this] {
+        while (!stopping_) engine_.Step();
+      }) {}
+
+Mirror::~Mirror() {
+  stopping_ = true;
+  engine_thread_.join();
+}
+
+const MirrorState& Mirror::Round() {
+  state_.error = {};
+  const auto note = [this](const Error& error) {
+    if (state_.error.ok()) state_.error = error;
+  };
+  // The offsets are read before the topics are listed. So the watermarks cover every topic and partition that a group had written by then.
+  const int64_t read_time_ms = link_.host.clock.WallMillis();
+  std::optional<GroupOffsets> offsets;
+  Error offsets_error;
+  if (source_topics_ && !offsets_.has_snapshot()) {
+    auto read = source_topics_->empty() ? Result<GroupOffsets>(GroupOffsets()) : link_.source.ListGroupOffsets(options_.groups, *source_topics_);
+    if (read.ok()) offsets = std::move(*read);
+    else offsets_error = read.error().Prefixed("reading committed offsets");
+  }
+
+  const Error link_error = FollowTopics();
+  if (state_.connected || !IsMisconfiguration(link_error)) LogChange("listing topics", std::string(link_error.message()), &link_problem_);
+  note(link_error);
+  if (link_error.ok()) {
+    if (offsets_error.ok()) offsets_error = FollowOffsets(std::move(offsets), read_time_ms);
+    if (!offsets_error.ok()) LogChange("committed offsets", std::string(offsets_error.message()), &offsets_problem_);
+    note(offsets_error);
+    const Error access_error = options_.access ? FollowAccess() : Error();
+    LogChange("access", std::string(access_error.message()), &access_problem_);
+    note(access_error);
+  }
+  const Error report_error = Report(/*current=*/link_error.ok(), /*all=*/false);
+  LogChange("storing the status", std::string(report_error.message()), &report_problem_);
+  note(report_error);
+  return state_;
+}
+
+// The errors of single topics go to `state_`.
+Error Mirror::FollowTopics() {
+  const auto listed = ListTopicPairs(link_, options_.topics);
+  if (!listed.ok()) {
+    source_topics_.reset();
+    for (auto& [name, entry] : entries_) {
+      if (entry.state != mirror::v1::COPY_STATE_COPYING && entry.state != mirror::v1::COPY_STATE_FAILING) continue;
+      entry.state = mirror::v1::COPY_STATE_FAILING;
+      entry.problem = listed.error().message();
+    }
+    return listed.error();
+  }
+  state_.connected = true;
+  source_cluster_id_ = listed->source_cluster_id;
+  std::vector<TopicKey> keys;
+  std::set<std::string> names;
+  for (const TopicPair& pair : listed->pairs) {
+    const std::string& name = pair.source.key.name;
+    keys.push_back(pair.source.key);
+    names.insert(name);
+    Entry& entry = entries_[name];
+    if (Error interrupted = link_.host.pause({}); !interrupted.ok()) return interrupted;
+    const Error error = FollowTopic(pair, entry);
+    if (error.ok()) continue;
+    SetState(name, entry, mirror::v1::COPY_STATE_FAILING, std::string(error.message()));
+    if (state_.error.ok()) state_.error = error.Prefixed("topic " + name);
+  }
+  for (const v1::Topic& topic : listed->without_source) {
+    if (topic.mode() != v1::TOPIC_MODE_COPY) continue;
+    const std::string& name = topic.topic().name();
+    names.insert(name);
+    Entry& entry = entries_[name];
+    entry.sink = topic;
+    if (!OpenCopier(entry).ok()) continue;
+    entry.copier->StopJobs();
+    SetState(name, entry, mirror::v1::COPY_STATE_SOURCE_DELETED, "the source topic was deleted; the copy stays");
+  }
+  std::erase_if(entries_, [&names](const auto& entry) { return !names.contains(entry.first); });
+  source_topics_ = std::move(keys);
+  return {};
+}
+
+Error Mirror::FollowTopic(const TopicPair& pair, Entry& entry) {
+  const std::string& name = pair.source.key.name;
+  const TopicAction action = DecideTopic(pair);
+  entry.sink = pair.sink;
+  if (action != TopicAction::kCopy && action != TopicAction::kRecreated) entry.copier.reset();
+  switch (action) {
+    case TopicAction::kCreate: {
+      const auto created = CreateCopyOf(link_, pair, options_.replication_factor);
+      if (!created.ok()) return created.error().Prefixed("creating the copy");
+      link_.host.log("created a copy topic=" + name + " partitions=" + std::to_string(created->partition_count()));
+      entry.sink = *created;
+      return CopyTopic(pair, entry);
+    }
+    case TopicAction::kCopy:
+    case TopicAction::kRecreated: return CopyTopic(pair, entry);
+    case TopicAction::kFailback: return TryFailback(pair, entry);
+    case TopicAction::kPromoting: SetState(name, entry, mirror::v1::COPY_STATE_PROMOTING, ""); break;
+    case TopicAction::kPromoted: SetState(name, entry, mirror::v1::COPY_STATE_PROMOTED, ""); break;
+    case TopicAction::kReverse: SetState(name, entry, mirror::v1::COPY_STATE_UNSPECIFIED, ""); break;
+    case TopicAction::kConflict: SetState(name, entry, mirror::v1::COPY_STATE_STOPPED, ConflictText(*pair.sink)); break;
+  }
+  return {};
+}
+
+Error Mirror::OpenCopier(Entry& entry) {
+  if (entry.copier && entry.copier->Serves(*entry.sink)) return {};
+  entry.copier.reset();
+  const auto last = link_.sink_site.ReadReport(*entry.sink);
+  if (!last.ok()) return last.error().Prefixed("reading the status");
+  const TopicStatus report = last->value_or(TopicStatus());
+  entry.copier = std::make_unique<TopicCopier>(link_, engine_, state_.copied, *entry.sink, report);
+  entry.offsets_time_ms = report.offsets_time_ms();
+  entry.reported_at.reset();
+  return {};
+}
+
+Error Mirror::CopyTopic(const TopicPair& pair, Entry& entry) {
+  if (Error error = OpenCopier(entry); !error.ok()) return error;
+  TopicCopier& copier = *entry.copier;
+  if (DecideTopic(pair) == TopicAction::kRecreated) {
+    copier.StopJobs();
+    v1::CopyHole recreated;
+    recreated.set_kind(v1::COPY_HOLE_KIND_RECREATED);
+    recreated.set_partition(-1);
+    const v1::CopyHole* stored = FindStoppingHole(copier.topic().copy());
+    const bool is_new = stored == nullptr || IsAcceptable(*stored);
+    if (Error error = is_new ? copier.RecordHoles({recreated}, /*compacted=*/false) : Error(); !error.ok()) return error;
+  } else if (Error error = copier.Round(pair.source, *entry.sink); !error.ok()) {
+    return error;
+  }
+  const std::string& name = pair.source.key.name;
+  if (const v1::CopyHole* hole = FindStoppingHole(copier.topic().copy())) {
+    SetState(name, entry, mirror::v1::COPY_STATE_STOPPED, StoppedText(name, *hole));
+  } else {
+    SetState(name, entry, mirror::v1::COPY_STATE_COPYING, "");
+  }
+  return {};
+}
+
+Error Mirror::TryFailback(const TopicPair& pair, Entry& entry) {
+  const std::string& name = pair.source.key.name;
+  const v1::Topic& old = *pair.sink;
+  if (old.mode() == v1::TOPIC_MODE_READ_ONLY && entry.refused_failback_version != old.mode_version()) {
+    const auto ends = link_.sink_site.sink().Barrier(old);
+    if (!ends.ok()) return ends.error().Prefixed("destination");
+    if (CanFailBackInPlace(pair.source_details->copy(), *ends)) {
+      const auto changed = link_.sink_site.sink().SetMode(old, v1::TOPIC_MODE_COPY, FailbackInfo(pair, link_.host.clock.WallMillis()));
+      if (!changed.ok()) return changed.error().Prefixed("destination");
+      link_.host.log("continuing in place as a copy of the promoted topic topic=" + name);
+      entry.sink = *changed;
+      return CopyTopic(pair, entry);
+    }
+    entry.refused_failback_version = old.mode_version();
+  }
+  SetState(name, entry, mirror::v1::COPY_STATE_STOPPED,
+           "the destination may have records that the promoted topic lacks; run `flotilla mirror resolve --topics " + name +
+               " --failback --save PLACE` with the same --from and --to");
+  return {};
+}
+
+void Mirror::SetState(const std::string& name, Entry& entry, CopyState state, const std::string& problem) const {
+  if (entry.state == state && entry.problem == problem) return;
+  entry.state = state;
+  entry.problem = problem;
+  if (state != mirror::v1::COPY_STATE_UNSPECIFIED) link_.host.log(StateText(state) + " topic=" + name + (problem.empty() ? "" : ": " + problem));
+}
+
+Error Mirror::FollowOffsets(std::optional<GroupOffsets> offsets, int64_t read_time_ms) {
+  CopyPositions positions;
+  for (const auto& [name, entry] : entries_) {
+    const bool stopped = entry.state == mirror::v1::COPY_STATE_STOPPED;
+    if (!stopped && entry.state != mirror::v1::COPY_STATE_COPYING && entry.state != mirror::v1::COPY_STATE_FAILING) continue;
+    const std::optional<CopyPosition> position = entry.copier && !stopped ? entry.copier->position() : std::nullopt;
+    if (!position) {
+      LogChange("committed offsets", "held back by topic " + name + ", which is " + StateText(entry.state), &offsets_problem_);
+      return {};
+    }
+    positions[name] = *position;
+  }
+  if (offsets) offsets_.TakeSnapshot(std::move(*offsets), read_time_ms, positions);
+  Sink& sink = link_.sink_site.sink();
+  const auto result = offsets_.CommitIfReached(
+      positions, [&sink](const std::string& group, const std::vector<CommittedOffset>& changed) { return sink.CommitOffsets(group, changed); });
+  if (!result) return {};
+  if (!result->error.ok()) return result->error;
+  state_.offsets_time_ms = result->read_time_ms;
+  state_.active_groups = result->active_groups;
+  const std::string skipped = "skipped for groups with members at the destination: " + MirrorNameList(result->active_groups);
+  LogChange("committed offsets", result->active_groups.empty() ? "" : skipped, &offsets_problem_);
+  for (const auto& [name, position] : positions) entries_[name].offsets_time_ms = result->read_time_ms;
+  return {};
+}
+
+Error Mirror::FollowAccess() {
+  const auto at_source = link_.source.ExportAccess(access_fingerprint_);
+  if (!at_source.ok()) return at_source.error().Prefixed("exporting users from the source");
+  if (at_source->fingerprint == access_fingerprint_) return {};
+  const auto at_sink = link_.sink_site.source().ExportAccess("");
+  if (!at_sink.ok()) return at_sink.error().Prefixed("listing the users of the destination");
+  const AccessChanges changes = PlanAccess(source_cluster_id_, at_source->subjects, at_sink->subjects);
+  const auto imported = link_.sink_site.sink().ImportAccess(changes.request);
+  if (!imported.ok()) return imported.error().Prefixed("importing users");
+  access_fingerprint_ = at_source->fingerprint;
+  link_.host.log("copied access changed=" + MirrorNameList(imported->changed_subjects()) +
+                 " skipped=" + MirrorNameList(imported->skipped_subjects()) + " only_at_destination=" + MirrorNameList(changes.only_at_sink));
+  return {};
+}
+
+Error Mirror::Report(bool current, bool all) {
+  const MonotonicTime now = link_.host.clock.Now();
+  const Duration pause = std::min<Duration>(kReportPauseMax, kReportPausePerTopic * static_cast<int64_t>(entries_.size()));
+  Error error;
+  state_.topics.clear();
+  for (auto& [name, entry] : entries_) {
+    if (entry.state == mirror::v1::COPY_STATE_UNSPECIFIED) continue;
+    CopyStatus& status = state_.topics.emplace_back();
+    status.set_topic(name);
+    status.set_state(entry.state);
+    status.set_problem(entry.problem);
+    if (entry.state == mirror::v1::COPY_STATE_PROMOTING || entry.state == mirror::v1::COPY_STATE_PROMOTED) continue;
+    if (entry.copier) entry.copier->Describe(current, &status);
+    if (entry.state == mirror::v1::COPY_STATE_SOURCE_DELETED) status.clear_lag_ms();
+    TopicStatus& report = *status.mutable_report();
+    report.set_report_time_ms(std::max(link_.host.clock.WallMillis(), status.copy().start_time_ms()));
+    report.set_mirror(link_.host.name);
+    report.set_state(entry.state);
+    report.set_problem(entry.problem);
+    report.set_offsets_time_ms(entry.offsets_time_ms);
+    report.set_offsets_problem(offsets_problem_);
+
+    // Without a copier, a report on a copy would erase what its own mirror has stored.
+    if (!entry.sink || (!entry.copier && entry.sink->mode() == v1::TOPIC_MODE_COPY) || !error.ok()) continue;
+    const std::string problems = entry.problem + "\n" + offsets_problem_;
+    if (!all && entry.reported_at && now - *entry.reported_at < pause && problems == entry.reported_problems) continue;
+    error = link_.sink_site.WriteReport(*entry.sink, report);
+    if (!error.ok()) continue;
+    entry.reported_at = now;
+    entry.reported_problems = problems;
+  }
+  return error.ok() ? error : error.Prefixed("destination");
+}
+
+void Mirror::LogChange(const std::string& subject, const std::string& problem, std::string* logged) const {
+  if (problem == *logged) return;
+  *logged = problem;
+  link_.host.log(subject + ": " + (problem.empty() ? "working again" : problem));
+}
+
+Error Mirror::CatchUp(Duration timeout, const Observer& observe) {
+  const int64_t start_ms = link_.host.clock.WallMillis();
+  MonotonicTime progress_at = link_.host.clock.Now();
+  while (true) {
+    const int64_t offsets_before = state_.copied.offsets;
+    Round();
+    observe(state_);
+    std::vector<std::string> stopped;
+    bool caught_up = state_.error.ok();
+    for (const CopyStatus& topic : state_.topics) {
+      if (topic.state() == mirror::v1::COPY_STATE_STOPPED) stopped.push_back(topic.topic());
+      if (topic.state() == mirror::v1::COPY_STATE_COPYING && topic.report().caught_up_time_ms() < start_ms) caught_up = false;
+    }
+    if (caught_up && (!stopped.empty() || state_.offsets_time_ms != 0)) {
+      if (Error error = Report(/*current=*/true, /*all=*/true); !error.ok() || stopped.empty()) return error;
+      return MirrorRefusal("MIRROR_STOPPED", "these topics are stopped, and hold back all committed offsets: " + MirrorNameList(stopped));
+    }
+    const MonotonicTime now = link_.host.clock.Now();
+    if (state_.error.ok() || state_.copied.offsets > offsets_before) progress_at = now;
+    if (IsMisconfiguration(state_.error) || (!state_.error.ok() && (!state_.connected || now - progress_at > timeout))) return state_.error;
+    if (Error interrupted = link_.host.pause(kCatchUpRoundPause); !interrupted.ok()) return interrupted;
+  }
+}
+
+}  // namespace flotilla::copy

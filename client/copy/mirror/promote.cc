@@ -1,0 +1,311 @@
+#include "client/copy/mirror/promote.h"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "client/copy/holes.h"
+
+namespace flotilla::copy {
+namespace {
+
+constexpr Duration kTransactionPollPause = std::chrono::milliseconds(100);
+
+// A copy on its way to being writable.
+struct Promotion {
+  v1::Topic topic;
+  // The source's end offsets: final if `complete`, else the last that are known.
+  ByPartition source_ends = {};
+  bool complete = false;
+};
+
+Error NothingToPromote() {
+  return Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
+               "no copy matches --topics; `flotilla mirror status` lists the copies");
+}
+
+std::string OpenTransactionText(const v1::OpenTransaction& open) {
+  return "transaction " + std::to_string(open.transaction_id()) +
+         (open.transactional_id().empty() ? "" : " (transactional id " + open.transactional_id() + ")") +
+         (open.user().empty() ? "" : " of user " + open.user());
+}
+
+bool OffsetsAreStable(const std::vector<PartitionOffsets>& offsets) {
+  return std::all_of(offsets.begin(), offsets.end(), [](const PartitionOffsets& one) { return one.last_stable_offset >= one.high_watermark; });
+}
+
+// Returns what still keeps the topics from being stable; empty: nothing. `aborted` null: transactions are not aborted.
+Result<std::string> CheckTransactions(Site& site, const std::vector<v1::Topic>& topics, std::set<int64_t>* aborted, const MirrorHost& host) {
+  std::string names;
+  for (const v1::Topic& topic : topics) {
+    const auto offsets = site.sink().ListOffsets(topic);
+    if (!offsets.ok()) return offsets.error();
+    if (OffsetsAreStable(*offsets)) continue;
+    const auto open = site.OpenTransactions(KeyOf(topic));
+    if (!open.ok()) return open.error();
+    if (open->empty()) names += (names.empty() ? "a transaction in topic " : ", a transaction in topic ") + topic.topic().name();
+    for (const v1::OpenTransaction& transaction : *open) {
+      const std::string text = OpenTransactionText(transaction) + " in topic " + topic.topic().name();
+      names += (names.empty() ? "" : ", ") + text;
+      if (aborted == nullptr || !aborted->insert(transaction.transaction_id()).second) continue;
+      const auto done = site.Abort(transaction);
+      if (!done.ok()) return done.error().Prefixed("aborting " + text);
+      if (*done) host.log("aborted " + text);
+    }
+  }
+  return names;
+}
+
+Error EndTransactions(Site& site, const std::vector<v1::Topic>& topics, const TransactionWait& options, const MirrorHost& host) {
+  const MonotonicTime wait_end = host.clock.Now() + options.wait;
+  std::set<int64_t> aborted;
+  for (bool first = true;; first = false) {
+    const MonotonicTime now = host.clock.Now();
+    const auto open = CheckTransactions(site, topics, options.abort && now >= wait_end ? &aborted : nullptr, host);
+    if (!open.ok() || open->empty()) return open.error();
+    if (now >= wait_end + (options.abort ? options.timeout : Duration{})) {
+      return MirrorRefusal("OPEN_TRANSACTIONS", "still open: " + *open + "; run the command again" +
+                                                    (options.abort ? "" : ", with --abort-transactions to abort them"));
+    }
+    if (first && now < wait_end) host.log("waiting for " + *open);
+    if (Error interrupted = host.pause(kTransactionPollPause); !interrupted.ok()) return interrupted;
+  }
+}
+
+// A committed transaction's offsets may still be pending in a group when its records are already stable.
+Error AwaitCommitMarkers(Site& site, Duration timeout, const MirrorHost& host) {
+  const MonotonicTime deadline = host.clock.Now() + timeout;
+  auto waiting = site.CommittingTransactions();
+  if (!waiting.ok()) return waiting.error();
+  while (!waiting->empty()) {
+    if (host.clock.Now() > deadline) {
+      return MirrorRefusal("OPEN_TRANSACTIONS", "transaction " + std::to_string(waiting->front()) +
+                                                    " is committed and still lacks markers; check `flotilla cluster health`");
+    }
+    if (Error interrupted = host.pause(kTransactionPollPause); !interrupted.ok()) return interrupted;
+    const auto now = site.CommittingTransactions();
+    if (!now.ok()) return now.error();
+    std::erase_if(*waiting, [&now](int64_t id) { return std::find(now->begin(), now->end(), id) == now->end(); });
+  }
+  return {};
+}
+
+Result<std::vector<ByPartition>> StableKafkaEnds(const Link& link, const std::vector<TopicPair>& pairs, Duration wait) {
+  const MonotonicTime deadline = link.host.clock.Now() + wait;
+  std::vector<ByPartition> ends;
+  while (ends.size() < pairs.size()) {
+    const SourceTopic& topic = pairs[ends.size()].source;
+    const auto offsets = link.source.ListOffsets(topic);
+    if (!offsets.ok()) return offsets.error().Prefixed("source");
+    if (OffsetsAreStable(*offsets)) {
+      ends.push_back(HighWatermarks(*offsets));
+      continue;
+    }
+    if (link.host.clock.Now() >= deadline) {
+      return MirrorRefusal("OPEN_TRANSACTIONS", "topic " + topic.key.name + " has an open transaction in Kafka; stop its producers, " +
+                                                    "wait until the transaction ends or times out, and run the command again");
+    }
+    if (Error interrupted = link.host.pause(kTransactionPollPause); !interrupted.ok()) return interrupted;
+  }
+  return ends;
+}
+
+Result<std::vector<ByPartition>> FinalSourceEnds(const Link& link, const std::vector<TopicPair>& pairs, const TransactionWait& options) {
+  if (link.source_site == nullptr) return StableKafkaEnds(link, pairs, options.wait);
+  std::vector<v1::Topic> topics;
+  topics.reserve(pairs.size());
+  for (const TopicPair& pair : pairs) topics.push_back(*pair.source_details);
+  auto ends = FreezeTopics(*link.source_site, topics, options, link.host);
+  if (!ends.ok()) return ends.error().Prefixed("source");
+  if (Error error = AwaitCommitMarkers(*link.source_site, options.timeout, link.host); !error.ok()) return error.Prefixed("source");
+  return ends;
+}
+
+Error CheckPromotable(const Link& link, const TopicPair& pair, TopicAction action) {
+  const std::string& name = pair.source.key.name;
+  if (action != TopicAction::kCopy && action != TopicAction::kPromoting) {
+    return MirrorRefusal("NOT_A_COPY", "the destination has no copy of the source's topic " + name +
+                                           "; see `flotilla mirror status`, or leave the topic out of --topics");
+  }
+  if (const v1::CopyHole* hole = FindStoppingHole(pair.sink->copy())) {
+    return MirrorRefusal("MIRROR_STOPPED", "topic " + name + " is stopped: " + StoppedText(name, *hole));
+  }
+  if (link.source_site != nullptr && (!pair.source_details || pair.source_details->mode() == v1::TOPIC_MODE_COPY)) {
+    return MirrorRefusal("TOPIC_IS_COPY", "the source's topic " + name + " is itself a copy; promote that first, or leave out --from");
+  }
+  return {};
+}
+
+// All copies are read-only before the first is writable, so a failed check promotes none.
+Result<std::vector<CopyStatus>> MakeWritable(Site& site, std::vector<Promotion> promotions, const MirrorHost& host) {
+  std::vector<ByPartition> ends(promotions.size());
+  for (size_t i = 0; i < promotions.size(); ++i) {
+    v1::Topic& topic = promotions[i].topic;
+    if (topic.copy().has_promotion()) continue;
+    const auto frozen = site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY);
+    if (!frozen.ok()) return frozen.error();
+    topic = *frozen;
+    const auto barrier = site.sink().Barrier(topic);
+    if (!barrier.ok()) return barrier.error();
+    ends[i] = *barrier;
+    if (promotions[i].complete && !SameOffsets(ends[i], promotions[i].source_ends)) {
+      return MirrorRefusal("SOURCE_CHANGED", "the end offsets of topic " + topic.topic().name() +
+                                                 " differ from the source's; stop its producers, and run the command again");
+    }
+  }
+  std::vector<CopyStatus> promoted;
+  for (size_t i = 0; i < promotions.size(); ++i) {
+    const Promotion& promotion = promotions[i];
+    const int64_t now_ms = host.clock.WallMillis();
+    const auto missing = HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, ends[i], promotion.source_ends, now_ms);
+    Result<v1::Topic> writable = promotion.topic;
+    if (!promotion.topic.copy().has_promotion()) {
+      writable = site.SetMode(promotion.topic, v1::TOPIC_MODE_WRITABLE, [&](v1::CopyInfo* info) {
+        for (const v1::CopyHole& hole : missing) AddHole(hole, info);
+        MarkPromoted(ends[i], promotion.complete, now_ms, info);
+      });
+    }
+    if (!writable.ok()) return writable.error();
+    if (const auto barrier = site.sink().Barrier(*writable); !barrier.ok()) return barrier.error();
+    CopyStatus& status = promoted.emplace_back();
+    status.set_topic(writable->topic().name());
+    status.set_state(mirror::v1::COPY_STATE_PROMOTED);
+    *status.mutable_copy() = writable->copy();
+    *status.mutable_end_offsets() = writable->copy().promotion().end_offsets();
+  }
+  return promoted;
+}
+
+// Copies the last records and committed offsets. Returns the copies as they are afterwards.
+Result<std::vector<Promotion>> DrainSource(const Link& link, const std::vector<TopicPair>& pairs, const PromoteOptions& options) {
+  const auto ends = FinalSourceEnds(link, pairs, options.transactions);
+  if (!ends.ok()) return ends.error();
+  std::vector<std::string> names;
+  for (const TopicPair& pair : pairs) {
+    names.push_back(pair.source.key.name);
+    if (pair.sink->mode() == v1::TOPIC_MODE_COPY) continue;
+    if (const auto resumed = link.sink_site.SetMode(*pair.sink, v1::TOPIC_MODE_COPY); !resumed.ok()) return resumed.error();
+  }
+  Mirror last_rounds(link, {.topics = names, .groups = options.groups});
+  if (Error error = last_rounds.CatchUp(options.transactions.timeout, options.observe); !error.ok()) return error;
+
+  const auto listed = ListTopicPairs(link, names);
+  if (!listed.ok()) return listed.error();
+  std::vector<Promotion> promotions;
+  for (size_t i = 0; i < names.size(); ++i) {
+    const auto pair = std::find_if(listed->pairs.begin(), listed->pairs.end(), [&](const TopicPair& one) { return one.source.key == pairs[i].source.key; });
+    if (pair == listed->pairs.end()) return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + names[i] + " was deleted");
+    if (Error error = CheckPromotable(link, *pair, DecideTopic(*pair)); !error.ok()) return error;
+    const auto offsets = link.source.ListOffsets(pair->source);
+    if (!offsets.ok()) return offsets.error().Prefixed("source");
+    if (!SameOffsets(HighWatermarks(*offsets), (*ends)[i])) {
+      return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + names[i] + " still gets records; stop its producers, and run the command again");
+    }
+    promotions.push_back({.topic = *pair->sink, .source_ends = (*ends)[i], .complete = true});
+  }
+  return promotions;
+}
+
+std::string AgeText(int64_t time_ms, int64_t now_ms) { return std::to_string(std::max<int64_t>(0, now_ms - time_ms) / 1000) + " s ago"; }
+
+std::string KnownLossText(const v1::Topic& topic, const std::optional<TopicStatus>& report, const ByPartition& ends, int64_t now_ms) {
+  std::string text = "\n" + topic.topic().name() + ": ";
+  if (!report || report->source_time_ms() == 0) {
+    text += "no mirror has reported, so it is not known what is missing";
+  } else {
+    const ByPartition source_ends = ToVector(report->source_end_offsets());
+    text += std::to_string(OffsetsBehind(ends, source_ends)) + " offsets are known to be missing; the source was last seen " +
+            AgeText(report->source_time_ms(), now_ms) + ", and later records may be missing too; committed offsets " +
+            (report->offsets_time_ms() == 0 ? "were never copied" : "are from " + AgeText(report->offsets_time_ms(), now_ms));
+    for (const v1::CopyHole& hole : HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, ends, source_ends, now_ms)) text += "\n  " + DescribeHole(hole);
+  }
+  for (const v1::CopyHole& hole : topic.copy().holes()) text += "\n  " + DescribeHole(hole);
+  return text;
+}
+
+}  // namespace
+
+Result<std::vector<ByPartition>> FreezeTopics(Site& site, std::vector<v1::Topic>& topics, const TransactionWait& options,
+                                              const MirrorHost& host) {
+  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error();
+  for (v1::Topic& topic : topics) {
+    const auto frozen = site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY);
+    if (!frozen.ok()) return frozen.error();
+    topic = *frozen;
+    host.log("topic " + topic.topic().name() + " is read-only at the old site; to undo that, run `flotilla topic set-mode " +
+             topic.topic().name() + " writable` there");
+  }
+  std::vector<ByPartition> ends;
+  for (const v1::Topic& topic : topics) {
+    auto barrier = site.sink().Barrier(topic);
+    if (!barrier.ok()) return barrier.error();
+    ends.push_back(std::move(*barrier));
+  }
+  if (Error error = EndTransactions(site, topics, options, host); !error.ok()) return error;
+  return ends;
+}
+
+Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const PromoteOptions& options) {
+  const auto listed = ListTopicPairs(link, options.topics);
+  if (!listed.ok()) return listed.error();
+  if (!listed->without_source.empty()) {
+    return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + listed->without_source.front().topic().name() +
+                                               " was deleted; promote its copy without --from, or delete the copy");
+  }
+  std::vector<TopicPair> pairs;
+  std::vector<Promotion> promotions;
+  std::string names;
+  for (const TopicPair& pair : listed->pairs) {
+    const TopicAction action = DecideTopic(pair);
+    if (action == TopicAction::kPromoted) {
+      promotions.push_back({.topic = *pair.sink});
+      continue;
+    }
+    if (Error error = CheckPromotable(link, pair, action); !error.ok()) return error;
+    pairs.push_back(pair);
+    names += (names.empty() ? "" : ", ") + pair.source.key.name;
+  }
+  if (listed->pairs.empty()) return NothingToPromote();
+  if (!pairs.empty()) {
+    const std::string at_source = link.source_site != nullptr ? "read-only at the source, and " : "";
+    if (Error refused = options.confirm("makes " + names + " " + at_source + "writable at the destination"); !refused.ok()) return refused;
+    const auto drained = DrainSource(link, pairs, options);
+    if (!drained.ok()) return drained.error();
+    promotions.insert(promotions.end(), drained->begin(), drained->end());
+  }
+  return MakeWritable(link.sink_site, std::move(promotions), link.host);
+}
+
+Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOptions& options, const MirrorHost& host) {
+  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error();
+  const auto topics = site.sink().ListTopics(options.topics);
+  if (!topics.ok()) return topics.error();
+  std::vector<Promotion> promotions;
+  std::string losses;
+  for (const v1::Topic& topic : *topics) {
+    if (!topic.has_copy() || topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP) continue;
+    if (topic.copy().has_promotion() && topic.mode() != v1::TOPIC_MODE_WRITABLE) {
+      return MirrorRefusal("NOT_A_COPY", "topic " + topic.topic().name() + " is read-only and not a copy; `flotilla topic set-mode` changes that");
+    }
+    Promotion& promotion = promotions.emplace_back(Promotion{.topic = topic});
+    if (topic.copy().has_promotion()) continue;
+    // The report is advisory: a failover must not depend on it.
+    const auto read = site.ReadReport(topic);
+    const std::optional<TopicStatus> report = read.ok() ? *read : std::nullopt;
+    if (report) promotion.source_ends = ToVector(report->source_end_offsets());
+    const auto offsets = site.sink().ListOffsets(topic);
+    if (!offsets.ok()) return offsets.error();
+    losses += KnownLossText(topic, report, HighWatermarks(*offsets), host.clock.WallMillis());
+  }
+  if (promotions.empty()) return NothingToPromote();
+  if (!losses.empty()) {
+    Error refused = options.confirm("promotes without the source, which is not stopped from accepting writes" + losses +
+                                    "\ntransactions may be torn: one partition may have a transaction's records while another lacks them");
+    if (!refused.ok()) return refused;
+  }
+  return MakeWritable(site, std::move(promotions), host);
+}
+
+}  // namespace flotilla::copy

@@ -1,0 +1,307 @@
+#include "client/copy/mirror/topic_copier.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "client/copy/holes.h"
+
+namespace flotilla::copy {
+namespace {
+
+// Beyond this many, every second sample is dropped: the caught-up time gets coarser, and stays a lower bound.
+constexpr size_t kUnreachedWatermarksMax = 64;
+// The caught-up time of a healthy mirror is up to two rounds old, which must not count as missed tombstones.
+constexpr int64_t kKafkaTombstoneGraceMs = 90'000;
+
+}  // namespace
+
+TopicCopier::TopicCopier(const Link& link, Engine& engine, CopiedAmount& copied, v1::Topic copy, const TopicStatus& last)
+    : link_(link),
+      engine_(engine),
+      copied_(copied),
+      topic_(std::move(copy)),
+      harmless_recovery_times_ms_(ToVector(last.harmless_recovery_times_ms())),
+      latest_{.time_ms = last.source_time_ms(), .ends = ToVector(last.source_end_offsets())},
+      caught_up_{.time_ms = last.caught_up_time_ms(), .ends = {}} {}
+
+TopicCopier::~TopicCopier() { StopJobs(); }
+
+bool TopicCopier::Serves(const v1::Topic& listed) const {
+  return KeyOf(listed) == KeyOf(topic_) && listed.mode_epoch() == topic_.mode_epoch();
+}
+
+Error TopicCopier::Round(const SourceTopic& source, const v1::Topic& listed) {
+  latest_is_of_this_round_ = false;
+  read_since_is_of_this_round_ = false;
+  if (listed.mode_version() >= topic_.mode_version()) topic_ = listed;
+  ReadProgress();
+  Error failure;
+  if (Error error = EndFinishedJobs(IsCompacted(source), &failure); !error.ok()) return error;
+  if (!stopped()) {
+    // A setting that the sink rejects must not keep records from being copied.
+    if (Error error = FollowSettings(source); failure.ok()) failure = error;
+    jobs_.resize(std::max(jobs_.size(), static_cast<size_t>(std::min(source.partition_count, topic_.partition_count()))));
+    if (Error error = ReadSinkEnds(); !error.ok()) return error.Prefixed("destination");
+    if (Error error = StoreReadSince(source); !error.ok()) return error;
+    if (Error error = CheckSource(source); !error.ok()) return error;
+  }
+  if (stopped()) {
+    StopJobs();
+    // Status and a promotion still need to know how much is missing.
+    const int64_t now_ms = link_.host.clock.WallMillis();
+    if (const auto offsets = link_.source.ListOffsets(source); offsets.ok()) latest_ = {.time_ms = now_ms, .ends = HighWatermarks(*offsets)};
+    return {};
+  }
+  if (Error error = StartJobs(source); !error.ok()) return error;
+  ReadProgress();
+  AdvanceCaughtUp();
+  for (size_t i = 0; i < jobs_.size() && failure.ok(); ++i) {
+    const Error& error = jobs_[i].progress.error;
+    if (!error.ok() && ValueAt(ends_, i) < ValueAt(latest_.ends, i)) failure = error.Prefixed("partition " + std::to_string(i));
+  }
+  return failure;
+}
+
+Error TopicCopier::FollowSettings(const SourceTopic& source) {
+  const bool unchanged = followed_ && followed_->config == source.config && followed_config_version_ == topic_.config_version();
+  if (unchanged && topic_.partition_count() >= source.partition_count) return {};
+  const auto followed = link_.sink_site.sink().Follow(topic_, source);
+  if (!followed.ok()) return followed.error().Prefixed("following partitions and settings");
+  if (!Serves(*followed)) return MirrorRefusal("MODE_CHANGED", "the mode of the copy has changed");
+  if (followed->partition_count() > topic_.partition_count()) {
+    link_.host.log("added partitions topic=" + source.key.name + " partitions=" + std::to_string(followed->partition_count()));
+  }
+  topic_ = *followed;
+  followed_ = source;
+  followed_config_version_ = topic_.config_version();
+  return {};
+}
+
+void TopicCopier::ReadProgress() {
+  for (size_t i = 0; i < jobs_.size(); ++i) {
+    PartitionJob& job = jobs_[i];
+    if (!job.id) continue;
+    JobProgress progress = engine_.Progress(*job.id);
+    copied_.records += progress.records - job.progress.records;
+    copied_.bytes += progress.bytes - job.progress.bytes;
+    const int64_t end = std::max(ends_[i], progress.end_offset.value_or(0));
+    copied_.offsets += end - ends_[i];
+    ends_[i] = end;
+    last_append_times_ms_[i] = std::max(last_append_times_ms_[i], progress.append_timestamp_ms);
+    job.progress = std::move(progress);
+  }
+}
+
+// A job with a hole is kept until the hole is stored.
+Error TopicCopier::EndFinishedJobs(bool compacted, Error* failure) {
+  std::vector<v1::CopyHole> holes;
+  for (size_t i = 0; i < jobs_.size(); ++i) {
+    if (!jobs_[i].id || jobs_[i].progress.state != JobState::kHole) continue;
+    holes.push_back(jobs_[i].progress.hole);
+    holes.back().set_partition(static_cast<int32_t>(i));
+  }
+  if (Error error = RecordHoles(holes, compacted); !error.ok()) return error;
+  for (size_t i = 0; i < jobs_.size(); ++i) {
+    PartitionJob& job = jobs_[i];
+    if (!job.id || job.progress.state == JobState::kRunning) continue;
+    if (job.progress.state == JobState::kFailed) *failure = job.progress.error.Prefixed("partition " + std::to_string(i));
+    else if (job.progress.hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) job.skip_to_offset = job.progress.hole.end_offset();
+    RemoveJob(job);
+  }
+  return {};
+}
+
+Error TopicCopier::RecordHoles(const std::vector<v1::CopyHole>& holes, bool compacted) {
+  if (holes.empty()) return {};
+  std::vector<v1::CopyHole> dated = holes;
+  for (v1::CopyHole& hole : dated) hole.set_time_ms(link_.host.clock.WallMillis());
+  const auto changed = link_.sink_site.SetMode(topic_, v1::TOPIC_MODE_COPY, [&](v1::CopyInfo* info) {
+    for (const v1::CopyHole& hole : dated) AddFoundHole(hole, compacted, info);
+  });
+  if (!changed.ok()) return changed.error().Prefixed("storing a hole (" + DescribeHole(dated.front()) + ")");
+  topic_ = *changed;
+  for (const v1::CopyHole& hole : dated) {
+    // The other kinds stop the topic, which is logged with its state.
+    if (hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) link_.host.log("hole topic=" + topic_.topic().name() + ": " + DescribeHole(hole));
+  }
+  return {};
+}
+
+// Running jobs report their ends, so the sink is asked only before a job starts.
+Error TopicCopier::ReadSinkEnds() {
+  if (std::all_of(jobs_.begin(), jobs_.end(), [](const PartitionJob& job) { return job.id.has_value(); })) return {};
+  Sink& sink = link_.sink_site.sink();
+  if (!start_offsets_applied_) {
+    if (Error error = sink.ApplyStartOffsets(topic_); !error.ok()) return error;
+    start_offsets_applied_ = true;
+  }
+  const auto offsets = sink.ListOffsets(topic_);
+  if (!offsets.ok()) return offsets.error();
+  const ByPartition ends = HighWatermarks(*offsets);
+  ends_.resize(jobs_.size());
+  last_append_times_ms_.resize(jobs_.size());
+  for (size_t i = 0; i < ends_.size(); ++i) ends_[i] = std::max(ends_[i], ValueAt(ends, i));
+  if (!has_started_jobs_) caught_up_.ends = ends_;
+  return {};
+}
+
+// For Kafka it is the time at which the read began, and only MayHaveMissedKafkaTombstones uses it.
+Error TopicCopier::StoreReadSince(const SourceTopic& source) {
+  ByPartition stored = ToVector(topic_.copy().read_since_ms());
+  stored.resize(jobs_.size());
+  if (!IsCompacted(source) || std::find(stored.begin(), stored.end(), 0) == stored.end()) return {};
+  Result<ByPartition> fresh = ByPartition(jobs_.size(), link_.host.clock.WallMillis());
+  if (link_.source_site != nullptr) fresh = link_.source.ReadSince(source);
+  if (!fresh.ok()) return fresh.error().Prefixed("source");
+  const auto changed = link_.sink_site.SetMode(topic_, v1::TOPIC_MODE_COPY, [&](v1::CopyInfo* info) { FillReadSince(*fresh, ends_, info); });
+  if (!changed.ok()) return changed.error().Prefixed("destination");
+  topic_ = *changed;
+  read_since_is_of_this_round_ = true;
+  return {};
+}
+
+// `ends_` was read before the source's high watermarks, so it exceeds them only if the source has lost records.
+Error TopicCopier::CheckSource(const SourceTopic& source) {
+  Watermarks now{.time_ms = link_.host.clock.WallMillis(), .ends = {}};
+  const auto offsets = link_.source.ListOffsets(source);
+  if (!offsets.ok()) return offsets.error().Prefixed("source");
+  now.ends = HighWatermarks(*offsets);
+  auto holes = FindLostRecords(source);
+  if (!holes.ok()) return holes.error();
+  if (holes->empty()) *holes = HolesBetween(v1::COPY_HOLE_KIND_DIVERGED, now.ends, ends_, now.time_ms);
+  if (holes->empty() && MayHaveMissedKafkaTombstones(source, now)) {
+    v1::CopyHole& hole = holes->emplace_back();
+    hole.set_kind(v1::COPY_HOLE_KIND_MISSED_TOMBSTONES);
+    hole.set_partition(-1);
+  }
+  if (!holes->empty()) StopJobs();
+  if (Error error = RecordHoles(*holes, IsCompacted(source)); !error.ok()) return error;
+  latest_ = std::move(now);
+  latest_is_of_this_round_ = true;
+  return {};
+}
+
+// An unsafe recovery of the source reuses offsets. That is harmless if the copy had not reached them, or has the new records there.
+Result<std::vector<v1::CopyHole>> TopicCopier::FindLostRecords(const SourceTopic& source) {
+  std::vector<v1::CopyHole> holes;
+  if (link_.source_site == nullptr) return holes;
+  const auto partitions = link_.source_site->ListPartitions(source.key);
+  if (!partitions.ok()) return partitions.error().Prefixed("source");
+  for (const v1::PartitionDetails& details : *partitions) {
+    const int32_t partition = details.partition().partition();
+    const auto i = static_cast<size_t>(partition);
+    const v1::UnsafeRecovery& recovery = details.unsafe_recovery();
+    if (i >= jobs_.size() || recovery.time_ms() <= std::max(topic_.copy().start_time_ms(), ValueAt(harmless_recovery_times_ms_, i))) continue;
+    RemoveJob(jobs_[i]);  // it may hold lost records that it has not written yet
+    const auto offsets = link_.sink_site.sink().ListOffsets(topic_);
+    if (!offsets.ok()) return offsets.error().Prefixed("destination");
+    const int64_t end = ValueAt(HighWatermarks(*offsets), i);
+    Result<int64_t> appended_ms = recovery.time_ms();
+    if (end > recovery.lost_from_offset()) appended_ms = link_.sink_site.AppendTimeAt(KeyOf(topic_), partition, recovery.lost_from_offset());
+    if (!appended_ms.ok()) return appended_ms.error().Prefixed("destination");
+    if (*appended_ms >= recovery.time_ms()) {
+      harmless_recovery_times_ms_.resize(std::max(harmless_recovery_times_ms_.size(), i + 1));
+      harmless_recovery_times_ms_[i] = recovery.time_ms();
+      continue;
+    }
+    v1::CopyHole& hole = holes.emplace_back();
+    hole.set_kind(v1::COPY_HOLE_KIND_DIVERGED);
+    hole.set_partition(partition);
+    hole.set_first_offset(recovery.lost_from_offset());
+    hole.set_end_offset(end);
+  }
+  return holes;
+}
+
+// Kafka does not report removed tombstones. It may have removed one that was written after the copy last caught up.
+bool TopicCopier::MayHaveMissedKafkaTombstones(const SourceTopic& source, const Watermarks& now) const {
+  const auto setting = source.config.find("tombstone_retention_ms");
+  const auto& read_since = topic_.copy().read_since_ms();
+  if (link_.source_site != nullptr || !IsCompacted(source) || setting == source.config.end() || read_since.empty()) return false;
+  int64_t retention_ms = 0;
+  if (std::from_chars(setting->second.data(), setting->second.data() + setting->second.size(), retention_ms).ec != std::errc()) return false;
+  const bool has_records = OffsetsBehind(ToVector(topic_.copy().start_offsets()), ends_) > 0;
+  const int64_t since_ms = std::max(caught_up_.time_ms, *std::min_element(read_since.begin(), read_since.end()));
+  const bool just_accepted = read_since_is_of_this_round_ && since_ms > caught_up_.time_ms;
+  const int64_t behind_ms = now.time_ms - since_ms - (has_started_jobs_ ? kKafkaTombstoneGraceMs : 0);
+  return has_records && !just_accepted && behind_ms > retention_ms && OffsetsBehind(caught_up_.ends, now.ends) > 0;
+}
+
+Error TopicCopier::StartJobs(const SourceTopic& source) {
+  const ByPartition read_since = link_.source_site != nullptr ? ToVector(topic_.copy().read_since_ms()) : ByPartition();
+  for (size_t i = 0; i < jobs_.size(); ++i) {
+    PartitionJob& job = jobs_[i];
+    const auto partition = static_cast<int32_t>(i);
+    if (job.read_since_ms != ValueAt(read_since, i)) RemoveJob(job);
+    if (job.id) continue;
+    if (link_.source_site == nullptr && ends_[i] > 0) {
+      const auto appended_ms = link_.sink_site.sink().LastAppendTime(topic_, partition);
+      if (!appended_ms.ok()) return appended_ms.error().Prefixed("destination");
+      last_append_times_ms_[i] = *appended_ms;
+    }
+    job.read_since_ms = ValueAt(read_since, i);
+    const int64_t after_holes = SkipStoredHoles(topic_.copy(), partition, ends_[i]);
+    if (after_holes > ends_[i]) job.skip_to_offset = std::max(job.skip_to_offset, after_holes);
+    job.id = engine_.Start(
+        {.from = {.topic = source.key, .partition = partition, .read_since_ms = job.read_since_ms, .append_time_min_ms = last_append_times_ms_[i]},
+         .to = {.topic = KeyOf(topic_), .partition = partition, .mode_epoch = topic_.mode_epoch()},
+         .skip_to_offset = job.skip_to_offset});
+  }
+  has_started_jobs_ = true;
+  return {};
+}
+
+void TopicCopier::AdvanceCaughtUp() {
+  if (unreached_.size() == kUnreachedWatermarksMax) {
+    for (size_t i = 1; i < kUnreachedWatermarksMax / 2; ++i) unreached_[i] = std::move(unreached_[2 * i]);
+    unreached_.resize(kUnreachedWatermarksMax / 2);
+  }
+  unreached_.push_back(latest_);
+  while (!unreached_.empty() && OffsetsBehind(ends_, unreached_.front().ends) == 0) {
+    caught_up_ = std::move(unreached_.front());
+    unreached_.pop_front();
+  }
+}
+
+void TopicCopier::RemoveJob(PartitionJob& job) {
+  if (job.id) engine_.Remove(*job.id);
+  job.id.reset();
+  job.progress = {};
+}
+
+void TopicCopier::StopJobs() {
+  ReadProgress();
+  for (PartitionJob& job : jobs_) RemoveJob(job);
+}
+
+std::optional<CopyPosition> TopicCopier::position() const {
+  if (!latest_is_of_this_round_ || stopped()) return std::nullopt;
+  return CopyPosition{
+      .incarnation = topic_.topic().topic_id() + "/" + std::to_string(topic_.mode_epoch()), .ends = ends_, .source_ends = latest_.ends};
+}
+
+void TopicCopier::Describe(bool current, CopyStatus* status) const {
+  *status->mutable_copy() = topic_.copy();
+  TopicStatus& report = *status->mutable_report();
+  report.mutable_source_end_offsets()->Assign(latest_.ends.begin(), latest_.ends.end());
+  report.set_source_time_ms(latest_.time_ms);
+  report.set_caught_up_time_ms(caught_up_.time_ms);
+  report.mutable_harmless_recovery_times_ms()->Assign(harmless_recovery_times_ms_.begin(), harmless_recovery_times_ms_.end());
+
+  const int64_t now_ms = link_.host.clock.WallMillis();
+  const int64_t start_time_ms = topic_.copy().start_time_ms();
+  status->set_lag_ms(std::max<int64_t>(0, now_ms - std::max(caught_up_.time_ms, start_time_ms)));
+  if (ends_.empty()) return;
+  status->mutable_end_offsets()->Assign(ends_.begin(), ends_.end());
+  status->set_lag_records(OffsetsBehind(ends_, latest_.ends));
+  if (!current || !latest_is_of_this_round_) return;
+  status->set_lag_ms(LagMillis({.ends = ends_,
+                                .source_ends = latest_.ends,
+                                .last_append_times_ms = last_append_times_ms_,
+                                .caught_up_time_ms = caught_up_.time_ms,
+                                .start_time_ms = start_time_ms,
+                                .now_ms = now_ms}));
+}
+
+}  // namespace flotilla::copy
