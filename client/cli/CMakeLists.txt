@@ -44,6 +44,9 @@ flotilla_library(
           key_commands.cc
           kv_commands.cc
           lock_commands.cc
+          mirror_commands.cc
+          mirror_metrics.cc
+          mirror_text.cc
           move_commands.cc
           node_commands.cc
           node_text.cc
@@ -81,7 +84,7 @@ flotilla_library(
           watch.cc
   HEADERS messages
   PUBLIC flotilla_cli_text flotilla_client flotilla_messages
-  PRIVATE flotilla_copy flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
+  PRIVATE flotilla_config_syntax flotilla_copy flotilla_http flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
 if(NOT FLOTILLA_UNITY)
   flotilla_unite(flotilla_cli_program)
 endif()

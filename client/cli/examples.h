@@ -40,6 +40,10 @@ inline constexpr std::array kExamples = {
     Example{"lock run", "/billing/nightly --wait 1m -- ./nightly.sh"},
     Example{"backup create", "s3://backups/production --topics orders"},
     Example{"backup restore", "/srv/backups --topics orders --until -2h --as orders-before"},
+    Example{"mirror run", "--from east --to west --topics orders,payments"},
+    Example{"mirror run", "--from kafka://kafka1.example.org:9092 --until-end"},
+    Example{"mirror promote", "--from east --to west --topics orders,payments"},
+    Example{"mirror resolve", "--to west --topics orders --accept"},
     Example{"user create", "billing --key"},
     Example{"acl grant", "billing read topic:orders group:billing"},
 };

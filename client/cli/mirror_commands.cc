@@ -176,7 +176,8 @@ copy::TransactionWait MirrorTransactionWait(const Session& session, const Mirror
 }
 
 // Null without --metrics-listen.
-client::Result<std::unique_ptr<http::HttpServer>> ServeMirrorMetrics(const MirrorLine& line, MirrorMetrics& metrics, const copy::MirrorHost& host) {
+client::Result<std::unique_ptr<http::HttpServer>> ServeMirrorMetrics(const MirrorLine& line, MirrorMetrics& metrics,
+                                                                     const copy::MirrorHost& host) {
   if (line.metrics_listen.empty()) return std::unique_ptr<http::HttpServer>();
   const auto address = config::ParseAddress(line.metrics_listen, kMirrorMetricsPort);
   if (!address.ok()) return MirrorUsage("--metrics-listen: " + std::string(address.status().message()));
@@ -229,8 +230,8 @@ int RunMirror(Session& session, const MirrorLine& line) {
 int ShowMirrorStatus(Session& session, const MirrorLine& line) {
   MirrorClusters clusters(session, /*timestamps=*/false);
   if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
-  const auto topics =
-      line.from.empty() ? copy::ReadStatus(clusters.sink(), line.topics, clusters.host().clock) : copy::ReadStatus(clusters.link(), line.topics);
+  const auto topics = line.from.empty() ? copy::ReadStatus(clusters.sink(), line.topics, clusters.host().clock)
+                                        : copy::ReadStatus(clusters.link(), line.topics);
   if (!topics.ok()) return session.Fail(topics.error());
   if (topics->empty()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
@@ -259,8 +260,10 @@ int PromoteMirror(Session& session, const MirrorLine& line) {
 }
 
 client::Result<std::vector<std::string>> FailBackMirror(Session& session, const MirrorLine& line, MirrorClusters& clusters) {
-  copy::FailbackOptions options{
-      .topics = line.topics, .transactions = MirrorTransactionWait(session, line), .confirm = MirrorConfirmation(session, "failback"), .save = {}};
+  copy::FailbackOptions options{.topics = line.topics,
+                                .transactions = MirrorTransactionWait(session, line),
+                                .confirm = MirrorConfirmation(session, "failback"),
+                                .save = {}};
   if (!line.save.empty()) {
     options.save = [&](const std::vector<std::string>& topics) {
       const auto id = SaveTopics(session, clusters.sink().connection(), topics, line.save);
@@ -303,15 +306,19 @@ void AddMirrorDestination(Command command, MirrorLine& line) {
 }
 
 void AddMirrorKafkaConfig(Command command, MirrorLine& line) {
-  command.AddOption("--kafka-config", line.kafka_config, "File with librdkafka properties for TLS and SASL; default: plaintext").ValueName("FILE");
+  command.AddOption("--kafka-config", line.kafka_config, "File with librdkafka properties for TLS and SASL; default: plaintext")
+      .ValueName("FILE");
 }
 
 void AddMirrorTransactionOptions(Command command, MirrorLine& line) {
   command.AddOption("--wait", line.wait, "How long open transactions at the old site get to end")
       .ValueName("TIME")
-      .Check([](const std::string& text) { return ParseDuration(text) ? std::string() : "'" + text + "' is not a duration; use 0s, 30s or 5m"; })
+      .Check([](const std::string& text) {
+        return ParseDuration(text) ? std::string() : "'" + text + "' is not a duration; use 0s, 30s or 5m";
+      })
       .Needs("--from");
-  command.AddFlag("--abort-transactions", line.abort_transactions, "Abort the transactions that are still open after --wait").Needs("--from");
+  command.AddFlag("--abort-transactions", line.abort_transactions, "Abort the transactions that are still open after --wait")
+      .Needs("--from");
 }
 
 void AddMirrorRunOptions(Command command, MirrorLine& line) {
@@ -321,9 +328,11 @@ void AddMirrorRunOptions(Command command, MirrorLine& line) {
   AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are copied; default: all");
   command.AddFlag("--access", line.access, "Also copy users with their hashed secrets, grants and quotas; needs admin at both clusters");
   command.AddFlag("--until-end", line.until_end, "Exit once everything that the source has now is copied");
-  command.AddOption("--rate", line.rate, "Bytes per second, such as 20MiB; default: no limit").ValueName("SIZE").Check([](const std::string& text) {
-    return ParseBytes(text).value_or(0) > 0 ? std::string() : "'" + text + "' is not a size above 0; use 500KiB or 20MiB";
-  });
+  command.AddOption("--rate", line.rate, "Bytes per second, such as 20MiB; default: no limit")
+      .ValueName("SIZE")
+      .Check([](const std::string& text) {
+        return ParseBytes(text).value_or(0) > 0 ? std::string() : "'" + text + "' is not a size above 0; use 500KiB or 20MiB";
+      });
   command.AddOption("-r,--replicas", line.replicas, "Replication factor of new copies: 1, 3 or 5; default: the destination's default")
       .Check([](const std::string& text) { return text == "1" || text == "3" || text == "5" ? "" : "use 1, 3 or 5"; });
   command.AddOption("--interval", line.interval, "How often topics, settings, committed offsets and users are compared")
@@ -332,14 +341,16 @@ void AddMirrorRunOptions(Command command, MirrorLine& line) {
         const Duration interval = ParseDuration(text).value_or(Duration{});
         return interval > Duration{} && interval <= kMirrorIntervalMax ? std::string() : "'" + text + "' is not a duration from 1ms to 30s";
       });
-  command.AddOption("--metrics-listen", line.metrics_listen, "Serve /metrics for Prometheus at this address; default: none").ValueName("HOST:PORT");
+  command.AddOption("--metrics-listen", line.metrics_listen, "Serve /metrics for Prometheus at this address; default: none")
+      .ValueName("HOST:PORT");
   AddMirrorKafkaConfig(command, line);
 }
 
 }  // namespace
 
 void AddMirrorCommands(Command app, Session& session) {
-  const Command parent = app.AddCommand("mirror", "Copy topics from another cluster with the same offsets, and fail over").RequireSubcommand();
+  const Command parent =
+      app.AddCommand("mirror", "Copy topics from another cluster with the same offsets, and fail over").RequireSubcommand();
   const auto add = [&](const char* verb, const char* about, int (*run)(Session&, const MirrorLine&)) {
     auto stored = std::make_shared<MirrorLine>();
     const Command added = parent.AddCommand(verb, about);
@@ -353,7 +364,8 @@ void AddMirrorCommands(Command app, Session& session) {
   {
     auto [command, line] = add("status", "Show the lag and the holes of copies; exit code 9 if one needs attention", ShowMirrorStatus);
     AddMirrorDestination(command, line);
-    command.AddOption("--from", line.from, "Measure the lag against this source; default: use the mirror's last report").ValueName("CLUSTER");
+    command.AddOption("--from", line.from, "Measure the lag against this source; default: use the mirror's last report")
+        .ValueName("CLUSTER");
     AddMirrorPatterns(command, "--topics", line.topics, "Topics to show; default: all copies");
     AddMirrorKafkaConfig(command, line);
   }
@@ -361,7 +373,8 @@ void AddMirrorCommands(Command app, Session& session) {
     auto [command, line] = add("promote", "Make copies writable", PromoteMirror);
     AddMirrorDestination(command, line);
     AddMirrorPatterns(command, "--topics", line.topics, "Topics to promote, such as 'orders*'").Required();
-    command.AddOption("--from", line.from, "First stop writes at this source, and copy the rest; default: the source is lost").ValueName("CLUSTER");
+    command.AddOption("--from", line.from, "First stop writes at this source, and copy the rest; default: the source is lost")
+        .ValueName("CLUSTER");
     AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are copied; default: all").Needs("--from");
     AddMirrorTransactionOptions(command, line);
     AddMirrorKafkaConfig(command, line);
@@ -375,7 +388,9 @@ void AddMirrorCommands(Command app, Session& session) {
     decision.AddFlag("--recopy", line.recopy, "Delete the copy, so that the mirror copies the topic again");
     decision.AddFlag("--failback", line.failback, "Turn the old site's topics, at --to, into copies of the promoted ones, at --from");
     command.AddOption("--from", line.from, "With --failback: the cluster with the promoted topics; default: none").ValueName("CLUSTER");
-    command.AddOption("--save", line.save, "With --failback: back up replaced topics to this directory or s3://BUCKET/PREFIX; default: replace none")
+    command
+        .AddOption("--save", line.save,
+                   "With --failback: back up replaced topics to this directory or s3://BUCKET/PREFIX; default: replace none")
         .ValueName("PLACE");
     AddMirrorTransactionOptions(command, line);
   }

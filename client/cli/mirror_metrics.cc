@@ -7,10 +7,11 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr std::array<std::pair<v1::CopyHoleKind, const char*>, 4> kMirrorHoleLabels = {{{v1::COPY_HOLE_KIND_TRIMMED, "trimmed"},
-                                                                                        {v1::COPY_HOLE_KIND_MISSED_TOMBSTONES, "missed_tombstones"},
-                                                                                        {v1::COPY_HOLE_KIND_RECREATED, "recreated"},
-                                                                                        {v1::COPY_HOLE_KIND_DIVERGED, "diverged"}}};
+constexpr std::array<std::pair<v1::CopyHoleKind, const char*>, 4> kMirrorHoleLabels = {
+    {{v1::COPY_HOLE_KIND_TRIMMED, "trimmed"},
+     {v1::COPY_HOLE_KIND_MISSED_TOMBSTONES, "missed_tombstones"},
+     {v1::COPY_HOLE_KIND_RECREATED, "recreated"},
+     {v1::COPY_HOLE_KIND_DIVERGED, "diverged"}}};
 
 double MirrorSeconds(int64_t ms) { return static_cast<double>(ms) / 1000; }
 
@@ -26,8 +27,9 @@ void CollectMirrorHoles(const copy::CopyStatus& topic, http::MetricWriter& write
     writer.Gauge("flotilla_mirror_holes", "Holes of the copy that are not accepted.", {{"topic", topic.topic()}, {"kind", label}},
                  static_cast<double>(holes));
     if (kind != v1::COPY_HOLE_KIND_TRIMMED) continue;
-    writer.Gauge("flotilla_mirror_trimmed_offsets", "Offsets that the source deleted before they were copied, in holes that are not accepted.",
-                 {{"topic", topic.topic()}}, static_cast<double>(offsets));
+    writer.Gauge("flotilla_mirror_trimmed_offsets",
+                 "Offsets that the source deleted before they were copied, in holes that are not accepted.", {{"topic", topic.topic()}},
+                 static_cast<double>(offsets));
   }
 }
 
@@ -57,7 +59,8 @@ void MirrorMetrics::Publish(const copy::MirrorState& state) {
 void MirrorMetrics::Collect(http::MetricWriter& writer) {
   const std::lock_guard lock(mutex_);
   writer.Counter("flotilla_mirror_records_total", "Records that this process has copied.", {}, static_cast<double>(state_.copied.records));
-  writer.Counter("flotilla_mirror_bytes_total", "Bytes that this process has copied, as stored.", {}, static_cast<double>(state_.copied.bytes));
+  writer.Counter("flotilla_mirror_bytes_total", "Bytes that this process has copied, as stored.", {},
+                 static_cast<double>(state_.copied.bytes));
   writer.Gauge("flotilla_mirror_failing", "1 if the last round had an error.", {}, state_.error.ok() ? 0 : 1);
   writer.Gauge("flotilla_mirror_offsets_timestamp_seconds",
                "When the committed offsets that were copied last had been read; before the first copy, when the process started.", {},

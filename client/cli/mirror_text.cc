@@ -28,7 +28,8 @@ void PrintCopyTable(Session& session, const std::vector<copy::CopyStatus>& topic
                                     promoted ? "" : MirrorAgeText(topic.report().offsets_time_ms(), now_ms),
                                     std::to_string(topic.copy().holes_size())};
     if (session.wide()) {
-      row.insert(row.end(), {MirrorAgeText(topic.report().report_time_ms(), now_ms), topic.report().mirror(), topic.copy().origin().cluster_id()});
+      row.insert(row.end(),
+                 {MirrorAgeText(topic.report().report_time_ms(), now_ms), topic.report().mirror(), topic.copy().origin().cluster_id()});
     }
     table.Add(row);
   }

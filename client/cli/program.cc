@@ -22,10 +22,10 @@ namespace {
 using AddCommands = void (*)(Command, Session&);
 // In the order in which help shows them.
 constexpr AddCommands kCommands[] = {
-    AddClusterCommands, AddNodeCommands,   AddTopicCommands,  AddPartitionCommands, AddGroupCommands, AddTransactionCommands,
-    AddProduceCommand,  AddConsumeCommand, AddKeyCommands,    AddLockCommands,      AddKvCommands,    AddPerfCommands,
-    AddConsoleCommand,  AddCallCommand,    AddCertCommands,   AddProfileCommands,   AddUserCommands,  AddAclCommands,
-    AddAuthCommands,    AddQuotaCommands,  AddBackupCommands, AddCompletionCommand, AddVersionCommand};
+    AddClusterCommands, AddNodeCommands,   AddTopicCommands,  AddPartitionCommands, AddGroupCommands,     AddTransactionCommands,
+    AddProduceCommand,  AddConsumeCommand, AddKeyCommands,    AddLockCommands,      AddKvCommands,        AddPerfCommands,
+    AddConsoleCommand,  AddCallCommand,    AddCertCommands,   AddProfileCommands,   AddUserCommands,      AddAclCommands,
+    AddAuthCommands,    AddQuotaCommands,  AddMirrorCommands, AddBackupCommands,    AddCompletionCommand, AddVersionCommand};
 
 constexpr char kRootFooter[] =
     "The options above apply to every command, and can be given anywhere on the command line.\n"

@@ -28,7 +28,8 @@ set(engine_sources chunk.cc engine.cc holes.cc patterns.cc
     kafka_client.cc kafka_reader.cc kafka_records.cc kafka_source.cc)
 
 # mirror/
-set(mirror_sources)
+set(mirror_sources mirror/decisions.cc mirror/mirror.cc mirror/offset_sync.cc mirror/promote.cc mirror/resolve.cc mirror/site.cc
+    mirror/status.cc mirror/topic_copier.cc)
 
 # backup/
 set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc directory_store.cc format.cc job_runner.cc

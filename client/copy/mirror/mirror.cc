@@ -62,7 +62,8 @@ const MirrorState& Mirror::Round() {
   std::optional<GroupOffsets> offsets;
   Error offsets_error;
   if (source_topics_ && !offsets_.has_snapshot()) {
-    auto read = source_topics_->empty() ? Result<GroupOffsets>(GroupOffsets()) : link_.source.ListGroupOffsets(options_.groups, *source_topics_);
+    auto read =
+        source_topics_->empty() ? Result<GroupOffsets>(GroupOffsets()) : link_.source.ListGroupOffsets(options_.groups, *source_topics_);
     if (read.ok()) offsets = std::move(*read);
     else offsets_error = read.error().Prefixed("reading committed offsets");
   }
@@ -210,7 +211,8 @@ void Mirror::SetState(const std::string& name, Entry& entry, CopyState state, co
   if (entry.state == state && entry.problem == problem) return;
   entry.state = state;
   entry.problem = problem;
-  if (state != mirror::v1::COPY_STATE_UNSPECIFIED) link_.host.log(StateText(state) + " topic=" + name + (problem.empty() ? "" : ": " + problem));
+  if (state != mirror::v1::COPY_STATE_UNSPECIFIED)
+    link_.host.log(StateText(state) + " topic=" + name + (problem.empty() ? "" : ": " + problem));
 }
 
 Error Mirror::FollowOffsets(std::optional<GroupOffsets> offsets, int64_t read_time_ms) {
@@ -227,8 +229,9 @@ Error Mirror::FollowOffsets(std::optional<GroupOffsets> offsets, int64_t read_ti
   }
   if (offsets) offsets_.TakeSnapshot(std::move(*offsets), read_time_ms, positions);
   Sink& sink = link_.sink_site.sink();
-  const auto result = offsets_.CommitIfReached(
-      positions, [&sink](const std::string& group, const std::vector<CommittedOffset>& changed) { return sink.CommitOffsets(group, changed); });
+  const auto result = offsets_.CommitIfReached(positions, [&sink](const std::string& group, const std::vector<CommittedOffset>& changed) {
+    return sink.CommitOffsets(group, changed);
+  });
   if (!result) return {};
   if (!result->error.ok()) return result->error;
   state_.offsets_time_ms = result->read_time_ms;
@@ -249,8 +252,8 @@ Error Mirror::FollowAccess() {
   const auto imported = link_.sink_site.sink().ImportAccess(changes.request);
   if (!imported.ok()) return imported.error().Prefixed("importing users");
   access_fingerprint_ = at_source->fingerprint;
-  link_.host.log("copied access changed=" + MirrorNameList(imported->changed_subjects()) +
-                 " skipped=" + MirrorNameList(imported->skipped_subjects()) + " only_at_destination=" + MirrorNameList(changes.only_at_sink));
+  link_.host.log("copied access changed=" + MirrorNameList(imported->changed_subjects()) + " skipped=" +
+                 MirrorNameList(imported->skipped_subjects()) + " only_at_destination=" + MirrorNameList(changes.only_at_sink));
   return {};
 }
 
@@ -302,12 +305,12 @@ Error Mirror::CatchUp(Duration timeout, const Observer& observe) {
     Round();
     observe(state_);
     std::vector<std::string> stopped;
-    bool caught_up = state_.error.ok();
+    bool caught_up = true;
     for (const CopyStatus& topic : state_.topics) {
       if (topic.state() == mirror::v1::COPY_STATE_STOPPED) stopped.push_back(topic.topic());
       if (topic.state() == mirror::v1::COPY_STATE_COPYING && topic.report().caught_up_time_ms() < start_ms) caught_up = false;
     }
-    if (caught_up && (!stopped.empty() || state_.offsets_time_ms != 0)) {
+    if (state_.error.ok() && (stopped.empty() ? state_.offsets_time_ms != 0 : caught_up)) {
       if (Error error = Report(/*current=*/true, /*all=*/true); !error.ok() || stopped.empty()) return error;
       return MirrorRefusal("MIRROR_STOPPED", "these topics are stopped, and hold back all committed offsets: " + MirrorNameList(stopped));
     }

@@ -33,11 +33,13 @@ std::string OpenTransactionText(const v1::OpenTransaction& open) {
 }
 
 bool OffsetsAreStable(const std::vector<PartitionOffsets>& offsets) {
-  return std::all_of(offsets.begin(), offsets.end(), [](const PartitionOffsets& one) { return one.last_stable_offset >= one.high_watermark; });
+  return std::all_of(offsets.begin(), offsets.end(),
+                     [](const PartitionOffsets& one) { return one.last_stable_offset >= one.high_watermark; });
 }
 
 // Returns what still keeps the topics from being stable; empty: nothing. `aborted` null: transactions are not aborted.
-Result<std::string> CheckTransactions(Site& site, const std::vector<v1::Topic>& topics, std::set<int64_t>* aborted, const MirrorHost& host) {
+Result<std::string> CheckTransactions(Site& site, const std::vector<v1::Topic>& topics, std::set<int64_t>* aborted,
+                                      const MirrorHost& host) {
   std::string names;
   for (const v1::Topic& topic : topics) {
     const auto offsets = site.sink().ListOffsets(topic);
@@ -195,13 +197,15 @@ Result<std::vector<Promotion>> DrainSource(const Link& link, const std::vector<T
   if (!listed.ok()) return listed.error();
   std::vector<Promotion> promotions;
   for (size_t i = 0; i < names.size(); ++i) {
-    const auto pair = std::find_if(listed->pairs.begin(), listed->pairs.end(), [&](const TopicPair& one) { return one.source.key == pairs[i].source.key; });
+    const auto pair = std::find_if(listed->pairs.begin(), listed->pairs.end(),
+                                   [&](const TopicPair& one) { return one.source.key == pairs[i].source.key; });
     if (pair == listed->pairs.end()) return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + names[i] + " was deleted");
     if (Error error = CheckPromotable(link, *pair, DecideTopic(*pair)); !error.ok()) return error;
     const auto offsets = link.source.ListOffsets(pair->source);
     if (!offsets.ok()) return offsets.error().Prefixed("source");
     if (!SameOffsets(HighWatermarks(*offsets), (*ends)[i])) {
-      return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + names[i] + " still gets records; stop its producers, and run the command again");
+      return MirrorRefusal("SOURCE_CHANGED",
+                           "the source's topic " + names[i] + " still gets records; stop its producers, and run the command again");
     }
     promotions.push_back({.topic = *pair->sink, .source_ends = (*ends)[i], .complete = true});
   }
@@ -219,7 +223,8 @@ std::string KnownLossText(const v1::Topic& topic, const std::optional<TopicStatu
     text += std::to_string(OffsetsBehind(ends, source_ends)) + " offsets are known to be missing; the source was last seen " +
             AgeText(report->source_time_ms(), now_ms) + ", and later records may be missing too; committed offsets " +
             (report->offsets_time_ms() == 0 ? "were never copied" : "are from " + AgeText(report->offsets_time_ms(), now_ms));
-    for (const v1::CopyHole& hole : HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, ends, source_ends, now_ms)) text += "\n  " + DescribeHole(hole);
+    for (const v1::CopyHole& hole : HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, ends, source_ends, now_ms))
+      text += "\n  " + DescribeHole(hole);
   }
   for (const v1::CopyHole& hole : topic.copy().holes()) text += "\n  " + DescribeHole(hole);
   return text;
@@ -287,7 +292,8 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
   for (const v1::Topic& topic : *topics) {
     if (!topic.has_copy() || topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP) continue;
     if (topic.copy().has_promotion() && topic.mode() != v1::TOPIC_MODE_WRITABLE) {
-      return MirrorRefusal("NOT_A_COPY", "topic " + topic.topic().name() + " is read-only and not a copy; `flotilla topic set-mode` changes that");
+      return MirrorRefusal("NOT_A_COPY",
+                           "topic " + topic.topic().name() + " is read-only and not a copy; `flotilla topic set-mode` changes that");
     }
     Promotion& promotion = promotions.emplace_back(Promotion{.topic = topic});
     if (topic.copy().has_promotion()) continue;

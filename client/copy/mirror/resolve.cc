@@ -16,7 +16,8 @@ Result<std::vector<v1::Topic>> ListMirroredTopics(Site& site, const std::vector<
   if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error();
   auto topics = site.sink().ListTopics(patterns);
   if (!topics.ok()) return topics;
-  std::erase_if(*topics, [](const v1::Topic& topic) { return !topic.has_copy() || topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP; });
+  std::erase_if(*topics,
+                [](const v1::Topic& topic) { return !topic.has_copy() || topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP; });
   if (topics->empty()) return NothingToResolve("copy");
   return topics;
 }
@@ -35,7 +36,8 @@ Result<bool> FailBackInPlace(const Link& link, TopicPair& pair, const Transactio
   pair.sink = frozen.front();
   if (ends.ok() && !CanFailBackInPlace(pair.source_details->copy(), ends->front())) return false;
   Error error = ends.error();
-  if (ends.ok()) error = link.sink_site.sink().SetMode(*pair.sink, v1::TOPIC_MODE_COPY, FailbackInfo(pair, link.host.clock.WallMillis())).error();
+  if (ends.ok())
+    error = link.sink_site.sink().SetMode(*pair.sink, v1::TOPIC_MODE_COPY, FailbackInfo(pair, link.host.clock.WallMillis())).error();
   error = UnlessAlreadyACopy(link, pair.source.key.name, error);
   if (!error.ok()) return error;
   link.host.log("topic " + pair.source.key.name + " has no records of its own, and continues in place as a copy");
@@ -112,7 +114,8 @@ Result<std::vector<std::string>> ResolveByRecopying(Site& site, const std::vecto
     names.push_back(topic.topic().name());
     list += (list.empty() ? "" : ", ") + names.back();
   }
-  if (Error refused = confirm("deletes the copies of " + list + ", with any records that the source no longer has"); !refused.ok()) return refused;
+  if (Error refused = confirm("deletes the copies of " + list + ", with any records that the source no longer has"); !refused.ok())
+    return refused;
   for (const v1::Topic& topic : *topics) {
     // Fails if the copy was promoted during the confirmation.
     if (const auto still_a_copy = site.SetMode(topic, v1::TOPIC_MODE_COPY); !still_a_copy.ok()) return still_a_copy.error();
@@ -125,7 +128,8 @@ Result<std::vector<std::string>> ResolveByFailback(const Link& link, const Failb
   auto listed = ListTopicPairs(link, options.topics);
   if (!listed.ok()) return listed.error();
   std::vector<TopicPair>& pairs = listed->pairs;
-  const bool any_copy = std::any_of(pairs.begin(), pairs.end(), [](const TopicPair& pair) { return DecideTopic(pair) == TopicAction::kCopy; });
+  const bool any_copy =
+      std::any_of(pairs.begin(), pairs.end(), [](const TopicPair& pair) { return DecideTopic(pair) == TopicAction::kCopy; });
   std::erase_if(pairs, [](const TopicPair& pair) { return DecideTopic(pair) != TopicAction::kFailback; });
   std::vector<std::string> names;
   if (pairs.empty() && any_copy) return names;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/copy/clusters.h"
+#include "client/copy/flotilla_calls.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
@@ -12,16 +13,10 @@ namespace {
 
 // A conflict takes a second mirror, or a command, that writes the same topic's CopyInfo at the same moment.
 constexpr int kSetModeAttemptsMax = 10;
-constexpr int32_t kSitePageSize = 1000;
-
-void SetSiteTopicRef(const TopicKey& topic, v1::TopicRef* ref) {
-  ref->set_name(topic.name);
-  ref->set_topic_id(topic.id);
-}
 
 template <typename Request, typename Response>
 Error CallSitePages(client::Client& connection, const std::string& method, Request request, Response* all) {
-  request.set_page_size(kSitePageSize);
+  request.set_page_size(kItemsPerRequestMax);
   do {
     Response page;
     if (Error error = connection.Call(method, request, &page); !error.ok()) return error;
@@ -71,7 +66,7 @@ Error Site::DeleteTopic(const v1::Topic& topic) {
 
 Result<std::vector<v1::PartitionDetails>> Site::ListPartitions(const TopicKey& topic) {
   v1::ListPartitionsRequest request;
-  SetSiteTopicRef(topic, request.mutable_topic());
+  *request.mutable_topic() = TopicRefOf(topic);
   v1::ListPartitionsResponse response;
   if (Error error = CallSitePages(client_, "/flotilla.v1.AdminService/ListPartitions", request, &response); !error.ok()) return error;
   return std::vector<v1::PartitionDetails>(response.partitions().begin(), response.partitions().end());
@@ -79,12 +74,14 @@ Result<std::vector<v1::PartitionDetails>> Site::ListPartitions(const TopicKey& t
 
 Result<int64_t> Site::AppendTimeAt(const TopicKey& topic, int32_t partition, int64_t offset) {
   v1::FetchRequest request;
+  request.set_max_wait_ms(0);
+  request.set_max_bytes(1);
   v1::FetchPartition& wanted = *request.add_partitions();
-  SetSiteTopicRef(topic, wanted.mutable_topic());
+  *wanted.mutable_topic() = TopicRefOf(topic);
   wanted.set_partition(partition);
   wanted.mutable_start()->set_offset(offset);
   v1::FetchResponse response;
-  if (Error error = client_.Call("/flotilla.v1.ConsumeService/Fetch", request, &response); !error.ok()) return error;
+  if (Error error = client_.Call(kFetchMethod, request, &response); !error.ok()) return error;
   for (const v1::FetchedPartition& fetched : response.partitions()) {
     if (fetched.has_error() && fetched.error().reason() != v1::ERROR_REASON_OFFSET_OUT_OF_RANGE) return Error::From(fetched.error());
     if (!fetched.batches().empty() && fetched.batches(0).base_offset() <= offset) return fetched.batches(0).append_timestamp_ms();
@@ -102,9 +99,10 @@ Result<std::vector<v1::OpenTransaction>> Site::OpenTransactions(const TopicKey& 
     by_id[partition.oldest_open_transaction().transaction_id()] = partition.oldest_open_transaction();
   }
   v1::ListTransactionsRequest request;
-  SetSiteTopicRef(topic, request.mutable_topic());
+  *request.mutable_topic() = TopicRefOf(topic);
   v1::ListTransactionsResponse response;
-  if (Error error = CallSitePages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok()) return error;
+  if (Error error = CallSitePages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok())
+    return error;
   for (const v1::TransactionDescription& listed : response.transactions()) {
     v1::OpenTransaction& open = by_id[listed.transaction_id()];
     open.set_transaction_id(listed.transaction_id());
@@ -121,7 +119,8 @@ Result<std::vector<int64_t>> Site::CommittingTransactions() {
   v1::ListTransactionsRequest request;
   request.add_states(v1::TRANSACTION_STATE_PREPARE_COMMIT);
   v1::ListTransactionsResponse response;
-  if (Error error = CallSitePages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok()) return error;
+  if (Error error = CallSitePages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok())
+    return error;
   std::vector<int64_t> ids;
   for (const v1::TransactionDescription& listed : response.transactions()) ids.push_back(listed.transaction_id());
   return ids;

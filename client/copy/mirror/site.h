@@ -71,7 +71,7 @@ struct Link {
 
 struct TopicPairs {
   std::string source_cluster_id;
-  std::vector<TopicPair> pairs;            // one for each matching source topic
+  std::vector<TopicPair> pairs;           // one for each matching source topic
   std::vector<v1::Topic> without_source;  // copies from this cluster whose origin was deleted
 };
 

@@ -82,7 +82,8 @@ bool NeedsAttention(const CopyStatus& status) {
   const bool settled = status.state() == mirror::v1::COPY_STATE_COPYING || status.state() == mirror::v1::COPY_STATE_PROMOTED ||
                        status.state() == mirror::v1::COPY_STATE_SOURCE_DELETED;
   const auto& holes = status.copy().holes();
-  return !settled || std::any_of(holes.begin(), holes.end(), [](const v1::CopyHole& hole) { return !hole.accepted() && IsAcceptable(hole); });
+  return !settled ||
+         std::any_of(holes.begin(), holes.end(), [](const v1::CopyHole& hole) { return !hole.accepted() && IsAcceptable(hole); });
 }
 
 Result<std::vector<CopyStatus>> ReadStatus(Site& site, const std::vector<std::string>& patterns, const Clock& clock) {

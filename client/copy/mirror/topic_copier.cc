@@ -50,7 +50,8 @@ Error TopicCopier::Round(const SourceTopic& source, const v1::Topic& listed) {
     StopJobs();
     // Status and a promotion still need to know how much is missing.
     const int64_t now_ms = link_.host.clock.WallMillis();
-    if (const auto offsets = link_.source.ListOffsets(source); offsets.ok()) latest_ = {.time_ms = now_ms, .ends = HighWatermarks(*offsets)};
+    if (const auto offsets = link_.source.ListOffsets(source); offsets.ok())
+      latest_ = {.time_ms = now_ms, .ends = HighWatermarks(*offsets)};
     return {};
   }
   if (Error error = StartJobs(source); !error.ok()) return error;
@@ -139,7 +140,7 @@ Error TopicCopier::ReadSinkEnds() {
   const auto offsets = sink.ListOffsets(topic_);
   if (!offsets.ok()) return offsets.error();
   const ByPartition ends = HighWatermarks(*offsets);
-  ends_.resize(jobs_.size());
+  ends_.resize(std::max(jobs_.size(), ends.size()));
   last_append_times_ms_.resize(jobs_.size());
   for (size_t i = 0; i < ends_.size(); ++i) ends_[i] = std::max(ends_[i], ValueAt(ends, i));
   if (!has_started_jobs_) caught_up_.ends = ends_;
@@ -154,7 +155,8 @@ Error TopicCopier::StoreReadSince(const SourceTopic& source) {
   Result<ByPartition> fresh = ByPartition(jobs_.size(), link_.host.clock.WallMillis());
   if (link_.source_site != nullptr) fresh = link_.source.ReadSince(source);
   if (!fresh.ok()) return fresh.error().Prefixed("source");
-  const auto changed = link_.sink_site.SetMode(topic_, v1::TOPIC_MODE_COPY, [&](v1::CopyInfo* info) { FillReadSince(*fresh, ends_, info); });
+  const auto changed =
+      link_.sink_site.SetMode(topic_, v1::TOPIC_MODE_COPY, [&](v1::CopyInfo* info) { FillReadSince(*fresh, ends_, info); });
   if (!changed.ok()) return changed.error().Prefixed("destination");
   topic_ = *changed;
   read_since_is_of_this_round_ = true;
@@ -192,13 +194,15 @@ Result<std::vector<v1::CopyHole>> TopicCopier::FindLostRecords(const SourceTopic
     const int32_t partition = details.partition().partition();
     const auto i = static_cast<size_t>(partition);
     const v1::UnsafeRecovery& recovery = details.unsafe_recovery();
-    if (i >= jobs_.size() || recovery.time_ms() <= std::max(topic_.copy().start_time_ms(), ValueAt(harmless_recovery_times_ms_, i))) continue;
+    if (i >= jobs_.size() || recovery.time_ms() <= std::max(topic_.copy().start_time_ms(), ValueAt(harmless_recovery_times_ms_, i)))
+      continue;
     RemoveJob(jobs_[i]);  // it may hold lost records that it has not written yet
     const auto offsets = link_.sink_site.sink().ListOffsets(topic_);
     if (!offsets.ok()) return offsets.error().Prefixed("destination");
     const int64_t end = ValueAt(HighWatermarks(*offsets), i);
     Result<int64_t> appended_ms = recovery.time_ms();
-    if (end > recovery.lost_from_offset()) appended_ms = link_.sink_site.AppendTimeAt(KeyOf(topic_), partition, recovery.lost_from_offset());
+    if (end > recovery.lost_from_offset())
+      appended_ms = link_.sink_site.AppendTimeAt(KeyOf(topic_), partition, recovery.lost_from_offset());
     if (!appended_ms.ok()) return appended_ms.error().Prefixed("destination");
     if (*appended_ms >= recovery.time_ms()) {
       harmless_recovery_times_ms_.resize(std::max(harmless_recovery_times_ms_.size(), i + 1));
@@ -220,7 +224,8 @@ bool TopicCopier::MayHaveMissedKafkaTombstones(const SourceTopic& source, const 
   const auto& read_since = topic_.copy().read_since_ms();
   if (link_.source_site != nullptr || !IsCompacted(source) || setting == source.config.end() || read_since.empty()) return false;
   int64_t retention_ms = 0;
-  if (std::from_chars(setting->second.data(), setting->second.data() + setting->second.size(), retention_ms).ec != std::errc()) return false;
+  if (std::from_chars(setting->second.data(), setting->second.data() + setting->second.size(), retention_ms).ec != std::errc())
+    return false;
   const bool has_records = OffsetsBehind(ToVector(topic_.copy().start_offsets()), ends_) > 0;
   const int64_t since_ms = std::max(caught_up_.time_ms, *std::min_element(read_since.begin(), read_since.end()));
   const bool just_accepted = read_since_is_of_this_round_ && since_ms > caught_up_.time_ms;
@@ -243,10 +248,12 @@ Error TopicCopier::StartJobs(const SourceTopic& source) {
     job.read_since_ms = ValueAt(read_since, i);
     const int64_t after_holes = SkipStoredHoles(topic_.copy(), partition, ends_[i]);
     if (after_holes > ends_[i]) job.skip_to_offset = std::max(job.skip_to_offset, after_holes);
-    job.id = engine_.Start(
-        {.from = {.topic = source.key, .partition = partition, .read_since_ms = job.read_since_ms, .append_time_min_ms = last_append_times_ms_[i]},
-         .to = {.topic = KeyOf(topic_), .partition = partition, .mode_epoch = topic_.mode_epoch()},
-         .skip_to_offset = job.skip_to_offset});
+    job.id = engine_.Start({.from = {.topic = source.key,
+                                     .partition = partition,
+                                     .read_since_ms = job.read_since_ms,
+                                     .append_time_min_ms = last_append_times_ms_[i]},
+                            .to = {.topic = KeyOf(topic_), .partition = partition, .mode_epoch = topic_.mode_epoch()},
+                            .skip_to_offset = job.skip_to_offset});
   }
   has_started_jobs_ = true;
   return {};
