@@ -44,6 +44,7 @@ files() {
   echo "755 $build/client/cli/flotilla /usr/bin/flotilla"
   echo "755 $build/client/gateway/flotilla-gateway /usr/bin/flotilla-gateway"
   echo "644 $ROOT/deploy/systemd/flotilla-gateway.service $UNITS/flotilla-gateway.service"
+  echo "644 $ROOT/deploy/systemd/flotilla-mirror@.service $UNITS/flotilla-mirror@.service"
   echo "644 $ROOT/deploy/systemd/flotilla.service $UNITS/flotilla.service"
   echo "644 $ROOT/deploy/systemd/flotilla@.service $UNITS/flotilla@.service"
   echo "644 $ROOT/deploy/sysusers.d/flotilla.conf /usr/lib/sysusers.d/flotilla.conf"
@@ -86,6 +87,7 @@ if [ -z "$stage" ]; then
 fi
 
 if [ -n "$uninstall" ]; then
+  [ -n "$stage" ] || systemctl stop 'flotilla-mirror@*.service' 2>/dev/null || true
   [ -n "$stage" ] || systemctl disable --now flotilla-gateway.service 2>/dev/null || true
   [ -n "$stage" ] || systemctl disable --now flotilla.service 2>/dev/null || true
   while read -r _ _ to; do rm -f "$stage$to"; done < <(files)

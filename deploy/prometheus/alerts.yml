@@ -205,3 +205,45 @@ groups:
         annotations:
           summary: "the certificate of the Kafka gateway {{ $labels.instance }} expires in less than 30 days"
           runbook: deploy/docs/runbook.md#flotillagatewaycertificateexpires
+      - alert: FlotillaMirrorDown
+        expr: up{job="flotilla-mirror"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the mirror {{ $labels.instance }} is down"
+          runbook: deploy/docs/runbook.md#flotillamirrordown
+      - alert: FlotillaMirrorLags
+        expr: flotilla_mirror_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the copy of {{ $labels.topic }} is more than a minute behind"
+          runbook: deploy/docs/runbook.md#flotillamirrorlags
+      - alert: FlotillaMirrorOffsetsAreOld
+        expr: time() - flotilla_mirror_offsets_timestamp_seconds > 300
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "the mirror {{ $labels.instance }} has copied no committed offsets for five minutes"
+          runbook: deploy/docs/runbook.md#flotillamirroroffsetsareold
+      - alert: FlotillaMirrorFailing
+        expr: flotilla_mirror_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the mirror {{ $labels.instance }} has had errors for five minutes"
+          runbook: deploy/docs/runbook.md#flotillamirrorfailing
+      - alert: FlotillaMirrorStopped
+        expr: flotilla_mirror_stopped == 1
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "the copy of {{ $labels.topic }} is stopped until an operator decides"
+          runbook: deploy/docs/runbook.md#flotillamirrorstopped
+      - alert: FlotillaMirrorHole
+        expr: flotilla_mirror_holes > 0
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "the copy of {{ $labels.topic }} has a hole of the kind {{ $labels.kind }}"
+          runbook: deploy/docs/runbook.md#flotillamirrorhole

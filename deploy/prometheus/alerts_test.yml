@@ -288,6 +288,62 @@ tests:
               summary: the certificate of the Kafka gateway h expires in less than 30 days
               runbook: "deploy/docs/runbook.md#flotillagatewaycertificateexpires"
 
+  - name: one mirror is down, and one has every problem
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla-mirror", instance="d"}', values: "0x10"}
+      - {series: 'flotilla_mirror_lag_seconds{instance="m", topic="orders"}', values: "90x10"}
+      - {series: 'flotilla_mirror_lag_seconds{instance="m", topic="logs"}', values: "1x10"}
+      - {series: 'flotilla_mirror_offsets_timestamp_seconds{instance="m"}', values: "0x10"}
+      - {series: 'flotilla_mirror_failing{instance="m"}', values: "1x10"}
+      - {series: 'flotilla_mirror_stopped{instance="m", topic="orders"}', values: "1x10"}
+      - {series: 'flotilla_mirror_stopped{instance="m", topic="logs"}', values: "0x10"}
+      - {series: 'flotilla_mirror_holes{instance="m", topic="orders", kind="recreated"}', values: "1x10"}
+      - {series: 'flotilla_mirror_holes{instance="m", topic="orders", kind="trimmed"}', values: "0x10"}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: FlotillaMirrorDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla-mirror, instance: d}
+            exp_annotations:
+              summary: the mirror d is down
+              runbook: "deploy/docs/runbook.md#flotillamirrordown"
+      - eval_time: 8m
+        alertname: FlotillaMirrorLags
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m, topic: orders}
+            exp_annotations:
+              summary: the copy of orders is more than a minute behind
+              runbook: "deploy/docs/runbook.md#flotillamirrorlags"
+      - eval_time: 8m
+        alertname: FlotillaMirrorOffsetsAreOld
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m}
+            exp_annotations:
+              summary: the mirror m has copied no committed offsets for five minutes
+              runbook: "deploy/docs/runbook.md#flotillamirroroffsetsareold"
+      - eval_time: 8m
+        alertname: FlotillaMirrorFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m}
+            exp_annotations:
+              summary: the mirror m has had errors for five minutes
+              runbook: "deploy/docs/runbook.md#flotillamirrorfailing"
+      - eval_time: 8m
+        alertname: FlotillaMirrorStopped
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m, topic: orders}
+            exp_annotations:
+              summary: the copy of orders is stopped until an operator decides
+              runbook: "deploy/docs/runbook.md#flotillamirrorstopped"
+      - eval_time: 8m
+        alertname: FlotillaMirrorHole
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m, topic: orders, kind: recreated}
+            exp_annotations:
+              summary: the copy of orders has a hole of the kind recreated
+              runbook: "deploy/docs/runbook.md#flotillamirrorhole"
+
   - name: a healthy cluster is silent
     interval: 1m
     input_series:

@@ -11,3 +11,8 @@ scrape_configs:
     scrape_interval: 15s
     static_configs:
       - targets: ["gateway1:9654", "gateway2:9654"]
+  # Only with mirrors. The address is their --metrics-listen.
+  - job_name: flotilla-mirror
+    scrape_interval: 15s
+    static_configs:
+      - targets: ["mirror1:9654"]
