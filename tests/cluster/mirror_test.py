@@ -1,0 +1,340 @@
+"""`flotilla mirror` between two clusters."""
+import os
+import pathlib
+import tempfile
+from unittest import mock
+
+from calls import TIMEOUT_S, reason_name
+from flotilla.v1 import admin_pb2, metadata_pb2
+from mirror_scene import MirrorScene, commit, committed, contents, described
+from nodes import PATIENCE_S, Cluster, wait_until
+from open_transactions import TransactionalProducer
+from operations import Operations
+from scene import long_scene, main
+from secured import Secured, run_cli, said
+
+
+class TwoSites(MirrorScene):
+    def create(self, *values, suffix="", partitions=1, **config):
+        self.source.create_topic(self.topic + suffix, partitions, 1, config=config)
+        if values:
+            self.write(self.source, *values, topic=self.topic + suffix)
+
+    def trim(self, before_offset):
+        request = admin_pb2.TrimPartitionRequest(partition={"topic": {"name": self.topic}}, before_offset=before_offset)
+        self.source.admin.TrimPartition(request, timeout=TIMEOUT_S)
+
+    def open_transaction(self, *values):
+        producer = TransactionalProducer(self.source, f"{self.topic}-id")
+        producer.begin()
+        self.assertFalse(producer.write(self.topic, *values).HasField("error"))
+        return producer
+
+    def refusal(self, client):
+        return reason_name(client.write(self.topic, b"refused").error)
+
+    def wait_for_values(self, client, values, topic=None):
+        name = topic or self.topic
+        wait_until(f"{name} has {values}", lambda: described(client, name) and client.values(name) == values)
+
+
+class FollowingTest(TwoSites):
+    def test_a_running_mirror_follows_topics_partitions_settings_and_offsets(self):
+        mirror = self.start_mirror()
+        self.create(b"a", b"b")
+        self.wait_for_values(self.sink, [b"a", b"b"])
+        self.assertEqual(self.refusal(self.sink), "TOPIC_IS_COPY")
+
+        self.source.admin.AddPartitions(admin_pb2.AddPartitionsRequest(topic={"name": self.topic}, partition_count=2), timeout=TIMEOUT_S)
+        self.at(self.east, f"topic alter {self.topic} --retention 1d")
+        self.write(self.source, b"c", partition=1)
+        commit(self.source, self.topic, self.topic, 1, partition=1)
+        wait_until("the offset arrives", lambda: committed(self.sink, self.topic) == {(self.topic, 1): 1})
+        self.assert_equal_sites()
+        self.assertEqual(described(self.sink, self.topic).config["retention_ms"], "86400000")
+        wait_until("three records are counted", lambda: mirror.metrics()["flotilla_mirror_records_total"] == 3)
+        self.assertRegex(self.forward("status").stdout, rf"\n{self.topic} +copying +0 ")
+
+        self.at(self.east, f"topic delete {self.topic} --yes")
+        self.wait_for_state("SOURCE_DELETED")
+        self.assertEqual(self.sink.values(self.topic), [b"a", b"b"])
+        self.assertEqual(mirror.stop(), 0)
+
+    def test_an_offset_waits_for_the_outputs_before_it(self):
+        self.create(transactions="true")
+        self.create(b"job", suffix=".in")
+        producer = self.open_transaction(b"aborted")
+        self.write(self.source, b"output")
+        commit(self.source, self.topic, f"{self.topic}.in", 1)
+        self.start_mirror()
+        self.wait_for_values(self.sink, [b"job"], f"{self.topic}.in")
+        reports = set()
+        wait_until("three reports", lambda: reports.add(str(self.status().get(self.topic, {}).get("report"))) or len(reports) > 3)
+        self.assertEqual(self.status()[self.topic]["lag_records"], "2")
+        self.assertNotIn(self.topic, self.at(self.west, "group list").stdout)
+
+        producer.end(commit=False)
+        wait_until("the offset arrives", lambda: committed(self.sink, self.topic))
+        self.assertEqual(list(contents(self.sink, self.topic)[0][1]), [1])
+
+    def test_a_topic_in_the_way_is_reported_and_unchanged(self):
+        self.create(b"east")
+        self.create(b"other", suffix=".other")
+        self.sink.create_topic(self.topic, 1, 1)
+        self.assertIn("not a copy", self.forward("run --until-end", status=9).stdout)
+        self.assertIn(f"held back by topic {self.topic},", self.at_west_alone("status", status=9).stdout)
+        self.assertEqual(self.write(self.sink, b"west"), 0)
+        self.assert_equal_sites(f"{self.topic}.other")
+        self.assertIn("no copy", self.forward("promote --yes", status=5).stderr)
+        self.write(self.source, b"still writable")
+
+    def test_wrong_command_lines(self):
+        east, west = self.address(self.east), self.address(self.west)
+        for arguments, status, message in [
+            (f"run --from {east} --to {east}", 2, "same cluster"),
+            (f"run --from {east} --to wset", 4, "no profile 'wset'"),
+            (f"run --from {east} --to kafka://{west}", 2, "--to must be a Flotilla cluster"),
+            (f"run --from kafka://{east} --to {west} --access", 2, "--access needs"),
+            (f"run --from {east} --to {west} --rate fast", 2, "--rate"),
+            (f"run --from {east} --to {west} --metrics-listen {west}", 5, "--metrics-listen"),
+            (f"run --from {east} --to {west} --topics typo --until-end", 4, "typo"),
+            (f"promote --to {west} --topics typo --yes", 4, "no copy"),
+            (f"resolve --to {west} --topics typo --failback", 2, "needs --from"),
+        ]:
+            with self.subTest(arguments):
+                self.assertIn(message, self.run_flotilla("mirror", *arguments.split(), status=status).stderr)
+
+
+class HolesTest(TwoSites):
+    def fall_behind_a_trim(self):
+        self.at(self.east, f"produce {self.topic} -K =", typed="a=0\n")
+        self.forward("run --until-end")
+        for lines in ("b=1\nc=2\n", "d=3\n"):
+            self.at(self.east, f"produce {self.topic} -K =", typed=lines)
+        self.trim(3)
+
+    def test_a_trim_before_the_first_copy_is_no_hole(self):
+        self.create(b"a")
+        self.write(self.source, b"b")
+        self.trim(1)
+        self.forward("run --until-end")
+        self.assert_equal_sites()
+        self.at_west_alone("status")
+
+    def test_trimmed_records_are_named_in_status_log_and_metrics(self):
+        self.create()
+        self.fall_behind_a_trim()
+        mirror = self.start_mirror()
+        mirror.wait_for_log("offsets 1 to 2 were trimmed")
+        self.wait_for_values(self.sink, [b"0", b"3"])
+        wait_until("the metric", lambda: mirror.metrics().get(f'flotilla_mirror_trimmed_offsets{{topic="{self.topic}"}}') == 2)
+        self.assertIn("offsets 1 to 2 were trimmed", self.at_west_alone("status", status=9).stdout)
+        self.at_west_alone("resolve --accept", status=2)
+        self.at_west_alone("resolve --accept --yes")
+        self.assertIn("(accepted)", self.at_west_alone("status").stdout)
+
+    def test_missed_tombstones_stop_a_topic_until_they_are_accepted(self):
+        self.create(cleanup="compact,delete")
+        self.fall_behind_a_trim()
+        self.assertIn("tombstones", self.forward("run --until-end", status=9).stdout)
+        self.assertEqual(self.sink.values(self.topic), [b"0"])
+        self.assertIn("is stopped", self.forward("promote --yes", status=5).stderr)
+        self.at_west_alone("resolve --accept --yes")
+        self.forward("run --until-end")
+        self.assertEqual(self.sink.values(self.topic), [b"0", b"3"])
+
+    def test_a_recreated_topic_is_never_mixed_into_the_copy(self):
+        self.create(b"old")
+        mirror = self.start_mirror()
+        self.wait_for_values(self.sink, [b"old"])
+        self.at(self.east, f"topic delete {self.topic} --yes")
+        self.create(b"new", b"newer")
+        mirror.wait_for_log("stopped .* created again")
+        wait_until("the metric", lambda: mirror.metrics()[f'flotilla_mirror_stopped{{topic="{self.topic}"}}'] == 1)
+        self.assertIn("--recopy", self.at_west_alone("resolve --accept --yes", status=5).stderr)
+        self.assertEqual(self.sink.values(self.topic), [b"old"])
+        self.at_west_alone("resolve --recopy --yes")
+        self.wait_for_values(self.sink, [b"new", b"newer"])
+
+
+class FailoverTest(TwoSites):
+    def test_a_planned_failover_names_and_aborts_open_transactions(self):
+        self.create(b"a", transactions="true")
+        self.forward("run --until-end")
+        self.open_transaction(b"aborted")
+        self.write(self.source, b"b")
+        commit(self.source, self.topic, self.topic, 1)
+        self.assertRegex(self.forward("promote --yes --wait 0s", status=5).stderr, f"still open: .*{self.topic}-id")
+        self.assertEqual((self.refusal(self.source), self.refusal(self.sink)), ("TOPIC_READ_ONLY", "TOPIC_IS_COPY"))
+
+        self.assertRegex(self.forward("promote --yes --wait 0s --abort-transactions").stderr, f"aborted .*{self.topic}-id")
+        self.assert_equal_sites()
+        self.assertEqual(committed(self.sink, self.topic), {(self.topic, 0): 1})
+        self.assertEqual(self.write(self.sink, b"c"), 3)
+        self.forward("promote")  # nothing is left to confirm
+
+    def test_mirrors_in_both_directions_follow_each_promotion_in_place(self):
+        self.create(b"0")
+        ids = [described(self.source, self.topic).topic.topic_id]
+        self.start_mirror()
+        self.start_mirror(back=True)
+        values = [b"0"]
+        self.wait_for_values(self.sink, values)
+        for promote, writable, copy in [(self.forward, self.sink, self.source), (self.backward, self.source, self.sink)] * 2:
+            promote("promote --yes")
+            values.append(str(len(values)).encode())
+            self.write(writable, values[-1])
+            self.wait_for_values(copy, values)
+            ids.append(described(self.source, self.topic).topic.topic_id)
+        self.assertEqual(len(set(ids)), 1)
+        self.assert_equal_sites()
+
+    def test_an_interrupted_promotion_is_finished_by_the_next(self):
+        self.create(b"a")
+        self.forward("run --until-end")
+        copy = described(self.sink, self.topic)
+        request = admin_pb2.SetTopicModeRequest(topic=copy.topic, mode=metadata_pb2.TOPIC_MODE_READ_ONLY, expected_version=copy.mode_version)
+        self.sink.admin.SetTopicMode(request, timeout=TIMEOUT_S)
+        self.write(self.source, b"b")
+        self.assertIn("promoting", self.at_west_alone("status", status=9).stdout)
+        self.forward("promote --yes")
+        self.assertEqual(self.write(self.sink, b"c"), 2)
+
+    def test_an_unplanned_failover_says_what_is_missing_and_the_failback_saves_it(self):
+        self.create(b"both", transactions="true")
+        producer = self.open_transaction(b"east 1", b"east 2")
+        mirror = self.start_mirror()
+        wait_until("the lag is reported", lambda: self.status().get(self.topic, {}).get("lag_records") == "2")
+        mirror.kill()
+        producer.end(commit=True)
+
+        asked = self.at_west_alone("promote", status=2).stderr
+        self.assertIn("offsets 1 to 2 were not copied", asked)
+        self.assertIn("transactions may be torn", asked)
+        self.assertEqual(self.refusal(self.sink), "TOPIC_IS_COPY")
+        self.at_west_alone("promote --yes")
+        self.assertEqual(self.write(self.sink, b"west"), 1)
+        self.assertIn("offsets 1 to 2 were not copied", self.at_west_alone("status", status=9).stdout)
+
+        self.assertIn("--failback", self.backward("run --until-end", status=9).stdout)
+        self.assertRegex(self.backward("resolve --failback --yes", status=5).stderr, "(?s)offsets 1 to 2 .*--save")
+        (self.folder / "file").touch()
+        failed = run_cli(*self.mirror_arguments(f"resolve --failback --yes --save {self.folder}/file/saved", self.west, self.east))
+        self.assertIn("no topic was replaced", failed.stderr)
+        self.assertEqual(self.source.values(self.topic), [b"both", b"east 1", b"east 2"])
+
+        self.backward(f"resolve --failback --yes --save {self.folder}/saved")
+        self.backward("run --until-end")
+        self.assertEqual(self.source.values(self.topic), [b"both", b"west"])
+        self.at(self.east, f"backup restore {self.folder}/saved --topics {self.topic} --as saved --yes")
+        self.assertEqual(self.source.values("saved"), [b"both", b"east 1", b"east 2"])
+
+    def test_an_old_site_without_records_of_its_own_needs_no_backup(self):
+        self.create(b"a")
+        self.forward("run --until-end")
+        self.at_west_alone("promote --yes")
+        self.write(self.sink, b"b")
+        self.assertIn("in place", self.backward("resolve --failback --yes").stderr)
+        self.backward("run --until-end")
+        self.assert_equal_sites()
+
+
+class AccessTest(MirrorScene):
+    """Both clusters have access control. The profiles east and west are a user with the grants of the manual."""
+
+    GRANTS = {
+        "east": ["read,describe topic:* group:*"],
+        "west": ["create,alter,delete,read,write,describe topic:*", "read,alter,describe group:*", "read,write path:/flotilla.mirror*"],
+    }
+
+    @classmethod
+    def setUpClass(cls):
+        directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="flotilla_mirror_")))
+        cls.secured = Secured(directory / "certificates")
+        cls.root = cls.secured.by_certificate("root")
+        cls.enterClassContext(mock.patch.dict(os.environ, cls.root))
+        for name in cls.GRANTS:
+            setattr(cls, name, cls.enterClassContext(Cluster(1, settings={"tls": cls.secured.settings})))
+            cls.secured.enable(getattr(cls, name))
+
+    def address(self, cluster):
+        return "east" if cluster is self.east else "west"
+
+    def attempt(self, cluster, command, who=None):
+        return run_cli("-b", cluster.addresses(), *command.split(), environment=who or self.root)
+
+    def test_the_documented_grants_suffice_and_users_are_followed(self):
+        self.environment = {"XDG_CONFIG_HOME": str(self.folder)}
+        for name, grants in self.GRANTS.items():
+            cluster = getattr(self, name)
+            key = said(self.attempt(cluster, "user create mirror --key"))
+            for grant in grants:
+                said(self.attempt(cluster, f"acl grant mirror {grant}"))
+            said(self.attempt(cluster, f"profile add {name}", {**self.secured.by_key(key), **self.environment}))
+        self.source.create_topic(self.topic, 1, 1)
+        self.write(self.source, b"a")
+        commit(self.source, "readers", self.topic, 1)
+        self.forward("run --until-end")
+        self.assertEqual(committed(self.sink, "readers"), {(self.topic, 0): 1})
+        self.forward("run --until-end --access", status=6)
+        for grant in ("alter,write topic:*", "describe cluster"):
+            said(self.attempt(self.east, f"acl grant mirror {grant}"))
+        self.forward("promote --yes")
+
+        for cluster in (self.east, self.west):
+            said(self.attempt(cluster, "acl grant mirror admin cluster"))
+        ann = self.secured.by_key(said(self.attempt(self.east, "user create ann --key")))
+        said(self.attempt(self.east, f"acl grant ann read topic:{self.topic}"))
+        said(self.attempt(self.west, "user create local"))
+        mirror = self.start_mirror("--access")
+        mirror.wait_for_log("changed=.*ann.* skipped=mirror only_at_destination=local")
+        self.assertEqual(said(self.attempt(self.west, f"consume {self.topic} --from start --until-end", ann)), "a\n")
+        said(self.attempt(self.east, f"acl revoke ann read topic:{self.topic}"))
+        wait_until("the revocation", lambda: self.attempt(self.west, f"consume {self.topic} --until-end", ann).returncode == 6)
+        said(self.attempt(self.east, "user delete ann --yes"))
+        wait_until("the deletion", lambda: "ann" not in said(self.attempt(self.west, "user list")))
+        self.assertIn("local", said(self.attempt(self.west, "user list")))
+        self.assertIn("ExportAccess", said(self.attempt(self.east, "audit -o json")))
+
+
+@long_scene
+class UnsafeRecoveryTest(TwoSites):
+    """East has five nodes, so its metadata survives the loss of a partition's majority."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.east = cls.cluster = cls.enterClassContext(Cluster(5))
+        cls.west = cls.enterClassContext(Cluster(1))
+        cls.north = cls.enterClassContext(Cluster(1))
+
+    def test_only_a_copy_with_the_lost_records_has_diverged(self):
+        operator = Operations(self.east)
+        self.source.create_topic(self.topic)
+        self.write(self.source, b"kept")
+        self.forward("run --until-end")
+        leader, ids = self.east.leader_of(self.topic), operator.ids()
+        replicas = [node for node in self.east.nodes if ids[node] in operator.replicas(self.topic)]
+        left, *lost = sorted(replicas, key=lambda node: node is leader)
+        wait_until("all replicas have it", lambda: not any(one.lag_entries for one in operator.partition(self.topic).partition.replicas))
+        left.kill()
+        self.write(leader.client, b"lost")
+        to_north = self.mirror_arguments("run --until-end", self.east, self.north)
+        self.run_flotilla(*to_north)
+        for node in lost:
+            node.kill()
+        left.start()
+        left.wait_until_it_answers()
+        wait_until("the recovery", lambda: operator.recover(self.topic, accept_data_loss=True), 3 * PATIENCE_S)
+        self.east.heal()
+        self.assertEqual(self.write(self.source, b"new", b"newer"), 1)
+
+        self.assertIn("offset 1 was copied and then lost", self.run_flotilla(*to_north, status=9).stdout)
+        self.assertEqual(self.north.nodes[0].client.values(self.topic), [b"kept", b"lost"])
+        self.forward("run --until-end")
+        self.at(self.west, f"kv delete /flotilla.mirror/{described(self.sink, self.topic).topic.topic_id} --yes")
+        self.forward("run --until-end")  # without its report, the mirror decides by the append time of offset 1
+        self.assert_equal_sites()
+
+
+if __name__ == "__main__":
+    main()
