@@ -18,6 +18,7 @@ from slow_link import SlowLink
 SEED = int(os.environ.get("FLOTILLA_SEED", random.randrange(1 << 32)))
 ROUNDS = int(os.environ.get("FLOTILLA_MIRROR_ROUNDS", "2"))
 PARTITIONS = 3
+TOPICS = {"plain": {}, "outputs": {}, "compacted": {"cleanup": "compact"}, "transactional": {"transactions": "true"}}
 
 
 class Load:
@@ -58,8 +59,9 @@ class Load:
             self.acknowledged.update(values)
 
     def _write_compacted(self, client, chance):
-        records = [{"key": b"%d" % chance.randrange(50), "value": None if chance.random() < 0.2 else value * 100} for value in self._values(10)]
-        request = produce_pb2.ProduceRequest(topic={"name": f"{self.prefix}.compacted"}, items=[{"batch": {"records": {"records": records}}}])
+        values = [None if chance.random() < 0.2 else value * 100 for value in self._values(10)]
+        items = [{"batch": {"records": {"records": [{"key": b"%d" % chance.randrange(50), "value": value} for value in values]}}}]
+        request = produce_pb2.ProduceRequest(topic={"name": f"{self.prefix}.compacted"}, items=items)
         client.produce.Produce(request, timeout=TIMEOUT_S)
 
     def _write_transaction(self, client, chance):
@@ -130,7 +132,7 @@ class MirrorFaultsTest(MirrorScene):
 
     def test_load(self):
         chance = random.Random(SEED)
-        for name, config in {"plain": {}, "outputs": {}, "compacted": {"cleanup": "compact"}, "transactional": {"transactions": "true"}}.items():
+        for name, config in TOPICS.items():
             self.source.create_topic(f"{self.topic}.{name}", PARTITIONS, config=config)
         self.link.round_trip_s = 0.05
         load = self.start_load(self.east)
@@ -175,8 +177,7 @@ class MirrorFaultsTest(MirrorScene):
         self.assertEqual([topic["copy"]["holes"] for topic in self.status().values()], [[]] * 4)
 
     def is_copied_back(self):
-        names = ("plain", "outputs", "compacted", "transactional")
-        return all(described(self.source, f"{self.topic}.{name}").mode == metadata_pb2.TOPIC_MODE_COPY for name in names)
+        return all(described(self.source, f"{self.topic}.{name}").mode == metadata_pb2.TOPIC_MODE_COPY for name in TOPICS)
 
 
 if __name__ == "__main__":

@@ -193,7 +193,8 @@ class FailoverTest(TwoSites):
         self.create(b"a")
         self.forward("run --until-end")
         copy = described(self.sink, self.topic)
-        request = admin_pb2.SetTopicModeRequest(topic=copy.topic, mode=metadata_pb2.TOPIC_MODE_READ_ONLY, expected_version=copy.mode_version)
+        mode = metadata_pb2.TOPIC_MODE_READ_ONLY
+        request = admin_pb2.SetTopicModeRequest(topic=copy.topic, mode=mode, expected_version=copy.mode_version)
         self.sink.admin.SetTopicMode(request, timeout=TIMEOUT_S)
         self.write(self.source, b"b")
         self.assertIn("promoting", self.at_west_alone("status", status=9).stdout)
