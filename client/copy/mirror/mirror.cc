@@ -69,6 +69,10 @@ const MirrorState& Mirror::Round() {
   }
 
   const Error link_error = FollowTopics();
+  if (const Error interrupted = link_.host.pause({}); !interrupted.ok()) {
+    state_.error = interrupted;
+    return state_;
+  }
   if (state_.connected || !IsMisconfiguration(link_error)) LogChange("listing topics", std::string(link_error.message()), &link_problem_);
   note(link_error);
   if (link_error.ok()) {
