@@ -4,7 +4,7 @@ import re
 
 import confluent_kafka
 
-from flotilla.v1 import group_pb2
+from flotilla.v1 import group_pb2, group_pb2_grpc
 from gateway_scene import SecuredGatewayScene, produce
 from nodes import PATIENCE_S, Cluster
 from scene import main
@@ -20,7 +20,7 @@ class MirrorSourceTest(SecuredGatewayScene):
         cls.sink = cls.enterClassContext(Cluster(1))  # before the environment asks for TLS
         super().setUpClass()
         (cls.folder / "password").write_text(PASSWORD)
-        for command in (f"user create mirror --password-file {cls.folder}/password", "acl grant mirror read,describe topic:*",
+        for command in (f"user create mirror --new-password-file {cls.folder}/password", "acl grant mirror read,describe topic:*",
                         "acl grant mirror describe group:*"):
             said(run_cli("-b", cls.cluster.addresses(), *command.split(), environment=cls.secured.by_certificate("root")))
 
@@ -49,7 +49,8 @@ class MirrorSourceTest(SecuredGatewayScene):
         self.assertEqual(len(copy.read(self.topic)[0]), 2)
         self.assertEqual(copy.read(self.topic), self.client.read(self.topic))
         self.assertEqual(copy.place(self.topic), self.client.place(self.topic))
-        offsets = copy.groups.GetOffsets(group_pb2.GetOffsetsRequest(group=self.topic), timeout=PATIENCE_S).offsets
+        groups = group_pb2_grpc.GroupServiceStub(copy.channel)
+        offsets = groups.GetOffsets(group_pb2.GetOffsetsRequest(group=self.topic), timeout=PATIENCE_S).offsets
         self.assertEqual([offset.offset for offset in offsets], [1])
 
     def test_a_wrong_password_is_named_and_not_shown(self):

@@ -8,8 +8,8 @@ from engine_scene import ENGINE_TIMEOUT_S, JVM_OPTIONS, EngineProcess, free_addr
 
 # For a MirrorMaker between clusters of one broker.
 MIRRORMAKER_ONE_REPLICA = "".join(
-    f"{topic}replication.factor=1\n"
-    for topic in ("", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic.", "config.storage.", "offset.storage.", "status.storage."))
+    f"{topic}replication.factor=1\n" for topic in
+    ("", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic.", "config.storage.", "offset.storage.", "status.storage."))
 
 
 class KafkaBroker:

@@ -136,7 +136,8 @@ class MirrorFromKafkaTest(EngineScene):
         mirror.stop()
         self.assert_equal_copies("orders", 3)
         self.assert_equal_copies("orders.late", 2)
-        topics = {topic.topic.name: topic for topic in self.client.admin.ListTopics(admin_pb2.ListTopicsRequest(), timeout=PATIENCE_S).topics}
+        listed = self.client.admin.ListTopics(admin_pb2.ListTopicsRequest(), timeout=PATIENCE_S)
+        topics = {topic.topic.name: topic for topic in listed.topics}
         self.assertNotIn("other", topics)
         wanted = {"retention_ms": "86400000", "kafka.segment.bytes": "52428800", "key_placement": "free", "transactions": "true"}
         self.assertEqual({name: topics["orders"].config[name] for name in wanted}, wanted)
@@ -194,10 +195,12 @@ class MirrorFromKafkaTest(EngineScene):
         self.delete_records("trimmed", before=6)
         self.assertIn("offsets 3 to 5 were trimmed", self.mirror("run", "--topics", "trimmed", "--until-end").stderr)
         self.assertEqual(self.holes("trimmed"), [("COPY_HOLE_KIND_TRIMMED", 3, 6)])
-        self.assertEqual([(record[0], record[2]) for record in read_committed(self.gateway.address, "trimmed")], [(1, b"b"), (2, b"c"), (6, b"g")])
+        self.assertEqual([(record[0], record[2]) for record in read_committed(self.gateway.address, "trimmed")],
+                         [(1, b"b"), (2, b"c"), (6, b"g")])
 
     def delete_records(self, topic, before):
-        (self.work / "delete.json").write_text(json.dumps({"version": 1, "partitions": [{"topic": topic, "partition": 0, "offset": before}]}))
+        partitions = [{"topic": topic, "partition": 0, "offset": before}]
+        (self.work / "delete.json").write_text(json.dumps({"version": 1, "partitions": partitions}))
         said(self.shell('java -cp "$KAFKA_HOME/libs/*" org.apache.kafka.tools.DeleteRecordsCommand '
                         f"--bootstrap-server {self.kafka.address} --offset-json-file delete.json"))
 
@@ -216,7 +219,8 @@ class MirrorFromKafkaTest(EngineScene):
         self.assertEqual(self.client.values("again"), [b"a", b"b", b"c"])
 
     def start_mirror(self, topic):
-        return self.in_background(f"flotilla mirror run --from kafka://{self.kafka.address} --to {self.cluster.addresses()} --topics {topic}")
+        clusters = f"--from kafka://{self.kafka.address} --to {self.cluster.addresses()}"
+        return self.in_background(f"flotilla mirror run {clusters} --topics {topic}")
 
     def test_the_copy_is_equal_after_kafka_a_node_and_the_mirror_were_killed(self):
         self.kafka.create_topic("faults", 3)
@@ -248,7 +252,8 @@ class MirrorFromKafkaTest(EngineScene):
         with socket.socket() as not_listening:
             not_listening.bind(("127.0.0.1", 0))
             address = f"127.0.0.1:{not_listening.getsockname()[1]}"
-            done = run_cli("mirror", "run", "--from", f"kafka://{address}", "--to", self.cluster.addresses(), "--until-end", "--timeout", "2s")
+            done = run_cli("mirror", "run", "--from", f"kafka://{address}", "--to", self.cluster.addresses(), "--until-end",
+                           "--timeout", "2s")
         self.assertNotEqual(done.returncode, 0)
         self.assertRegex(done.stderr, f"{address}.*Connection refused")
 

@@ -18,7 +18,7 @@ TEST(Chunks, ASliceKeepsTheCodecAndTheAppendTime) {
   const std::string b(500, 'b');
   for (const client::Codec codec : {client::Codec::kNone, client::Codec::kLz4, client::Codec::kZstd}) {
     const Batch slice = *SliceBatch(BatchOfValues(10, {"a", b, "", "d"}, codec), 11, 13);
-    EXPECT_THAT(OffsetsAndValues({slice}), testing::ElementsAre("11=" + b, "12="));
+    EXPECT_THAT(OffsetsAndValues({slice}), ::testing::ElementsAre("11=" + b, "12="));
     EXPECT_EQ(slice.record_count, 2);
     EXPECT_EQ(slice.codec, codec);
     EXPECT_EQ(slice.append_timestamp_ms, 1010);
@@ -43,8 +43,8 @@ TEST(Chunks, AChunkIsCutAtBothEnds) {
       .first_offset = 0,
       .end_offset = 30,
       .batches = {BatchOfValues(0, {"a"}), BatchOfValues(1, {"b", "c"}), BatchOfValues(9, {"d", "e"}), BatchOfValues(20, {"f"})}};
-  EXPECT_THAT(OffsetsAndValues(SliceChunk(chunk, 2, 10)->batches), testing::ElementsAre("2=c", "9=d"));
-  EXPECT_THAT(SliceChunk(chunk, 3, 9)->batches, testing::IsEmpty());
+  EXPECT_THAT(OffsetsAndValues(SliceChunk(chunk, 2, 10)->batches), ::testing::ElementsAre("2=c", "9=d"));
+  EXPECT_THAT(SliceChunk(chunk, 3, 9)->batches, ::testing::IsEmpty());
 }
 
 }  // namespace

@@ -44,7 +44,7 @@ std::vector<std::string> CopyItemsOf(const Chunk& chunk) {
 TEST(CopyRequests, EachItemExpectsTheEndOfThePreviousOne) {
   const Chunk chunk{
       .first_offset = 5, .end_offset = 20, .batches = {BatchOfValues(7, {"a", std::string(5000, 'b')}), BatchOfValues(9, {"c"})}};
-  EXPECT_THAT(CopyItemsOf(chunk), testing::ElementsAre("5 7 +2", "9 9 +1", "10 20"));
+  EXPECT_THAT(CopyItemsOf(chunk), ::testing::ElementsAre("5 7 +2", "9 9 +1", "10 20"));
 }
 
 TEST(CopyRequests, ABatchKeepsItsBytesAndItsTime) {
@@ -64,7 +64,7 @@ TEST(CopyRequests, ABatchKeepsItsBytesAndItsTime) {
 
 TEST(CopyRequests, AWideGapTakesSeveralItems) {
   EXPECT_THAT(CopyItemsOf({.end_offset = 5'000'000'001, .batches = {BatchOfValues(5'000'000'000, {"a"})}}),
-              testing::ElementsAre("0 2147483647", "2147483647 4294967294", "4294967294 5000000000 +1"));
+              ::testing::ElementsAre("0 2147483647", "2147483647 4294967294", "4294967294 5000000000 +1"));
 }
 
 TEST(CopyRequests, ARequestHasAtMostAThousandItems) {
@@ -78,7 +78,7 @@ TEST(CopyRequests, ARequestHasAtMostAThousandItems) {
 
 TEST(CopyRequests, ALargeBatchIsSplitAndALargeRecordCompressed) {
   const Chunk chunk{.end_offset = 2, .batches = {BatchOfValues(0, {"a", std::string(9 * limits::kMiB, 'b')})}};
-  EXPECT_THAT(CopyItemsOf(chunk), testing::ElementsAre("0 0 +1", "1 1 +1"));
+  EXPECT_THAT(CopyItemsOf(chunk), ::testing::ElementsAre("0 0 +1", "1 1 +1"));
 }
 
 TEST(CopyRequests, ARecordThatFitsNoRequestIsNamed) {
@@ -87,7 +87,7 @@ TEST(CopyRequests, ARecordThatFitsNoRequestIsNamed) {
   for (uint64_t& word : noise) word = random.Next();
   const std::string value(reinterpret_cast<const char*>(noise.data()), noise.size() * sizeof(uint64_t));
   const Error error = EncodeForOrders({.end_offset = 8, .batches = {BatchOfValues(7, {value})}}).error();
-  EXPECT_THAT(error.ToString(), testing::StartsWith("RECORD_TOO_LARGE: the record at offset 7"));
+  EXPECT_THAT(error.ToString(), ::testing::StartsWith("RECORD_TOO_LARGE: the record at offset 7"));
 }
 
 }  // namespace

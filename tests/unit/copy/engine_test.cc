@@ -108,7 +108,7 @@ class EngineLogWriter final : public Writer {
   std::vector<WriteEvent> events_;
 };
 
-class CopyEngineTest : public testing::Test {
+class CopyEngineTest : public ::testing::Test {
  protected:
   using Fault = EngineLogWriter::Fault;
 
@@ -141,7 +141,7 @@ class CopyEngineTest : public testing::Test {
 TEST_F(CopyEngineTest, CopiesRecordsAndGapsAndFollowsTheSource) {
   const JobId job = Start({});
   const JobProgress progress = Steps(job);
-  EXPECT_THAT(Copied(), testing::ElementsAre("0=a", "1=b", "2=c", "7=d", "8=e"));
+  EXPECT_THAT(Copied(), ::testing::ElementsAre("0=a", "1=b", "2=c", "7=d", "8=e"));
   EXPECT_EQ(progress.state, JobState::kRunning);
   EXPECT_EQ(progress.end_offset, 12);
   EXPECT_EQ(progress.source_end_offset, 12);
@@ -154,7 +154,7 @@ TEST_F(CopyEngineTest, CopiesRecordsAndGapsAndFollowsTheSource) {
 TEST_F(CopyEngineTest, StartsAtTheSinksEndAndStopsInsideABatch) {
   sink_.end = 2;
   EXPECT_EQ(Steps(Start({.from = {}, .to = {}, .stop_offset = 8})).state, JobState::kDone);
-  EXPECT_THAT(Copied(), testing::ElementsAre("2=c", "7=d"));
+  EXPECT_THAT(Copied(), ::testing::ElementsAre("2=c", "7=d"));
   EXPECT_EQ(sink_.end, 8);
   EXPECT_TRUE(reader_.offsets.empty());
   EXPECT_EQ(writer_.open_cursors, 0);
@@ -168,7 +168,7 @@ TEST_F(CopyEngineTest, AHoleStopsTheJobUntilItIsSkipped) {
   EXPECT_EQ(stopped.hole.time_ms(), 77);
   EXPECT_EQ(sink_.end, 0);
   Steps(Start({.from = {}, .to = {}, .skip_to_offset = 8}));
-  EXPECT_THAT(Copied(), testing::ElementsAre("8=e"));
+  EXPECT_THAT(Copied(), ::testing::ElementsAre("8=e"));
 }
 
 TEST_F(CopyEngineTest, ASkipEndsAtTheStopOffset) {
@@ -193,7 +193,7 @@ TEST_F(CopyEngineTest, RecordsThatAnotherCopierHasCopiedAreNoHole) {
   Steps(job, 1);
   source_.start = sink_.end = 8;
   EXPECT_EQ(Steps(job).state, JobState::kRunning);
-  EXPECT_THAT(Copied(), testing::ElementsAre("8=e"));
+  EXPECT_THAT(Copied(), ::testing::ElementsAre("8=e"));
 }
 
 TEST_F(CopyEngineTest, AppendTimesDoNotFallAfterALostResponse) {
@@ -241,7 +241,7 @@ TEST_F(CopyEngineTest, TheRateIsLimitedAlsoAfterAnIdleTime) {
   source_ = {};
   Steps(job, 1000);
   FillSource(100, 1000);
-  EXPECT_THAT(Steps(job, 300).bytes, testing::AllOf(testing::Ge(29'000U), testing::Le(33'000U)));
+  EXPECT_THAT(Steps(job, 300).bytes, ::testing::AllOf(::testing::Ge(29'000U), ::testing::Le(33'000U)));
 }
 
 TEST_F(CopyEngineTest, TwoCopiersWithLostAppendsMakeAnEqualCopy) {

@@ -23,7 +23,7 @@ TEST(KafkaRecords, AppendTimesNeitherFallNorLieAhead) {
                               {.offset = 4, .timestamp_ms = 200},
                               {.offset = 6, .timestamp_ms = 300},
                               {.offset = 8, .timestamp_ms = 5000}}),
-              testing::ElementsAre("1+1@100", "3+2@500", "6+1@500", "8+1@900"));
+              ::testing::ElementsAre("1+1@100", "3+2@500", "6+1@500", "8+1@900"));
 }
 
 TEST(KafkaRecords, LogAppendTimesAreKept) {
@@ -31,13 +31,13 @@ TEST(KafkaRecords, LogAppendTimesAreKept) {
                               {.offset = 1, .timestamp_ms = 200, .log_append_time = true},
                               {.offset = 2, .timestamp_ms = 300, .log_append_time = true},
                               {.offset = 3, .timestamp_ms = 250, .log_append_time = true}}),
-              testing::ElementsAre("0+2@200!", "2+1@300!", "3+1@300"));
+              ::testing::ElementsAre("0+2@200!", "2+1@300!", "3+1@300"));
 }
 
 TEST(KafkaRecords, ALongRunIsSeveralBatches) {
   const std::string value(100'000, 'v');
   EXPECT_THAT(KafkaBatchesOf({{.offset = 0, .value = value}, {.offset = 1, .value = value}, {.offset = 2, .value = value}}),
-              testing::ElementsAre("0+2@900", "2+1@900"));
+              ::testing::ElementsAre("0+2@900", "2+1@900"));
 }
 
 TEST(KafkaRecords, NullDiffersFromEmpty) {
@@ -72,7 +72,7 @@ TEST(KafkaSettings, RetentionDoesNotApplyToACompactedTopic) {
 
 TEST(KafkaProperties, AValueMayHoldAnyCharacter) {
   EXPECT_THAT(*ParseKafkaProperties("# comment\r\n\n sasl.password = a=b #c\r\n"),
-              testing::ElementsAre(testing::Pair("sasl.password", "a=b #c")));
+              ::testing::ElementsAre(::testing::Pair("sasl.password", "a=b #c")));
 }
 
 TEST(KafkaProperties, AnErrorNamesTheLineAndNoValue) {
@@ -87,7 +87,7 @@ TEST(KafkaProperties, RejectedPropertiesAreNamedWithoutTheirValues) {
     // No call is made, so nothing connects.
     const Error error = NewKafkaSource({.bootstrap_servers = "unused", .properties = {{name, "secret"}}}, clock).error();
     EXPECT_EQ(error.reason(), "INVALID_ARGUMENT");
-    EXPECT_THAT(error.ToString(), testing::AllOf(testing::HasSubstr(name), testing::Not(testing::HasSubstr("secret"))));
+    EXPECT_THAT(error.ToString(), ::testing::AllOf(::testing::HasSubstr(name), ::testing::Not(::testing::HasSubstr("secret"))));
   }
 }
 

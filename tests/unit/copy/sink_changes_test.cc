@@ -15,14 +15,14 @@ SettingsUpdate UpdateBetween(const std::map<std::string, std::string>& own, cons
 TEST(SinkChanges, OnlyDifferingSettingsAreSet) {
   const SettingsUpdate update = UpdateBetween({{"cleanup", "delete"}, {"retention_ms", "5000"}, {"kafka.segment.ms", "1"}},
                                               {{"cleanup", "delete"}, {"retention_ms", "-1"}, {"retention_bytes", "-1"}});
-  EXPECT_THAT(update.set, testing::ElementsAre(testing::Pair("retention_bytes", "-1"), testing::Pair("retention_ms", "-1")));
-  EXPECT_THAT(update.unset, testing::ElementsAre("kafka.segment.ms"));
+  EXPECT_THAT(update.set, ::testing::ElementsAre(::testing::Pair("retention_bytes", "-1"), ::testing::Pair("retention_ms", "-1")));
+  EXPECT_THAT(update.unset, ::testing::ElementsAre("kafka.segment.ms"));
 }
 
 TEST(SinkChanges, ChangesThatAClusterRefusesAreLeftOut) {
   const std::map<std::string, std::string> own = {{"cleanup", "compact"}, {"key_placement", "free"}, {"transactions", "true"}};
-  EXPECT_THAT(UpdateBetween(own, {{"cleanup", "compact"}, {"key_placement", "hash"}, {"transactions", "false"}}).set, testing::IsEmpty());
-  EXPECT_THAT(UpdateBetween(own, {{"cleanup", "delete"}, {"key_placement", "hash"}}).set, testing::SizeIs(2));
+  EXPECT_THAT(UpdateBetween(own, {{"cleanup", "compact"}, {"key_placement", "hash"}, {"transactions", "false"}}).set, ::testing::IsEmpty());
+  EXPECT_THAT(UpdateBetween(own, {{"cleanup", "delete"}, {"key_placement", "hash"}}).set, ::testing::SizeIs(2));
 }
 
 TEST(SinkChanges, AnImportHasRolesFirstAndDeletionsLast) {
@@ -36,7 +36,7 @@ TEST(SinkChanges, AnImportHasRolesFirstAndDeletionsLast) {
   ASSERT_EQ(parts.size(), 2U);
   EXPECT_EQ(parts[0].subjects(0).subject(), "role:readers");
   EXPECT_EQ(parts[1].subjects(0).subject(), "user99");
-  EXPECT_THAT(parts[1].deleted_subjects(), testing::ElementsAre("gone"));
+  EXPECT_THAT(parts[1].deleted_subjects(), ::testing::ElementsAre("gone"));
   EXPECT_EQ(parts[1].origin_cluster_id(), "east");
   EXPECT_TRUE(parts[1].keep_existing());
 }
@@ -44,7 +44,7 @@ TEST(SinkChanges, AnImportHasRolesFirstAndDeletionsLast) {
 TEST(SinkChanges, AnImportIsSplitBelowOneMebibyte) {
   v1::ImportAccessRequest request;
   for (int i = 0; i < 5; ++i) request.add_subjects()->add_roles(std::string(size_t{250} << 10, 'r'));
-  EXPECT_THAT(SplitAccessImport(request), testing::SizeIs(2));
+  EXPECT_THAT(SplitAccessImport(request), ::testing::SizeIs(2));
 }
 
 }  // namespace
