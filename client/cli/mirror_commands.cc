@@ -28,7 +28,7 @@ namespace flotilla::cli {
 namespace {
 
 constexpr std::string_view kMirrorKafkaScheme = "kafka://";
-constexpr uint16_t kMirrorMetricsPort = 9654;
+constexpr uint16_t kMirrorMetricsPort = 9655;
 // Longer rounds would make `mirror status` report a healthy mirror as stale.
 constexpr Duration kMirrorIntervalMax = std::chrono::seconds(30);
 constexpr Duration kMirrorInterruptCheck = std::chrono::milliseconds(20);

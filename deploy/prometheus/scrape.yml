@@ -15,4 +15,4 @@ scrape_configs:
   - job_name: flotilla-mirror
     scrape_interval: 15s
     static_configs:
-      - targets: ["mirror1:9654"]
+      - targets: ["mirror1:9655"]

@@ -26,7 +26,7 @@ class MirrorManualTest(MirrorScene):
         replacements = {
             "east1.example.org:9650": self.east.addresses(),
             "west1.example.org:9650": self.west.addresses(),
-            "0.0.0.0:9654": "127.0.0.1:0",
+            "0.0.0.0:9655": "127.0.0.1:0",
             "/etc/flotilla": str(self.folder),
             "/srv": str(self.folder),
         }
