@@ -5,13 +5,6 @@ find_package(nlohmann_json REQUIRED)
 # CLI11's header takes 9 s to compile. Only these sources include it, and they are always compiled as one unit.
 set_source_files_properties(command_line.cc completion_command.cc option_rules.cc program.cc usage_errors.cc PROPERTIES UNITY_GROUP cli11)
 
-# Records, times and lines as text. The gateway's HTTP routes link it too, so it uses nothing else of the CLI.
-flotilla_library(
-  flotilla_cli_text
-  SOURCES record_text.cc text.cc text_input.cc
-  PUBLIC flotilla_client
-  PRIVATE nlohmann_json::nlohmann_json)
-
 flotilla_library(
   flotilla_cli_program
   SOURCES acl_commands.cc
@@ -83,7 +76,7 @@ flotilla_library(
           version_command.cc
           watch.cc
   HEADERS messages
-  PUBLIC flotilla_cli_text flotilla_client flotilla_messages
+  PUBLIC flotilla_text flotilla_client flotilla_messages
   PRIVATE flotilla_config_syntax flotilla_copy flotilla_http flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
 if(NOT FLOTILLA_UNITY)
   flotilla_unite(flotilla_cli_program)

@@ -10,7 +10,7 @@
 #include "client/cli/prefix_matches.h"
 #include "client/cli/security_calls.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

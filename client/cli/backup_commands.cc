@@ -9,10 +9,10 @@
 #include "client/cli/commands.h"
 #include "client/cli/copy_options.h"
 #include "client/cli/exit_codes.h"
-#include "client/cli/text.h"
 #include "client/copy/backup/create.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/clusters.h"
+#include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {

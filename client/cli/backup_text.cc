@@ -5,8 +5,8 @@
 #include <ostream>
 
 #include "client/cli/table.h"
-#include "client/cli/text.h"
 #include "client/copy/holes.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

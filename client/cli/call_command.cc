@@ -10,7 +10,7 @@
 #include "client/cli/files.h"
 #include "client/cli/reflection.h"
 #include "client/cli/session.h"
-#include "client/cli/text_input.h"
+#include "client/text/text_input.h"
 
 namespace flotilla::cli {
 namespace {

@@ -8,7 +8,7 @@
 #include "client/cli/security_calls.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "client/cli/watch.h"
 #include "flotilla/v1/cluster.pb.h"
 

@@ -5,7 +5,7 @@
 #include "client/cli/retention_preview.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -7,10 +7,10 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_consume.h"
 #include "client/cli/health_hints.h"
-#include "client/cli/record_text.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
 #include "client/cpp/consumer.h"
+#include "client/text/record_text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

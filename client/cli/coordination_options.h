@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "client/cli/command_line.h"
-#include "client/cli/text.h"
 #include "client/cpp/coordination.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 

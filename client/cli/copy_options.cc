@@ -4,7 +4,7 @@
 #include <chrono>
 
 #include "client/cli/profiles.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

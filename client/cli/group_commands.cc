@@ -13,8 +13,8 @@
 #include "client/cli/security_calls.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
 #include "client/cli/transaction_text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 

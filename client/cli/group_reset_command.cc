@@ -7,7 +7,7 @@
 #include "client/cli/group_text.h"
 #include "client/cli/health_hints.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -8,11 +8,11 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_text.h"
 #include "client/cli/health_hints.h"
-#include "client/cli/record_text.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
 #include "client/cpp/consumer.h"
 #include "client/cpp/producer.h"
+#include "client/text/record_text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/records.pb.h"
 
 namespace flotilla::cli {

@@ -20,7 +20,7 @@
 #include <thread>
 #include <utility>
 
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -4,9 +4,9 @@
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
-#include "client/cli/record_text.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
+#include "client/text/record_text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/consume.pb.h"
 
 namespace flotilla::cli {

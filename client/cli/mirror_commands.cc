@@ -17,10 +17,10 @@
 #include "client/cli/mirror_metrics.h"
 #include "client/cli/mirror_text.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
 #include "client/copy/clusters.h"
 #include "client/copy/mirror/resolve.h"
 #include "client/copy/mirror/status.h"
+#include "client/text/text.h"
 #include "server/http/http_server.h"
 #include "storage/service/address.h"
 

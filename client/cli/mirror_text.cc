@@ -6,8 +6,8 @@
 #include <string>
 
 #include "client/cli/table.h"
-#include "client/cli/text.h"
 #include "client/copy/holes.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

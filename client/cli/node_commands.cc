@@ -8,8 +8,8 @@
 #include "client/cli/pages.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
 #include "client/cli/watch.h"
+#include "client/text/text.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::cli {

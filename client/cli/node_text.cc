@@ -2,7 +2,7 @@
 
 #include "client/cli/admin_text.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -15,9 +15,9 @@
 #include "client/cli/histogram.h"
 #include "client/cli/perf_report.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
 #include "client/cpp/consumer.h"
 #include "client/cpp/group_consumer.h"
+#include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {

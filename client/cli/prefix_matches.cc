@@ -4,7 +4,7 @@
 #include <set>
 
 #include "client/cli/security_calls.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/coordination.pb.h"

@@ -13,10 +13,10 @@
 #include "client/cli/files.h"
 #include "client/cli/health_hints.h"
 #include "client/cli/produce_outcome.h"
-#include "client/cli/record_text.h"
+#include "client/text/record_text.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
-#include "client/cli/text_input.h"
+#include "client/text/text.h"
+#include "client/text/text_input.h"
 #include "client/cli/usage_errors.h"
 #include "client/cpp/producer.h"
 

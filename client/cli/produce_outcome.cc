@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "client/cli/text_input.h"
 #include "client/cpp/coordination.h"
+#include "client/text/text_input.h"
 
 namespace flotilla::cli {
 namespace {

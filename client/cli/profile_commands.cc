@@ -8,7 +8,7 @@
 #include "client/cli/files.h"
 #include "client/cli/profiles.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "storage/tls/issue.h"
 
 namespace flotilla::cli {

@@ -13,8 +13,8 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/option_rules.h"
 #include "client/cli/profiles.h"
-#include "client/cli/text.h"
 #include "client/cli/usage_errors.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "client/cli/pages.h"
 #include "client/cli/security_calls.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/consume.pb.h"
 
 namespace flotilla::cli {

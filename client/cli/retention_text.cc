@@ -5,7 +5,7 @@
 #include <charconv>
 #include <optional>
 
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

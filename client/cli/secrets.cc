@@ -9,7 +9,7 @@
 #include <ostream>
 
 #include "client/cli/files.h"
-#include "client/cli/text_input.h"
+#include "client/text/text_input.h"
 
 namespace flotilla::cli {
 namespace {

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "client/cli/exit_codes.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "client/cli/text_input.h"
 #include "client/cpp/client.h"
 #include "client/cpp/error.h"
+#include "client/text/text_input.h"
 
 namespace google::protobuf {
 class Message;

@@ -13,9 +13,9 @@
 #include "client/cli/security_calls.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
 #include "client/cli/topic_mode_command.h"
 #include "client/cli/transaction_text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {

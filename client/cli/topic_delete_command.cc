@@ -6,7 +6,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/pages.h"
 #include "client/cli/session.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {

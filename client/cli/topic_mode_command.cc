@@ -6,8 +6,8 @@
 
 #include "client/cli/admin_text.h"
 #include "client/cli/exit_codes.h"
-#include "client/cli/text.h"
 #include "client/copy/clusters.h"
+#include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {

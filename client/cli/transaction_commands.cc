@@ -13,7 +13,7 @@
 #include "client/cli/pages.h"
 #include "client/cli/session.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::cli {

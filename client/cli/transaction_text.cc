@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "client/cli/group_text.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 

@@ -8,7 +8,7 @@
 #include "client/cli/secrets.h"
 #include "client/cli/security_calls.h"
 #include "client/cli/table.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

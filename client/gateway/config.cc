@@ -7,9 +7,9 @@
 #include <system_error>
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/gateway/config_schema.h"
 #include "client/gateway/net/logging.h"
+#include "client/text/text.h"
 #include "storage/service/text_form.h"
 #include "storage/service/values.h"
 #include "storage/service/yaml_document.h"

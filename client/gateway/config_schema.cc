@@ -4,9 +4,9 @@
 #include <limits>
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/cpp/client.h"
 #include "client/gateway/http/origin.h"
+#include "client/text/text.h"
 #include "storage/service/values.h"
 
 namespace flotilla::gateway {

@@ -3,8 +3,8 @@
 #include <sstream>
 #include <string>
 
-#include "client/cli/record_text.h"
 #include "client/cpp/record_cursor.h"
+#include "client/text/record_text.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;

@@ -4,7 +4,7 @@ flotilla_library(
   flotilla_gateway_http_base
   SOURCES backend.cc errors.cc message.cc
   HEADERS messages
-  PUBLIC flotilla_gateway_cluster flotilla_cli_text)
+  PUBLIC flotilla_gateway_cluster flotilla_text)
 
 # The plain routes.
 flotilla_library(

@@ -4,9 +4,9 @@
 #include <optional>
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/cpp/utf8.h"
 #include "client/gateway/http/errors.h"
+#include "client/text/text.h"
 #include "flotilla/v1/security.pb.h"
 #include "storage/base/base64.h"
 #include "storage/tls/digests.h"

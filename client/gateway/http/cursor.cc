@@ -1,8 +1,8 @@
 #include "client/gateway/http/cursor.h"
 
-#include "client/cli/text.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/record_parameters.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 

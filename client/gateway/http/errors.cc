@@ -4,8 +4,8 @@
 #include <chrono>
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/cpp/utf8.h"
+#include "client/text/text.h"
 #include "flotilla/v1/errors.pb.h"
 #include "storage/base/base64.h"
 #include "storage/service/values.h"

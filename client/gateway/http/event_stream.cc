@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/cli/record_text.h"
 #include "client/cpp/client.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/read_ranges.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_support.h"
+#include "client/text/record_text.h"
 
 namespace flotilla::gateway::web {
 namespace {

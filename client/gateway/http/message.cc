@@ -4,9 +4,9 @@
 #include <charconv>
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/cpp/utf8.h"
 #include "client/gateway/http/errors.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 namespace {

@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "client/cli/text.h"
 #include "client/gateway/http/api_methods.h"
 #include "client/gateway/http/record_routes.h"
+#include "client/text/text.h"
 #include "flotilla/v1/security.pb.h"
 
 namespace flotilla::gateway::web {

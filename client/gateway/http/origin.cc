@@ -6,7 +6,7 @@
 #include <array>
 #include <vector>
 
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 namespace {

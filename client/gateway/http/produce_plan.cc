@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/cpp/record_size.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
 #include "client/gateway/http/record_support.h"
+#include "client/text/text.h"
 #include "flotilla/v1/records.pb.h"
 #include "proto/partitioner.h"
 

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "client/cli/record_text.h"
 #include "client/gateway/cluster/metadata_cache.h"
 #include "client/gateway/http/message.h"
+#include "client/text/record_text.h"
 
 namespace flotilla::gateway::web {
 

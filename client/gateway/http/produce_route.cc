@@ -4,13 +4,13 @@
 #include <istream>
 #include <utility>
 
-#include "client/cli/text.h"
-#include "client/cli/text_input.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/produce_plan.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
 #include "client/gateway/http/record_support.h"
+#include "client/text/text.h"
+#include "client/text/text_input.h"
 
 namespace flotilla::gateway::web {
 namespace {

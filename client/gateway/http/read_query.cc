@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstring>
 
-#include "client/cli/text.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 namespace {

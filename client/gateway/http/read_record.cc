@@ -2,12 +2,12 @@
 
 #include <utility>
 
-#include "client/cli/record_text.h"
-#include "client/cli/text.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
 #include "client/gateway/http/record_support.h"
+#include "client/text/record_text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/consume.pb.h"
 
 namespace flotilla::gateway::web {

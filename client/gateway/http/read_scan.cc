@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/cli/record_text.h"
 #include "client/gateway/http/record_support.h"
+#include "client/text/record_text.h"
 
 namespace flotilla::gateway::web {
 namespace {

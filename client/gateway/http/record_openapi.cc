@@ -2,9 +2,9 @@
 #include <initializer_list>
 #include <string>
 
-#include "client/cli/text.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_routes.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 namespace {

@@ -4,9 +4,9 @@
 #include <charconv>
 #include <set>
 
-#include "client/cli/text.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/record_limits.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 

@@ -1,11 +1,11 @@
 #include "client/gateway/http/record_routes.h"
 
-#include "client/cli/text.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/event_stream.h"
 #include "client/gateway/http/produce_route.h"
 #include "client/gateway/http/read_page.h"
 #include "client/gateway/http/read_record.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 namespace {

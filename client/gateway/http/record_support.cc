@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/gateway/http/errors.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 

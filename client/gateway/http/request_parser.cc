@@ -6,8 +6,8 @@
 #include <string_view>
 #include <utility>
 
-#include "client/cli/text.h"
 #include "client/gateway/http/errors.h"
+#include "client/text/text.h"
 #include "storage/service/values.h"
 
 namespace flotilla::gateway::web {

@@ -11,13 +11,13 @@
 #include <utility>
 #include <vector>
 
-#include "client/cli/text.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/origin.h"
 #include "client/gateway/http/record_routes.h"
 #include "client/gateway/http/session_routes.h"
 #include "client/gateway/http/static_routes.h"
 #include "client/gateway/http/unary_route.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 namespace {

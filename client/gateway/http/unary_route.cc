@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "client/cli/text.h"
 #include "client/cpp/wire_walk.h"
 #include "client/gateway/http/errors.h"
+#include "client/text/text.h"
 
 namespace flotilla::gateway::web {
 namespace {

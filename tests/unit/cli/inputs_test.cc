@@ -3,7 +3,7 @@
 #include <fstream>
 
 #include "client/cli/exit_codes.h"
-#include "client/cli/text_input.h"
+#include "client/text/text_input.h"
 #include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {

@@ -6,7 +6,7 @@
 #include "client/cli/admin_text.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/program.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 #include "tests/unit/client/fake_broker.h"

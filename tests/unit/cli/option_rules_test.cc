@@ -6,7 +6,7 @@
 
 #include "client/cli/exit_codes.h"
 #include "client/cli/retention_text.h"
-#include "client/cli/text.h"
+#include "client/text/text.h"
 #include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {

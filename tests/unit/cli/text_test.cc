@@ -1,13 +1,13 @@
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 #include <gtest/gtest.h>
 
 #include <sstream>
 
 #include "client/cli/histogram.h"
-#include "client/cli/record_text.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/table.h"
+#include "client/text/record_text.h"
 
 namespace flotilla::cli {
 namespace {

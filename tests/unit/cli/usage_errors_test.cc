@@ -1,7 +1,7 @@
 // Invalid command lines, and their error messages.
 #include "client/cli/exit_codes.h"
-#include "client/cli/text.h"
 #include "client/cpp/client.h"
+#include "client/text/text.h"
 #include "tests/unit/cli/cli_fixture.h"
 
 namespace flotilla::cli {

@@ -1,11 +1,11 @@
-#include "client/cli/record_text.h"
+#include "client/text/record_text.h"
 
 #include <algorithm>
 #include <limits>
 #include <nlohmann/json.hpp>
 #include <ostream>
 
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -1,10 +1,10 @@
-#include "client/cli/text_input.h"
+#include "client/text/text_input.h"
 
 #include <algorithm>
 #include <cstring>
 #include <utility>
 
-#include "client/cli/text.h"
+#include "client/text/text.h"
 
 namespace flotilla::cli {
 namespace {

@@ -1,0 +1,8 @@
+# The CLI's text formats: records, times, sizes and lines of input. The gateway's HTTP routes read and write the same formats.
+find_package(nlohmann_json REQUIRED)
+
+flotilla_library(
+  flotilla_text
+  SOURCES record_text.cc text.cc text_input.cc
+  PUBLIC flotilla_client
+  PRIVATE nlohmann_json::nlohmann_json)
