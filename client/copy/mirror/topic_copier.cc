@@ -86,8 +86,8 @@ void TopicCopier::ReadProgress() {
     JobProgress progress = engine_.Progress(*job.id);
     copied_.records += progress.records - job.progress.records;
     copied_.bytes += progress.bytes - job.progress.bytes;
-    const int64_t end = std::max(ends_[i], progress.end_offset.value_or(0));
-    copied_.offsets += end - ends_[i];
+    const int64_t end = progress.end_offset.value_or(ends_[i]);  // it falls after an unsafe recovery of the sink
+    copied_.offsets += std::max<int64_t>(0, end - ends_[i]);
     ends_[i] = end;
     last_append_times_ms_[i] = std::max(last_append_times_ms_[i], progress.append_timestamp_ms);
     job.progress = std::move(progress);
@@ -142,7 +142,7 @@ Error TopicCopier::ReadSinkEnds() {
   const ByPartition ends = HighWatermarks(*offsets);
   ends_.resize(std::max(jobs_.size(), ends.size()));
   last_append_times_ms_.resize(jobs_.size());
-  for (size_t i = 0; i < ends_.size(); ++i) ends_[i] = std::max(ends_[i], ValueAt(ends, i));
+  for (size_t i = 0; i < ends_.size(); ++i) ends_[i] = ValueAt(ends, i);
   if (!has_started_jobs_) caught_up_.ends = ends_;
   return {};
 }
