@@ -151,6 +151,19 @@ class GapsTest(CopyScene):
         wait_until("the committed offset has passed the last gap", at_the_end)
         self.assertEqual(polled, [(2**32, b"b")])
 
+    def test_a_poll_skips_the_next_record_after_a_gap_and_no_later_one(self):
+        self.commit(3)
+
+        def polled(skip):
+            place = {"topic": self.topic, "partition": 0, "offset": skip}
+            request = group_pb2.PollRequest(group=self.topic, topics=[self.topic], member="m", skip=place, max_wait_ms=5000)
+            return [record.offset for record in self.groups.Poll(request, timeout=TIMEOUT_S).records]
+
+        self.assertEqual(polled(skip=2**32), [10, 2**32])
+        self.assertEqual(self.committed(), 3)
+        self.assertEqual(polled(skip=10), [2**32])
+        self.assertEqual(self.committed(), 11)
+
     def test_a_subscription_is_caught_up_after_the_last_gap(self):
         request = consume_pb2.SubscribeRequest(topics=[{"topic": {"name": self.topic}, "start": {"offset": 2**32 + 5}}])
         events = self.client.consume.Subscribe(request, timeout=TIMEOUT_S)

@@ -194,10 +194,11 @@ void Polls::Read(uint64_t id) {
     reads.resize(limits::kRequestItemsMax);
     poll.until = std::min(poll.until, member_.time.In(kAfterError));  // the next poll reads the other partitions
   }
-  // Suspected poison records alternate with other records, which changes the order in which the response is filled.
+  // Suspected poison records alternate with other records, which changes the order in which the response is filled. A skip needs the
+  // first record of its partition.
   const bool suspected_poison = std::any_of(poll.grant.partitions.begin(), poll.grant.partitions.end(),
                                             [](const HeldPartition& held) { return held.suspected_poison; });
-  if (!suspected_poison) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(poll.request));
+  if (!suspected_poison && !poll.request.has_skip()) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(poll.request));
   if (poll.narrow.empty()) return FetchAll(id);
   poll.narrow_until = member_.time.In(limits::kFetchGatherMax);
   Fetch(id, poll.narrow, Duration::zero());
@@ -261,6 +262,7 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
   if (group == nullptr) return End(id);
   backlogs_.Learn(*answer, RecordsWanted(poll.request));
   if (!poll.narrow.empty() && !Suffices(poll.narrow, *answer, RecordsWanted(poll.request))) return FetchAll(id);
+  if (SkipRecordAfterGap(&poll, group, *answer)) return FetchAll(id);
   bool records = false;
   bool failed = false;
   for (const FetchedPartition& fetched : answer->partitions) {
@@ -285,6 +287,27 @@ void Polls::SkipGap(const Poll& poll, groups::Group* group, const FetchedPartiti
   const auto at = group->partitions().find(id);
   if (at == group->partitions().end() || at->second.next != fetched.start_offset) return;  // it was reset meanwhile
   group->AdvanceTo(id, fetched.next_offset, coordinators_.CoordinatorOf(poll.coordinator).now());
+}
+
+// The group skips a record only at the committed offset. Only a fetch shows that a record at a later offset is the next one.
+bool Polls::SkipRecordAfterGap(Poll* poll, groups::Group* group, const FetchAnswer& answer) {
+  if (!poll->request.has_skip()) return false;
+  const v1::RecordPlace& skip = poll->request.skip();
+  const Offset offset{static_cast<uint64_t>(skip.offset())};
+  const auto fetched = std::find_if(answer.partitions.begin(), answer.partitions.end(), [&skip](const FetchedPartition& each) {
+    return each.partition == skip.partition() && each.topic.name() == skip.topic();
+  });
+  if (fetched == answer.partitions.end() || fetched->batches.empty()) return false;
+  const std::optional<Uuid> topic = Uuid::FromText(fetched->topic.topic_id());
+  if (!topic || fetched->batches.front().base_offset != offset || offset <= fetched->start_offset) return false;
+  const PartitionId id{.topic = *topic, .partition = static_cast<uint32_t>(fetched->partition)};
+  const auto at = group->partitions().find(id);
+  if (at == group->partitions().end() || at->second.next != fetched->start_offset) return false;  // it was reset meanwhile
+  group->AdvanceTo(id, offset + 1, coordinators_.CoordinatorOf(poll->coordinator).now());
+  for (PollRead& read : poll->reads) {
+    if (read.partition == id) read.next = offset + 1;
+  }
+  return true;
 }
 
 void Polls::FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched) {

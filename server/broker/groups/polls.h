@@ -70,6 +70,8 @@ class Polls final {
   // Handles a committed offset that is outside the log.
   void ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void SkipGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
+  // Applies the request's `skip` to a record that follows an offset gap. True: it did, so `answer` is outdated.
+  bool SkipRecordAfterGap(Poll* poll, groups::Group* group, const FetchAnswer& answer);
   // Compacted topics: records since when the group reads, and adds a notice if it may have missed tombstones.
   void FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void Compose(uint64_t id, FetchAnswer answer);
