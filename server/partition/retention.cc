@@ -41,6 +41,13 @@ int64_t AppendedBehind(const TimeIndexEntry& before, int64_t appended_ms, int64_
   return appended_ms < before.appended_ms && before.appended_ms <= now_ms ? before.appended_ms : appended_ms;
 }
 
+// The same rule among batches that were applied together, as in a copy or a replica that catches up. During a replay, the latest append
+// time is that of a batch that is not applied yet.
+int64_t NewestAppendMs(const PartitionMachine& machine, int64_t now_ms) {
+  const int64_t latest_ms = machine.producers().time_ms();
+  return machine.replaying() || latest_ms > now_ms ? machine.last_append_ms() : latest_ms;
+}
+
 // The entry at `index`. A gap has no append time, so the next batch is returned for it.
 std::optional<storage::Entry> ReadSampledEntry(const storage::LogReader& log, GroupId group, LogIndex index) {
   Result<std::vector<storage::Entry>> read = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
@@ -131,7 +138,7 @@ void Retention::Advance() {
   if (marks_.empty()) Hurry();  // the oldest record must be sampled
   const Clock& clock = context_.around.clock;
   // In a compacted partition, a snapshot moves the end past retained records that were never applied here as new records.
-  const int64_t newest_ms = machine.has_compaction_state() ? machine.compaction().time_ms() : machine.last_append_ms();
+  const int64_t newest_ms = machine.has_compaction_state() ? machine.compaction().time_ms() : NewestAppendMs(machine, clock.WallMillis());
   const int64_t appended_ms = AppendedBehind(marks_.end(), newest_ms, clock.WallMillis());
   marks_.Reach({machine.batches_end(), bytes_before_ + machine.applied_bytes(), appended_ms, clock.Now()}, spacing());
 }

@@ -191,6 +191,20 @@ void ExpectRetentionByAppendTime(PartitionCluster::Options options) {
 TEST(GapTest, RetentionUsesTheOriginalAppendTimesAndRemovesAGapWithTheNextBatch) { ExpectRetentionByAppendTime({}); }
 TEST(GapTest, SoDoesRetentionInACompactedTopic) { ExpectRetentionByAppendTime(keys_scene::Compacting()); }
 
+TEST(CopyAppendTest, AnEarlierAppendTimeDoesNotExpireTheBatchesThatWereAppliedWithIt) {
+  CopyScene scene(AsCopy({.config = {.retention_ms = 3'600'000}}));
+  scene.cluster.Kill(3);
+  scene.Copy(0, 0, SetOf(1));
+  scene.append_ms = kStartMillis - 7'200'000;
+  scene.Copy(1, 1, SetOf(1));
+  scene.cluster.Boot(3);
+  scene.cluster.Ticks(5 * kSecond);
+  scene.HandOverTo(3);
+  ASSERT_EQ(scene.leader(), 3U);
+  scene.cluster.Ticks(20 * kSecond);
+  EXPECT_EQ(scene.log_start(), 0U);
+}
+
 TEST(GapTest, CompactionPassesGapsWiderThanItsOffsetMap) {
   CopyScene scene(AsCopy(keys_scene::Compacting()));
   scene.Copy(0, 3, Keyed("a", "1"));
