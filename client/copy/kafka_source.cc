@@ -22,6 +22,11 @@ using KafkaMetadata = KafkaPointer<const rd_kafka_metadata_t, rd_kafka_metadata_
 // Topics in one DescribeConfigs request. Each has about 2 KiB of configs.
 constexpr size_t kKafkaDescribedTopicsMax = 500;
 
+// librdkafka does not report the flag. Other names that begin with "__" belong to applications, such as Debezium's heartbeats.
+bool IsInternalKafkaTopic(const std::string& name) {
+  return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state" || name == "__remote_log_metadata";
+}
+
 // One request of librdkafka's admin API.
 class KafkaAdminRequest {
  public:
@@ -87,7 +92,7 @@ class KafkaSource final : public Source {
     std::vector<SourceTopic> topics;
     for (const rd_kafka_metadata_topic_t& topic : std::span((*metadata)->topics, static_cast<size_t>((*metadata)->topic_cnt))) {
       const std::string name = topic.topic;
-      if (name.starts_with("__") || !MatchesAny(patterns, name) || topic.err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) continue;
+      if (IsInternalKafkaTopic(name) || !MatchesAny(patterns, name) || topic.err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) continue;
       if (topic.partition_cnt == 0)
         return kafka_->Explain(topic.err != 0 ? topic.err : RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE, "topic " + name);
       topics.push_back(

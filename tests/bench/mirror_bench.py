@@ -45,7 +45,7 @@ os.environ.setdefault("FLOTILLAD", str(OPTIONS.build.resolve() / "server/flotill
 os.environ.setdefault("FLOTILLA", str(OPTIONS.build.resolve() / "client/cli/flotilla"))
 os.environ["FLOTILLA_PROFILE"] = "none"
 tempfile.tempdir = str((OPTIONS.directory or OPTIONS.build).resolve())
-sys.path += [str(OPTIONS.build / "tests/support/python_stubs"), str(HERE.parents[1] / "client/examples/python"),
+sys.path += [str(OPTIONS.build / "tests/python_stubs"), str(HERE.parents[1] / "client/examples/python"),
              str(HERE.parent / "cluster"), str(HERE.parent / "kafka")]
 
 import confluent_kafka  # noqa: E402
