@@ -7,7 +7,7 @@ if(FLOTILLA_MOLD AND NOT FLOTILLA_SANITIZE)
 endif()
 
 # support first: its libraries are for the other folders.
-foreach(folder support unit unit/server_rpc proto storage raft raft_node sim crash mutants fuzz bench examples cluster clients kafka torture abuse deploy lint)
+foreach(folder support unit unit/server_rpc proto storage raft raft_node sim crash mutants fuzz bench examples cluster console clients kafka torture abuse deploy lint)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

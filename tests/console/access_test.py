@@ -1,0 +1,108 @@
+"""Logins, and what users with few or no grants see."""
+import re
+
+from console_scene import SecuredConsoleScene
+from scene import main
+
+PASSWORD = "correct horse"
+
+
+class AccessTest(SecuredConsoleScene):
+    def open(self, route=""):
+        """Logged out."""
+        super().open().run("sessionStorage.clear()")
+        return super().open(route)
+
+    def add_user(self, name, *grants):
+        self.do(f"user create {name} --new-password-file -", typed=PASSWORD)
+        for grant in grants:
+            self.do(f"acl grant {name} {grant}")
+
+    def log_in(self, user, password=PASSWORD):
+        self.browser.fill("User", user)
+        self.browser.fill("Password", password)
+        self.browser.click("Log in")
+
+    def test_a_user_without_grants_sees_nothing(self):
+        self.do("topic create secret")
+        self.add_user("nobody")
+        browser = self.open()
+        self.log_in("nobody", "a wrong password")
+        browser.see("wrong")
+        self.log_in("nobody")
+        browser.see("Permission denied", "No groups yet")
+        browser.click("Topics")
+        browser.see("No topics yet")
+        self.assertEqual([name for name in ("Create topic", "Audit log", "Locks", "Groups") if browser.has(name)], ["Groups"])
+        browser.run("location.hash = '#/topics/secret'")
+        browser.see("Permission denied")
+        self.assertFalse(browser.has("Write record"))
+
+    def test_a_reader_reads_only_its_topics_until_it_is_deleted(self):
+        for topic in ("shop.orders", "shop.cards", "payroll"):
+            self.do(f"topic create {topic}")
+        self.do("produce shop.orders", typed="first order\n")
+        self.add_user("reader", "read topic:shop.*", "read topic:shop.cards --deny")
+        browser = self.open("topics/shop.orders")
+        self.log_in("reader")
+        browser.see("first order")
+        self.assertEqual([name for name in ("Write record", "Delete", "Records") if browser.has(name)], ["Records"])
+        browser.click("Topics")
+        browser.see_column(0, ["shop.cards", "shop.orders"])
+        browser.click("shop.cards")
+        browser.see("High watermark")
+        self.assertFalse(browser.has("Records") and browser.has("Live tail"))
+        self.do("user delete reader --yes")
+        browser.see("Log in to Flotilla")
+
+    def test_tabs_share_login_and_logout(self):
+        key = self.make_user("keyholder")["FLOTILLA_API_KEY"]
+        browser = self.open()
+        browser.click("API key")
+        browser.fill("API key", key)
+        browser.click("Log in")
+        browser.see("keyholder")
+        first = browser.driver.current_window_handle
+        browser.driver.switch_to.new_window("tab")
+        browser.open(self.address())
+        browser.click("Log out")
+        browser.see("Log in to Flotilla")
+        browser.driver.close()
+        browser.driver.switch_to.window(first)
+        browser.see("Log in to Flotilla")
+
+    def test_an_administrator_manages_users_and_finds_it_in_the_audit_log(self):
+        self.add_user("admin", "admin cluster")
+        browser = self.open("users")
+        self.log_in("admin")
+        browser.click("Create user")
+        browser.fill("Name", "carol")
+        browser.click("Create user")
+        browser.click("API keys of carol")
+        browser.click("Create API key")
+        browser.click("Create API key")
+        browser.see("It is shown only once")
+        carol = self.secured.by_key(re.search(r"flk_\S+", browser.text())[0])
+        browser.click("Close")
+
+        browser.click("Grants")
+        browser.click("Add grant")
+        browser.fill("Subject", "carol")
+        browser.choose("Action", "Create")
+        browser.fill("Resource name", "carol.*")
+        browser.see("flotilla acl grant carol create 'topic:carol.*'")
+        browser.click("Add grant")
+        browser.see("Added the grant")
+        self.do("topic create carol.one", carol)
+        browser.click("Revoke carol create topic:carol.*")
+        browser.click("Revoke grant")
+        browser.see("Revoked the grant")
+        self.assertNotEqual(self.attempt("topic create carol.two", carol).returncode, 0)
+
+        browser.click("Audit log")
+        browser.see("AddGrants")
+        self.assertEqual([row[3] for row in browser.rows() if row[1] == "admin"][-2:], ["CreateApiKey", "CreateUser"])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,146 @@
+"""Changes of topics, groups, transactions, locks and keys, and the layout of every page."""
+import subprocess
+import time
+import urllib.parse
+
+from console_scene import ConsoleScene
+from nodes import cli, spawn, wait_until
+from scene import main
+
+
+class ActionsTest(ConsoleScene):
+    def test_a_shorter_retention_shows_what_it_deletes(self):
+        self.create_topic(2)
+        for partition in (0, 1, 0):
+            self.produce(*[{"value": "old", "partition": partition}] * 10)
+        old_written = time.monotonic()
+        browser = self.open(f"topics/{self.topic}?tab=settings")
+        browser.click("Edit retention_ms")
+        browser.fill("Value", "soon")
+        browser.see("soon", "retention_ms")
+        browser.fill("Value", "3600000")
+        browser.see("This change deletes no records now.")
+
+        wait_until("the first records are older than the retention", lambda: time.monotonic() > old_written + 10)
+        self.produce(*({"value": "new", "partition": number % 2} for number in range(8)))
+        browser.fill("Value", "10000")
+        browser.see("The new retention deletes about 30 of 38 records", f"flotilla topic alter {self.topic} --set retention_ms=10000")
+        self.assertFalse(browser.has("Apply"), "the name was not typed yet")
+        browser.confirm(self.topic, "Apply")
+        browser.see("Changed retention_ms")
+        self.assertEqual(self.ok(self.call("AdminService/GetTopic", {"topic": {"name": self.topic}}))["topic"]["config"], {"retention_ms": "10000"})
+
+    def test_a_topic_grows_is_deleted_and_is_restored(self):
+        self.create_topic()
+        browser = self.open(f"topics/{self.topic}?tab=partitions")
+        browser.click("Add partitions")
+        browser.confirm(self.topic, "Add partitions")
+        browser.see_column(0, ["0", "1"])
+        browser.click("Delete")
+        browser.confirm(self.topic, "Delete topic")
+        browser.click("Recently deleted")
+        self.assertNotIn(self.topic, self.flotilla("topic", "list"))
+        browser.click("Restore")
+        browser.click("Restore topic")
+        browser.see("No deleted topics")
+        self.assertIn(self.topic, self.flotilla("topic", "list"))
+
+    def test_a_stuck_group_shows_its_record_and_skips_it(self):
+        group = "billing.eu"
+        self.create_topic()
+        self.produce("fine", "poison" * 30_000, "next")
+        self.commit(group, 1)
+        self.call("GroupService/Poll", {"group": group, "topics": [self.topic], "member": "m", "receiveBytesMax": 65536, "sessionMs": 60_000})
+        browser = self.open(f"groups/{urllib.parse.quote(group, safe='')}")
+        browser.see(f"{self.topic}/0 is stuck", "Offset 1", "poisonpoison")
+        browser.click("Skip record")
+        browser.confirm(group, "Skip record")
+        browser.see("Skipped offset 1")
+        self.assertEqual(self.committed(group), [2])
+
+        browser.click("Delete")
+        browser.click("Delete although the group has 1 active member")
+        browser.confirm(group, "Delete group")
+        browser.see(f"Deleted group {group}")
+        self.assertNotIn(group, self.flotilla("group", "list"))
+
+    def test_a_kafka_group_shows_its_members_and_lag(self):
+        self.create_topic()
+        self.produce("a", "b")
+        self.commit(self.topic, 0)
+        consumer = self.consumer({"client.id": "kafka-worker"})
+        consumer.subscribe([self.topic])
+        wait_until("the consumer has a record", lambda: consumer.poll(0.1))
+        browser = self.open(f"groups/{self.topic}")
+        browser.see("Classic group", "kafka-worker", "Stable", "Lag\n2\n")
+
+    def test_an_open_transaction_is_aborted(self):
+        producer = self.ok(self.call("TransactionService/InitTransactions", {"transactionalId": "payments-1", "timeoutMs": 120_000}))["producer"]
+        identity = {name: producer[name] for name in ("producerId", "producerEpoch")}
+        self.ok(self.call("TransactionService/Begin", {"transactionalId": "payments-1", **identity}))
+        browser = self.open("transactions")
+        browser.click("Abort")
+        browser.confirm("payments-1", "Abort transaction")
+        browser.see("No open transactions")
+
+    def test_a_lock_is_released(self):
+        session = self.ok(self.call("CoordinationService/OpenSession", {"path": "/jobs", "owner": "host-7", "ttlMs": 60_000}))["session"]
+        self.ok(self.call("CoordinationService/Lock", {"name": "/jobs/nightly", "session": session}))
+        browser = self.open("locks?prefix=/jobs")
+        browser.see("host-7")
+        browser.click("Release")
+        browser.click("Do not wait: the holders are known to be dead")
+        browser.confirm("/jobs/nightly", "Release lock")
+        browser.see("No lock is held")
+
+    def test_a_key_is_created_and_deleted(self):
+        browser = self.open("keys")
+        browser.click("Create key")
+        browser.fill("Key", "/app/mode")
+        browser.fill("Value", "größer")
+        browser.click("Save")
+        browser.click("/app")
+        browser.see_column(1, ["größer"])
+        self.assertEqual(self.flotilla("kv", "get", "/app/mode").strip(), "größer")
+        browser.click("Delete /app/mode")
+        browser.confirm("/app/mode", "Delete key")
+        browser.see("No key has this prefix")
+
+    def test_a_read_only_gateway_offers_no_changes(self):
+        self.create_topic()
+        self.produce("visible")
+        browser = self.open(f"topics/{self.topic}", self.extra_gateway({"http": {"read_only": True}}))
+        browser.see("Read-only", "visible")
+        self.assertEqual([name for name in ("Write record", "Delete", "Live tail") if browser.has(name)], ["Live tail"])
+
+    def test_the_link_of_the_console_command_works_once(self):
+        console = spawn([cli(), "--profile", "none", "-b", self.cluster.addresses(), "--quiet", "console"], stdin=subprocess.DEVNULL,
+                        stdout=subprocess.PIPE, text=True)
+        self.addCleanup(console.communicate)
+        self.addCleanup(console.kill)
+        link = console.stdout.readline().strip()
+        self.browser.open(link)
+        self.browser.see("The cluster is healthy")
+        self.assertNotIn("link=", self.browser.driver.current_url)
+        self.browser.click("Log out")
+        self.browser.open(link)
+        self.browser.see("A link works once")
+
+    def test_every_page_fits_400_pixels(self):
+        self.topic = "long" * 30
+        self.create_topic()
+        self.produce({"key": "k" * 300, "value": "v" * 300})
+        self.commit(self.topic, 0)
+        self.browser.resize(400, 800)
+        self.addCleanup(self.browser.resize, 0, 0)
+        tabs = [f"topics/{self.topic}?tab={tab}" for tab in ("records", "partitions", "groups", "settings")]
+        for route in ["", "topics", *tabs, "groups", f"groups/{self.topic}", "transactions", "locks", "keys", "users", "audit"]:
+            with self.subTest(route):
+                browser = self.open(route)
+                wait_until("the page is loaded", lambda: browser.run("return document.querySelector('h1') && !document.querySelector('.skeleton')"))
+                self.assertNotIn("The request failed", browser.text())
+                self.assertLessEqual(browser.run("return document.documentElement.scrollWidth"), 400)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,34 @@
+"""An open page shows that a node or the gateway has died."""
+from console_scene import ConsoleScene
+from scene import main
+
+
+class FailureTest(ConsoleScene):
+    NODES = 3
+
+    def test_a_killed_node_is_shown_until_it_is_back(self):
+        self.create_topic(3)
+        browser = self.open()
+        browser.see("The cluster is healthy", "3 of 3")
+        self.nodes[0].kill()
+        browser.see("The cluster needs attention", "Node dead", "Nodes alive\n2 of 3", "Dead")
+        browser.click("Topics")
+        browser.see("Under-replicated")
+        browser.click(self.topic)
+        browser.click("Partitions")
+        browser.see("unreachable")
+        browser.click("Overview")
+        self.cluster.heal()
+        browser.see("The cluster is healthy")
+
+    def test_old_data_is_marked_while_the_gateway_is_down(self):
+        gateway = self.extra_gateway()
+        browser = self.open("", gateway)
+        browser.see("Nodes alive\n3 of 3")
+        gateway.stop()
+        browser.see("This data is out of date", "The gateway does not respond")
+        browser.see_no("The cluster is healthy")
+
+
+if __name__ == "__main__":
+    main()
