@@ -28,7 +28,7 @@ class AccessTest(SecuredConsoleScene):
         self.add_user("nobody")
         browser = self.open()
         self.log_in("nobody", "a wrong password")
-        browser.see("wrong")
+        browser.see("No user has this name and this password")
         self.log_in("nobody")
         browser.see("Permission denied", "No groups yet")
         browser.click("Topics")
@@ -51,7 +51,7 @@ class AccessTest(SecuredConsoleScene):
         browser.see_column(0, ["shop.cards", "shop.orders"])
         browser.click("shop.cards")
         browser.see("High watermark")
-        self.assertFalse(browser.has("Records") and browser.has("Live tail"))
+        self.assertFalse(browser.has("Live tail"))
         self.do("user delete reader --yes")
         browser.see("Log in to Flotilla")
 

@@ -7,6 +7,8 @@ from console_scene import ConsoleScene
 from nodes import cli, spawn, wait_until
 from scene import main
 
+IS_LOADED = "return document.querySelector('h1') && !document.querySelector('.skeleton')"
+
 
 class ActionsTest(ConsoleScene):
     def test_a_shorter_retention_shows_what_it_deletes(self):
@@ -17,18 +19,19 @@ class ActionsTest(ConsoleScene):
         browser = self.open(f"topics/{self.topic}?tab=settings")
         browser.click("Edit retention_ms")
         browser.fill("Value", "soon")
-        browser.see("soon", "retention_ms")
+        browser.see('"soon"')
         browser.fill("Value", "3600000")
         browser.see("This change deletes no records now.")
 
-        wait_until("the first records are older than the retention", lambda: time.monotonic() > old_written + 10)
+        wait_until("the first records are older than the retention", lambda: time.monotonic() > old_written + 20, timeout_s=30)
         self.produce(*({"value": "new", "partition": number % 2} for number in range(8)))
-        browser.fill("Value", "10000")
-        browser.see("The new retention deletes about 30 of 38 records", f"flotilla topic alter {self.topic} --set retention_ms=10000")
+        browser.fill("Value", "20000")
+        browser.see("The new retention deletes about 30 of 38 records", f"flotilla topic alter {self.topic} --set retention_ms=20000")
         self.assertFalse(browser.has("Apply"), "the name was not typed yet")
         browser.confirm(self.topic, "Apply")
         browser.see("Changed retention_ms")
-        self.assertEqual(self.ok(self.call("AdminService/GetTopic", {"topic": {"name": self.topic}}))["topic"]["config"], {"retention_ms": "10000"})
+        topic = self.ok(self.call("AdminService/GetTopic", {"topic": {"name": self.topic}}))["topic"]
+        self.assertEqual(topic["config"], {"retention_ms": "20000"})
 
     def test_a_topic_grows_is_deleted_and_is_restored(self):
         self.create_topic()
@@ -50,7 +53,8 @@ class ActionsTest(ConsoleScene):
         self.create_topic()
         self.produce("fine", "poison" * 30_000, "next")
         self.commit(group, 1)
-        self.call("GroupService/Poll", {"group": group, "topics": [self.topic], "member": "m", "receiveBytesMax": 65536, "sessionMs": 60_000})
+        member = {"group": group, "topics": [self.topic], "member": "m", "sessionMs": 60_000}
+        self.call("GroupService/Poll", {**member, "receiveBytesMax": 65536})
         browser = self.open(f"groups/{urllib.parse.quote(group, safe='')}")
         browser.see(f"{self.topic}/0 is stuck", "Offset 1", "poisonpoison")
         browser.click("Skip record")
@@ -75,7 +79,8 @@ class ActionsTest(ConsoleScene):
         browser.see("Classic group", "kafka-worker", "Stable", "Lag\n2\n")
 
     def test_an_open_transaction_is_aborted(self):
-        producer = self.ok(self.call("TransactionService/InitTransactions", {"transactionalId": "payments-1", "timeoutMs": 120_000}))["producer"]
+        request = {"transactionalId": "payments-1", "timeoutMs": 120_000}
+        producer = self.ok(self.call("TransactionService/InitTransactions", request))["producer"]
         identity = {name: producer[name] for name in ("producerId", "producerEpoch")}
         self.ok(self.call("TransactionService/Begin", {"transactionalId": "payments-1", **identity}))
         browser = self.open("transactions")
@@ -122,6 +127,13 @@ class ActionsTest(ConsoleScene):
         self.browser.open(link)
         self.browser.see("The cluster is healthy")
         self.assertNotIn("link=", self.browser.driver.current_url)
+        self.browser.click("Users")
+        self.browser.click("Create user")
+        self.browser.fill("Name", "alice")
+        self.browser.fill("Password", "needs TLS")
+        self.browser.click("Create user")
+        self.browser.see("TLS")  # a 401 that must not end the session
+        self.browser.click("Cancel")
         self.browser.click("Log out")
         self.browser.open(link)
         self.browser.see("A link works once")
@@ -132,12 +144,12 @@ class ActionsTest(ConsoleScene):
         self.produce({"key": "k" * 300, "value": "v" * 300})
         self.commit(self.topic, 0)
         self.browser.resize(400, 800)
-        self.addCleanup(self.browser.resize, 0, 0)
+        self.addCleanup(self.browser.resize, 1280, 900)
         tabs = [f"topics/{self.topic}?tab={tab}" for tab in ("records", "partitions", "groups", "settings")]
         for route in ["", "topics", *tabs, "groups", f"groups/{self.topic}", "transactions", "locks", "keys", "users", "audit"]:
             with self.subTest(route):
                 browser = self.open(route)
-                wait_until("the page is loaded", lambda: browser.run("return document.querySelector('h1') && !document.querySelector('.skeleton')"))
+                wait_until("the page is loaded", lambda: browser.run(IS_LOADED))
                 self.assertNotIn("The request failed", browser.text())
                 self.assertLessEqual(browser.run("return document.documentElement.scrollWidth"), 400)
 

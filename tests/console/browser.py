@@ -15,8 +15,10 @@ SCOPE = "const scope = [...document.querySelectorAll('dialog[open]')].pop() ?? d
 FIND = SCOPE + """
 const [selector, name] = arguments;
 const names = (element) => [element.ariaLabel, ...[element, ...(element.labels ?? [])].map((node) => node.textContent.trim())];
-return [...scope.querySelectorAll(selector)].find((element) => element.checkVisibility() && !element.disabled && names(element).includes(name));
+const usable = (element) => element.checkVisibility() && !element.disabled;
+return [...scope.querySelectorAll(selector)].find((element) => usable(element) && names(element).includes(name));
 """
+ROWS = SCOPE + "return [...scope.querySelectorAll('tbody tr')].map((row) => [...row.cells].map((cell) => cell.innerText.trim()))"
 CONTROLS = "a, button, input[type=checkbox]"
 RERENDERED = (exceptions.StaleElementReferenceException, exceptions.ElementClickInterceptedException)
 
@@ -59,7 +61,7 @@ class Browser:
 
     def rows(self):
         """The text of each table row, as a list of cells."""
-        return self.run(SCOPE + "return [...scope.querySelectorAll('tbody tr')].map((row) => [...row.cells].map((c) => c.innerText.trim()))")
+        return self.run(ROWS)
 
     def see_column(self, index, cells):
         wait_until(f"column {index} is {cells}", lambda: [row[index] for row in self.rows()] == cells)

@@ -45,7 +45,8 @@ class _Console(HttpCalls):
         return [json.loads(line) for line in self.flotilla("consume", self.topic, "--until-end", "--json").splitlines()]
 
     def commit(self, group, offset, topic=None):
-        self.ok(self.call("GroupService/CommitOffsets", {"group": group, "offsets": [{"topic": {"name": topic or self.topic}, "offset": offset}]}))
+        offsets = [{"topic": {"name": topic or self.topic}, "offset": offset}]
+        self.ok(self.call("GroupService/CommitOffsets", {"group": group, "offsets": offsets}))
 
     def committed(self, group):
         return [int(row["offset"]) for row in self.ok(self.call("GroupService/GetGroup", {"group": group}))["partitions"]]

@@ -1,9 +1,10 @@
 """The records page: unusual records, positions, search, key lookup and the live tail."""
 import base64
+import subprocess
 import urllib.parse
 
 from console_scene import ConsoleScene
-from nodes import wait_until
+from nodes import PATIENCE_S, wait_until
 from ports import free_ports
 from scene import main
 from selenium.webdriver.common.keys import Keys
@@ -49,6 +50,19 @@ class RecordsTest(ConsoleScene):
         wait_until("the value is in the clipboard", lambda: browser.clipboard() == value)
         self.write_again()
         self.assertEqual([record["value"] for record in self.stored()], [value, value])
+
+    def test_the_shown_command_writes_the_same_record(self):
+        record = {"key": "it's", "value": 'a "b" $HOME `c` \\n %s\n', "headers": [{"key": "h", "value": binary(b"\x80")}]}
+        self.create_topic()
+        self.produce(record)
+        browser = self.open_records(record="0:0")
+        browser.click("Write again")
+        browser.clipboard()
+        browser.click("Copy command")
+        wait_until("the command is in the clipboard", lambda: "flotilla produce" in browser.clipboard())
+        function = f'flotilla() {{ "$FLOTILLA" --profile none -b {self.cluster.addresses()} "$@"; }}'
+        subprocess.run(["sh", "-c", f"{function}; {browser.clipboard()}"], check=True, timeout=PATIENCE_S)
+        self.assertEqual([{name: stored[name] for name in record} for stored in self.stored()], [record, record])
 
     def test_bytes_that_are_not_utf8(self):
         record = {"key": binary(b"\xff"), "value": binary(b"\x00\xff\xfeAB"), "headers": [{"key": "h", "value": binary(b"\x80")}]}

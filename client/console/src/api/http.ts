@@ -1,6 +1,6 @@
 // The only module that calls fetch. Paths are relative, so the console works under any path of a proxy.
 import { ApiError, ErrorBody, unreachable } from "./errors";
-import { getToken, setToken } from "./token";
+import { getToken } from "./token";
 
 export interface HttpOptions {
   body?: string; // makes the request a POST
@@ -20,10 +20,7 @@ export async function request(path: string, options: HttpOptions = {}): Promise<
     throw unreachable("The gateway does not respond.");
   });
   if (response.ok) return response;
-  if (response.status === 401 && options.token === undefined && token === getToken()) {
-    if (token === null) dispatchEvent(new Event(UNAUTHENTICATED_EVENT));
-    else setToken(null);
-  }
+  if (response.status === 401 && options.token === undefined) dispatchEvent(new Event(UNAUTHENTICATED_EVENT));
   throw await errorOf(response);
 }
 

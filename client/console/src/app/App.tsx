@@ -1,7 +1,7 @@
 import { useEffect, useMemo, useSyncExternalStore } from "react";
 import { ApiError } from "../api/errors";
 import { UNAUTHENTICATED_EVENT } from "../api/http";
-import { getSession, Session } from "../api/session";
+import { getSession, logOut, Session } from "../api/session";
 import { getToken, subscribeToToken } from "../api/token";
 import { Failure } from "../components/States";
 import { refreshQueries, useQuery } from "../hooks/useQuery";
@@ -14,11 +14,14 @@ export function App({ linkError }: { linkError?: ApiError }) {
   const token = useSyncExternalStore(subscribeToToken, getToken);
   const { data: session, error } = useQuery(token, (signal) => getSession(token, signal));
 
-  // Permissions were turned on while an anonymous user had the console open.
   useEffect(() => {
-    addEventListener(UNAUTHENTICATED_EVENT, refreshQueries, { once: true });
-    return () => removeEventListener(UNAUTHENTICATED_EVENT, refreshQueries);
-  }, [token]);
+    addEventListener(UNAUTHENTICATED_EVENT, checkSession);
+    return () => removeEventListener(UNAUTHENTICATED_EVENT, checkSession);
+  }, []);
+
+  useEffect(() => {
+    if (token !== null && session?.authenticated === false) logOut();
+  }, [token, session]);
 
   if (session?.authenticated) return <LoggedIn session={session} />;
   if (session) return <LoginPage method={session.login} linkError={linkError} />;
@@ -36,5 +39,13 @@ function LoggedIn({ session }: { session: Session }) {
     <SessionContext.Provider value={scope}>
       <Shell />
     </SessionContext.Provider>
+  );
+}
+
+/** A 401 does not always end the session: nodes without TLS also refuse to set a password with it. */
+function checkSession(): void {
+  getSession(getToken()).then(
+    ({ authenticated }) => authenticated || refreshQueries(),
+    () => undefined, // the next 401 checks again
   );
 }

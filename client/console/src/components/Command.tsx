@@ -1,6 +1,6 @@
 import { CopyButton } from "./Button";
 
-const SHOWN_CHARACTERS_MAX = 400;
+const SHOWN_CHARACTERS_MAX = 180;
 
 /** A shell command with a copy button. */
 export function Command({ text }: { text: string }) {

@@ -10,7 +10,8 @@ import {
 } from "chart.js";
 import { useEffect, useRef } from "react";
 import { useTheme } from "../hooks/useTheme";
-import { formatClock, Quantity } from "../lib/format";
+import { Axis } from "../lib/axes";
+import { formatClock } from "../lib/format";
 import { Card } from "./Layout";
 
 Chart.register(Filler, LinearScale, LineController, LineElement, PointElement, Tooltip);
@@ -23,31 +24,32 @@ export interface Series {
 interface TimeChartProps {
   title: string;
   series: Series[];
-  format: (value: Quantity) => string;
+  axis: Axis;
 }
 
 const SPAN_MIN_MS = 30_000;
+const VALUE_STEPS = 4;
 
-export function TimeChart({ title, series, format }: TimeChartProps) {
+export function TimeChart({ title, series, axis }: TimeChartProps) {
   const canvas = useRef<HTMLCanvasElement>(null);
   const chart = useRef<Chart<"line">>();
   const theme = useTheme();
 
   useEffect(() => {
     if (!canvas.current) return;
-    chart.current = new Chart(canvas.current, configuration(format));
+    chart.current = new Chart(canvas.current, configuration(axis));
     return () => chart.current?.destroy();
-  }, [format, theme]);
+  }, [axis, theme]);
 
   useEffect(() => {
-    if (chart.current) draw(chart.current, series);
-  }, [series, format, theme]);
+    if (chart.current) draw(chart.current, series, axis);
+  }, [series, axis, theme]);
 
   const legend = series.map(({ label, points }, index) => {
     const latest = points[points.length - 1]?.y;
     return (
       <span key={label} className={`legend series-${index}`}>
-        {label} <strong>{format(Number.isNaN(latest) ? undefined : latest)}</strong>
+        {label} <strong>{axis.format(Number.isNaN(latest) ? undefined : latest)}</strong>
       </span>
     );
   });
@@ -65,10 +67,15 @@ function cssVariable(name: string): string {
   return getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 }
 
-function draw(chart: Chart<"line">, series: Series[]): void {
-  const times = series[0]?.points.map(({ x }) => x) ?? [];
-  const end = times[times.length - 1] ?? Date.now();
-  Object.assign(chart.options.scales?.x ?? {}, { min: Math.min(times[0] ?? end, end - SPAN_MIN_MS), max: end });
+function draw(chart: Chart<"line">, series: Series[], axis: Axis): void {
+  const samples = series[0]?.points ?? [];
+  const end = samples[samples.length - 1]?.x ?? Date.now();
+  const start = samples.find(({ y }) => !Number.isNaN(y))?.x ?? end;
+  const largest = Math.max(0, ...series.flatMap(({ points }) => points.map(({ y }) => y || 0)));
+  const step = axis.roundUp(largest / VALUE_STEPS);
+  const { x = {}, y = {} } = chart.options.scales ?? {};
+  Object.assign(x, { min: Math.min(start, end - SPAN_MIN_MS), max: end });
+  Object.assign(y, { max: step * VALUE_STEPS });
   chart.data.datasets = series.map(({ label, points }, index) => {
     const color = cssVariable(`--series-${index}`);
     const pointRadius = points.map((_, position) => (position === points.length - 1 ? 2.5 : 0));
@@ -77,6 +84,7 @@ function draw(chart: Chart<"line">, series: Series[]): void {
       data: points,
       pointRadius,
       fill: true,
+      clip: 4,
       borderColor: color,
       pointBackgroundColor: color,
       backgroundColor: `${color}18`,
@@ -85,7 +93,7 @@ function draw(chart: Chart<"line">, series: Series[]): void {
   chart.update();
 }
 
-function configuration(format: (value: Quantity) => string): ChartConfiguration<"line"> {
+function configuration({ format }: Axis): ChartConfiguration<"line"> {
   const ticks = { color: cssVariable("--text-muted"), font: { family: cssVariable("--font"), size: 11 } };
   return {
     type: "line",
@@ -109,9 +117,9 @@ function configuration(format: (value: Quantity) => string): ChartConfiguration<
         },
         y: {
           min: 0,
-          suggestedMax: 4,
+
           grid: { color: cssVariable("--border"), drawBorder: false, drawTicks: false },
-          ticks: { ...ticks, maxTicksLimit: 5, padding: 8, precision: 0, callback: (value) => format(Number(value)) },
+          ticks: { ...ticks, padding: 8, count: VALUE_STEPS + 1, callback: (value) => format(Number(value)) },
         },
       },
       plugins: {

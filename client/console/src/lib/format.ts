@@ -6,7 +6,7 @@ export type Quantity = number | Int64 | undefined;
 export const UNKNOWN = "–";
 
 const WHOLE = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
-const COMPACT = new Intl.NumberFormat("en-US", { notation: "compact", maximumFractionDigits: 1 });
+const COMPACT = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 });
 const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 const TIME_UNITS: [string, number][] = [
   ["d", 86_400_000],
@@ -62,7 +62,8 @@ export function perSecond(formatted: string): string {
 export function formatAgo(timeMs: Int64): string {
   if (timeMs === "0") return UNKNOWN;
   const age = Date.now() - Number(timeMs);
-  return age < 1000 ? "just now" : `${formatDuration(age < 60_000 ? age - (age % 1000) : age)} ago`;
+  const unit = TIME_UNITS.find(([, size]) => age >= size);
+  return unit ? `${Math.floor(age / unit[1])} ${unit[0]} ago` : "just now";
 }
 
 /** In the browser's time zone: 2026-01-31 12:00:00.000. A producer may send a timestamp that is no date. */

@@ -23,7 +23,6 @@ export interface Traffic {
 }
 
 export const HISTORY_MS = 5 * 60_000;
-const SAMPLE_DISTANCE_MAX_MS = 30_000;
 
 export class TrafficMeter {
   private previous = new Map<string | undefined, TopicStats | undefined>();
@@ -32,7 +31,7 @@ export class TrafficMeter {
 
   addSample(sample: TopicWithStats[], timeMs: number): Traffic {
     const elapsedMs = timeMs - this.previousTimeMs;
-    const comparable = elapsedMs > 0 && elapsedMs <= SAMPLE_DISTANCE_MAX_MS;
+    const comparable = elapsedMs > 0 && elapsedMs <= HISTORY_MS;
     const topics = sample.map((topic) => {
       const before = comparable ? this.previous.get(topic.topic.topicId) : undefined;
       return { ...topic, rates: ratesBetween(before, topic.stats, elapsedMs / 1000) };

@@ -6,10 +6,18 @@ import { Paged } from "../../components/Paged";
 import { Empty } from "../../components/States";
 import { Column, Table } from "../../components/Table";
 import { refreshQueries } from "../../hooks/useQuery";
-import { formatEnum, formatTime } from "../../lib/format";
+import { formatClock, formatEnum, formatTime } from "../../lib/format";
 
 const COLUMNS: Column<AuditEvent & { index: number }>[] = [
-  { title: "Time", cell: ({ timeMs }) => <span className="muted">{formatTime(timeMs).slice(0, -4)}</span> },
+  {
+    title: "Time",
+    cell: ({ timeMs }) => (
+      <span className="muted">
+        <span className="secondary">{formatTime(timeMs).slice(0, 11)}</span>
+        {formatClock(Number(timeMs))}
+      </span>
+    ),
+  },
   { title: "User", cell: ({ user }) => <strong className="clipped">{user}</strong> },
   { title: "Address", secondary: true, cell: ({ address }) => <span className="muted">{address}</span> },
   { title: "Call", cell: ({ call }) => call.slice(call.indexOf("/") + 1) },

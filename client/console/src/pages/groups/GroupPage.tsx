@@ -4,7 +4,8 @@ import { Card, Page, Stat, Stats } from "../../components/Layout";
 import { Loaded } from "../../components/States";
 import { Series, TimeChart } from "../../components/TimeChart";
 import { useAccess } from "../../hooks/useSession";
-import { capitalize, formatAgo, formatCompact, formatCount, formatDuration, plural } from "../../lib/format";
+import { COUNT_AXIS, DURATION_AXIS } from "../../lib/axes";
+import { capitalize, formatAgo, formatCount, formatDuration, plural } from "../../lib/format";
 import { href } from "../../lib/route";
 import { DeleteGroupDialog } from "./DeleteGroupDialog";
 import { GroupStatus } from "./GroupTable";
@@ -70,13 +71,13 @@ function Details({ group, lag, history }: GroupWithHistory) {
       <Stats>
         <Stat label="State" value={<GroupStatus state={group.state} />} note={plural(group.members.length, "member")} />
         <Stat label="Lag" value={formatCount(lag.records)} note="Records" />
-        <Stat label="Time lag" value={formatDuration(lag.milliseconds)} note="Age of the oldest unconsumed record" />
+        <Stat label="Time lag" value={formatDuration(lag.milliseconds)} note="Oldest unconsumed record" />
         <Stat label="Last rebalance" value={formatAgo(group.lastChangeTimeMs)} note={rebalanceReason(group)} />
       </Stats>
       <StuckPartitions group={group} />
       <div className="columns">
-        <TimeChart title="Lag in records" series={series("Total", "records")} format={formatCompact} />
-        <TimeChart title="Lag in time" series={series("Largest", "milliseconds")} format={formatDuration} />
+        <TimeChart title="Lag in records" series={series("Total", "records")} axis={COUNT_AXIS} />
+        <TimeChart title="Lag in time" series={series("Largest", "milliseconds")} axis={DURATION_AXIS} />
       </div>
       <Card title="Partitions">
         <OffsetTable group={group} />
@@ -89,5 +90,8 @@ function Details({ group, lag, history }: GroupWithHistory) {
 }
 
 function rebalanceReason({ lastChange, lastChangeTookMs }: Group): string {
-  return capitalize(lastChange) + (lastChange && lastChangeTookMs ? ` (took ${formatDuration(lastChangeTookMs)})` : "");
+  return (
+    capitalize(lastChange) +
+    (lastChange && Number(lastChangeTookMs) > 0 ? ` (took ${formatDuration(lastChangeTookMs)})` : "")
+  );
 }

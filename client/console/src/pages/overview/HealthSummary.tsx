@@ -3,7 +3,7 @@ import { Health, HealthStatus } from "../../api/cluster";
 import { Badge, Tone } from "../../components/Badge";
 import { Message } from "../../components/Command";
 import { Icon, IconName } from "../../components/Icon";
-import { capitalize, formatCount, formatEnum, plural } from "../../lib/format";
+import { capitalize, formatEnum, plural } from "../../lib/format";
 import { topicHref } from "../../lib/route";
 
 const STATUSES: Record<HealthStatus, { tone: Tone; icon: IconName; title: string }> = {
@@ -24,10 +24,7 @@ export function HealthSummary({ health }: { health: Health }) {
       <header className={`tone-${tone}`}>
         <Icon name={icon} />
         <h2>{title}</h2>
-        <span className="muted">
-          {plural(health.partitionsLeaderless, "partition")} without a leader ·{" "}
-          {formatCount(health.partitionsUnderReplicated)} under-replicated
-        </span>
+        <span className="muted">{describePartitions(health)}</span>
       </header>
       <ul>
         {problems.map(({ severity, kind, message, topic }, index) => (
@@ -51,4 +48,12 @@ export function HealthSummary({ health }: { health: Health }) {
       </ul>
     </div>
   );
+}
+
+function describePartitions({ status, partitionsLeaderless, partitionsUnderReplicated }: Health): string {
+  const faults = [
+    partitionsLeaderless > 0 && `${plural(partitionsLeaderless, "partition")} without a leader`,
+    partitionsUnderReplicated > 0 && plural(partitionsUnderReplicated, "under-replicated partition"),
+  ];
+  return faults.filter(Boolean).join(" · ") || (status === "HEALTH_STATUS_OK" ? "All replicas are in sync" : "");
 }

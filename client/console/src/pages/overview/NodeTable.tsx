@@ -13,7 +13,7 @@ const COLUMNS: Column<ClusterNode>[] = [
           .filter(Boolean)
           .join(" · ")}
       >
-        <strong>{node.nodeId}</strong> <span className="muted">{node.clientAddress}</span>
+        <strong>Node {node.nodeId}</strong> <span className="muted secondary">{node.clientAddress}</span>
       </span>
     ),
   },

@@ -1,4 +1,4 @@
-import { getHealth, listNodes } from "../../api/cluster";
+import { getHealth, Health, listNodes } from "../../api/cluster";
 import { listGroups } from "../../api/groups";
 import { Card, Page, Stat, Stats } from "../../components/Layout";
 import { Loaded } from "../../components/States";
@@ -24,7 +24,10 @@ export function OverviewPage() {
   return (
     <Page title="Overview">
       <Card>
-        <Loaded query={health}>{(data) => <HealthSummary health={data} />}</Loaded>
+        {/* An old "healthy" would mislead. */}
+        <Loaded<Health> query={health.error ? { error: health.error } : health}>
+          {(data) => <HealthSummary health={data} />}
+        </Loaded>
       </Card>
       <Stats>
         <Stat

@@ -1,5 +1,5 @@
 import { Series, TimeChart } from "../../components/TimeChart";
-import { formatBytes, formatCompact } from "../../lib/format";
+import { BYTES_AXIS, COUNT_AXIS } from "../../lib/axes";
 import { Rates, TrafficPoint } from "../../lib/traffic";
 
 export function TrafficCharts({ history }: { history: TrafficPoint[] }) {
@@ -9,11 +9,11 @@ export function TrafficCharts({ history }: { history: TrafficPoint[] }) {
 
   return (
     <div className="columns">
-      <TimeChart title="Records per second" series={[series("In", "recordsIn")]} format={formatCompact} />
+      <TimeChart title="Records per second" series={[series("In", "recordsIn")]} axis={COUNT_AXIS} />
       <TimeChart
         title="Bytes per second"
         series={[series("In", "bytesIn"), series("Out", "bytesOut")]}
-        format={formatBytes}
+        axis={BYTES_AXIS}
       />
     </div>
   );

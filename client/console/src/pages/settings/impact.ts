@@ -34,16 +34,14 @@ function valuesOf({ entries }: Config): Values {
 }
 
 function loweredLimits(before: Values, after: Values): LoweredLimits {
-  const limit = (value?: string) => (Number(value) >= 0 ? Number(value) : Infinity); // -1: unlimited
-  const lowered = (name: string) => (limit(after[name]) < limit(before[name]) ? limit(after[name]) : undefined);
+  // -1 is unlimited, and a topic that is only compacted ignores its retention.
+  const limit = (values: Values, name: string) =>
+    values.cleanup !== "compact" && Number(values[name]) >= 0 ? Number(values[name]) : Infinity;
+  const lowered = (name: string) => (limit(after, name) < limit(before, name) ? limit(after, name) : undefined);
   const compacts = (values: Values) => values.cleanup?.includes("compact") ?? false;
-  // A topic that was only compacted has ignored its retention so far.
-  const startsRetention = before.cleanup === "compact" && after.cleanup !== "compact";
-  const applied = (name: string) =>
-    startsRetention && limit(after[name]) < Infinity ? limit(after[name]) : lowered(name);
   return {
-    retentionMs: applied("retention_ms"),
-    retentionBytes: applied("retention_bytes"),
+    retentionMs: lowered("retention_ms"),
+    retentionBytes: lowered("retention_bytes"),
     startsCompaction: compacts(after) && !compacts(before),
     compacted: compacts(before),
   };
