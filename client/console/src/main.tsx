@@ -15,7 +15,7 @@ function linkCode(): string | undefined {
 async function findToken(): Promise<void> {
   const code = linkCode();
   if (code !== undefined) replaceRoute("#/");
-  if (getToken() === null) await requestTokenFromOtherTabs();
+  if (getToken() === null) requestTokenFromOtherTabs();
   if (code !== undefined) await logInWithLink(code);
 }
 

@@ -3,7 +3,6 @@
 type Message = { type: "request" } | { type: "token"; token: string | null };
 
 const NAME = `flotilla.token:${location.pathname}`; // one proxy may serve several clusters
-const OTHER_TABS_TIMEOUT_MS = 150;
 
 const channel = new BroadcastChannel(NAME);
 const listeners = new Set<() => void>();
@@ -23,10 +22,9 @@ export function subscribeToToken(listener: () => void): () => void {
   return () => listeners.delete(listener);
 }
 
-/** Asks the open tabs for their token, and waits briefly for an answer. */
-export async function requestTokenFromOtherTabs(): Promise<void> {
+/** Subscribers are notified if a tab answers. */
+export function requestTokenFromOtherTabs(): void {
   post({ type: "request" });
-  await new Promise((resolve) => setTimeout(resolve, OTHER_TABS_TIMEOUT_MS));
 }
 
 function store(token: string | null): void {
