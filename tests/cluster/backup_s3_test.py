@@ -43,7 +43,8 @@ class BackupS3Test(BackupScene):
             (directory / name).touch()
         (port,) = free_ports(1)
         key = f"{s3_server.ACCESS_KEY_ID},{s3_server.SECRET_ACCESS_KEY}"
-        command = ["rclone", "serve", "s3", root, "--addr", f"127.0.0.1:{port}", "--auth-key", key, "--config", "", "--quiet"]
+        command = ["rclone", "serve", "s3", root, "--addr", f"127.0.0.1:{port}", "--auth-key", key, "--config", ""]
+        command += ["--log-file", self.folder / "rclone.log"]
         rclone = self.enterContext(spawn(command, env=clean_environment(HOME=str(self.folder))))
         self.addCleanup(rclone.kill)
         self.environment["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{port}"

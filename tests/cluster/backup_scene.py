@@ -38,8 +38,9 @@ def groups_of(cluster):
     return group_pb2_grpc.GroupServiceStub(cluster.nodes[0].client.channel)
 
 
-def commit(cluster, group, topic, offset, **fields):
-    request = group_pb2.CommitOffsetsRequest(group=group, offsets=[{"topic": {"name": topic}, "offset": offset, **fields}])
+def commit(cluster, group, topic, offset, metadata=b"", **fields):
+    offsets = [{"topic": {"name": topic}, "offset": offset, "metadata": metadata}]
+    request = group_pb2.CommitOffsetsRequest(group=group, offsets=offsets, **fields)
     groups_of(cluster).CommitOffsets(request, timeout=TIMEOUT_S)
 
 

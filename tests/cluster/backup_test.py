@@ -1,7 +1,10 @@
 """`flotilla backup` with a directory and real clusters."""
+import concurrent.futures
 import json
 import os
+import pathlib
 import signal
+import threading
 import time
 
 from backup_scene import BackupScene, commit, committed, contents
@@ -11,6 +14,9 @@ from looks import metric
 from nodes import wait_until
 from open_transactions import TransactionalProducer
 from scene import long_scene, main
+
+# Three backups in format 1. Every later version has to read these bytes, so they are never regenerated.
+FORMAT_1 = pathlib.Path(__file__).with_name("backup-format-1")
 
 
 def now_ms():
@@ -207,6 +213,21 @@ class BackupTest(BackupScene):
         self.backup("restore", "--topics", self.topic)
         self.assert_restored()
 
+    def test_backups_in_format_1_are_read(self):
+        self.place = FORMAT_1
+        backups = json.loads(self.backup("verify", "-o", "json"))["backups"]
+        summaries = [(backup["record_count"], len(backup["holes"]), backup["access"]) for backup in backups]
+        self.assertEqual(summaries, [(0, 0, False), (2, 1, False), (3, 0, True)])
+        self.backup("restore")
+        restored = contents(self.target, "golden")
+        self.assertEqual([restored[0][:2], restored[1]], [(1, 5), (0, 0, [])])
+        self.assertEqual([record[:2] for record in restored[0][2]], [(1, 1798286947857), (2, 1798286947857), (4, 1798286949299)])
+        target = self.target.nodes[0].client
+        self.assertEqual(target.values("golden"), [b"a" * 300, b"b" * 300, b"value"])
+        self.assertEqual(describe(target, "golden").config["compression"], "zstd")
+        self.assertEqual(committed(self.target, "golden", "golden"), [(3, b"note")])
+        self.assertEqual(self.run_on(self.target, "kv", "get", "/golden/key").strip(), "value")
+
     def test_bad_input_gets_a_clear_error(self):
         self.create_topic()
         self.assertIn("No such file or directory", self.backup("list", code=4))
@@ -237,7 +258,9 @@ class BackupTest(BackupScene):
         produce("gone=\n")
         wait_until("compaction has removed the tombstone", tombstone_is_removed, timeout_s=120)
         self.assertGreater(metric(self.cluster, "flotilla_cleanings_total", self.topic), 0)
-        self.assertEqual(self.create()["holes"], [])
+        output, notices = self.start(self.cluster, "backup", "create", self.place, "--topics", self.topic).communicate(timeout=60)
+        self.assertIn("backed up in full: compaction removed tombstones", notices)
+        self.assertNotIn("hole", output)
         self.backup("restore", "--topics", self.topic)
         self.assertEqual(self.run_on(self.target, "get", self.topic, "stays"), "2\n")
         self.run_on(self.target, "get", self.topic, "gone", code=4)
@@ -265,6 +288,40 @@ class BackupUnderLoadTest(BackupScene):
             end = restored[partition][1]
             self.assertGreaterEqual(end, acknowledged[partition])
             self.assertEqual(restored[partition], (0, end, records[:end]))
+
+    def test_a_committed_offset_is_never_ahead_of_the_records_of_its_transaction(self):
+        self.create_topic(2, transactions="true")
+        producer, stopping, acknowledged = TransactionalProducer(self.client, self.topic), threading.Event(), []
+
+        def work():
+            while not stopping.is_set():
+                number = len(acknowledged)
+                for value in (b"aborted", b"%d" % number):
+                    producer.begin()
+                    for partition in (0, 1):
+                        self.assert_written(producer.write(self.topic, value, partition=partition))
+                    commit(self.cluster, "worker", self.topic, number + 1, transaction_id=producer.transaction_id)
+                    producer.end(commit=value != b"aborted")
+                acknowledged.append(number)
+
+        backups = []
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            worker = pool.submit(work)
+            try:
+                for _ in range(4):
+                    goal = len(acknowledged) + 2
+                    wait_until("more transactions have committed", lambda: worker.done() or len(acknowledged) >= goal)
+                    backups.append((len(acknowledged), self.create()["id"]))
+            finally:
+                stopping.set()
+            worker.result()
+        for before, backup_id in backups:
+            self.backup("restore", "--backup", backup_id, "--as", backup_id)
+            ((offset, _),) = committed(self.target, "worker", backup_id)
+            self.assertGreaterEqual(offset, before)
+            for partition in (0, 1):
+                values = self.target.nodes[0].client.values(backup_id, partition)
+                self.assertEqual(values, [b"%d" % number for number in range(max(offset, len(values)))])
 
 
 if __name__ == "__main__":
