@@ -3,9 +3,12 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <string>
 #include <vector>
 
+#include "flotilla/internal/v1/path_state.pb.h"
 #include "server/broker/coordinators/leadership_checks.h"
 #include "server/broker/locks/lock_service.h"
 
