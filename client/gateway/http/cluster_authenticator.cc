@@ -60,6 +60,15 @@ std::string CacheKeyOf(const v1::AuthenticateRequest& credential, const std::str
   return tls::Sha256(ip + " " + credential.SerializeAsString());
 }
 
+// A node that predates bearer_token ignores the field, and refuses the request as empty.
+client::Error ExplainOldNode(const v1::AuthenticateRequest& credential, const client::Error& error) {
+  const bool refused_as_empty = error.code() == client::ErrorCode::kInvalidArgument && error.Metadata("field") == "user";
+  if (credential.bearer_token().empty() || !refused_as_empty) return error;
+  return client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
+                       "a node is too old to verify bearer tokens; upgrade all nodes, or send the user with its password or API key "
+                       "(curl -u USER)");
+}
+
 }  // namespace
 
 Task<client::Result<Caller>> ClusterAuthenticator::Authenticate(const Request& request, std::string address, std::stop_token stop) {
@@ -128,7 +137,7 @@ Task<void> ClusterAuthenticator::Verify(const v1::AuthenticateRequest& credentia
   const client::Error error = co_await backend_.Call(gateway, credential, response, options);
   const std::chrono::milliseconds lifetime(response.lifetime_ms());
   login.expiry = start + (lifetime.count() > 0 ? std::min(lifetime, kLoginCacheTime) : kLoginCacheTime);
-  login.error = error;
+  login.error = ExplainOldNode(credential, error);
   login.user = response.user();
   login.credential_id = response.credential_id();
   // An empty user would be the gateway itself.

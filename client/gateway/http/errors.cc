@@ -53,6 +53,7 @@ constexpr auto kReasonRows = std::to_array<ErrorRow>({
     {"ROUTE_NOT_FOUND", 404, "GET /openapi.json lists the routes. Behind a proxy, check http.base_path."},
     {"METHOD_NOT_ALLOWED", 405, "Use a method from the Allow header."},
     {"UNSUPPORTED_MEDIA_TYPE", 415, "With curl, add: -H 'Content-Type: application/json'"},
+    {"LINK_REQUIRED", 401, "Open the link that `flotilla console` prints. For scripts, run flotilla-gateway --http."},
     {"READ_ONLY", 403, "Use a gateway that runs without --read-only, or the CLI."},
     {"HOST_NOT_ALLOWED", 403, "Add the host name to the gateway's http.hosts."},
     {"ORIGIN_NOT_ALLOWED", 403, "Add the origin to the gateway's http.cors_origins. A proxy must pass on the Host header."},
@@ -137,8 +138,9 @@ client::Error Overloaded(std::string_view what, std::string_view setting, uint64
   return client::Error::From(error);
 }
 
-client::Error RouteNotFound(const Request& request) {
-  return client::Error(client::ErrorCode::kNotFound, "ROUTE_NOT_FOUND", client::Retry::kNever, "there is no route " + PathExcerpt(request));
+client::Error RouteNotFound(const Request& request, std::string_view advice) {
+  return client::Error(client::ErrorCode::kNotFound, "ROUTE_NOT_FOUND", client::Retry::kNever,
+                       "there is no route " + PathExcerpt(request) + (advice.empty() ? "" : "; ") + std::string(advice));
 }
 
 client::Error MethodNotAllowed(const Request& request, std::string_view allowed) {
@@ -187,6 +189,14 @@ Response ErrorResponse(const client::Error& error, std::string_view extra_member
   if (response.status == 401) response.headers.push_back({"WWW-Authenticate", "Bearer"});
   if (const std::optional<std::string> allowed = error.Metadata("allow")) response.headers.push_back({"Allow", *allowed});
   return response;
+}
+
+Response EndOfStreamResponse(const client::Error& error, std::string content_type) {
+  constexpr char kEndOfStreamFlag = 2;
+  const std::string json = "{\"error\":" + ErrorJson(error) + "}";
+  std::string envelope(1, kEndOfStreamFlag);
+  for (const unsigned shift : {24U, 16U, 8U, 0U}) envelope += static_cast<char>(json.size() >> shift);
+  return {.content_type = std::move(content_type), .body = Bytes(envelope + json)};
 }
 
 }  // namespace flotilla::gateway::web

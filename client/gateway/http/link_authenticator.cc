@@ -10,7 +10,7 @@ namespace {
 constexpr size_t kLinkSecretBytes = 16;
 
 client::Error NeedsNewLink(const std::string& problem) {
-  return client::Error(client::ErrorCode::kUnauthenticated, "UNAUTHENTICATED", client::Retry::kNever,
+  return client::Error(client::ErrorCode::kUnauthenticated, "LINK_REQUIRED", client::Retry::kNever,
                        problem + "; for a new link, press Enter in the terminal of `flotilla console`, or restart it");
 }
 

@@ -1,6 +1,7 @@
 #include "client/gateway/http/produce_route.h"
 
 #include <algorithm>
+#include <array>
 #include <istream>
 #include <utility>
 
@@ -19,6 +20,10 @@ namespace {
 constexpr size_t kParseStepBytes = size_t{32} << 10;
 // What a line takes in the plan and in the response, besides its own bytes.
 constexpr size_t kLineOverheadBytes = 128;
+// JSON lines have no registered media type. With a name that is missing here, a whole file is stored as one record.
+constexpr auto kJsonLinesMediaTypes =
+    std::to_array<std::string_view>({"application/x-ndjson", "application/ndjson", "application/jsonl", "application/x-jsonl",
+                                     "application/jsonlines", "application/x-jsonlines"});
 
 struct ProduceQuery {
   enum class Body : uint8_t { kOneValue, kRecordLines, kValueLines };
@@ -43,7 +48,7 @@ void ParseOneRecordParameters(Parameters& parameters, const Context& context, in
 
 client::Result<ProduceQuery> ParseProduceQuery(const Context& context, int64_t now_ms) {
   const std::string media_type = MediaTypeOf(context.request);
-  const bool has_lines = media_type == "application/x-ndjson" || media_type == "application/jsonl";
+  const bool has_lines = std::ranges::find(kJsonLinesMediaTypes, media_type) != kJsonLinesMediaTypes.end();
   Parameters parameters = has_lines ? Parameters(context.target, {"key", "partition", "format"})
                                     : Parameters(context.target, {"key", "partition", "timestamp", "header", "tombstone"});
   ProduceQuery query;
@@ -70,6 +75,14 @@ class ViewStreamBuffer final : public std::streambuf {
   }
 };
 
+std::string AdviceForLine(std::string_view line, std::string_view message) {
+  if (message.starts_with("unknown field")) return "; to store each line as a value, add format=values";
+  if (message.starts_with("invalid JSON") && line.find("}{") != std::string_view::npos) {
+    return "; each object needs its own line, and curl -d drops line breaks: use --data-binary";
+  }
+  return "";
+}
+
 client::Result<cli::OwnedRecord> RecordOfLine(std::string_view line, const ProduceQuery& query) {
   if (query.body == ProduceQuery::Body::kValueLines) {
     cli::OwnedRecord record = query.fields;
@@ -79,8 +92,7 @@ client::Result<cli::OwnedRecord> RecordOfLine(std::string_view line, const Produ
   client::Result<cli::OwnedRecord> record = cli::ParseRecordJson(line);
   if (!record.ok()) {
     const std::string_view message = record.error().message();
-    return BadRequest(std::string(message) +
-                      (message.starts_with("unknown field") ? "; to store each line as a value, add format=values" : ""));
+    return BadRequest(std::string(message) + AdviceForLine(line, message));
   }
   if (!record->key) record->key = query.fields.key;
   if (!record->partition) record->partition = query.fields.partition;

@@ -53,6 +53,12 @@ std::optional<int64_t> Parameters::Number(std::string_view name, int64_t min, in
 std::optional<int64_t> Parameters::Time(std::string_view name, int64_t now_ms) {
   const std::optional<std::string_view> text = Text(name);
   if (!text) return std::nullopt;
+  // To Kafka's tools, -10 means the last ten records, and -1 the latest offset or no timestamp.
+  if (text->starts_with('-') && ParseDecimal(text->substr(1), INT64_MAX)) {
+    Fail(std::string(name) + " is '" + cli::Excerpt(*text) + "'; a relative time needs a unit, as in -10m" +
+         (name == "from" ? "; for the last records, use order=newest with limit" : ""));
+    return std::nullopt;
+  }
   const std::optional<int64_t> time = cli::ParseTime(*text, now_ms);
   if (time) return time;
   const bool has_space = text->find(' ') != std::string_view::npos;

@@ -10,6 +10,10 @@
 namespace flotilla::gateway::web {
 namespace {
 
+constexpr std::string_view kTopicRoutesAdvice =
+    "records are at /topics/TOPIC/records; to list, describe or create topics, call /flotilla.v1.AdminService/ListTopics, GetTopic or "
+    "CreateTopic";
+
 enum class RecordRoute : uint8_t { kNone, kRecords, kRecordAtOffset, kKey };
 
 RecordRoute RecordRouteOf(const std::vector<std::string>& path) {
@@ -49,7 +53,7 @@ RecordRoutes::~RecordRoutes() = default;
 
 Task<client::Error> RecordRoutes::Handle(Context& context) {
   const RecordRoute route = RecordRouteOf(context.target.segments);
-  if (route == RecordRoute::kNone) co_return RouteNotFound(context.request);
+  if (route == RecordRoute::kNone) co_return RouteNotFound(context.request, kTopicRoutesAdvice);
   const bool produces = route == RecordRoute::kRecords && context.request.method == "POST";
   if (!produces && context.request.method != "GET") {
     co_return MethodNotAllowed(context.request, route == RecordRoute::kRecords ? "GET, POST" : "GET");

@@ -54,6 +54,17 @@ MatchedRoute MatchRoute(Target target, const std::vector<std::string>& base_path
   return route;
 }
 
+// For a method's name in the wrong case, or under the wrong service. Empty: no method has the name.
+std::string SuggestMethod(const Target& target) {
+  if (target.segments.size() != 2) return "";
+  const std::string name = cli::LowerCase(target.segments[1]);
+  std::vector<std::string> paths;
+  for (const ApiMethod* method : ApiMethods()) {
+    if (IsServed(*method) && cli::LowerCase(method->name()) == name) paths.push_back(PathOf(*method));
+  }
+  return paths.empty() ? "" : "did you mean " + cli::JoinText(paths, " or ") + "?";
+}
+
 Response PreflightResponse() {
   return {.status = 204,
           .headers = {{"Access-Control-Allow-Methods", "GET, POST"},
@@ -169,7 +180,7 @@ struct Router::State {
     const std::string address = ClientAddressOf(request, services.settings);
     client::Result<Caller> caller = co_await authenticator.Authenticate(request, address, stop);
     if (!caller.ok()) co_return caller.error();
-    if (route.kind == RouteKind::kUnknown) co_return RouteNotFound(request);
+    if (route.kind == RouteKind::kUnknown) co_return RouteNotFound(request, SuggestMethod(route.target));
     const bool topics = route.kind == RouteKind::kTopics;
     if (topics && services.settings.read_only && request.method != "GET") co_return ReadOnly(cli::Excerpt(request.method));
     Context context{.request = request, .target = route.target, .caller = *caller, .writer = writer};

@@ -33,17 +33,26 @@ std::unique_ptr<ProtoMessage> NewMessage(const google::protobuf::Descriptor* typ
   return std::unique_ptr<ProtoMessage>(google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());
 }
 
+bool IsStreamingMethod(const ApiMethod& method) { return method.client_streaming() || method.server_streaming(); }
+
+// Its client does not read the body of an HTTP error, and would report only "unknown".
+bool IsConnectStream(const ApiMethod& method, std::string_view media_type) {
+  return IsStreamingMethod(method) && (media_type == "application/connect+json" || media_type == "application/connect+proto");
+}
+
 client::Error CheckCall(const Context& context, const ApiMethod& method, const std::string& media_type) {
   if (!IsServed(method)) {
-    const bool streaming = method.client_streaming() || method.server_streaming();
-    return client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
-                         method.name() + (streaming ? " is a streaming method; use gRPC" : " is for gateways; use LoginService/Login"));
+    return client::Error(
+        client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
+        method.name() + (IsStreamingMethod(method) ? " is a streaming method; use gRPC" : " is for gateways; use LoginService/Login"));
   }
   if (context.request.method != "POST") return MethodNotAllowed(context.request, "POST");
   if (!context.target.parameters.empty()) return BadRequest("a call takes no URL parameters; send its fields in the body");
   if (media_type == kConnectJson || media_type == kConnectProto) return {};
+  const std::string problem =
+      media_type.empty() ? "the request has no Content-Type" : "the Content-Type is \"" + cli::Excerpt(media_type) + "\"";
   return client::Error(client::ErrorCode::kInvalidArgument, "UNSUPPORTED_MEDIA_TYPE", client::Retry::kNever,
-                       "the Content-Type is \"" + cli::Excerpt(media_type) + "\"; use application/json or application/proto");
+                       problem + "; use application/json or application/proto");
 }
 
 // Members and array elements. An empty object or array counts as one more.
@@ -161,6 +170,11 @@ Task<client::Error> HandleUnaryCall(const Services& services, Context& context, 
   const bool json = media_type == kConnectJson;
   std::unique_ptr<ProtoMessage> call = NewMessage(method.input_type());
   client::Error error = CheckCall(context, method, media_type);
+  if (IsConnectStream(method, media_type)) {
+    const Task<bool> refuse = context.writer.Send(EndOfStreamResponse(error, media_type));
+    co_await refuse;
+    co_return client::Error();
+  }
   if (error.ok()) error = ParseCall(request.body.view(), json, *call);
   if (!error.ok()) co_return error;
   const bool read_only = IsReadOnly(method, *call);

@@ -221,6 +221,26 @@ TEST_F(HttpRecordsTest, ALineWithFarTooManyHeadersIsRefusedBeforeTheyAreBuilt) {
   EXPECT_THAT(PostLines("records", R"({"headers":{)" + headers + "}}").body, HasSubstr("too many headers: 10001"));
 }
 
+TEST_F(HttpRecordsTest, EveryCommonMediaTypeOfJsonLinesWritesOneRecordPerLine) {
+  const std::string lines = "{\"value\":1}\n{\"value\":2}\n";
+  for (const std::string type : {"x-ndjson", "ndjson", "jsonl", "x-jsonl", "jsonlines", "x-jsonlines"}) {
+    EXPECT_EQ(Completed(Queue("POST", "records", lines, {{"content-type", "application/" + type}})).Numbers("offset").size(), 2U) << type;
+  }
+  EXPECT_EQ(Completed(Queue("POST", "records", lines, {{"content-type", "application/json"}})).Numbers("offset").size(), 1U);
+}
+
+TEST_F(HttpRecordsTest, LinesThatCurlJoinedNameTheOptionThatKeepsThem) {
+  EXPECT_THAT(PostLines("records", R"({"value":1}{"value":2})").body, HasSubstr("use --data-binary"));
+  EXPECT_THAT(PostLines("records", R"({"value":1,})").body, testing::Not(HasSubstr("--data-binary")));
+  EXPECT_TRUE(backend_.produces.empty());
+}
+
+TEST_F(HttpRecordsTest, RelativeTimeNeedsAUnit) {
+  EXPECT_THAT(Get("records?from=-10").body, HasSubstr("use order=newest with limit"));
+  EXPECT_EQ(Completed(Queue("POST", "records?timestamp=-1", "v")).status, 400);
+  EXPECT_EQ(Completed(Queue("POST", "records?timestamp=-1s", "v")).status, 200);
+}
+
 // --- Pages
 
 TEST_F(HttpRecordsTest, PagesReturnEveryRecordOnceAndInOrderWhateverTheGaps) {

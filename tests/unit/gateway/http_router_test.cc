@@ -12,7 +12,9 @@
 #include "client/gateway/http/api_methods.h"
 #include "client/gateway/http/cluster_authenticator.h"
 #include "client/gateway/http/errors.h"
+#include "client/gateway/http/link_authenticator.h"
 #include "client/gateway/http/router.h"
+#include "flotilla/v1/errors.pb.h"
 #include "flotilla/v1/security.pb.h"
 
 namespace flotilla::gateway::web {
@@ -37,6 +39,7 @@ class RouterBackend final : public Backend {
       co_return response;
     }
     ++logins;
+    if (!login_error.ok()) co_return login_error;
     if (caller.stop.stop_requested()) co_return CancelledError();
     v1::AuthenticateRequest credential;
     CHECK(credential.ParseFromString(std::string(request.pieces.front().view())));
@@ -52,6 +55,7 @@ class RouterBackend final : public Backend {
   std::string LeaderOf(std::string_view /*topic*/, int32_t /*partition*/) const override { return ""; }
 
   client::Result<Bytes> response = Bytes();
+  client::Error login_error;
   int64_t lifetime_ms = 0;
   int logins = 0;
   std::vector<SeenCall> calls;
@@ -93,6 +97,7 @@ class HttpRouterTest : public testing::Test {
     return writer.response;
   }
   int StatusWith(std::vector<Field> headers) { return Serve(Health(std::move(headers))).status; }
+  std::string BodyOf(const Request& request) { return std::string(Serve(request).body.view()); }
 
   EventLoop loop_;
   Settings settings_{.cluster_uses_tls = true};
@@ -258,6 +263,50 @@ TEST_F(HttpRouterTest, ACallWithTooManyFieldsIsRefusedBeforeItIsParsed) {
   EXPECT_EQ(Serve(Post("SecurityService/AddGrants", {{"content-type", "application/proto"}}, proto_items)).status, 413);
   EXPECT_EQ(Serve(Post("SecurityService/AddGrants", {{"content-type", "application/proto"}}, proto_items.substr(0, 20))).status, 200);
   EXPECT_EQ(Serve(Post("SecurityService/AddGrants", {}, R"({"requestId":"\")" + json_items + "\"}")).status, 200);
+}
+
+TEST_F(HttpRouterTest, NodeWithoutBearerTokensIsReportedAsTooOld) {
+  v1::Error empty_request;
+  empty_request.set_code(static_cast<int32_t>(client::ErrorCode::kInvalidArgument));
+  empty_request.set_reason(v1::ERROR_REASON_INVALID_ARGUMENT);
+  (*empty_request.mutable_metadata())["field"] = "user";
+  backend_.login_error = client::Error::From(empty_request);
+  EXPECT_EQ(StatusWith({good_}), 501);
+  EXPECT_THAT(BodyOf(Health({good_})), HasSubstr("too old to verify bearer tokens"));
+  EXPECT_EQ(StatusWith({{"authorization", "Basic YW5uOnB3"}}), 400);
+  backend_.login_error = BadRequest("another cause");
+  EXPECT_EQ(StatusWith({good_}), 400);
+  backend_.login_error = client::Error();
+  EXPECT_EQ(StatusWith({good_}), 200);
+}
+
+TEST_F(HttpRouterTest, LocalConsoleAsksForItsLinkAndNotForAnApiKey) {
+  LinkAuthenticator links([](size_t bytes) { return std::string(bytes, 'x'); });
+  const client::Error error = links.RedeemLink("wrong").error();
+  EXPECT_EQ(StatusOf(error), 401);
+  EXPECT_THAT(ErrorJson(error), HasSubstr(R"("hint":"Open the link)"));
+}
+
+TEST_F(HttpRouterTest, ConnectStreamIsRefusedInAnEndOfStreamMessage) {
+  const Response response = Serve(Post("ConsumeService/Subscribe", {{"content-type", "application/connect+proto"}}));
+  EXPECT_EQ(response.status, 200);
+  EXPECT_EQ(response.content_type, "application/connect+proto");
+  const std::string body(response.body.view());
+  ASSERT_GT(body.size(), 5U);
+  const size_t length = body.size() - 5;
+  EXPECT_EQ(body.substr(0, 5), (std::string{2, 0, 0, static_cast<char>(length / 256), static_cast<char>(length % 256)}));
+  EXPECT_THAT(body.substr(5), testing::StartsWith(R"({"error":{"code":"unimplemented","message":"Subscribe is a streaming method)"));
+  EXPECT_EQ(StatusWith({{"content-type", "application/connect+proto"}}), 415);
+  EXPECT_TRUE(backend_.calls.empty());
+}
+
+TEST_F(HttpRouterTest, MistakenRequestsNameTheCorrection) {
+  for (const char* method : {"AdminService/listTopics", "ClusterService/ListTopics"}) {
+    EXPECT_THAT(BodyOf(Post(method)), HasSubstr("did you mean /flotilla.v1.AdminService/ListTopics?")) << method;
+  }
+  EXPECT_THAT(BodyOf(Post("AdminService/Nothing")), HasSubstr("there is no route /flotilla.v1.AdminService/Nothing\""));
+  EXPECT_THAT(BodyOf({.method = "GET", .target = "/topics/t", .peer = {"127.0.0.1", 5}}), HasSubstr("/topics/TOPIC/records"));
+  EXPECT_THAT(BodyOf(Health({{"content-type", ""}})), HasSubstr("the request has no Content-Type"));
 }
 
 TEST_F(HttpRouterTest, OnlyAPostGetsRequestMemory) {
