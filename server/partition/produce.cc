@@ -180,6 +180,7 @@ Status ProducePath::CheckCopy(const ProduceCall& call, const CopyAppend& copy) c
     return Status(Reason::kInvalidArgument, "an append to a copy needs acks QUORUM, and has no producer id, transaction or condition");
   }
   FLOTILLA_RETURN_IF_ERROR(ValidateCopyAppend(copy, call.batch.summary.records));
+  if (call.batch.summary.records != 0) FLOTILLA_RETURN_IF_ERROR(CheckCopiedAppendTime(copy, context_.around.clock.WallMillis()));
   FLOTILLA_RETURN_IF_ERROR(CheckAcceptsCopyAppend(context_.config, copy));
   return copy.barrier ? Status() : CheckEndOffset(copy.expected_end_offset);
 }

@@ -12,6 +12,8 @@ namespace {
 constexpr char kModeEpochTag = 5;
 // The end of the year 9999. Sums of an append time and a duration must not overflow.
 constexpr int64_t kCopiedAppendTimeMsMax = 253'402'300'799'999;
+// Far more than the clocks of two clusters differ.
+constexpr int64_t kCopiedAppendTimeAheadMsMax = int64_t{24} * 60 * 60 * 1000;
 
 Status InvalidCopyAppend(const std::string& field, const std::string& problem) {
   return Status(Reason::kInvalidArgument, "copy." + field + " " + problem).With("field", "copy." + field);
@@ -34,6 +36,13 @@ Status ValidateCopyAppend(const CopyAppend& copy, uint32_t records) {
   if (records == 0 || (copy.append_timestamp_ms >= 0 && copy.append_timestamp_ms <= kCopiedAppendTimeMsMax)) return {};
   return InvalidCopyAppend("append_timestamp_ms",
                            "is " + std::to_string(copy.append_timestamp_ms) + "; use milliseconds since 1970, before the year 10000");
+}
+
+Status CheckCopiedAppendTime(const CopyAppend& copy, int64_t now_ms) {
+  if (copy.append_timestamp_ms <= now_ms + kCopiedAppendTimeAheadMsMax) return {};
+  return InvalidCopyAppend("append_timestamp_ms", "is " + std::to_string(copy.append_timestamp_ms) +
+                                                      ", more than a day ahead of the leader's clock (" + std::to_string(now_ms) +
+                                                      "); check the clocks of the source and the destination");
 }
 
 Status CheckModeIsCurrent(const PartitionConfig& config, uint32_t log_mode_epoch) {

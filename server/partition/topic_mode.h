@@ -31,6 +31,9 @@ inline PreparedBatch EmptyBatch() { return {.records = RecordBuffer(0), .summary
 
 // INVALID_ARGUMENT (field): the numbers contradict each other, or the number of records.
 Status ValidateCopyAppend(const CopyAppend& copy, uint32_t records);
+// For an append with records. The log's clock never goes back, so a time in the future would stall the expiry of tombstones and
+// producers. INVALID_ARGUMENT (field): the append time is more than a day after `now_ms`.
+Status CheckCopiedAppendTime(const CopyAppend& copy, int64_t now_ms);
 
 // NO_LEADER: the config is older than the log's mode epoch.
 Status CheckModeIsCurrent(const PartitionConfig& config, uint32_t log_mode_epoch);

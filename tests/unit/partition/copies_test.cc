@@ -97,6 +97,15 @@ TEST(CopyAppendTest, TheLimitsOfTheTopicDoNotApply) {
   EXPECT_EQ(scene.Copy(0, 0, EncodeSet({{.value = std::string(100, 'x'), .timestamp_ms = 2 * kStartMillis}})), "OK at 0");
 }
 
+TEST(CopyAppendTest, AnAppendTimeMayBeAtMostADayAheadOfTheLeadersClock) {
+  constexpr int64_t kHourMs = 3'600'000;
+  CopyScene scene;
+  scene.append_ms = kStartMillis + 25 * kHourMs;
+  EXPECT_EQ(scene.Copy(0, 2, SetOf(1)), "INVALID_ARGUMENT");
+  scene.append_ms = kStartMillis + 24 * kHourMs;
+  EXPECT_EQ(scene.Copy(0, 2, SetOf(1)), "OK at 2");
+}
+
 TEST(CopyAppendTest, ImpossibleAppendsAreInvalid) {
   CopyScene scene;
   EXPECT_EQ(scene.Copy(0, 0), "INVALID_ARGUMENT");
