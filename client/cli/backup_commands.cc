@@ -165,6 +165,7 @@ int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArg
   if (LacksTimeZone(arguments.until)) {
     session.Say("warning: --until '" + arguments.until + "' has no time zone and is read as UTC: " + TimeText(until_time_ms));
   }
+  if (arguments.access) WarnIfAccessIsOpen(session, session.client());
   const copy::RestoreOptions options{.backup_id = arguments.backup_id,
                                      .topics = arguments.topics,
                                      .until_time_ms = until_time_ms,

@@ -5,6 +5,7 @@
 
 #include "client/cli/profiles.h"
 #include "client/text/text.h"
+#include "flotilla/v1/security.pb.h"
 
 namespace flotilla::cli {
 namespace {
@@ -43,6 +44,18 @@ client::Result<client::ClientOptions> ClusterOptions(Session& session, const std
   client::ClientOptions options = session.client_options();
   options.brokers = *brokers;
   return options;
+}
+
+bool WarnIfAccessIsOpen(Session& session, client::Client& destination) {
+  v1::GetIdentityResponse identity;
+  const client::Error error = destination.Call("/flotilla.v1.LoginService/GetIdentity", v1::GetIdentityRequest(), &identity);
+  if (!error.ok()) return error.retry() == client::Retry::kNever;
+  if (identity.mode() != v1::AUTH_MODE_ON) {
+    session.Say(
+        "warning: the destination does not enforce permissions, so any client that connects with TLS can export the hashed "
+        "secrets that --access copies; run `flotilla auth enable` there");
+  }
+  return true;
 }
 
 std::string CopyProgressText(const CopyProgress& progress) {

@@ -12,6 +12,9 @@ namespace flotilla::cli {
 // credentials. A profile uses only its own, so the secret of one cluster never reaches the other.
 client::Result<client::ClientOptions> ClusterOptions(Session& session, const std::string& profile_or_addresses);
 
+// For --access: warns if `destination` does not enforce permissions. Returns false if it did not respond.
+bool WarnIfAccessIsOpen(Session& session, client::Client& destination);
+
 struct CopyProgress {
   int64_t offsets_done = 0;
   int64_t offsets_total = 0;

@@ -218,10 +218,12 @@ int RunMirror(Session& session, const MirrorLine& line) {
                                          .access = line.access,
                                          .replication_factor = line.replicas,
                                          .bytes_per_second = static_cast<uint64_t>(ParseBytes(line.rate).value_or(0))});
+  bool access_checked = !line.access || WarnIfAccessIsOpen(session, clusters.sink().connection());
   if (line.until_end) return MirrorUntilEnd(session, line, running, metrics);
   do {
     const copy::MirrorState& state = running.Round();
     if (!state.connected && copy::IsMisconfiguration(state.error)) return session.Fail(state.error);
+    if (!access_checked && state.connected) access_checked = WarnIfAccessIsOpen(session, clusters.sink().connection());
     metrics.Publish(state);
   } while (PauseMirror(session, ParseDuration(line.interval).value_or(kMirrorIntervalMax)).ok());
   return kExitOk;

@@ -297,6 +297,14 @@ class AccessTest(MirrorScene):
         self.assertIn("local", said(self.attempt(self.west, "user list")))
         self.assertIn("ExportAccess", said(self.attempt(self.east, "audit -o json")))
 
+        warning = "the destination does not enforce permissions"
+        said(self.attempt(self.east, f"backup create {self.folder}/backups --access"))
+        restore = f"backup restore {self.folder}/backups --topics {self.topic} --as restored --no-offsets --access"
+        self.assertNotIn(warning, self.attempt(self.west, restore).stderr)
+        said(self.attempt(self.west, "auth disable --yes"))
+        wait_until("the restore warns", lambda: warning in self.attempt(self.west, restore).stderr)
+        self.assertIn(warning, self.forward("run --until-end --access").stderr)
+
 
 @long_scene
 class UnsafeRecoveryTest(TwoSites):
