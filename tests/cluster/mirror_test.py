@@ -235,6 +235,7 @@ class FailoverTest(TwoSites):
         self.forward("run --until-end")
         self.at_west_alone("promote --yes")
         self.write(self.sink, b"b")
+        self.assertIn("writable at both clusters", self.forward("promote --yes", status=5).stderr)
         self.assertIn("in place", self.backward("resolve --failback --yes").stderr)
         self.backward("run --until-end")
         self.assert_equal_sites()

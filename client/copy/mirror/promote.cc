@@ -140,6 +140,14 @@ Error CheckPromotable(const Link& link, const TopicPair& pair, TopicAction actio
   return {};
 }
 
+// For a topic that is promoted already, perhaps without its source.
+Error CheckSourceRefusesWrites(const TopicPair& pair) {
+  if (!pair.source_details || pair.source_details->mode() != v1::TOPIC_MODE_WRITABLE) return {};
+  return MirrorRefusal("TOPIC_DIVERGED",
+                       "topic " + pair.source.key.name + " was promoted earlier, and is writable at both clusters; " +
+                           "run `flotilla mirror resolve --failback` with --from and --to swapped, or leave the topic out of --topics");
+}
+
 // All copies are read-only before the first is writable, so a failed check promotes none.
 Result<std::vector<CopyStatus>> MakeWritable(Site& site, std::vector<Promotion> promotions, const MirrorHost& host) {
   std::vector<ByPartition> ends(promotions.size());
@@ -265,6 +273,7 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
   for (const TopicPair& pair : listed->pairs) {
     const TopicAction action = DecideTopic(pair);
     if (action == TopicAction::kPromoted) {
+      if (Error error = CheckSourceRefusesWrites(pair); !error.ok()) return error;
       promotions.push_back({.topic = *pair.sink});
       continue;
     }
