@@ -98,21 +98,11 @@ class FlotillaSink final : public Sink {
   }
 
   Error CommitOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) override {
-    for (size_t next = 0; next < offsets.size();) {
-      v1::CommitOffsetsRequest request;
-      request.set_group(group);
-      request.set_copies_only(true);
-      for (; next < offsets.size() && request.offsets_size() < kItemsPerRequestMax; ++next) {
-        v1::GroupOffset& offset = *request.add_offsets();
-        offset.mutable_topic()->set_name(offsets[next].topic);
-        offset.set_partition(offsets[next].partition);
-        offset.set_offset(offsets[next].offset);
-        offset.set_metadata(offsets[next].metadata);
-      }
-      v1::CommitOffsetsResponse response;
-      if (Error error = client_.Call("/flotilla.v1.GroupService/CommitOffsets", request, &response); !error.ok()) return error;
-    }
-    return {};
+    return Commit(group, offsets, /*copies_only=*/true);
+  }
+
+  Error CommitFinalOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) override {
+    return Commit(group, offsets, /*copies_only=*/false);
   }
 
   Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) override {
@@ -148,6 +138,24 @@ class FlotillaSink final : public Sink {
   std::unique_ptr<Writer> NewWriter() override { return NewFlotillaWriter(client_); }
 
  private:
+  Error Commit(const std::string& group, const std::vector<CommittedOffset>& offsets, bool copies_only) {
+    for (size_t next = 0; next < offsets.size();) {
+      v1::CommitOffsetsRequest request;
+      request.set_group(group);
+      request.set_copies_only(copies_only);
+      for (; next < offsets.size() && request.offsets_size() < kItemsPerRequestMax; ++next) {
+        v1::GroupOffset& offset = *request.add_offsets();
+        offset.mutable_topic()->set_name(offsets[next].topic);
+        offset.set_partition(offsets[next].partition);
+        offset.set_offset(offsets[next].offset);
+        offset.set_metadata(offsets[next].metadata);
+      }
+      v1::CommitOffsetsResponse response;
+      if (Error error = client_.Call("/flotilla.v1.GroupService/CommitOffsets", request, &response); !error.ok()) return error;
+    }
+    return {};
+  }
+
   Error AddPartitions(const SourceTopic& like, v1::Topic* topic) {
     if (like.partition_count <= topic->partition_count()) return {};
     v1::AddPartitionsRequest request;

@@ -40,6 +40,8 @@ class Sink {
 
   // Commits with `copies_only`. Topics have the sink's names. CONSUMER_GROUP_ACTIVE, MODE_CHANGED.
   virtual Error CommitOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) = 0;
+  // The same without `copies_only`, for a promotion whose copies are read-only already.
+  virtual Error CommitFinalOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) = 0;
   // Splits the request into calls of the allowed size, and merges the responses. Roles are imported first, and deletions last.
   virtual Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) = 0;
   // Returns false, and changes nothing, if the key exists and `overwrite` is false.

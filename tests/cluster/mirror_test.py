@@ -1,11 +1,16 @@
 """`flotilla mirror` between two clusters."""
+import contextlib
 import os
 import pathlib
 import tempfile
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import grpc
+
 from calls import TIMEOUT_S, reason_name
-from flotilla.v1 import admin_pb2, metadata_pb2
+from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc, metadata_pb2
 from mirror_scene import MirrorScene, commit, committed, contents, described
 from nodes import PATIENCE_S, Cluster, wait_until
 from open_transactions import TransactionalProducer
@@ -188,6 +193,28 @@ class FailoverTest(TwoSites):
             ids.append(described(self.source, self.topic).topic.topic_id)
         self.assertEqual(len(set(ids)), 1)
         self.assert_equal_sites()
+
+    def test_a_mirror_with_older_offsets_does_not_undo_those_of_a_promotion(self):
+        self.create(b"a", b"b")
+        commit(self.source, self.topic, self.topic, 2)
+        self.forward("run --until-end")
+        groups = group_pb2_grpc.GroupServiceStub(self.sink.channel)
+        older = group_pb2.CommitOffsetsRequest(group=self.topic, offsets=[{"topic": {"name": self.topic}, "offset": 1}], copies_only=True)
+        promoted = threading.Event()
+
+        def commit_older_offsets():
+            while not promoted.is_set():
+                with contextlib.suppress(grpc.RpcError):  # MODE_CHANGED, once the copy is read-only
+                    groups.CommitOffsets(older, timeout=TIMEOUT_S)
+
+        with ThreadPoolExecutor() as pool:
+            pool.submit(commit_older_offsets)
+            try:
+                wait_until("the older offset", lambda: committed(self.sink, self.topic) == {(self.topic, 0): 1})
+                self.forward("promote --yes")
+            finally:
+                promoted.set()
+        self.assertEqual(committed(self.sink, self.topic), {(self.topic, 0): 2})
 
     def test_an_interrupted_promotion_is_finished_by_the_next(self):
         self.create(b"a")

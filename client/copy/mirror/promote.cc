@@ -19,6 +19,7 @@ struct Promotion {
   // The source's end offsets: final if `complete`, else the last that are known.
   ByPartition source_ends = {};
   bool complete = false;
+  ByPartition ends = {};  // of the copy, once it is read-only
 };
 
 Error NothingToPromote() {
@@ -149,32 +150,54 @@ Error CheckSourceRefusesWrites(const TopicPair& pair) {
 }
 
 // All copies are read-only before the first is writable, so a failed check promotes none.
-Result<std::vector<CopyStatus>> MakeWritable(Site& site, std::vector<Promotion> promotions, const MirrorHost& host) {
-  std::vector<ByPartition> ends(promotions.size());
-  for (size_t i = 0; i < promotions.size(); ++i) {
-    v1::Topic& topic = promotions[i].topic;
+Error FreezeCopies(Site& site, std::vector<Promotion>& promotions) {
+  for (Promotion& promotion : promotions) {
+    v1::Topic& topic = promotion.topic;
     if (topic.copy().has_promotion()) continue;
     const auto frozen = site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY);
     if (!frozen.ok()) return frozen.error();
     topic = *frozen;
     const auto barrier = site.sink().Barrier(topic);
     if (!barrier.ok()) return barrier.error();
-    ends[i] = *barrier;
-    if (promotions[i].complete && !SameOffsets(ends[i], promotions[i].source_ends)) {
+    promotion.ends = *barrier;
+    if (promotion.complete && !SameOffsets(promotion.ends, promotion.source_ends)) {
       return MirrorRefusal("SOURCE_CHANGED", "the end offsets of topic " + topic.topic().name() +
                                                  " differ from the source's; stop its producers, and run the command again");
     }
   }
+  return {};
+}
+
+// A running mirror may have committed older offsets after DrainSource's. It cannot any more, because the copies are read-only.
+Error CommitFinalGroupOffsets(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& group_patterns) {
+  if (pairs.empty()) return {};
+  std::vector<TopicKey> topics;
+  topics.reserve(pairs.size());
+  for (const TopicPair& pair : pairs) topics.push_back(pair.source.key);
+  const auto groups = link.source.ListGroupOffsets(group_patterns, topics);
+  if (!groups.ok()) return groups.error().Prefixed("source");
+  for (const auto& [group, offsets] : *groups) {
+    const Error error = link.sink_site.sink().CommitFinalOffsets(group, offsets);
+    if (error.reason() == "CONSUMER_GROUP_ACTIVE") {
+      link.host.log("warning: group " + group + " has members at the destination, so its committed offsets were not copied");
+    } else if (!error.ok()) {
+      return error.Prefixed("committing the offsets of group " + group);
+    }
+  }
+  return {};
+}
+
+// After FreezeCopies.
+Result<std::vector<CopyStatus>> MakeWritable(Site& site, const std::vector<Promotion>& promotions, const MirrorHost& host) {
   std::vector<CopyStatus> promoted;
-  for (size_t i = 0; i < promotions.size(); ++i) {
-    const Promotion& promotion = promotions[i];
+  for (const Promotion& promotion : promotions) {
     const int64_t now_ms = host.clock.WallMillis();
-    const auto missing = HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, ends[i], promotion.source_ends, now_ms);
+    const auto missing = HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, promotion.ends, promotion.source_ends, now_ms);
     Result<v1::Topic> writable = promotion.topic;
     if (!promotion.topic.copy().has_promotion()) {
       writable = site.SetMode(promotion.topic, v1::TOPIC_MODE_WRITABLE, [&](v1::CopyInfo* info) {
         for (const v1::CopyHole& hole : missing) AddHole(hole, info);
-        MarkPromoted(ends[i], promotion.complete, now_ms, info);
+        MarkPromoted(promotion.ends, promotion.complete, now_ms, info);
       });
     }
     if (!writable.ok()) return writable.error();
@@ -289,7 +312,9 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
     if (!drained.ok()) return drained.error();
     promotions.insert(promotions.end(), drained->begin(), drained->end());
   }
-  return MakeWritable(link.sink_site, std::move(promotions), link.host);
+  if (Error error = FreezeCopies(link.sink_site, promotions); !error.ok()) return error;
+  if (Error error = CommitFinalGroupOffsets(link, pairs, options.groups); !error.ok()) return error;
+  return MakeWritable(link.sink_site, promotions, link.host);
 }
 
 Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOptions& options, const MirrorHost& host) {
@@ -320,7 +345,8 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
                                     "\ntransactions may be torn: one partition may have a transaction's records while another lacks them");
     if (!refused.ok()) return refused;
   }
-  return MakeWritable(site, std::move(promotions), host);
+  if (Error error = FreezeCopies(site, promotions); !error.ok()) return error;
+  return MakeWritable(site, promotions, host);
 }
 
 }  // namespace flotilla::copy
