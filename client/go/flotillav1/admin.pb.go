@@ -337,7 +337,10 @@ type CreateTopicRequest struct {
 	// Only check, see AdminService.
 	ValidateOnly bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Makes a retry safe, see AdminService.
-	RequestId     string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Creates it in TOPIC_MODE_COPY, with mode epoch and mode version 1. Brokers below feature level 7 may ignore this
+	// field, so check GetServerInfo first. Absent: a writable topic. Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED.
+	Copy          *CopyInfo `protobuf:"bytes,40,opt,name=copy,proto3" json:"copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -412,6 +415,13 @@ func (x *CreateTopicRequest) GetRequestId() string {
 		return x.RequestId
 	}
 	return ""
+}
+
+func (x *CreateTopicRequest) GetCopy() *CopyInfo {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
 }
 
 // The topic as it was created.
@@ -1349,6 +1359,152 @@ func (x *AddPartitionsResponse) GetMetadataVersion() int64 {
 	return 0
 }
 
+// The new mode of a topic.
+type SetTopicModeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic. Required.
+	Topic *TopicRef `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Its mode, which may be the present one. Required.
+	Mode TopicMode `protobuf:"varint,2,opt,name=mode,proto3,enum=flotilla.v1.TopicMode" json:"mode,omitempty"`
+	// Replaces Topic.copy. Absent: unchanged; TOPIC_MODE_COPY then needs a topic that has one.
+	Copy *CopyInfo `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`
+	// Only if this is still Topic.mode_version, from 0. Always checked. Errors: VERSION_MISMATCH.
+	ExpectedVersion int64 `protobuf:"varint,4,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	// Only check, see AdminService.
+	ValidateOnly bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// Makes a retry safe, see AdminService.
+	RequestId     string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTopicModeRequest) Reset() {
+	*x = SetTopicModeRequest{}
+	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTopicModeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTopicModeRequest) ProtoMessage() {}
+
+func (x *SetTopicModeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTopicModeRequest.ProtoReflect.Descriptor instead.
+func (*SetTopicModeRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SetTopicModeRequest) GetTopic() *TopicRef {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *SetTopicModeRequest) GetMode() TopicMode {
+	if x != nil {
+		return x.Mode
+	}
+	return TopicMode_TOPIC_MODE_UNSPECIFIED
+}
+
+func (x *SetTopicModeRequest) GetCopy() *CopyInfo {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
+}
+
+func (x *SetTopicModeRequest) GetExpectedVersion() int64 {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return 0
+}
+
+func (x *SetTopicModeRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *SetTopicModeRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+// The committed change.
+type SetTopicModeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic.
+	Topic *Topic `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The metadata version with the change.
+	MetadataVersion int64 `protobuf:"varint,2,opt,name=metadata_version,json=metadataVersion,proto3" json:"metadata_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *SetTopicModeResponse) Reset() {
+	*x = SetTopicModeResponse{}
+	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTopicModeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTopicModeResponse) ProtoMessage() {}
+
+func (x *SetTopicModeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTopicModeResponse.ProtoReflect.Descriptor instead.
+func (*SetTopicModeResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *SetTopicModeResponse) GetTopic() *Topic {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *SetTopicModeResponse) GetMetadataVersion() int64 {
+	if x != nil {
+		return x.MetadataVersion
+	}
+	return 0
+}
+
 // Which partitions to list.
 type ListPartitionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1368,7 +1524,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1536,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[15]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1549,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListPartitionsRequest) GetTopic() *TopicRef {
@@ -1444,7 +1600,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1612,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[16]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1625,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionDetails {
@@ -1521,7 +1677,7 @@ type PartitionDetails struct {
 
 func (x *PartitionDetails) Reset() {
 	*x = PartitionDetails{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1533,7 +1689,7 @@ func (x *PartitionDetails) String() string {
 func (*PartitionDetails) ProtoMessage() {}
 
 func (x *PartitionDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[17]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1546,7 +1702,7 @@ func (x *PartitionDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDetails.ProtoReflect.Descriptor instead.
 func (*PartitionDetails) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PartitionDetails) GetTopic() *TopicRef {
@@ -1659,7 +1815,7 @@ type UnsafeRecovery struct {
 
 func (x *UnsafeRecovery) Reset() {
 	*x = UnsafeRecovery{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1827,7 @@ func (x *UnsafeRecovery) String() string {
 func (*UnsafeRecovery) ProtoMessage() {}
 
 func (x *UnsafeRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[18]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1840,7 @@ func (x *UnsafeRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsafeRecovery.ProtoReflect.Descriptor instead.
 func (*UnsafeRecovery) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UnsafeRecovery) GetTimeMs() int64 {
@@ -1740,7 +1896,7 @@ type TrimPartitionRequest struct {
 
 func (x *TrimPartitionRequest) Reset() {
 	*x = TrimPartitionRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +1908,7 @@ func (x *TrimPartitionRequest) String() string {
 func (*TrimPartitionRequest) ProtoMessage() {}
 
 func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[19]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +1921,7 @@ func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
 func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TrimPartitionRequest) GetPartition() *PartitionRef {
@@ -1809,7 +1965,7 @@ type TrimPartitionResponse struct {
 
 func (x *TrimPartitionResponse) Reset() {
 	*x = TrimPartitionResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +1977,7 @@ func (x *TrimPartitionResponse) String() string {
 func (*TrimPartitionResponse) ProtoMessage() {}
 
 func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[20]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +1990,7 @@ func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
 func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TrimPartitionResponse) GetLogStartOffset() int64 {
@@ -1870,7 +2026,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +2038,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[21]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +2051,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MovePartitionRequest) GetPartition() *PartitionRef {
@@ -1946,7 +2102,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2114,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[22]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2127,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MovePartitionResponse) GetMove() *Move {
@@ -2005,7 +2161,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2173,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[23]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2186,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RebuildReplicaRequest) GetPartition() *PartitionRef {
@@ -2074,7 +2230,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2242,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[24]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2255,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RebuildReplicaResponse) GetMove() *Move {
@@ -2138,7 +2294,7 @@ type UnsafeRecoverPartitionRequest struct {
 
 func (x *UnsafeRecoverPartitionRequest) Reset() {
 	*x = UnsafeRecoverPartitionRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2306,7 @@ func (x *UnsafeRecoverPartitionRequest) String() string {
 func (*UnsafeRecoverPartitionRequest) ProtoMessage() {}
 
 func (x *UnsafeRecoverPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[25]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2319,7 @@ func (x *UnsafeRecoverPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsafeRecoverPartitionRequest.ProtoReflect.Descriptor instead.
 func (*UnsafeRecoverPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UnsafeRecoverPartitionRequest) GetPartition() *PartitionRef {
@@ -2223,7 +2379,7 @@ type UnsafeRecoverPartitionResponse struct {
 
 func (x *UnsafeRecoverPartitionResponse) Reset() {
 	*x = UnsafeRecoverPartitionResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2391,7 @@ func (x *UnsafeRecoverPartitionResponse) String() string {
 func (*UnsafeRecoverPartitionResponse) ProtoMessage() {}
 
 func (x *UnsafeRecoverPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[26]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2404,7 @@ func (x *UnsafeRecoverPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsafeRecoverPartitionResponse.ProtoReflect.Descriptor instead.
 func (*UnsafeRecoverPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UnsafeRecoverPartitionResponse) GetRecovery() *UnsafeRecovery {
@@ -2293,7 +2449,7 @@ type LeftReplica struct {
 
 func (x *LeftReplica) Reset() {
 	*x = LeftReplica{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2461,7 @@ func (x *LeftReplica) String() string {
 func (*LeftReplica) ProtoMessage() {}
 
 func (x *LeftReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[27]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2474,7 @@ func (x *LeftReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftReplica.ProtoReflect.Descriptor instead.
 func (*LeftReplica) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LeftReplica) GetNodeId() int32 {
@@ -2378,7 +2534,7 @@ type CancelMoveRequest struct {
 
 func (x *CancelMoveRequest) Reset() {
 	*x = CancelMoveRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2546,7 @@ func (x *CancelMoveRequest) String() string {
 func (*CancelMoveRequest) ProtoMessage() {}
 
 func (x *CancelMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[28]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2559,7 @@ func (x *CancelMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMoveRequest.ProtoReflect.Descriptor instead.
 func (*CancelMoveRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelMoveRequest) GetPartition() *PartitionRef {
@@ -2440,7 +2596,7 @@ type CancelMoveResponse struct {
 
 func (x *CancelMoveResponse) Reset() {
 	*x = CancelMoveResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2608,7 @@ func (x *CancelMoveResponse) String() string {
 func (*CancelMoveResponse) ProtoMessage() {}
 
 func (x *CancelMoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[29]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2621,7 @@ func (x *CancelMoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMoveResponse.ProtoReflect.Descriptor instead.
 func (*CancelMoveResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelMoveResponse) GetMove() *Move {
@@ -2497,7 +2653,7 @@ type ListMovesRequest struct {
 
 func (x *ListMovesRequest) Reset() {
 	*x = ListMovesRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2509,7 +2665,7 @@ func (x *ListMovesRequest) String() string {
 func (*ListMovesRequest) ProtoMessage() {}
 
 func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[30]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,7 +2678,7 @@ func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesRequest.ProtoReflect.Descriptor instead.
 func (*ListMovesRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListMovesRequest) GetNodeId() int32 {
@@ -2559,7 +2715,7 @@ type ListMovesResponse struct {
 
 func (x *ListMovesResponse) Reset() {
 	*x = ListMovesResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2727,7 @@ func (x *ListMovesResponse) String() string {
 func (*ListMovesResponse) ProtoMessage() {}
 
 func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[31]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2740,7 @@ func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesResponse.ProtoReflect.Descriptor instead.
 func (*ListMovesResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListMovesResponse) GetMoves() []*Move {
@@ -2632,7 +2788,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2800,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[32]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2813,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Move) GetPartition() *PartitionRef {
@@ -2753,7 +2909,7 @@ type ConfigResource struct {
 
 func (x *ConfigResource) Reset() {
 	*x = ConfigResource{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2921,7 @@ func (x *ConfigResource) String() string {
 func (*ConfigResource) ProtoMessage() {}
 
 func (x *ConfigResource) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[33]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2934,7 @@ func (x *ConfigResource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigResource.ProtoReflect.Descriptor instead.
 func (*ConfigResource) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConfigResource) GetResource() isConfigResource_Resource {
@@ -2853,7 +3009,7 @@ type ConfigEntry struct {
 
 func (x *ConfigEntry) Reset() {
 	*x = ConfigEntry{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +3021,7 @@ func (x *ConfigEntry) String() string {
 func (*ConfigEntry) ProtoMessage() {}
 
 func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[34]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +3034,7 @@ func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigEntry.ProtoReflect.Descriptor instead.
 func (*ConfigEntry) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConfigEntry) GetName() string {
@@ -2955,7 +3111,7 @@ type GetConfigRequest struct {
 
 func (x *GetConfigRequest) Reset() {
 	*x = GetConfigRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3123,7 @@ func (x *GetConfigRequest) String() string {
 func (*GetConfigRequest) ProtoMessage() {}
 
 func (x *GetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[35]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3136,7 @@ func (x *GetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetConfigRequest) GetResource() *ConfigResource {
@@ -3003,7 +3159,7 @@ type GetConfigResponse struct {
 
 func (x *GetConfigResponse) Reset() {
 	*x = GetConfigResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3171,7 @@ func (x *GetConfigResponse) String() string {
 func (*GetConfigResponse) ProtoMessage() {}
 
 func (x *GetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[36]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3184,7 @@ func (x *GetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetConfigResponse) GetEntries() []*ConfigEntry {
@@ -3066,7 +3222,7 @@ type UpdateConfigRequest struct {
 
 func (x *UpdateConfigRequest) Reset() {
 	*x = UpdateConfigRequest{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3078,7 +3234,7 @@ func (x *UpdateConfigRequest) String() string {
 func (*UpdateConfigRequest) ProtoMessage() {}
 
 func (x *UpdateConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[37]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3091,7 +3247,7 @@ func (x *UpdateConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfigRequest.ProtoReflect.Descriptor instead.
 func (*UpdateConfigRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UpdateConfigRequest) GetResource() *ConfigResource {
@@ -3154,7 +3310,7 @@ type UpdateConfigResponse struct {
 
 func (x *UpdateConfigResponse) Reset() {
 	*x = UpdateConfigResponse{}
-	mi := &file_flotilla_v1_admin_proto_msgTypes[38]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3322,7 @@ func (x *UpdateConfigResponse) String() string {
 func (*UpdateConfigResponse) ProtoMessage() {}
 
 func (x *UpdateConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_admin_proto_msgTypes[38]
+	mi := &file_flotilla_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3335,7 @@ func (x *UpdateConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfigResponse.ProtoReflect.Descriptor instead.
 func (*UpdateConfigResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_flotilla_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UpdateConfigResponse) GetEntries() []*ConfigEntry {
@@ -3214,7 +3370,7 @@ var File_flotilla_v1_admin_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17flotilla/v1/admin.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x1aflotilla/v1/metadata.proto\"\x92\x03\n" +
+	"\x17flotilla/v1/admin.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x1aflotilla/v1/metadata.proto\"\xbd\x03\n" +
 	"\x12CreateTopicRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12,\n" +
 	"\x0fpartition_count\x18\x02 \x01(\x05H\x00R\x0epartitionCount\x88\x01\x01\x122\n" +
@@ -3222,7 +3378,8 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x06config\x18\x04 \x03(\v2+.flotilla.v1.CreateTopicRequest.ConfigEntryR\x06config\x12#\n" +
 	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x06 \x01(\tR\trequestId\x1a9\n" +
+	"request_id\x18\x06 \x01(\tR\trequestId\x12)\n" +
+	"\x04copy\x18( \x01(\v2\x15.flotilla.v1.CopyInfoR\x04copy\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
@@ -3296,6 +3453,17 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"request_id\x18\x05 \x01(\tR\trequestIdB\x1b\n" +
 	"\x19_expected_partition_count\"l\n" +
 	"\x15AddPartitionsResponse\x12(\n" +
+	"\x05topic\x18\x01 \x01(\v2\x12.flotilla.v1.TopicR\x05topic\x12)\n" +
+	"\x10metadata_version\x18\x02 \x01(\x03R\x0fmetadataVersion\"\x88\x02\n" +
+	"\x13SetTopicModeRequest\x12+\n" +
+	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12*\n" +
+	"\x04mode\x18\x02 \x01(\x0e2\x16.flotilla.v1.TopicModeR\x04mode\x12)\n" +
+	"\x04copy\x18\x03 \x01(\v2\x15.flotilla.v1.CopyInfoR\x04copy\x12)\n" +
+	"\x10expected_version\x18\x04 \x01(\x03R\x0fexpectedVersion\x12#\n" +
+	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x06 \x01(\tR\trequestId\"k\n" +
+	"\x14SetTopicModeResponse\x12(\n" +
 	"\x05topic\x18\x01 \x01(\v2\x12.flotilla.v1.TopicR\x05topic\x12)\n" +
 	"\x10metadata_version\x18\x02 \x01(\x03R\x0fmetadataVersion\"\xcf\x01\n" +
 	"\x15ListPartitionsRequest\x12+\n" +
@@ -3485,8 +3653,7 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x12CONFIG_TYPE_STRING\x10\x01\x12\x17\n" +
 	"\x13CONFIG_TYPE_INTEGER\x10\x02\x12\x17\n" +
 	"\x13CONFIG_TYPE_BOOLEAN\x10\x03\x12\x16\n" +
-	"\x12CONFIG_TYPE_CHOICE\x10\x042\xfc\n" +
-	"\n" +
+	"\x12CONFIG_TYPE_CHOICE\x10\x042\xd1\v\n" +
 	"\fAdminService\x12P\n" +
 	"\vCreateTopic\x12\x1f.flotilla.v1.CreateTopicRequest\x1a .flotilla.v1.CreateTopicResponse\x12G\n" +
 	"\bGetTopic\x12\x1c.flotilla.v1.GetTopicRequest\x1a\x1d.flotilla.v1.GetTopicResponse\x12M\n" +
@@ -3495,7 +3662,8 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\vDeleteTopic\x12\x1f.flotilla.v1.DeleteTopicRequest\x1a .flotilla.v1.DeleteTopicResponse\x12V\n" +
 	"\rUndeleteTopic\x12!.flotilla.v1.UndeleteTopicRequest\x1a\".flotilla.v1.UndeleteTopicResponse\x12k\n" +
 	"\x14SetReplicationFactor\x12(.flotilla.v1.SetReplicationFactorRequest\x1a).flotilla.v1.SetReplicationFactorResponse\x12V\n" +
-	"\rAddPartitions\x12!.flotilla.v1.AddPartitionsRequest\x1a\".flotilla.v1.AddPartitionsResponse\x12Y\n" +
+	"\rAddPartitions\x12!.flotilla.v1.AddPartitionsRequest\x1a\".flotilla.v1.AddPartitionsResponse\x12S\n" +
+	"\fSetTopicMode\x12 .flotilla.v1.SetTopicModeRequest\x1a!.flotilla.v1.SetTopicModeResponse\x12Y\n" +
 	"\x0eListPartitions\x12\".flotilla.v1.ListPartitionsRequest\x1a#.flotilla.v1.ListPartitionsResponse\x12V\n" +
 	"\rTrimPartition\x12!.flotilla.v1.TrimPartitionRequest\x1a\".flotilla.v1.TrimPartitionResponse\x12V\n" +
 	"\rMovePartition\x12!.flotilla.v1.MovePartitionRequest\x1a\".flotilla.v1.MovePartitionResponse\x12Y\n" +
@@ -3522,7 +3690,7 @@ func file_flotilla_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_flotilla_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_flotilla_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_flotilla_v1_admin_proto_goTypes = []any{
 	(PartitionFilter)(0),                   // 0: flotilla.v1.PartitionFilter
 	(MoveReason)(0),                        // 1: flotilla.v1.MoveReason
@@ -3544,120 +3712,131 @@ var file_flotilla_v1_admin_proto_goTypes = []any{
 	(*SetReplicationFactorResponse)(nil),   // 17: flotilla.v1.SetReplicationFactorResponse
 	(*AddPartitionsRequest)(nil),           // 18: flotilla.v1.AddPartitionsRequest
 	(*AddPartitionsResponse)(nil),          // 19: flotilla.v1.AddPartitionsResponse
-	(*ListPartitionsRequest)(nil),          // 20: flotilla.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil),         // 21: flotilla.v1.ListPartitionsResponse
-	(*PartitionDetails)(nil),               // 22: flotilla.v1.PartitionDetails
-	(*UnsafeRecovery)(nil),                 // 23: flotilla.v1.UnsafeRecovery
-	(*TrimPartitionRequest)(nil),           // 24: flotilla.v1.TrimPartitionRequest
-	(*TrimPartitionResponse)(nil),          // 25: flotilla.v1.TrimPartitionResponse
-	(*MovePartitionRequest)(nil),           // 26: flotilla.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),          // 27: flotilla.v1.MovePartitionResponse
-	(*RebuildReplicaRequest)(nil),          // 28: flotilla.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),         // 29: flotilla.v1.RebuildReplicaResponse
-	(*UnsafeRecoverPartitionRequest)(nil),  // 30: flotilla.v1.UnsafeRecoverPartitionRequest
-	(*UnsafeRecoverPartitionResponse)(nil), // 31: flotilla.v1.UnsafeRecoverPartitionResponse
-	(*LeftReplica)(nil),                    // 32: flotilla.v1.LeftReplica
-	(*CancelMoveRequest)(nil),              // 33: flotilla.v1.CancelMoveRequest
-	(*CancelMoveResponse)(nil),             // 34: flotilla.v1.CancelMoveResponse
-	(*ListMovesRequest)(nil),               // 35: flotilla.v1.ListMovesRequest
-	(*ListMovesResponse)(nil),              // 36: flotilla.v1.ListMovesResponse
-	(*Move)(nil),                           // 37: flotilla.v1.Move
-	(*ConfigResource)(nil),                 // 38: flotilla.v1.ConfigResource
-	(*ConfigEntry)(nil),                    // 39: flotilla.v1.ConfigEntry
-	(*GetConfigRequest)(nil),               // 40: flotilla.v1.GetConfigRequest
-	(*GetConfigResponse)(nil),              // 41: flotilla.v1.GetConfigResponse
-	(*UpdateConfigRequest)(nil),            // 42: flotilla.v1.UpdateConfigRequest
-	(*UpdateConfigResponse)(nil),           // 43: flotilla.v1.UpdateConfigResponse
-	nil,                                    // 44: flotilla.v1.CreateTopicRequest.ConfigEntry
-	nil,                                    // 45: flotilla.v1.UpdateConfigRequest.SetValuesEntry
-	(*TopicRef)(nil),                       // 46: flotilla.v1.TopicRef
-	(*Topic)(nil),                          // 47: flotilla.v1.Topic
-	(*Partition)(nil),                      // 48: flotilla.v1.Partition
-	(*OpenTransaction)(nil),                // 49: flotilla.v1.OpenTransaction
-	(*PartitionRef)(nil),                   // 50: flotilla.v1.PartitionRef
+	(*SetTopicModeRequest)(nil),            // 20: flotilla.v1.SetTopicModeRequest
+	(*SetTopicModeResponse)(nil),           // 21: flotilla.v1.SetTopicModeResponse
+	(*ListPartitionsRequest)(nil),          // 22: flotilla.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil),         // 23: flotilla.v1.ListPartitionsResponse
+	(*PartitionDetails)(nil),               // 24: flotilla.v1.PartitionDetails
+	(*UnsafeRecovery)(nil),                 // 25: flotilla.v1.UnsafeRecovery
+	(*TrimPartitionRequest)(nil),           // 26: flotilla.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),          // 27: flotilla.v1.TrimPartitionResponse
+	(*MovePartitionRequest)(nil),           // 28: flotilla.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),          // 29: flotilla.v1.MovePartitionResponse
+	(*RebuildReplicaRequest)(nil),          // 30: flotilla.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),         // 31: flotilla.v1.RebuildReplicaResponse
+	(*UnsafeRecoverPartitionRequest)(nil),  // 32: flotilla.v1.UnsafeRecoverPartitionRequest
+	(*UnsafeRecoverPartitionResponse)(nil), // 33: flotilla.v1.UnsafeRecoverPartitionResponse
+	(*LeftReplica)(nil),                    // 34: flotilla.v1.LeftReplica
+	(*CancelMoveRequest)(nil),              // 35: flotilla.v1.CancelMoveRequest
+	(*CancelMoveResponse)(nil),             // 36: flotilla.v1.CancelMoveResponse
+	(*ListMovesRequest)(nil),               // 37: flotilla.v1.ListMovesRequest
+	(*ListMovesResponse)(nil),              // 38: flotilla.v1.ListMovesResponse
+	(*Move)(nil),                           // 39: flotilla.v1.Move
+	(*ConfigResource)(nil),                 // 40: flotilla.v1.ConfigResource
+	(*ConfigEntry)(nil),                    // 41: flotilla.v1.ConfigEntry
+	(*GetConfigRequest)(nil),               // 42: flotilla.v1.GetConfigRequest
+	(*GetConfigResponse)(nil),              // 43: flotilla.v1.GetConfigResponse
+	(*UpdateConfigRequest)(nil),            // 44: flotilla.v1.UpdateConfigRequest
+	(*UpdateConfigResponse)(nil),           // 45: flotilla.v1.UpdateConfigResponse
+	nil,                                    // 46: flotilla.v1.CreateTopicRequest.ConfigEntry
+	nil,                                    // 47: flotilla.v1.UpdateConfigRequest.SetValuesEntry
+	(*TopicRef)(nil),                       // 48: flotilla.v1.TopicRef
+	(*CopyInfo)(nil),                       // 49: flotilla.v1.CopyInfo
+	(*Topic)(nil),                          // 50: flotilla.v1.Topic
+	(TopicMode)(0),                         // 51: flotilla.v1.TopicMode
+	(*Partition)(nil),                      // 52: flotilla.v1.Partition
+	(*OpenTransaction)(nil),                // 53: flotilla.v1.OpenTransaction
+	(*PartitionRef)(nil),                   // 54: flotilla.v1.PartitionRef
 }
 var file_flotilla_v1_admin_proto_depIdxs = []int32{
-	46, // 0: flotilla.v1.CreateTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	44, // 1: flotilla.v1.CreateTopicRequest.config:type_name -> flotilla.v1.CreateTopicRequest.ConfigEntry
-	47, // 2: flotilla.v1.CreateTopicResponse.topic:type_name -> flotilla.v1.Topic
-	46, // 3: flotilla.v1.GetTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	47, // 4: flotilla.v1.GetTopicResponse.topic:type_name -> flotilla.v1.Topic
-	47, // 5: flotilla.v1.ListTopicsResponse.topics:type_name -> flotilla.v1.Topic
-	11, // 6: flotilla.v1.ListTopicsResponse.stats:type_name -> flotilla.v1.TopicStats
-	46, // 7: flotilla.v1.DeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	47, // 8: flotilla.v1.DeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
-	46, // 9: flotilla.v1.UndeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
-	47, // 10: flotilla.v1.UndeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
-	46, // 11: flotilla.v1.SetReplicationFactorRequest.topic:type_name -> flotilla.v1.TopicRef
-	47, // 12: flotilla.v1.SetReplicationFactorResponse.topic:type_name -> flotilla.v1.Topic
-	46, // 13: flotilla.v1.AddPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
-	47, // 14: flotilla.v1.AddPartitionsResponse.topic:type_name -> flotilla.v1.Topic
-	46, // 15: flotilla.v1.ListPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
-	0,  // 16: flotilla.v1.ListPartitionsRequest.filter:type_name -> flotilla.v1.PartitionFilter
-	22, // 17: flotilla.v1.ListPartitionsResponse.partitions:type_name -> flotilla.v1.PartitionDetails
-	46, // 18: flotilla.v1.PartitionDetails.topic:type_name -> flotilla.v1.TopicRef
-	48, // 19: flotilla.v1.PartitionDetails.partition:type_name -> flotilla.v1.Partition
-	23, // 20: flotilla.v1.PartitionDetails.unsafe_recovery:type_name -> flotilla.v1.UnsafeRecovery
-	49, // 21: flotilla.v1.PartitionDetails.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
-	50, // 22: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	50, // 23: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	37, // 24: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
-	50, // 25: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
-	37, // 26: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
-	50, // 27: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	23, // 28: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
-	32, // 29: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
-	50, // 30: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
-	37, // 31: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
-	37, // 32: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
-	50, // 33: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
-	1,  // 34: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
-	2,  // 35: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
-	46, // 36: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
-	3,  // 37: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
-	4,  // 38: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
-	38, // 39: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	39, // 40: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	38, // 41: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	45, // 42: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
-	39, // 43: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	5,  // 44: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
-	7,  // 45: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
-	9,  // 46: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
-	12, // 47: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
-	14, // 48: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
-	16, // 49: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
-	18, // 50: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
-	20, // 51: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
-	24, // 52: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
-	26, // 53: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
-	28, // 54: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
-	30, // 55: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
-	33, // 56: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
-	35, // 57: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
-	40, // 58: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
-	42, // 59: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
-	6,  // 60: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
-	8,  // 61: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
-	10, // 62: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
-	13, // 63: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
-	15, // 64: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
-	17, // 65: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
-	19, // 66: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
-	21, // 67: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
-	25, // 68: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
-	27, // 69: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
-	29, // 70: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
-	31, // 71: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
-	34, // 72: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
-	36, // 73: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
-	41, // 74: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
-	43, // 75: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
-	60, // [60:76] is the sub-list for method output_type
-	44, // [44:60] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	48, // 0: flotilla.v1.CreateTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	46, // 1: flotilla.v1.CreateTopicRequest.config:type_name -> flotilla.v1.CreateTopicRequest.ConfigEntry
+	49, // 2: flotilla.v1.CreateTopicRequest.copy:type_name -> flotilla.v1.CopyInfo
+	50, // 3: flotilla.v1.CreateTopicResponse.topic:type_name -> flotilla.v1.Topic
+	48, // 4: flotilla.v1.GetTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	50, // 5: flotilla.v1.GetTopicResponse.topic:type_name -> flotilla.v1.Topic
+	50, // 6: flotilla.v1.ListTopicsResponse.topics:type_name -> flotilla.v1.Topic
+	11, // 7: flotilla.v1.ListTopicsResponse.stats:type_name -> flotilla.v1.TopicStats
+	48, // 8: flotilla.v1.DeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	50, // 9: flotilla.v1.DeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
+	48, // 10: flotilla.v1.UndeleteTopicRequest.topic:type_name -> flotilla.v1.TopicRef
+	50, // 11: flotilla.v1.UndeleteTopicResponse.topic:type_name -> flotilla.v1.Topic
+	48, // 12: flotilla.v1.SetReplicationFactorRequest.topic:type_name -> flotilla.v1.TopicRef
+	50, // 13: flotilla.v1.SetReplicationFactorResponse.topic:type_name -> flotilla.v1.Topic
+	48, // 14: flotilla.v1.AddPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
+	50, // 15: flotilla.v1.AddPartitionsResponse.topic:type_name -> flotilla.v1.Topic
+	48, // 16: flotilla.v1.SetTopicModeRequest.topic:type_name -> flotilla.v1.TopicRef
+	51, // 17: flotilla.v1.SetTopicModeRequest.mode:type_name -> flotilla.v1.TopicMode
+	49, // 18: flotilla.v1.SetTopicModeRequest.copy:type_name -> flotilla.v1.CopyInfo
+	50, // 19: flotilla.v1.SetTopicModeResponse.topic:type_name -> flotilla.v1.Topic
+	48, // 20: flotilla.v1.ListPartitionsRequest.topic:type_name -> flotilla.v1.TopicRef
+	0,  // 21: flotilla.v1.ListPartitionsRequest.filter:type_name -> flotilla.v1.PartitionFilter
+	24, // 22: flotilla.v1.ListPartitionsResponse.partitions:type_name -> flotilla.v1.PartitionDetails
+	48, // 23: flotilla.v1.PartitionDetails.topic:type_name -> flotilla.v1.TopicRef
+	52, // 24: flotilla.v1.PartitionDetails.partition:type_name -> flotilla.v1.Partition
+	25, // 25: flotilla.v1.PartitionDetails.unsafe_recovery:type_name -> flotilla.v1.UnsafeRecovery
+	53, // 26: flotilla.v1.PartitionDetails.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
+	54, // 27: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	54, // 28: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	39, // 29: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
+	54, // 30: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
+	39, // 31: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
+	54, // 32: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	25, // 33: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
+	34, // 34: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
+	54, // 35: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
+	39, // 36: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
+	39, // 37: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
+	54, // 38: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
+	1,  // 39: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
+	2,  // 40: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
+	48, // 41: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
+	3,  // 42: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
+	4,  // 43: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
+	40, // 44: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	41, // 45: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	40, // 46: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	47, // 47: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
+	41, // 48: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	5,  // 49: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
+	7,  // 50: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
+	9,  // 51: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
+	12, // 52: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
+	14, // 53: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
+	16, // 54: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
+	18, // 55: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
+	20, // 56: flotilla.v1.AdminService.SetTopicMode:input_type -> flotilla.v1.SetTopicModeRequest
+	22, // 57: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
+	26, // 58: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
+	28, // 59: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
+	30, // 60: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
+	32, // 61: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
+	35, // 62: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
+	37, // 63: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
+	42, // 64: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
+	44, // 65: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
+	6,  // 66: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
+	8,  // 67: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
+	10, // 68: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
+	13, // 69: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
+	15, // 70: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
+	17, // 71: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
+	19, // 72: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
+	21, // 73: flotilla.v1.AdminService.SetTopicMode:output_type -> flotilla.v1.SetTopicModeResponse
+	23, // 74: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
+	27, // 75: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
+	29, // 76: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
+	31, // 77: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
+	33, // 78: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
+	36, // 79: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
+	38, // 80: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
+	43, // 81: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
+	45, // 82: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
+	66, // [66:83] is the sub-list for method output_type
+	49, // [49:66] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_admin_proto_init() }
@@ -3669,19 +3848,19 @@ func file_flotilla_v1_admin_proto_init() {
 	file_flotilla_v1_metadata_proto_init()
 	file_flotilla_v1_admin_proto_msgTypes[0].OneofWrappers = []any{}
 	file_flotilla_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
-	file_flotilla_v1_admin_proto_msgTypes[17].OneofWrappers = []any{}
-	file_flotilla_v1_admin_proto_msgTypes[33].OneofWrappers = []any{
+	file_flotilla_v1_admin_proto_msgTypes[19].OneofWrappers = []any{}
+	file_flotilla_v1_admin_proto_msgTypes[35].OneofWrappers = []any{
 		(*ConfigResource_Topic)(nil),
 		(*ConfigResource_Cluster)(nil),
 	}
-	file_flotilla_v1_admin_proto_msgTypes[37].OneofWrappers = []any{}
+	file_flotilla_v1_admin_proto_msgTypes[39].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_admin_proto_rawDesc), len(file_flotilla_v1_admin_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

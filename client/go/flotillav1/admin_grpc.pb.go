@@ -27,6 +27,7 @@ const (
 	AdminService_UndeleteTopic_FullMethodName          = "/flotilla.v1.AdminService/UndeleteTopic"
 	AdminService_SetReplicationFactor_FullMethodName   = "/flotilla.v1.AdminService/SetReplicationFactor"
 	AdminService_AddPartitions_FullMethodName          = "/flotilla.v1.AdminService/AddPartitions"
+	AdminService_SetTopicMode_FullMethodName           = "/flotilla.v1.AdminService/SetTopicMode"
 	AdminService_ListPartitions_FullMethodName         = "/flotilla.v1.AdminService/ListPartitions"
 	AdminService_TrimPartition_FullMethodName          = "/flotilla.v1.AdminService/TrimPartition"
 	AdminService_MovePartition_FullMethodName          = "/flotilla.v1.AdminService/MovePartition"
@@ -102,6 +103,14 @@ type AdminServiceClient interface {
 	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (not more than it has), LIMIT_EXCEEDED, NOT_ENOUGH_NODES,
 	// VERSION_MISMATCH. Retry: safe, the number asked for is the total.
 	AddPartitions(ctx context.Context, in *AddPartitionsRequest, opts ...grpc.CallOption) (*AddPartitionsResponse, error)
+	// Sets which writes a topic accepts, and replaces its CopyInfo. Every change of mode is allowed, and none changes a
+	// record. Needs ACTION_ALTER on the topic. A partition leader enforces the mode once its node has the response's
+	// `metadata_version`. To be sure that no leader accepts writes of the former mode any more, send a barrier to each
+	// partition (CopyAppend.barrier).
+	//
+	// Errors: TOPIC_NOT_FOUND, VERSION_MISMATCH, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the cluster's feature level
+	// is below 7). Retry: safe; without the same request_id it may end in VERSION_MISMATCH.
+	SetTopicMode(ctx context.Context, in *SetTopicModeRequest, opts ...grpc.CallOption) (*SetTopicModeResponse, error)
 	// Lists partitions by topic and number, with leaders, replicas and offsets as their leaders see them. Which partitions
 	// there are the node says as it knows it, also when it has no contact to the metadata's leader: after a restart that
 	// may be less than before for a moment.
@@ -235,6 +244,16 @@ func (c *adminServiceClient) AddPartitions(ctx context.Context, in *AddPartition
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AddPartitionsResponse)
 	err := c.cc.Invoke(ctx, AdminService_AddPartitions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) SetTopicMode(ctx context.Context, in *SetTopicModeRequest, opts ...grpc.CallOption) (*SetTopicModeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetTopicModeResponse)
+	err := c.cc.Invoke(ctx, AdminService_SetTopicMode_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -395,6 +414,14 @@ type AdminServiceServer interface {
 	// Errors: TOPIC_NOT_FOUND, INVALID_ARGUMENT (not more than it has), LIMIT_EXCEEDED, NOT_ENOUGH_NODES,
 	// VERSION_MISMATCH. Retry: safe, the number asked for is the total.
 	AddPartitions(context.Context, *AddPartitionsRequest) (*AddPartitionsResponse, error)
+	// Sets which writes a topic accepts, and replaces its CopyInfo. Every change of mode is allowed, and none changes a
+	// record. Needs ACTION_ALTER on the topic. A partition leader enforces the mode once its node has the response's
+	// `metadata_version`. To be sure that no leader accepts writes of the former mode any more, send a barrier to each
+	// partition (CopyAppend.barrier).
+	//
+	// Errors: TOPIC_NOT_FOUND, VERSION_MISMATCH, INVALID_ARGUMENT, LIMIT_EXCEEDED, UNSUPPORTED (the cluster's feature level
+	// is below 7). Retry: safe; without the same request_id it may end in VERSION_MISMATCH.
+	SetTopicMode(context.Context, *SetTopicModeRequest) (*SetTopicModeResponse, error)
 	// Lists partitions by topic and number, with leaders, replicas and offsets as their leaders see them. Which partitions
 	// there are the node says as it knows it, also when it has no contact to the metadata's leader: after a restart that
 	// may be less than before for a moment.
@@ -484,6 +511,9 @@ func (UnimplementedAdminServiceServer) SetReplicationFactor(context.Context, *Se
 }
 func (UnimplementedAdminServiceServer) AddPartitions(context.Context, *AddPartitionsRequest) (*AddPartitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddPartitions not implemented")
+}
+func (UnimplementedAdminServiceServer) SetTopicMode(context.Context, *SetTopicModeRequest) (*SetTopicModeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetTopicMode not implemented")
 }
 func (UnimplementedAdminServiceServer) ListPartitions(context.Context, *ListPartitionsRequest) (*ListPartitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPartitions not implemented")
@@ -655,6 +685,24 @@ func _AdminService_AddPartitions_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).AddPartitions(ctx, req.(*AddPartitionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_SetTopicMode_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetTopicModeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).SetTopicMode(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_SetTopicMode_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).SetTopicMode(ctx, req.(*SetTopicModeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -855,6 +903,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AddPartitions",
 			Handler:    _AdminService_AddPartitions_Handler,
+		},
+		{
+			MethodName: "SetTopicMode",
+			Handler:    _AdminService_SetTopicMode_Handler,
 		},
 		{
 			MethodName: "ListPartitions",

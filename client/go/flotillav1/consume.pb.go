@@ -291,11 +291,11 @@ type FetchedPartition struct {
 	// Where this answer begins, now that `start` is looked up. The first batch may begin earlier, as it is
 	// stored: skip the records before.
 	StartOffset int64 `protobuf:"varint,4,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	// Batches in order, without gaps. In a topic that is or was compacted, or has the setting `transactions`, offsets may be
-	// missing between batches, but never inside one. A batch larger than the client can receive is split into several.
+	// Batches in order, without gaps. In a topic that is or was compacted or a copy, or has the setting `transactions`, offsets
+	// may be missing between batches, but never inside one. A batch larger than the client can receive is split into several.
 	Batches []*RecordBatch `protobuf:"bytes,5,rep,name=batches,proto3" json:"batches,omitempty"`
 	// The next offset to fetch: one past the last record of `batches`, or `start_offset`. It also skips records that
-	// compaction removed, and aborted records.
+	// compaction removed, aborted records, and the gaps of a copy.
 	NextOffset int64 `protobuf:"varint,6,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	// The oldest record that is there.
 	LogStartOffset int64 `protobuf:"varint,7,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`

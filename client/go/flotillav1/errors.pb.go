@@ -333,6 +333,15 @@ const (
 	// ABORTED. A key is not as the write expects it. Nothing was written. Read again and decide anew. Metadata: key, actual (its
 	// revision; 0: it does not exist).
 	ErrorReason_ERROR_REASON_REVISION_MISMATCH ErrorReason = 163
+	// FAILED_PRECONDITION. The topic is a copy of another topic, and accepts no ordinary writes. Write to its origin, or
+	// promote it. Nothing was appended.
+	ErrorReason_ERROR_REASON_TOPIC_IS_COPY ErrorReason = 200
+	// FAILED_PRECONDITION. The topic is read-only, usually because its copy in another cluster was promoted. Nothing was
+	// appended.
+	ErrorReason_ERROR_REASON_TOPIC_READ_ONLY ErrorReason = 201
+	// FAILED_PRECONDITION. The request is for a copy, and the topic is none, or has a newer mode epoch. Nothing was changed.
+	// Describe the topic again.
+	ErrorReason_ERROR_REASON_MODE_CHANGED ErrorReason = 202
 )
 
 // Enum value maps for ErrorReason.
@@ -432,6 +441,9 @@ var (
 		161: "ERROR_REASON_LOCK_HELD",
 		162: "ERROR_REASON_LOCK_FENCED",
 		163: "ERROR_REASON_REVISION_MISMATCH",
+		200: "ERROR_REASON_TOPIC_IS_COPY",
+		201: "ERROR_REASON_TOPIC_READ_ONLY",
+		202: "ERROR_REASON_MODE_CHANGED",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":                 0,
@@ -528,6 +540,9 @@ var (
 		"ERROR_REASON_LOCK_HELD":                   161,
 		"ERROR_REASON_LOCK_FENCED":                 162,
 		"ERROR_REASON_REVISION_MISMATCH":           163,
+		"ERROR_REASON_TOPIC_IS_COPY":               200,
+		"ERROR_REASON_TOPIC_READ_ONLY":             201,
+		"ERROR_REASON_MODE_CHANGED":                202,
 	}
 )
 
@@ -746,7 +761,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\n" +
 	"RETRY_SAFE\x10\x01\x12\x17\n" +
 	"\x13RETRY_IF_IDEMPOTENT\x10\x02\x12\x0f\n" +
-	"\vRETRY_NEVER\x10\x03*\xf4 \n" +
+	"\vRETRY_NEVER\x10\x03*\xf6!\n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -847,7 +862,10 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x10\x03\x12'\n" +
 	"\x18ERROR_REASON_LOCK_FENCED\x10\xa2\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
 	"\x1eERROR_REASON_REVISION_MISMATCH\x10\xa3\x01\x1a\b\x8a\xb5\x18\x04\b\n" +
-	"\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
+	"\x10\x03\x12)\n" +
+	"\x1aERROR_REASON_TOPIC_IS_COPY\x10\xc8\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12+\n" +
+	"\x1cERROR_REASON_TOPIC_READ_ONLY\x10\xc9\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12(\n" +
+	"\x19ERROR_REASON_MODE_CHANGED\x10\xca\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
 	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraitsB4\n" +
 	"\vflotilla.v1B\vErrorsProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 

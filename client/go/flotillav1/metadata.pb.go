@@ -132,6 +132,186 @@ func (NodeState) EnumDescriptor() ([]byte, []int) {
 	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{1}
 }
 
+// Which writes a topic accepts. Reads, consumer groups, retention, compaction, trims and transaction markers work in every
+// mode. Needs feature level 7.
+type TopicMode int32
+
+const (
+	// Not set: WRITABLE. Rejected in SetTopicModeRequest.
+	TopicMode_TOPIC_MODE_UNSPECIFIED TopicMode = 0
+	// Ordinary writes.
+	TopicMode_TOPIC_MODE_WRITABLE TopicMode = 1
+	// None. Writes fail with TOPIC_READ_ONLY.
+	TopicMode_TOPIC_MODE_READ_ONLY TopicMode = 2
+	// Only batches of its origin, with their original offsets (CopyAppend). Ordinary writes fail with TOPIC_IS_COPY.
+	TopicMode_TOPIC_MODE_COPY TopicMode = 3
+)
+
+// Enum value maps for TopicMode.
+var (
+	TopicMode_name = map[int32]string{
+		0: "TOPIC_MODE_UNSPECIFIED",
+		1: "TOPIC_MODE_WRITABLE",
+		2: "TOPIC_MODE_READ_ONLY",
+		3: "TOPIC_MODE_COPY",
+	}
+	TopicMode_value = map[string]int32{
+		"TOPIC_MODE_UNSPECIFIED": 0,
+		"TOPIC_MODE_WRITABLE":    1,
+		"TOPIC_MODE_READ_ONLY":   2,
+		"TOPIC_MODE_COPY":        3,
+	}
+)
+
+func (x TopicMode) Enum() *TopicMode {
+	p := new(TopicMode)
+	*p = x
+	return p
+}
+
+func (x TopicMode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TopicMode) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_metadata_proto_enumTypes[2].Descriptor()
+}
+
+func (TopicMode) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_metadata_proto_enumTypes[2]
+}
+
+func (x TopicMode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TopicMode.Descriptor instead.
+func (TopicMode) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{2}
+}
+
+// How the origin of a copy is read.
+type CopyOriginKind int32
+
+const (
+	// Rejected in requests.
+	CopyOriginKind_COPY_ORIGIN_KIND_UNSPECIFIED CopyOriginKind = 0
+	// From a Flotilla cluster.
+	CopyOriginKind_COPY_ORIGIN_KIND_FLOTILLA CopyOriginKind = 1
+	// From a Kafka cluster.
+	CopyOriginKind_COPY_ORIGIN_KIND_KAFKA CopyOriginKind = 2
+	// From a backup.
+	CopyOriginKind_COPY_ORIGIN_KIND_BACKUP CopyOriginKind = 3
+)
+
+// Enum value maps for CopyOriginKind.
+var (
+	CopyOriginKind_name = map[int32]string{
+		0: "COPY_ORIGIN_KIND_UNSPECIFIED",
+		1: "COPY_ORIGIN_KIND_FLOTILLA",
+		2: "COPY_ORIGIN_KIND_KAFKA",
+		3: "COPY_ORIGIN_KIND_BACKUP",
+	}
+	CopyOriginKind_value = map[string]int32{
+		"COPY_ORIGIN_KIND_UNSPECIFIED": 0,
+		"COPY_ORIGIN_KIND_FLOTILLA":    1,
+		"COPY_ORIGIN_KIND_KAFKA":       2,
+		"COPY_ORIGIN_KIND_BACKUP":      3,
+	}
+)
+
+func (x CopyOriginKind) Enum() *CopyOriginKind {
+	p := new(CopyOriginKind)
+	*p = x
+	return p
+}
+
+func (x CopyOriginKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CopyOriginKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_metadata_proto_enumTypes[3].Descriptor()
+}
+
+func (CopyOriginKind) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_metadata_proto_enumTypes[3]
+}
+
+func (x CopyOriginKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CopyOriginKind.Descriptor instead.
+func (CopyOriginKind) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{3}
+}
+
+// Why a copy lacks data.
+type CopyHoleKind int32
+
+const (
+	// A kind that this version does not know. It stops the copying of the topic.
+	CopyHoleKind_COPY_HOLE_KIND_UNSPECIFIED CopyHoleKind = 0
+	// The origin deleted records before they were copied. Copying continues.
+	CopyHoleKind_COPY_HOLE_KIND_TRIMMED CopyHoleKind = 1
+	// The origin removed tombstones before they were copied, so the copy may have deleted keys. Copying stops.
+	CopyHoleKind_COPY_HOLE_KIND_MISSED_TOMBSTONES CopyHoleKind = 2
+	// The origin was deleted, and another topic has its name. Copying stops.
+	CopyHoleKind_COPY_HOLE_KIND_RECREATED CopyHoleKind = 3
+	// The origin lost records that the copy has, and reuses their offsets. Copying stops.
+	CopyHoleKind_COPY_HOLE_KIND_DIVERGED CopyHoleKind = 4
+	// The copy was promoted before it had these offsets.
+	CopyHoleKind_COPY_HOLE_KIND_NOT_COPIED CopyHoleKind = 5
+)
+
+// Enum value maps for CopyHoleKind.
+var (
+	CopyHoleKind_name = map[int32]string{
+		0: "COPY_HOLE_KIND_UNSPECIFIED",
+		1: "COPY_HOLE_KIND_TRIMMED",
+		2: "COPY_HOLE_KIND_MISSED_TOMBSTONES",
+		3: "COPY_HOLE_KIND_RECREATED",
+		4: "COPY_HOLE_KIND_DIVERGED",
+		5: "COPY_HOLE_KIND_NOT_COPIED",
+	}
+	CopyHoleKind_value = map[string]int32{
+		"COPY_HOLE_KIND_UNSPECIFIED":       0,
+		"COPY_HOLE_KIND_TRIMMED":           1,
+		"COPY_HOLE_KIND_MISSED_TOMBSTONES": 2,
+		"COPY_HOLE_KIND_RECREATED":         3,
+		"COPY_HOLE_KIND_DIVERGED":          4,
+		"COPY_HOLE_KIND_NOT_COPIED":        5,
+	}
+)
+
+func (x CopyHoleKind) Enum() *CopyHoleKind {
+	p := new(CopyHoleKind)
+	*p = x
+	return p
+}
+
+func (x CopyHoleKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CopyHoleKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_metadata_proto_enumTypes[4].Descriptor()
+}
+
+func (CopyHoleKind) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_metadata_proto_enumTypes[4]
+}
+
+func (x CopyHoleKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CopyHoleKind.Descriptor instead.
+func (CopyHoleKind) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{4}
+}
+
 // The life of a topic.
 type TopicState int32
 
@@ -177,11 +357,11 @@ func (x TopicState) String() string {
 }
 
 func (TopicState) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_metadata_proto_enumTypes[2].Descriptor()
+	return file_flotilla_v1_metadata_proto_enumTypes[5].Descriptor()
 }
 
 func (TopicState) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_metadata_proto_enumTypes[2]
+	return &file_flotilla_v1_metadata_proto_enumTypes[5]
 }
 
 func (x TopicState) Number() protoreflect.EnumNumber {
@@ -190,7 +370,7 @@ func (x TopicState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TopicState.Descriptor instead.
 func (TopicState) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{2}
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{5}
 }
 
 // The part of a replica in its group.
@@ -230,11 +410,11 @@ func (x ReplicaRole) String() string {
 }
 
 func (ReplicaRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_metadata_proto_enumTypes[3].Descriptor()
+	return file_flotilla_v1_metadata_proto_enumTypes[6].Descriptor()
 }
 
 func (ReplicaRole) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_metadata_proto_enumTypes[3]
+	return &file_flotilla_v1_metadata_proto_enumTypes[6]
 }
 
 func (x ReplicaRole) Number() protoreflect.EnumNumber {
@@ -243,7 +423,7 @@ func (x ReplicaRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaRole.Descriptor instead.
 func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{6}
 }
 
 // How a replica does, as its leader sees it.
@@ -291,11 +471,11 @@ func (x ReplicaState) String() string {
 }
 
 func (ReplicaState) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_metadata_proto_enumTypes[4].Descriptor()
+	return file_flotilla_v1_metadata_proto_enumTypes[7].Descriptor()
 }
 
 func (ReplicaState) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_metadata_proto_enumTypes[4]
+	return &file_flotilla_v1_metadata_proto_enumTypes[7]
 }
 
 func (x ReplicaState) Number() protoreflect.EnumNumber {
@@ -304,7 +484,7 @@ func (x ReplicaState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaState.Descriptor instead.
 func (ReplicaState) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{4}
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{7}
 }
 
 // A broker.
@@ -548,7 +728,15 @@ type Topic struct {
 	DeleteTimeMs int64 `protobuf:"varint,8,opt,name=delete_time_ms,json=deleteTimeMs,proto3" json:"delete_time_ms,omitempty"`
 	// Until when a deleted topic can be restored, milliseconds since 1970-01-01 UTC. It is purged earlier if a disk fills
 	// up.
-	PurgeTimeMs   int64 `protobuf:"varint,9,opt,name=purge_time_ms,json=purgeTimeMs,proto3" json:"purge_time_ms,omitempty"`
+	PurgeTimeMs int64 `protobuf:"varint,9,opt,name=purge_time_ms,json=purgeTimeMs,proto3" json:"purge_time_ms,omitempty"`
+	// Which writes it accepts. UNSPECIFIED: the mode was never set, so it is writable.
+	Mode TopicMode `protobuf:"varint,40,opt,name=mode,proto3,enum=flotilla.v1.TopicMode" json:"mode,omitempty"`
+	// Grows when `mode` changes, or the origin of a copy; see CopyAppend.mode_epoch. 0: the mode was never set.
+	ModeEpoch int32 `protobuf:"varint,41,opt,name=mode_epoch,json=modeEpoch,proto3" json:"mode_epoch,omitempty"`
+	// Where its records come from, or came from before it was promoted. Absent: it never was a copy.
+	Copy *CopyInfo `protobuf:"bytes,42,opt,name=copy,proto3" json:"copy,omitempty"`
+	// Grows with each change of `mode` or `copy`; for SetTopicModeRequest.expected_version. 0: they were never set.
+	ModeVersion   int64 `protobuf:"varint,43,opt,name=mode_version,json=modeVersion,proto3" json:"mode_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -646,6 +834,391 @@ func (x *Topic) GetPurgeTimeMs() int64 {
 	return 0
 }
 
+func (x *Topic) GetMode() TopicMode {
+	if x != nil {
+		return x.Mode
+	}
+	return TopicMode_TOPIC_MODE_UNSPECIFIED
+}
+
+func (x *Topic) GetModeEpoch() int32 {
+	if x != nil {
+		return x.ModeEpoch
+	}
+	return 0
+}
+
+func (x *Topic) GetCopy() *CopyInfo {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
+}
+
+func (x *Topic) GetModeVersion() int64 {
+	if x != nil {
+		return x.ModeVersion
+	}
+	return 0
+}
+
+// What a mirror or a restore records about a copy. The cluster stores it with the topic and does not act on it. At most
+// 252 KiB. The lists of numbers are indexed by partition; a missing element counts as 0.
+type CopyInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic that is copied. Required.
+	Origin *CopyOrigin `protobuf:"bytes,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The origin's log start offsets when the copy was created. Earlier offsets are not holes.
+	StartOffsets []int64 `protobuf:"varint,2,rep,packed,name=start_offsets,json=startOffsets,proto3" json:"start_offsets,omitempty"`
+	// FetchedPartition.read_since_ms of the first read of a compacted origin, stored before the first append. Every later
+	// read sends it, so that missed tombstones are detected across restarts. 0: not read as a compacted partition yet.
+	ReadSinceMs []int64 `protobuf:"varint,3,rep,packed,name=read_since_ms,json=readSinceMs,proto3" json:"read_since_ms,omitempty"`
+	// What the copy is known to lack; at most 1,000. A hole is stored before the copy's end offset passes it.
+	Holes []*CopyHole `protobuf:"bytes,4,rep,name=holes,proto3" json:"holes,omitempty"`
+	// Set once the copy's end offsets are final. Absent: it was not promoted.
+	Promotion *CopyPromotion `protobuf:"bytes,5,opt,name=promotion,proto3" json:"promotion,omitempty"`
+	// The origin's retention settings, by name, while a restore keeps them from deleting the restored records.
+	SuspendedConfig map[string]string `protobuf:"bytes,6,rep,name=suspended_config,json=suspendedConfig,proto3" json:"suspended_config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// When it became a copy of this origin, milliseconds since 1970-01-01 UTC.
+	StartTimeMs   int64 `protobuf:"varint,7,opt,name=start_time_ms,json=startTimeMs,proto3" json:"start_time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyInfo) Reset() {
+	*x = CopyInfo{}
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyInfo) ProtoMessage() {}
+
+func (x *CopyInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyInfo.ProtoReflect.Descriptor instead.
+func (*CopyInfo) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CopyInfo) GetOrigin() *CopyOrigin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *CopyInfo) GetStartOffsets() []int64 {
+	if x != nil {
+		return x.StartOffsets
+	}
+	return nil
+}
+
+func (x *CopyInfo) GetReadSinceMs() []int64 {
+	if x != nil {
+		return x.ReadSinceMs
+	}
+	return nil
+}
+
+func (x *CopyInfo) GetHoles() []*CopyHole {
+	if x != nil {
+		return x.Holes
+	}
+	return nil
+}
+
+func (x *CopyInfo) GetPromotion() *CopyPromotion {
+	if x != nil {
+		return x.Promotion
+	}
+	return nil
+}
+
+func (x *CopyInfo) GetSuspendedConfig() map[string]string {
+	if x != nil {
+		return x.SuspendedConfig
+	}
+	return nil
+}
+
+func (x *CopyInfo) GetStartTimeMs() int64 {
+	if x != nil {
+		return x.StartTimeMs
+	}
+	return 0
+}
+
+// The topic that a copy comes from.
+type CopyOrigin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How it is read. Required.
+	Kind CopyOriginKind `protobuf:"varint,1,opt,name=kind,proto3,enum=flotilla.v1.CopyOriginKind" json:"kind,omitempty"`
+	// The id of its cluster: 1 to 255 bytes. Required.
+	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// Its id in that cluster: at most 255 bytes. Empty: the origin does not report one.
+	TopicId string `protobuf:"bytes,3,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// Its name in that cluster: 1 to 249 bytes. Required.
+	TopicName string `protobuf:"bytes,4,opt,name=topic_name,json=topicName,proto3" json:"topic_name,omitempty"`
+	// With BACKUP: the id of the backup, at most 255 bytes.
+	BackupId string `protobuf:"bytes,5,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	// With BACKUP: the restore stops at this append time, milliseconds since 1970-01-01 UTC. 0: at the backup's end.
+	UntilTimeMs   int64 `protobuf:"varint,6,opt,name=until_time_ms,json=untilTimeMs,proto3" json:"until_time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyOrigin) Reset() {
+	*x = CopyOrigin{}
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyOrigin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyOrigin) ProtoMessage() {}
+
+func (x *CopyOrigin) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyOrigin.ProtoReflect.Descriptor instead.
+func (*CopyOrigin) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CopyOrigin) GetKind() CopyOriginKind {
+	if x != nil {
+		return x.Kind
+	}
+	return CopyOriginKind_COPY_ORIGIN_KIND_UNSPECIFIED
+}
+
+func (x *CopyOrigin) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *CopyOrigin) GetTopicId() string {
+	if x != nil {
+		return x.TopicId
+	}
+	return ""
+}
+
+func (x *CopyOrigin) GetTopicName() string {
+	if x != nil {
+		return x.TopicName
+	}
+	return ""
+}
+
+func (x *CopyOrigin) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+func (x *CopyOrigin) GetUntilTimeMs() int64 {
+	if x != nil {
+		return x.UntilTimeMs
+	}
+	return 0
+}
+
+// Data of the origin that a copy lacks. Offsets without a committed record at the origin are gaps, not holes.
+type CopyHole struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What happened.
+	Kind CopyHoleKind `protobuf:"varint,1,opt,name=kind,proto3,enum=flotilla.v1.CopyHoleKind" json:"kind,omitempty"`
+	// The partition, from 0. -1: several partitions, or the whole topic; both offsets are 0 then.
+	Partition int32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The first offset that is affected.
+	FirstOffset int64 `protobuf:"varint,3,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	// One past the last offset that is affected.
+	EndOffset int64 `protobuf:"varint,4,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	// How many offsets are missing. Less than the range if several holes were merged. 0: not known.
+	OffsetCount int64 `protobuf:"varint,5,opt,name=offset_count,json=offsetCount,proto3" json:"offset_count,omitempty"`
+	// When it was detected, milliseconds since 1970-01-01 UTC.
+	TimeMs int64 `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	// An operator has accepted it. It stays listed, and no longer stops the topic or raises an alert.
+	Accepted      bool `protobuf:"varint,7,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyHole) Reset() {
+	*x = CopyHole{}
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyHole) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyHole) ProtoMessage() {}
+
+func (x *CopyHole) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyHole.ProtoReflect.Descriptor instead.
+func (*CopyHole) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CopyHole) GetKind() CopyHoleKind {
+	if x != nil {
+		return x.Kind
+	}
+	return CopyHoleKind_COPY_HOLE_KIND_UNSPECIFIED
+}
+
+func (x *CopyHole) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *CopyHole) GetFirstOffset() int64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
+func (x *CopyHole) GetEndOffset() int64 {
+	if x != nil {
+		return x.EndOffset
+	}
+	return 0
+}
+
+func (x *CopyHole) GetOffsetCount() int64 {
+	if x != nil {
+		return x.OffsetCount
+	}
+	return 0
+}
+
+func (x *CopyHole) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *CopyHole) GetAccepted() bool {
+	if x != nil {
+		return x.Accepted
+	}
+	return false
+}
+
+// Where a promoted copy stops being equal to its origin.
+type CopyPromotion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The end offset of each partition at the promotion. Later offsets were written here, and not at the origin.
+	EndOffsets []int64 `protobuf:"varint,1,rep,packed,name=end_offsets,json=endOffsets,proto3" json:"end_offsets,omitempty"`
+	// When, milliseconds since 1970-01-01 UTC.
+	TimeMs int64 `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	// The origin was read-only and had the same end offsets, so nothing was lost.
+	Complete      bool `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyPromotion) Reset() {
+	*x = CopyPromotion{}
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyPromotion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyPromotion) ProtoMessage() {}
+
+func (x *CopyPromotion) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyPromotion.ProtoReflect.Descriptor instead.
+func (*CopyPromotion) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CopyPromotion) GetEndOffsets() []int64 {
+	if x != nil {
+		return x.EndOffsets
+	}
+	return nil
+}
+
+func (x *CopyPromotion) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *CopyPromotion) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
 // A partition, and who serves it.
 type Partition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -666,7 +1239,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_flotilla_v1_metadata_proto_msgTypes[2]
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -678,7 +1251,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_metadata_proto_msgTypes[2]
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -691,7 +1264,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{2}
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Partition) GetPartition() int32 {
@@ -748,7 +1321,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_flotilla_v1_metadata_proto_msgTypes[3]
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -760,7 +1333,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_metadata_proto_msgTypes[3]
+	mi := &file_flotilla_v1_metadata_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -773,7 +1346,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_metadata_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Replica) GetNodeId() int32 {
@@ -839,7 +1412,7 @@ const file_flotilla_v1_metadata_proto_rawDesc = "" +
 	"\x04mode\x18\x11 \x01(\x0e2\x15.flotilla.v1.NodeModeR\x04mode\x12\"\n" +
 	"\runfit_to_lead\x18\x12 \x01(\bR\vunfitToLead\x12*\n" +
 	"\x11feature_level_min\x18\x13 \x01(\x05R\x0ffeatureLevelMin\x12*\n" +
-	"\x11feature_level_max\x18\x14 \x01(\x05R\x0ffeatureLevelMax\"\xc5\x03\n" +
+	"\x11feature_level_max\x18\x14 \x01(\x05R\x0ffeatureLevelMax\"\xde\x04\n" +
 	"\x05Topic\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12'\n" +
 	"\x0fpartition_count\x18\x02 \x01(\x05R\x0epartitionCount\x12-\n" +
@@ -849,10 +1422,50 @@ const file_flotilla_v1_metadata_proto_rawDesc = "" +
 	"\x0ecreate_time_ms\x18\x06 \x01(\x03R\fcreateTimeMs\x12-\n" +
 	"\x05state\x18\a \x01(\x0e2\x17.flotilla.v1.TopicStateR\x05state\x12$\n" +
 	"\x0edelete_time_ms\x18\b \x01(\x03R\fdeleteTimeMs\x12\"\n" +
-	"\rpurge_time_ms\x18\t \x01(\x03R\vpurgeTimeMs\x1a9\n" +
+	"\rpurge_time_ms\x18\t \x01(\x03R\vpurgeTimeMs\x12*\n" +
+	"\x04mode\x18( \x01(\x0e2\x16.flotilla.v1.TopicModeR\x04mode\x12\x1d\n" +
+	"\n" +
+	"mode_epoch\x18) \x01(\x05R\tmodeEpoch\x12)\n" +
+	"\x04copy\x18* \x01(\v2\x15.flotilla.v1.CopyInfoR\x04copy\x12!\n" +
+	"\fmode_version\x18+ \x01(\x03R\vmodeVersion\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbc\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaa\x03\n" +
+	"\bCopyInfo\x12/\n" +
+	"\x06origin\x18\x01 \x01(\v2\x17.flotilla.v1.CopyOriginR\x06origin\x12#\n" +
+	"\rstart_offsets\x18\x02 \x03(\x03R\fstartOffsets\x12\"\n" +
+	"\rread_since_ms\x18\x03 \x03(\x03R\vreadSinceMs\x12+\n" +
+	"\x05holes\x18\x04 \x03(\v2\x15.flotilla.v1.CopyHoleR\x05holes\x128\n" +
+	"\tpromotion\x18\x05 \x01(\v2\x1a.flotilla.v1.CopyPromotionR\tpromotion\x12U\n" +
+	"\x10suspended_config\x18\x06 \x03(\v2*.flotilla.v1.CopyInfo.SuspendedConfigEntryR\x0fsuspendedConfig\x12\"\n" +
+	"\rstart_time_ms\x18\a \x01(\x03R\vstartTimeMs\x1aB\n" +
+	"\x14SuspendedConfigEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x01\n" +
+	"\n" +
+	"CopyOrigin\x12/\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1b.flotilla.v1.CopyOriginKindR\x04kind\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x19\n" +
+	"\btopic_id\x18\x03 \x01(\tR\atopicId\x12\x1d\n" +
+	"\n" +
+	"topic_name\x18\x04 \x01(\tR\ttopicName\x12\x1b\n" +
+	"\tbackup_id\x18\x05 \x01(\tR\bbackupId\x12\"\n" +
+	"\runtil_time_ms\x18\x06 \x01(\x03R\vuntilTimeMs\"\xf1\x01\n" +
+	"\bCopyHole\x12-\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x19.flotilla.v1.CopyHoleKindR\x04kind\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
+	"\ffirst_offset\x18\x03 \x01(\x03R\vfirstOffset\x12\x1d\n" +
+	"\n" +
+	"end_offset\x18\x04 \x01(\x03R\tendOffset\x12!\n" +
+	"\foffset_count\x18\x05 \x01(\x03R\voffsetCount\x12\x17\n" +
+	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x12\x1a\n" +
+	"\baccepted\x18\a \x01(\bR\baccepted\"e\n" +
+	"\rCopyPromotion\x12\x1f\n" +
+	"\vend_offsets\x18\x01 \x03(\x03R\n" +
+	"endOffsets\x12\x17\n" +
+	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x1a\n" +
+	"\bcomplete\x18\x03 \x01(\bR\bcomplete\"\xbc\x01\n" +
 	"\tPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12$\n" +
 	"\x0eleader_node_id\x18\x02 \x01(\x05R\fleaderNodeId\x12!\n" +
@@ -874,7 +1487,24 @@ const file_flotilla_v1_metadata_proto_rawDesc = "" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10NODE_STATE_ALIVE\x10\x01\x12\x13\n" +
-	"\x0fNODE_STATE_DEAD\x10\x02\"\x04\b\x03\x10\t*\x8d\x01\n" +
+	"\x0fNODE_STATE_DEAD\x10\x02\"\x04\b\x03\x10\t*o\n" +
+	"\tTopicMode\x12\x1a\n" +
+	"\x16TOPIC_MODE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13TOPIC_MODE_WRITABLE\x10\x01\x12\x18\n" +
+	"\x14TOPIC_MODE_READ_ONLY\x10\x02\x12\x13\n" +
+	"\x0fTOPIC_MODE_COPY\x10\x03*\x8a\x01\n" +
+	"\x0eCopyOriginKind\x12 \n" +
+	"\x1cCOPY_ORIGIN_KIND_UNSPECIFIED\x10\x00\x12\x1d\n" +
+	"\x19COPY_ORIGIN_KIND_FLOTILLA\x10\x01\x12\x1a\n" +
+	"\x16COPY_ORIGIN_KIND_KAFKA\x10\x02\x12\x1b\n" +
+	"\x17COPY_ORIGIN_KIND_BACKUP\x10\x03*\xca\x01\n" +
+	"\fCopyHoleKind\x12\x1e\n" +
+	"\x1aCOPY_HOLE_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
+	"\x16COPY_HOLE_KIND_TRIMMED\x10\x01\x12$\n" +
+	" COPY_HOLE_KIND_MISSED_TOMBSTONES\x10\x02\x12\x1c\n" +
+	"\x18COPY_HOLE_KIND_RECREATED\x10\x03\x12\x1b\n" +
+	"\x17COPY_HOLE_KIND_DIVERGED\x10\x04\x12\x1d\n" +
+	"\x19COPY_HOLE_KIND_NOT_COPIED\x10\x05*\x8d\x01\n" +
 	"\n" +
 	"TopicState\x12\x1b\n" +
 	"\x17TOPIC_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
@@ -906,35 +1536,51 @@ func file_flotilla_v1_metadata_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_metadata_proto_rawDescData
 }
 
-var file_flotilla_v1_metadata_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_flotilla_v1_metadata_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_flotilla_v1_metadata_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_flotilla_v1_metadata_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_flotilla_v1_metadata_proto_goTypes = []any{
-	(NodeMode)(0),     // 0: flotilla.v1.NodeMode
-	(NodeState)(0),    // 1: flotilla.v1.NodeState
-	(TopicState)(0),   // 2: flotilla.v1.TopicState
-	(ReplicaRole)(0),  // 3: flotilla.v1.ReplicaRole
-	(ReplicaState)(0), // 4: flotilla.v1.ReplicaState
-	(*Node)(nil),      // 5: flotilla.v1.Node
-	(*Topic)(nil),     // 6: flotilla.v1.Topic
-	(*Partition)(nil), // 7: flotilla.v1.Partition
-	(*Replica)(nil),   // 8: flotilla.v1.Replica
-	nil,               // 9: flotilla.v1.Topic.ConfigEntry
-	(*TopicRef)(nil),  // 10: flotilla.v1.TopicRef
+	(NodeMode)(0),         // 0: flotilla.v1.NodeMode
+	(NodeState)(0),        // 1: flotilla.v1.NodeState
+	(TopicMode)(0),        // 2: flotilla.v1.TopicMode
+	(CopyOriginKind)(0),   // 3: flotilla.v1.CopyOriginKind
+	(CopyHoleKind)(0),     // 4: flotilla.v1.CopyHoleKind
+	(TopicState)(0),       // 5: flotilla.v1.TopicState
+	(ReplicaRole)(0),      // 6: flotilla.v1.ReplicaRole
+	(ReplicaState)(0),     // 7: flotilla.v1.ReplicaState
+	(*Node)(nil),          // 8: flotilla.v1.Node
+	(*Topic)(nil),         // 9: flotilla.v1.Topic
+	(*CopyInfo)(nil),      // 10: flotilla.v1.CopyInfo
+	(*CopyOrigin)(nil),    // 11: flotilla.v1.CopyOrigin
+	(*CopyHole)(nil),      // 12: flotilla.v1.CopyHole
+	(*CopyPromotion)(nil), // 13: flotilla.v1.CopyPromotion
+	(*Partition)(nil),     // 14: flotilla.v1.Partition
+	(*Replica)(nil),       // 15: flotilla.v1.Replica
+	nil,                   // 16: flotilla.v1.Topic.ConfigEntry
+	nil,                   // 17: flotilla.v1.CopyInfo.SuspendedConfigEntry
+	(*TopicRef)(nil),      // 18: flotilla.v1.TopicRef
 }
 var file_flotilla_v1_metadata_proto_depIdxs = []int32{
 	1,  // 0: flotilla.v1.Node.state:type_name -> flotilla.v1.NodeState
 	0,  // 1: flotilla.v1.Node.mode:type_name -> flotilla.v1.NodeMode
-	10, // 2: flotilla.v1.Topic.topic:type_name -> flotilla.v1.TopicRef
-	9,  // 3: flotilla.v1.Topic.config:type_name -> flotilla.v1.Topic.ConfigEntry
-	2,  // 4: flotilla.v1.Topic.state:type_name -> flotilla.v1.TopicState
-	8,  // 5: flotilla.v1.Partition.replicas:type_name -> flotilla.v1.Replica
-	3,  // 6: flotilla.v1.Replica.role:type_name -> flotilla.v1.ReplicaRole
-	4,  // 7: flotilla.v1.Replica.state:type_name -> flotilla.v1.ReplicaState
-	8,  // [8:8] is the sub-list for method output_type
-	8,  // [8:8] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	18, // 2: flotilla.v1.Topic.topic:type_name -> flotilla.v1.TopicRef
+	16, // 3: flotilla.v1.Topic.config:type_name -> flotilla.v1.Topic.ConfigEntry
+	5,  // 4: flotilla.v1.Topic.state:type_name -> flotilla.v1.TopicState
+	2,  // 5: flotilla.v1.Topic.mode:type_name -> flotilla.v1.TopicMode
+	10, // 6: flotilla.v1.Topic.copy:type_name -> flotilla.v1.CopyInfo
+	11, // 7: flotilla.v1.CopyInfo.origin:type_name -> flotilla.v1.CopyOrigin
+	12, // 8: flotilla.v1.CopyInfo.holes:type_name -> flotilla.v1.CopyHole
+	13, // 9: flotilla.v1.CopyInfo.promotion:type_name -> flotilla.v1.CopyPromotion
+	17, // 10: flotilla.v1.CopyInfo.suspended_config:type_name -> flotilla.v1.CopyInfo.SuspendedConfigEntry
+	3,  // 11: flotilla.v1.CopyOrigin.kind:type_name -> flotilla.v1.CopyOriginKind
+	4,  // 12: flotilla.v1.CopyHole.kind:type_name -> flotilla.v1.CopyHoleKind
+	15, // 13: flotilla.v1.Partition.replicas:type_name -> flotilla.v1.Replica
+	6,  // 14: flotilla.v1.Replica.role:type_name -> flotilla.v1.ReplicaRole
+	7,  // 15: flotilla.v1.Replica.state:type_name -> flotilla.v1.ReplicaState
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_metadata_proto_init() }
@@ -948,8 +1594,8 @@ func file_flotilla_v1_metadata_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_metadata_proto_rawDesc), len(file_flotilla_v1_metadata_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   5,
+			NumEnums:      8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -392,7 +392,7 @@ type ProduceItem struct {
 	// Records of one item that go to the same partition stay together and in order. Errors:
 	// PARTITION_NOT_FOUND; INVALID_ARGUMENT for a compressed batch without a partition.
 	Partition *int32 `protobuf:"varint,1,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// The records. Required, with at least one.
+	// The records, at least one. Required, except with `copy`.
 	Batch *RecordBatch `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
 	// Appends only if the batch's first record would get this offset, from 0; needs `partition`. A duplicate is
 	// recognised before this is looked at. Absent: no condition. Errors: OFFSET_MISMATCH with the partition's
@@ -406,8 +406,12 @@ type ProduceItem struct {
 	ExpectedKeyOffset *int64 `protobuf:"varint,32,opt,name=expected_key_offset,json=expectedKeyOffset,proto3,oneof" json:"expected_key_offset,omitempty"`
 	// Appends only if the key has no record, or was deleted. As `expected_key_offset`.
 	ExpectedKeyAbsent bool `protobuf:"varint,33,opt,name=expected_key_absent,json=expectedKeyAbsent,proto3" json:"expected_key_absent,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Appends to a copy, at the original offset. Needs `partition`, `acks` QUORUM and feature level 7. It excludes every other
+	// condition, a producer id, a fence and a transaction. `batch` may be absent. Absent: an ordinary write, which fails with
+	// TOPIC_IS_COPY or TOPIC_READ_ONLY unless the topic is writable.
+	Copy          *CopyAppend `protobuf:"bytes,40,opt,name=copy,proto3" json:"copy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProduceItem) Reset() {
@@ -475,6 +479,117 @@ func (x *ProduceItem) GetExpectedKeyAbsent() bool {
 	return false
 }
 
+func (x *ProduceItem) GetCopy() *CopyAppend {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
+}
+
+// An append to a topic in TOPIC_MODE_COPY. Needs ACTION_WRITE on the topic.
+//
+// The offsets from `expected_end_offset` up to `base_offset` become a gap, and the batch follows. Without a batch the end
+// offset just advances to `base_offset`. The end offset is the only progress of a copy: an item that is repeated, or follows
+// a lost one, fails with OFFSET_MISMATCH and changes nothing. So any number of items may be in flight on a ProduceStream,
+// and two copiers do no harm. After any error, read the end offset (ListOffsets) and continue there. After OUTCOME_UNKNOWN
+// the gap may exist without the batch.
+//
+// The batch is stored as it is. The topic's size limits, timestamp limit, key placement and compression do not apply,
+// because the origin has accepted the records. Placement.base_offset is `base_offset`, also without a batch.
+type CopyAppend struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topic.mode_epoch, from 1. A leader whose metadata is older waits for it. Errors: MODE_CHANGED when the topic has a
+	// newer epoch, or is not a copy.
+	ModeEpoch int32 `protobuf:"varint,1,opt,name=mode_epoch,json=modeEpoch,proto3" json:"mode_epoch,omitempty"`
+	// The partition's end offset before this item, from 0. Errors: OFFSET_MISMATCH.
+	ExpectedEndOffset int64 `protobuf:"varint,2,opt,name=expected_end_offset,json=expectedEndOffset,proto3" json:"expected_end_offset,omitempty"`
+	// The offset of the batch's first record, or the new end offset. At least `expected_end_offset`, and larger without a
+	// batch. At most 2^31 - 1 above it: a wider gap takes several items. Errors: INVALID_ARGUMENT.
+	BaseOffset int64 `protobuf:"varint,3,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
+	// The batch's original append time, milliseconds since 1970-01-01 UTC, from 0. Ignored without a batch.
+	AppendTimestampMs int64 `protobuf:"varint,4,opt,name=append_timestamp_ms,json=appendTimestampMs,proto3" json:"append_timestamp_ms,omitempty"`
+	// The batch's original timestamp type. Default: CREATE_TIME. Ignored without a batch.
+	TimestampType TimestampType `protobuf:"varint,5,opt,name=timestamp_type,json=timestampType,proto3,enum=flotilla.v1.TimestampType" json:"timestamp_type,omitempty"`
+	// Commits `mode_epoch` to the partition's log, in any mode. From then on no leader accepts a write of an earlier epoch,
+	// even if its metadata is stale. Placement.base_offset is the end offset at the barrier, which is final in a read-only
+	// topic. A barrier has no batch, and both offsets are 0. It is safe to repeat.
+	Barrier       bool `protobuf:"varint,6,opt,name=barrier,proto3" json:"barrier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyAppend) Reset() {
+	*x = CopyAppend{}
+	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyAppend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyAppend) ProtoMessage() {}
+
+func (x *CopyAppend) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyAppend.ProtoReflect.Descriptor instead.
+func (*CopyAppend) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CopyAppend) GetModeEpoch() int32 {
+	if x != nil {
+		return x.ModeEpoch
+	}
+	return 0
+}
+
+func (x *CopyAppend) GetExpectedEndOffset() int64 {
+	if x != nil {
+		return x.ExpectedEndOffset
+	}
+	return 0
+}
+
+func (x *CopyAppend) GetBaseOffset() int64 {
+	if x != nil {
+		return x.BaseOffset
+	}
+	return 0
+}
+
+func (x *CopyAppend) GetAppendTimestampMs() int64 {
+	if x != nil {
+		return x.AppendTimestampMs
+	}
+	return 0
+}
+
+func (x *CopyAppend) GetTimestampType() TimestampType {
+	if x != nil {
+		return x.TimestampType
+	}
+	return TimestampType_TIMESTAMP_TYPE_UNSPECIFIED
+}
+
+func (x *CopyAppend) GetBarrier() bool {
+	if x != nil {
+		return x.Barrier
+	}
+	return false
+}
+
 // What became of a ProduceRequest.
 type ProduceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -492,7 +607,7 @@ type ProduceResponse struct {
 
 func (x *ProduceResponse) Reset() {
 	*x = ProduceResponse{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -504,7 +619,7 @@ func (x *ProduceResponse) String() string {
 func (*ProduceResponse) ProtoMessage() {}
 
 func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[5]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -517,7 +632,7 @@ func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceResponse.ProtoReflect.Descriptor instead.
 func (*ProduceResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{5}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ProduceResponse) GetResults() []*ProduceResult {
@@ -556,7 +671,7 @@ type ProduceResult struct {
 
 func (x *ProduceResult) Reset() {
 	*x = ProduceResult{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +683,7 @@ func (x *ProduceResult) String() string {
 func (*ProduceResult) ProtoMessage() {}
 
 func (x *ProduceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[6]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +696,7 @@ func (x *ProduceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceResult.ProtoReflect.Descriptor instead.
 func (*ProduceResult) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{6}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProduceResult) GetError() *Error {
@@ -622,7 +737,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +749,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[7]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +762,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{7}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Placement) GetPartition() int32 {
@@ -715,7 +830,7 @@ type ProduceStreamRequest struct {
 
 func (x *ProduceStreamRequest) Reset() {
 	*x = ProduceStreamRequest{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -727,7 +842,7 @@ func (x *ProduceStreamRequest) String() string {
 func (*ProduceStreamRequest) ProtoMessage() {}
 
 func (x *ProduceStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[8]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -740,7 +855,7 @@ func (x *ProduceStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceStreamRequest.ProtoReflect.Descriptor instead.
 func (*ProduceStreamRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{8}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProduceStreamRequest) GetCorrelationId() int64 {
@@ -787,7 +902,7 @@ type ProduceStreamResponse struct {
 
 func (x *ProduceStreamResponse) Reset() {
 	*x = ProduceStreamResponse{}
-	mi := &file_flotilla_v1_produce_proto_msgTypes[9]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -799,7 +914,7 @@ func (x *ProduceStreamResponse) String() string {
 func (*ProduceStreamResponse) ProtoMessage() {}
 
 func (x *ProduceStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_produce_proto_msgTypes[9]
+	mi := &file_flotilla_v1_produce_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -812,7 +927,7 @@ func (x *ProduceStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceStreamResponse.ProtoReflect.Descriptor instead.
 func (*ProduceStreamResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{9}
+	return file_flotilla_v1_produce_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProduceStreamResponse) GetCorrelationId() int64 {
@@ -921,17 +1036,28 @@ const file_flotilla_v1_produce_proto_rawDesc = "" +
 	"\x0etransaction_id\x18! \x01(\x03R\rtransactionIdJ\x04\b\"\x10@\"1\n" +
 	"\x05Fence\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x03R\x05token\"\xc1\x02\n" +
+	"\x05token\x18\x02 \x01(\x03R\x05token\"\xf4\x02\n" +
 	"\vProduceItem\x12!\n" +
 	"\tpartition\x18\x01 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12.\n" +
 	"\x05batch\x18\x02 \x01(\v2\x18.flotilla.v1.RecordBatchR\x05batch\x125\n" +
 	"\x14expected_next_offset\x18\x03 \x01(\x03H\x01R\x12expectedNextOffset\x88\x01\x01\x123\n" +
 	"\x13expected_key_offset\x18  \x01(\x03H\x02R\x11expectedKeyOffset\x88\x01\x01\x12.\n" +
-	"\x13expected_key_absent\x18! \x01(\bR\x11expectedKeyAbsentB\f\n" +
+	"\x13expected_key_absent\x18! \x01(\bR\x11expectedKeyAbsent\x12+\n" +
+	"\x04copy\x18( \x01(\v2\x17.flotilla.v1.CopyAppendR\x04copyB\f\n" +
 	"\n" +
 	"_partitionB\x17\n" +
 	"\x15_expected_next_offsetB\x16\n" +
-	"\x14_expected_key_offsetJ\x04\b\"\x10@\"\xa3\x01\n" +
+	"\x14_expected_key_offsetJ\x04\b\"\x10(J\x04\b)\x10@\"\x89\x02\n" +
+	"\n" +
+	"CopyAppend\x12\x1d\n" +
+	"\n" +
+	"mode_epoch\x18\x01 \x01(\x05R\tmodeEpoch\x12.\n" +
+	"\x13expected_end_offset\x18\x02 \x01(\x03R\x11expectedEndOffset\x12\x1f\n" +
+	"\vbase_offset\x18\x03 \x01(\x03R\n" +
+	"baseOffset\x12.\n" +
+	"\x13append_timestamp_ms\x18\x04 \x01(\x03R\x11appendTimestampMs\x12A\n" +
+	"\x0etimestamp_type\x18\x05 \x01(\x0e2\x1a.flotilla.v1.TimestampTypeR\rtimestampType\x12\x18\n" +
+	"\abarrier\x18\x06 \x01(\bR\abarrier\"\xa3\x01\n" +
 	"\x0fProduceResponse\x124\n" +
 	"\aresults\x18\x01 \x03(\v2\x1a.flotilla.v1.ProduceResultR\aresults\x121\n" +
 	"\aleaders\x18\x02 \x03(\v2\x17.flotilla.v1.LeaderHintR\aleaders\x12'\n" +
@@ -988,7 +1114,7 @@ func file_flotilla_v1_produce_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_produce_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_flotilla_v1_produce_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_flotilla_v1_produce_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_flotilla_v1_produce_proto_goTypes = []any{
 	(Acks)(0),                     // 0: flotilla.v1.Acks
 	(*InitProducerRequest)(nil),   // 1: flotilla.v1.InitProducerRequest
@@ -996,47 +1122,51 @@ var file_flotilla_v1_produce_proto_goTypes = []any{
 	(*ProduceRequest)(nil),        // 3: flotilla.v1.ProduceRequest
 	(*Fence)(nil),                 // 4: flotilla.v1.Fence
 	(*ProduceItem)(nil),           // 5: flotilla.v1.ProduceItem
-	(*ProduceResponse)(nil),       // 6: flotilla.v1.ProduceResponse
-	(*ProduceResult)(nil),         // 7: flotilla.v1.ProduceResult
-	(*Placement)(nil),             // 8: flotilla.v1.Placement
-	(*ProduceStreamRequest)(nil),  // 9: flotilla.v1.ProduceStreamRequest
-	(*ProduceStreamResponse)(nil), // 10: flotilla.v1.ProduceStreamResponse
-	(*TopicRef)(nil),              // 11: flotilla.v1.TopicRef
-	(*RecordBatch)(nil),           // 12: flotilla.v1.RecordBatch
-	(*LeaderHint)(nil),            // 13: flotilla.v1.LeaderHint
-	(*Error)(nil),                 // 14: flotilla.v1.Error
-	(*StoredRecord)(nil),          // 15: flotilla.v1.StoredRecord
-	(*Heartbeat)(nil),             // 16: flotilla.v1.Heartbeat
+	(*CopyAppend)(nil),            // 6: flotilla.v1.CopyAppend
+	(*ProduceResponse)(nil),       // 7: flotilla.v1.ProduceResponse
+	(*ProduceResult)(nil),         // 8: flotilla.v1.ProduceResult
+	(*Placement)(nil),             // 9: flotilla.v1.Placement
+	(*ProduceStreamRequest)(nil),  // 10: flotilla.v1.ProduceStreamRequest
+	(*ProduceStreamResponse)(nil), // 11: flotilla.v1.ProduceStreamResponse
+	(*TopicRef)(nil),              // 12: flotilla.v1.TopicRef
+	(*RecordBatch)(nil),           // 13: flotilla.v1.RecordBatch
+	(TimestampType)(0),            // 14: flotilla.v1.TimestampType
+	(*LeaderHint)(nil),            // 15: flotilla.v1.LeaderHint
+	(*Error)(nil),                 // 16: flotilla.v1.Error
+	(*StoredRecord)(nil),          // 17: flotilla.v1.StoredRecord
+	(*Heartbeat)(nil),             // 18: flotilla.v1.Heartbeat
 }
 var file_flotilla_v1_produce_proto_depIdxs = []int32{
-	11, // 0: flotilla.v1.InitProducerRequest.topic:type_name -> flotilla.v1.TopicRef
-	11, // 1: flotilla.v1.ProduceRequest.topic:type_name -> flotilla.v1.TopicRef
+	12, // 0: flotilla.v1.InitProducerRequest.topic:type_name -> flotilla.v1.TopicRef
+	12, // 1: flotilla.v1.ProduceRequest.topic:type_name -> flotilla.v1.TopicRef
 	5,  // 2: flotilla.v1.ProduceRequest.items:type_name -> flotilla.v1.ProduceItem
 	0,  // 3: flotilla.v1.ProduceRequest.acks:type_name -> flotilla.v1.Acks
 	4,  // 4: flotilla.v1.ProduceRequest.fence:type_name -> flotilla.v1.Fence
-	12, // 5: flotilla.v1.ProduceItem.batch:type_name -> flotilla.v1.RecordBatch
-	7,  // 6: flotilla.v1.ProduceResponse.results:type_name -> flotilla.v1.ProduceResult
-	13, // 7: flotilla.v1.ProduceResponse.leaders:type_name -> flotilla.v1.LeaderHint
-	14, // 8: flotilla.v1.ProduceResult.error:type_name -> flotilla.v1.Error
-	8,  // 9: flotilla.v1.ProduceResult.placements:type_name -> flotilla.v1.Placement
-	14, // 10: flotilla.v1.Placement.error:type_name -> flotilla.v1.Error
-	15, // 11: flotilla.v1.Placement.current:type_name -> flotilla.v1.StoredRecord
-	3,  // 12: flotilla.v1.ProduceStreamRequest.request:type_name -> flotilla.v1.ProduceRequest
-	6,  // 13: flotilla.v1.ProduceStreamResponse.response:type_name -> flotilla.v1.ProduceResponse
-	14, // 14: flotilla.v1.ProduceStreamResponse.error:type_name -> flotilla.v1.Error
-	16, // 15: flotilla.v1.ProduceStreamResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	10, // 16: flotilla.v1.ProduceStreamResponse.more:type_name -> flotilla.v1.ProduceStreamResponse
-	1,  // 17: flotilla.v1.ProduceService.InitProducer:input_type -> flotilla.v1.InitProducerRequest
-	3,  // 18: flotilla.v1.ProduceService.Produce:input_type -> flotilla.v1.ProduceRequest
-	9,  // 19: flotilla.v1.ProduceService.ProduceStream:input_type -> flotilla.v1.ProduceStreamRequest
-	2,  // 20: flotilla.v1.ProduceService.InitProducer:output_type -> flotilla.v1.InitProducerResponse
-	6,  // 21: flotilla.v1.ProduceService.Produce:output_type -> flotilla.v1.ProduceResponse
-	10, // 22: flotilla.v1.ProduceService.ProduceStream:output_type -> flotilla.v1.ProduceStreamResponse
-	20, // [20:23] is the sub-list for method output_type
-	17, // [17:20] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	13, // 5: flotilla.v1.ProduceItem.batch:type_name -> flotilla.v1.RecordBatch
+	6,  // 6: flotilla.v1.ProduceItem.copy:type_name -> flotilla.v1.CopyAppend
+	14, // 7: flotilla.v1.CopyAppend.timestamp_type:type_name -> flotilla.v1.TimestampType
+	8,  // 8: flotilla.v1.ProduceResponse.results:type_name -> flotilla.v1.ProduceResult
+	15, // 9: flotilla.v1.ProduceResponse.leaders:type_name -> flotilla.v1.LeaderHint
+	16, // 10: flotilla.v1.ProduceResult.error:type_name -> flotilla.v1.Error
+	9,  // 11: flotilla.v1.ProduceResult.placements:type_name -> flotilla.v1.Placement
+	16, // 12: flotilla.v1.Placement.error:type_name -> flotilla.v1.Error
+	17, // 13: flotilla.v1.Placement.current:type_name -> flotilla.v1.StoredRecord
+	3,  // 14: flotilla.v1.ProduceStreamRequest.request:type_name -> flotilla.v1.ProduceRequest
+	7,  // 15: flotilla.v1.ProduceStreamResponse.response:type_name -> flotilla.v1.ProduceResponse
+	16, // 16: flotilla.v1.ProduceStreamResponse.error:type_name -> flotilla.v1.Error
+	18, // 17: flotilla.v1.ProduceStreamResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	11, // 18: flotilla.v1.ProduceStreamResponse.more:type_name -> flotilla.v1.ProduceStreamResponse
+	1,  // 19: flotilla.v1.ProduceService.InitProducer:input_type -> flotilla.v1.InitProducerRequest
+	3,  // 20: flotilla.v1.ProduceService.Produce:input_type -> flotilla.v1.ProduceRequest
+	10, // 21: flotilla.v1.ProduceService.ProduceStream:input_type -> flotilla.v1.ProduceStreamRequest
+	2,  // 22: flotilla.v1.ProduceService.InitProducer:output_type -> flotilla.v1.InitProducerResponse
+	7,  // 23: flotilla.v1.ProduceService.Produce:output_type -> flotilla.v1.ProduceResponse
+	11, // 24: flotilla.v1.ProduceService.ProduceStream:output_type -> flotilla.v1.ProduceStreamResponse
+	22, // [22:25] is the sub-list for method output_type
+	19, // [19:22] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_produce_proto_init() }
@@ -1048,8 +1178,8 @@ func file_flotilla_v1_produce_proto_init() {
 	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_records_proto_init()
 	file_flotilla_v1_produce_proto_msgTypes[4].OneofWrappers = []any{}
-	file_flotilla_v1_produce_proto_msgTypes[7].OneofWrappers = []any{}
-	file_flotilla_v1_produce_proto_msgTypes[9].OneofWrappers = []any{
+	file_flotilla_v1_produce_proto_msgTypes[8].OneofWrappers = []any{}
+	file_flotilla_v1_produce_proto_msgTypes[10].OneofWrappers = []any{
 		(*ProduceStreamResponse_Response)(nil),
 		(*ProduceStreamResponse_Error)(nil),
 		(*ProduceStreamResponse_Heartbeat)(nil),
@@ -1060,7 +1190,7 @@ func file_flotilla_v1_produce_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_produce_proto_rawDesc), len(file_flotilla_v1_produce_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

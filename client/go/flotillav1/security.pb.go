@@ -3221,6 +3221,511 @@ func (x *GetTopicUsageResponse) GetRecordedSinceMs() int64 {
 	return 0
 }
 
+// A user, a role or "*", with everything that the cluster stores about it.
+type ExportedSubject struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "alice", "role:readers" or "*".
+	Subject string `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
+	// In the order in which they were added.
+	Grants []*Grant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
+	// Of a user: its roles, without "role:". An import does not require that they exist yet.
+	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
+	// Absent: it has no password.
+	Password *ExportedPassword `protobuf:"bytes,4,opt,name=password,proto3" json:"password,omitempty"`
+	// Of a user: its API keys.
+	Keys []*ExportedApiKey `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The limits that are set.
+	Quota *Quota `protobuf:"bytes,6,opt,name=quota,proto3" json:"quota,omitempty"`
+	// Of a user: when it was created, in milliseconds since 1970.
+	CreateTimeMs int64 `protobuf:"varint,7,opt,name=create_time_ms,json=createTimeMs,proto3" json:"create_time_ms,omitempty"`
+	// The id of the cluster that it was last imported from. Empty: it was never imported. Ignored in requests.
+	OriginClusterId string `protobuf:"bytes,8,opt,name=origin_cluster_id,json=originClusterId,proto3" json:"origin_cluster_id,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ExportedSubject) Reset() {
+	*x = ExportedSubject{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportedSubject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportedSubject) ProtoMessage() {}
+
+func (x *ExportedSubject) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportedSubject.ProtoReflect.Descriptor instead.
+func (*ExportedSubject) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *ExportedSubject) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *ExportedSubject) GetGrants() []*Grant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+func (x *ExportedSubject) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
+func (x *ExportedSubject) GetPassword() *ExportedPassword {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
+func (x *ExportedSubject) GetKeys() []*ExportedApiKey {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ExportedSubject) GetQuota() *Quota {
+	if x != nil {
+		return x.Quota
+	}
+	return nil
+}
+
+func (x *ExportedSubject) GetCreateTimeMs() int64 {
+	if x != nil {
+		return x.CreateTimeMs
+	}
+	return 0
+}
+
+func (x *ExportedSubject) GetOriginClusterId() string {
+	if x != nil {
+		return x.OriginClusterId
+	}
+	return ""
+}
+
+// The SCRAM-SHA-256 credential of a password (RFC 7677).
+type ExportedPassword struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The salt.
+	Salt []byte `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"`
+	// The iteration count of PBKDF2.
+	Iterations int32 `protobuf:"varint,2,opt,name=iterations,proto3" json:"iterations,omitempty"`
+	// StoredKey, 32 bytes.
+	StoredKey []byte `protobuf:"bytes,3,opt,name=stored_key,json=storedKey,proto3" json:"stored_key,omitempty"`
+	// ServerKey, 32 bytes.
+	ServerKey     []byte `protobuf:"bytes,4,opt,name=server_key,json=serverKey,proto3" json:"server_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportedPassword) Reset() {
+	*x = ExportedPassword{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportedPassword) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportedPassword) ProtoMessage() {}
+
+func (x *ExportedPassword) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportedPassword.ProtoReflect.Descriptor instead.
+func (*ExportedPassword) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *ExportedPassword) GetSalt() []byte {
+	if x != nil {
+		return x.Salt
+	}
+	return nil
+}
+
+func (x *ExportedPassword) GetIterations() int32 {
+	if x != nil {
+		return x.Iterations
+	}
+	return 0
+}
+
+func (x *ExportedPassword) GetStoredKey() []byte {
+	if x != nil {
+		return x.StoredKey
+	}
+	return nil
+}
+
+func (x *ExportedPassword) GetServerKey() []byte {
+	if x != nil {
+		return x.ServerKey
+	}
+	return nil
+}
+
+// The hash of an API key.
+type ExportedApiKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As ApiKey.key_id.
+	KeyId string `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// SHA-256 of the key, 32 bytes.
+	Hash []byte `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	// When it was created, in milliseconds since 1970.
+	CreateTimeMs  int64 `protobuf:"varint,3,opt,name=create_time_ms,json=createTimeMs,proto3" json:"create_time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportedApiKey) Reset() {
+	*x = ExportedApiKey{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportedApiKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportedApiKey) ProtoMessage() {}
+
+func (x *ExportedApiKey) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportedApiKey.ProtoReflect.Descriptor instead.
+func (*ExportedApiKey) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *ExportedApiKey) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
+func (x *ExportedApiKey) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *ExportedApiKey) GetCreateTimeMs() int64 {
+	if x != nil {
+		return x.CreateTimeMs
+	}
+	return 0
+}
+
+// Asks for a page of subjects.
+type ExportAccessRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in AdminService. A page stays below 3 MiB.
+	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// Of the previous response; empty for the first page.
+	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// `fingerprint` of an earlier export. If it is still current, the response has no subjects and the call is not audited.
+	// Default: none.
+	KnownFingerprint string `protobuf:"bytes,3,opt,name=known_fingerprint,json=knownFingerprint,proto3" json:"known_fingerprint,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ExportAccessRequest) Reset() {
+	*x = ExportAccessRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportAccessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportAccessRequest) ProtoMessage() {}
+
+func (x *ExportAccessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportAccessRequest.ProtoReflect.Descriptor instead.
+func (*ExportAccessRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *ExportAccessRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ExportAccessRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ExportAccessRequest) GetKnownFingerprint() string {
+	if x != nil {
+		return x.KnownFingerprint
+	}
+	return ""
+}
+
+// A page of subjects.
+type ExportAccessResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By name.
+	Subjects []*ExportedSubject `protobuf:"bytes,1,rep,name=subjects,proto3" json:"subjects,omitempty"`
+	// Empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Opaque, never empty, and the same at every node; changes whenever any subject does. Pages with equal fingerprints are
+	// one consistent export.
+	Fingerprint   string `protobuf:"bytes,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportAccessResponse) Reset() {
+	*x = ExportAccessResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportAccessResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportAccessResponse) ProtoMessage() {}
+
+func (x *ExportAccessResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportAccessResponse.ProtoReflect.Descriptor instead.
+func (*ExportAccessResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *ExportAccessResponse) GetSubjects() []*ExportedSubject {
+	if x != nil {
+		return x.Subjects
+	}
+	return nil
+}
+
+func (x *ExportAccessResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ExportAccessResponse) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return ""
+}
+
+// Subjects of another cluster. At most 100 in both lists together, and 1 MiB.
+type ImportAccessRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of that cluster: 1 to 255 bytes. Required.
+	OriginClusterId string `protobuf:"bytes,1,opt,name=origin_cluster_id,json=originClusterId,proto3" json:"origin_cluster_id,omitempty"`
+	// Each replaces the whole subject of its name.
+	Subjects []*ExportedSubject `protobuf:"bytes,2,rep,name=subjects,proto3" json:"subjects,omitempty"`
+	// Subjects to delete. Only those that were imported from `origin_cluster_id` are deleted.
+	DeletedSubjects []string `protobuf:"bytes,3,rep,name=deleted_subjects,json=deletedSubjects,proto3" json:"deleted_subjects,omitempty"`
+	// Leaves existing subjects unchanged, as a restore does. Default: they are replaced.
+	KeepExisting  bool `protobuf:"varint,4,opt,name=keep_existing,json=keepExisting,proto3" json:"keep_existing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportAccessRequest) Reset() {
+	*x = ImportAccessRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportAccessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportAccessRequest) ProtoMessage() {}
+
+func (x *ImportAccessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportAccessRequest.ProtoReflect.Descriptor instead.
+func (*ImportAccessRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *ImportAccessRequest) GetOriginClusterId() string {
+	if x != nil {
+		return x.OriginClusterId
+	}
+	return ""
+}
+
+func (x *ImportAccessRequest) GetSubjects() []*ExportedSubject {
+	if x != nil {
+		return x.Subjects
+	}
+	return nil
+}
+
+func (x *ImportAccessRequest) GetDeletedSubjects() []string {
+	if x != nil {
+		return x.DeletedSubjects
+	}
+	return nil
+}
+
+func (x *ImportAccessRequest) GetKeepExisting() bool {
+	if x != nil {
+		return x.KeepExisting
+	}
+	return false
+}
+
+// What an import did.
+type ImportAccessResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The subjects that were created, changed or deleted.
+	ChangedSubjects []string `protobuf:"bytes,1,rep,name=changed_subjects,json=changedSubjects,proto3" json:"changed_subjects,omitempty"`
+	// The subjects that differ from the request and were left unchanged: the caller's user, those kept by `keep_existing`,
+	// and deletions of subjects with another origin.
+	SkippedSubjects []string `protobuf:"bytes,2,rep,name=skipped_subjects,json=skippedSubjects,proto3" json:"skipped_subjects,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ImportAccessResponse) Reset() {
+	*x = ImportAccessResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportAccessResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportAccessResponse) ProtoMessage() {}
+
+func (x *ImportAccessResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportAccessResponse.ProtoReflect.Descriptor instead.
+func (*ImportAccessResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *ImportAccessResponse) GetChangedSubjects() []string {
+	if x != nil {
+		return x.ChangedSubjects
+	}
+	return nil
+}
+
+func (x *ImportAccessResponse) GetSkippedSubjects() []string {
+	if x != nil {
+		return x.SkippedSubjects
+	}
+	return nil
+}
+
 var File_flotilla_v1_security_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_security_proto_rawDesc = "" +
@@ -3419,7 +3924,46 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"lastTimeMs\"t\n" +
 	"\x15GetTopicUsageResponse\x12/\n" +
 	"\x06usages\x18\x01 \x03(\v2\x17.flotilla.v1.TopicUsageR\x06usages\x12*\n" +
-	"\x11recorded_since_ms\x18\x02 \x01(\x03R\x0frecordedSinceMs*_\n" +
+	"\x11recorded_since_ms\x18\x02 \x01(\x03R\x0frecordedSinceMs\"\xd5\x02\n" +
+	"\x0fExportedSubject\x12\x18\n" +
+	"\asubject\x18\x01 \x01(\tR\asubject\x12*\n" +
+	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\x12\x14\n" +
+	"\x05roles\x18\x03 \x03(\tR\x05roles\x129\n" +
+	"\bpassword\x18\x04 \x01(\v2\x1d.flotilla.v1.ExportedPasswordR\bpassword\x12/\n" +
+	"\x04keys\x18\x05 \x03(\v2\x1b.flotilla.v1.ExportedApiKeyR\x04keys\x12(\n" +
+	"\x05quota\x18\x06 \x01(\v2\x12.flotilla.v1.QuotaR\x05quota\x12$\n" +
+	"\x0ecreate_time_ms\x18\a \x01(\x03R\fcreateTimeMs\x12*\n" +
+	"\x11origin_cluster_id\x18\b \x01(\tR\x0foriginClusterId\"\x84\x01\n" +
+	"\x10ExportedPassword\x12\x12\n" +
+	"\x04salt\x18\x01 \x01(\fR\x04salt\x12\x1e\n" +
+	"\n" +
+	"iterations\x18\x02 \x01(\x05R\n" +
+	"iterations\x12\x1d\n" +
+	"\n" +
+	"stored_key\x18\x03 \x01(\fR\tstoredKey\x12\x1d\n" +
+	"\n" +
+	"server_key\x18\x04 \x01(\fR\tserverKey\"a\n" +
+	"\x0eExportedApiKey\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\tR\x05keyId\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\fR\x04hash\x12$\n" +
+	"\x0ecreate_time_ms\x18\x03 \x01(\x03R\fcreateTimeMs\"~\n" +
+	"\x13ExportAccessRequest\x12\x1b\n" +
+	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\x12+\n" +
+	"\x11known_fingerprint\x18\x03 \x01(\tR\x10knownFingerprint\"\x9a\x01\n" +
+	"\x14ExportAccessResponse\x128\n" +
+	"\bsubjects\x18\x01 \x03(\v2\x1c.flotilla.v1.ExportedSubjectR\bsubjects\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12 \n" +
+	"\vfingerprint\x18\x03 \x01(\tR\vfingerprint\"\xcb\x01\n" +
+	"\x13ImportAccessRequest\x12*\n" +
+	"\x11origin_cluster_id\x18\x01 \x01(\tR\x0foriginClusterId\x128\n" +
+	"\bsubjects\x18\x02 \x03(\v2\x1c.flotilla.v1.ExportedSubjectR\bsubjects\x12)\n" +
+	"\x10deleted_subjects\x18\x03 \x03(\tR\x0fdeletedSubjects\x12#\n" +
+	"\rkeep_existing\x18\x04 \x01(\bR\fkeepExisting\"l\n" +
+	"\x14ImportAccessResponse\x12)\n" +
+	"\x10changed_subjects\x18\x01 \x03(\tR\x0fchangedSubjects\x12)\n" +
+	"\x10skipped_subjects\x18\x02 \x03(\tR\x0fskippedSubjects*_\n" +
 	"\bAuthMode\x12\x19\n" +
 	"\x15AUTH_MODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rAUTH_MODE_OFF\x10\x01\x12\x13\n" +
@@ -3454,8 +3998,7 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\fAuthenticate\x12 .flotilla.v1.AuthenticateRequest\x1a!.flotilla.v1.AuthenticateResponse\x12M\n" +
 	"\n" +
 	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\x12P\n" +
-	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse2\x99\n" +
-	"\n" +
+	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse2\xc3\v\n" +
 	"\x0fSecurityService\x12D\n" +
 	"\aGetAuth\x12\x1b.flotilla.v1.GetAuthRequest\x1a\x1c.flotilla.v1.GetAuthResponse\x12M\n" +
 	"\n" +
@@ -3478,7 +4021,9 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\n" +
 	"ListQuotas\x12\x1e.flotilla.v1.ListQuotasRequest\x1a\x1f.flotilla.v1.ListQuotasResponse\x12\\\n" +
 	"\x0fListAuditEvents\x12#.flotilla.v1.ListAuditEventsRequest\x1a$.flotilla.v1.ListAuditEventsResponse\x12V\n" +
-	"\rGetTopicUsage\x12!.flotilla.v1.GetTopicUsageRequest\x1a\".flotilla.v1.GetTopicUsageResponseB6\n" +
+	"\rGetTopicUsage\x12!.flotilla.v1.GetTopicUsageRequest\x1a\".flotilla.v1.GetTopicUsageResponse\x12S\n" +
+	"\fExportAccess\x12 .flotilla.v1.ExportAccessRequest\x1a!.flotilla.v1.ExportAccessResponse\x12S\n" +
+	"\fImportAccess\x12 .flotilla.v1.ImportAccessRequest\x1a!.flotilla.v1.ImportAccessResponseB6\n" +
 	"\vflotilla.v1B\rSecurityProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
 var (
@@ -3494,7 +4039,7 @@ func file_flotilla_v1_security_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_flotilla_v1_security_proto_goTypes = []any{
 	(AuthMode)(0),                   // 0: flotilla.v1.AuthMode
 	(Action)(0),                     // 1: flotilla.v1.Action
@@ -3549,7 +4094,14 @@ var file_flotilla_v1_security_proto_goTypes = []any{
 	(*GetTopicUsageRequest)(nil),    // 50: flotilla.v1.GetTopicUsageRequest
 	(*TopicUsage)(nil),              // 51: flotilla.v1.TopicUsage
 	(*GetTopicUsageResponse)(nil),   // 52: flotilla.v1.GetTopicUsageResponse
-	(*TopicRef)(nil),                // 53: flotilla.v1.TopicRef
+	(*ExportedSubject)(nil),         // 53: flotilla.v1.ExportedSubject
+	(*ExportedPassword)(nil),        // 54: flotilla.v1.ExportedPassword
+	(*ExportedApiKey)(nil),          // 55: flotilla.v1.ExportedApiKey
+	(*ExportAccessRequest)(nil),     // 56: flotilla.v1.ExportAccessRequest
+	(*ExportAccessResponse)(nil),    // 57: flotilla.v1.ExportAccessResponse
+	(*ImportAccessRequest)(nil),     // 58: flotilla.v1.ImportAccessRequest
+	(*ImportAccessResponse)(nil),    // 59: flotilla.v1.ImportAccessResponse
+	(*TopicRef)(nil),                // 60: flotilla.v1.TopicRef
 }
 var file_flotilla_v1_security_proto_depIdxs = []int32{
 	0,  // 0: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
@@ -3572,53 +4124,63 @@ var file_flotilla_v1_security_proto_depIdxs = []int32{
 	45, // 17: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
 	3,  // 18: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
 	47, // 19: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
-	53, // 20: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
+	60, // 20: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
 	51, // 21: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
-	4,  // 22: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
-	6,  // 23: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
-	8,  // 24: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
-	10, // 25: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
-	13, // 26: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
-	15, // 27: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
-	19, // 28: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
-	21, // 29: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
-	23, // 30: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
-	25, // 31: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
-	27, // 32: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
-	29, // 33: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
-	32, // 34: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
-	34, // 35: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
-	36, // 36: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
-	39, // 37: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
-	42, // 38: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
-	44, // 39: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
-	48, // 40: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
-	50, // 41: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
-	5,  // 42: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
-	7,  // 43: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
-	9,  // 44: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
-	11, // 45: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
-	14, // 46: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
-	16, // 47: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
-	20, // 48: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
-	22, // 49: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
-	24, // 50: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
-	26, // 51: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
-	28, // 52: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
-	30, // 53: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
-	33, // 54: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
-	35, // 55: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
-	38, // 56: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
-	40, // 57: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
-	43, // 58: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
-	46, // 59: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
-	49, // 60: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
-	52, // 61: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
-	42, // [42:62] is the sub-list for method output_type
-	22, // [22:42] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	31, // 22: flotilla.v1.ExportedSubject.grants:type_name -> flotilla.v1.Grant
+	54, // 23: flotilla.v1.ExportedSubject.password:type_name -> flotilla.v1.ExportedPassword
+	55, // 24: flotilla.v1.ExportedSubject.keys:type_name -> flotilla.v1.ExportedApiKey
+	41, // 25: flotilla.v1.ExportedSubject.quota:type_name -> flotilla.v1.Quota
+	53, // 26: flotilla.v1.ExportAccessResponse.subjects:type_name -> flotilla.v1.ExportedSubject
+	53, // 27: flotilla.v1.ImportAccessRequest.subjects:type_name -> flotilla.v1.ExportedSubject
+	4,  // 28: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
+	6,  // 29: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
+	8,  // 30: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
+	10, // 31: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
+	13, // 32: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
+	15, // 33: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
+	19, // 34: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
+	21, // 35: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
+	23, // 36: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
+	25, // 37: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
+	27, // 38: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
+	29, // 39: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
+	32, // 40: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
+	34, // 41: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
+	36, // 42: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
+	39, // 43: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
+	42, // 44: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
+	44, // 45: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
+	48, // 46: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
+	50, // 47: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
+	56, // 48: flotilla.v1.SecurityService.ExportAccess:input_type -> flotilla.v1.ExportAccessRequest
+	58, // 49: flotilla.v1.SecurityService.ImportAccess:input_type -> flotilla.v1.ImportAccessRequest
+	5,  // 50: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
+	7,  // 51: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
+	9,  // 52: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
+	11, // 53: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
+	14, // 54: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
+	16, // 55: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
+	20, // 56: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
+	22, // 57: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
+	24, // 58: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
+	26, // 59: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
+	28, // 60: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
+	30, // 61: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
+	33, // 62: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
+	35, // 63: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
+	38, // 64: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
+	40, // 65: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
+	43, // 66: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
+	46, // 67: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
+	49, // 68: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
+	52, // 69: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
+	57, // 70: flotilla.v1.SecurityService.ExportAccess:output_type -> flotilla.v1.ExportAccessResponse
+	59, // 71: flotilla.v1.SecurityService.ImportAccess:output_type -> flotilla.v1.ImportAccessResponse
+	50, // [50:72] is the sub-list for method output_type
+	28, // [28:50] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_security_proto_init() }
@@ -3635,7 +4197,7 @@ func file_flotilla_v1_security_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_security_proto_rawDesc), len(file_flotilla_v1_security_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   49,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -336,6 +336,8 @@ const (
 	SecurityService_ListQuotas_FullMethodName      = "/flotilla.v1.SecurityService/ListQuotas"
 	SecurityService_ListAuditEvents_FullMethodName = "/flotilla.v1.SecurityService/ListAuditEvents"
 	SecurityService_GetTopicUsage_FullMethodName   = "/flotilla.v1.SecurityService/GetTopicUsage"
+	SecurityService_ExportAccess_FullMethodName    = "/flotilla.v1.SecurityService/ExportAccess"
+	SecurityService_ImportAccess_FullMethodName    = "/flotilla.v1.SecurityService/ImportAccess"
 )
 
 // SecurityServiceClient is the client API for SecurityService service.
@@ -418,6 +420,17 @@ type SecurityServiceClient interface {
 	// Errors: TOPIC_NOT_FOUND, NO_LEADER.
 	// Retry: safe.
 	GetTopicUsage(ctx context.Context, in *GetTopicUsageRequest, opts ...grpc.CallOption) (*GetTopicUsageResponse, error)
+	// Returns subjects with their hashed secrets, grants and quotas, for a mirror or a backup. Needs TLS and feature level 7.
+	// Every call that returns subjects is audited. The keys that sign tokens are never exported.
+	// Errors: INVALID_ARGUMENT, UNAUTHENTICATED (without TLS), UNSUPPORTED.
+	// Retry: safe.
+	ExportAccess(ctx context.Context, in *ExportAccessRequest, opts ...grpc.CallOption) (*ExportAccessResponse, error)
+	// Creates, replaces and deletes subjects of another cluster, atomically. It never changes the caller's own user, nor
+	// AuthSettings. A user's tokens stay valid unless its password changes. Needs TLS and feature level 7. The audit log gets
+	// the names, and no hashes.
+	// Errors: UNAUTHENTICATED (without TLS), UNSUPPORTED.
+	// Retry: safe, idempotent.
+	ImportAccess(ctx context.Context, in *ImportAccessRequest, opts ...grpc.CallOption) (*ImportAccessResponse, error)
 }
 
 type securityServiceClient struct {
@@ -588,6 +601,26 @@ func (c *securityServiceClient) GetTopicUsage(ctx context.Context, in *GetTopicU
 	return out, nil
 }
 
+func (c *securityServiceClient) ExportAccess(ctx context.Context, in *ExportAccessRequest, opts ...grpc.CallOption) (*ExportAccessResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExportAccessResponse)
+	err := c.cc.Invoke(ctx, SecurityService_ExportAccess_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *securityServiceClient) ImportAccess(ctx context.Context, in *ImportAccessRequest, opts ...grpc.CallOption) (*ImportAccessResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ImportAccessResponse)
+	err := c.cc.Invoke(ctx, SecurityService_ImportAccess_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SecurityServiceServer is the server API for SecurityService service.
 // All implementations must embed UnimplementedSecurityServiceServer
 // for forward compatibility.
@@ -668,6 +701,17 @@ type SecurityServiceServer interface {
 	// Errors: TOPIC_NOT_FOUND, NO_LEADER.
 	// Retry: safe.
 	GetTopicUsage(context.Context, *GetTopicUsageRequest) (*GetTopicUsageResponse, error)
+	// Returns subjects with their hashed secrets, grants and quotas, for a mirror or a backup. Needs TLS and feature level 7.
+	// Every call that returns subjects is audited. The keys that sign tokens are never exported.
+	// Errors: INVALID_ARGUMENT, UNAUTHENTICATED (without TLS), UNSUPPORTED.
+	// Retry: safe.
+	ExportAccess(context.Context, *ExportAccessRequest) (*ExportAccessResponse, error)
+	// Creates, replaces and deletes subjects of another cluster, atomically. It never changes the caller's own user, nor
+	// AuthSettings. A user's tokens stay valid unless its password changes. Needs TLS and feature level 7. The audit log gets
+	// the names, and no hashes.
+	// Errors: UNAUTHENTICATED (without TLS), UNSUPPORTED.
+	// Retry: safe, idempotent.
+	ImportAccess(context.Context, *ImportAccessRequest) (*ImportAccessResponse, error)
 	mustEmbedUnimplementedSecurityServiceServer()
 }
 
@@ -725,6 +769,12 @@ func (UnimplementedSecurityServiceServer) ListAuditEvents(context.Context, *List
 }
 func (UnimplementedSecurityServiceServer) GetTopicUsage(context.Context, *GetTopicUsageRequest) (*GetTopicUsageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTopicUsage not implemented")
+}
+func (UnimplementedSecurityServiceServer) ExportAccess(context.Context, *ExportAccessRequest) (*ExportAccessResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExportAccess not implemented")
+}
+func (UnimplementedSecurityServiceServer) ImportAccess(context.Context, *ImportAccessRequest) (*ImportAccessResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ImportAccess not implemented")
 }
 func (UnimplementedSecurityServiceServer) mustEmbedUnimplementedSecurityServiceServer() {}
 func (UnimplementedSecurityServiceServer) testEmbeddedByValue()                         {}
@@ -1035,6 +1085,42 @@ func _SecurityService_GetTopicUsage_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SecurityService_ExportAccess_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExportAccessRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SecurityServiceServer).ExportAccess(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SecurityService_ExportAccess_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SecurityServiceServer).ExportAccess(ctx, req.(*ExportAccessRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SecurityService_ImportAccess_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ImportAccessRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SecurityServiceServer).ImportAccess(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SecurityService_ImportAccess_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SecurityServiceServer).ImportAccess(ctx, req.(*ImportAccessRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SecurityService_ServiceDesc is the grpc.ServiceDesc for SecurityService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1105,6 +1191,14 @@ var SecurityService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetTopicUsage",
 			Handler:    _SecurityService_GetTopicUsage_Handler,
+		},
+		{
+			MethodName: "ExportAccess",
+			Handler:    _SecurityService_ExportAccess_Handler,
+		},
+		{
+			MethodName: "ImportAccess",
+			Handler:    _SecurityService_ImportAccess_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -73,6 +73,7 @@ TEST(CopyAppendTest, ABatchKeepsItsOffsetAndAppendTime) {
   EXPECT_EQ(batch.header.append_timestamp_ms, 1234);
   EXPECT_EQ(batch.header.timestamp_type, TimestampType::kAppendTime);
   EXPECT_EQ(batch.max_timestamp_ms, 1234);
+  scene.cluster.Ticks(5);
   EXPECT_EQ(scene.cluster.partition(3).high_watermark(), Offset{12});
 }
 
