@@ -11,8 +11,8 @@
 namespace flotilla::copy {
 namespace {
 
-// The rest of a request's 8 MiB is for its topic and the item's fields.
-constexpr size_t kCopyBatchBytesMax = limits::kEntryPayloadBytesMax - 512;
+// The largest batch that a log entry holds behind its header. A broker accepts it in a request of one item.
+constexpr size_t kCopyBatchBytesMax = limits::kEntryPayloadBytesMax - 40;
 constexpr size_t kCopyRequestBytesTarget = limits::kMiB;
 // Smaller batches are copied into their request: a piece of its own costs more.
 constexpr size_t kCopyInlineBytesMax = 2 * limits::kKiB;

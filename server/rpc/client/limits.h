@@ -16,6 +16,8 @@ using flotilla::limits::kMiB;
 
 // A whole request, serialized: ServerLimits.request_bytes_max. One entry of the log is as large.
 inline constexpr size_t kRequestBytesMax = 8 * kMiB;
+// A request of one append to a copy. Its batch may have filled a request at the origin, and it has more fields.
+inline constexpr size_t kCopyRequestBytesMax = kRequestBytesMax + flotilla::limits::kKiB;
 // gRPC takes this much before it hangs up without a word: a request that is somewhat too large is answered with an error that
 // names limit and value.
 inline constexpr size_t kReceiveBytesMax = kRequestBytesMax + 4 * kMiB;

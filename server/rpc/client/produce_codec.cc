@@ -252,6 +252,8 @@ void ReadStreamRequest(MessageReader& in, RawStreamRequest* request) {
   }
 }
 
+bool IsOneCopyAppend(const RawProduce& request) { return request.items.size() == 1 && request.items.front().copy.has_value(); }
+
 }  // namespace
 
 Status CheckRequestBytes(size_t bytes) {
@@ -264,20 +266,26 @@ Status CheckRequestBytes(size_t bytes) {
 }
 
 Result<RawProduce> ReadProduceRequest(ZeroCopyInputStream& in, size_t bytes) {
-  FLOTILLA_RETURN_IF_ERROR(CheckRequestBytes(bytes));
+  if (bytes > limits::kCopyRequestBytesMax) return CheckRequestBytes(bytes);
   MessageReader reader(in, bytes);
   RawProduce request;
   ReadRequest(reader, &request);
+  if (!IsOneCopyAppend(request)) FLOTILLA_RETURN_IF_ERROR(CheckRequestBytes(bytes));
   if (!reader.status().ok()) return reader.status();
   return request;
 }
 
 Result<RawStreamRequest> ReadProduceStreamRequest(ZeroCopyInputStream& in, size_t bytes) {
   RawStreamRequest request;
-  request.request.refusal = CheckRequestBytes(bytes);
+  if (bytes > limits::kCopyRequestBytesMax) request.request.refusal = CheckRequestBytes(bytes);
   MessageReader reader(in, bytes);
   if (request.request.refusal.ok()) {
     ReadStreamRequest(reader, &request);
+    if (bytes > limits::kRequestBytesMax && !IsOneCopyAppend(request.request)) {
+      request.request = {};
+      request.request.refusal = CheckRequestBytes(bytes);
+      return request;
+    }
   } else if (reader.Next() && reader.field() == 1) {
     request.correlation_id = reader.Int64();  // serializers write it first: enough to answer
   } else {

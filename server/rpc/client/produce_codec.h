@@ -30,7 +30,7 @@ struct RawStreamRequest {
   bool combine_answers = false;
 };
 
-// `bytes`: how much `in` holds. LIMIT_EXCEEDED: more than kRequestBytesMax; nothing was read. CORRUPT_MESSAGE with field and
+// `bytes`: how much `in` holds. LIMIT_EXCEEDED: more than kRequestBytesMax or kCopyRequestBytesMax. CORRUPT_MESSAGE with field and
 // byte: cut off, a wrong wire type, a broken number.
 Result<RawProduce> ReadProduceRequest(google::protobuf::io::ZeroCopyInputStream& in, size_t bytes);
 // As above. A request that is too large for its stream is in `request.refusal`, when its correlation id stands at the front.

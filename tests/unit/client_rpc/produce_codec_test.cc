@@ -209,5 +209,19 @@ TEST(ProduceCodecTest, ARequestAboveTheLimitIsNotRead) {
   EXPECT_EQ(read->request.refusal.Detail("value"), std::to_string(stream.size()));
 }
 
+TEST(ProduceCodecTest, OneAppendToACopyMayExceedTheLimitByItsFields) {
+  for (const size_t batch_bytes : {limits::kRequestBytesMax, limits::kCopyRequestBytesMax}) {
+    v1::ProduceStreamRequest request;
+    request.set_correlation_id(5);
+    v1::ProduceItem& item = *request.mutable_request()->add_items();
+    item.mutable_copy()->set_mode_epoch(1);
+    item.mutable_batch()->set_compressed_records(std::string(batch_bytes, 'x'));
+    const bool fits = batch_bytes == limits::kRequestBytesMax;
+    EXPECT_EQ(Read(request.request().SerializeAsString(), 8192).ok(), fits);
+    Slices stream(request.SerializeAsString(), 8192);
+    EXPECT_EQ(ReadProduceStreamRequest(stream.stream(), stream.size())->request.refusal.ok(), fits);
+  }
+}
+
 }  // namespace
 }  // namespace flotilla::rpc::client
