@@ -54,6 +54,7 @@ from engine_scene import EngineProcess, download_jars, free_address  # noqa: E40
 from flotilla.v1 import consume_pb2  # noqa: E402
 from kafka_broker import MIRRORMAKER_ONE_REPLICA, KafkaBroker  # noqa: E402
 from nodes import Cluster, cli, spawn, wait_until  # noqa: E402
+from slow_link import Relays  # noqa: E402
 
 
 @contextlib.contextmanager
@@ -66,11 +67,12 @@ def running(*command, **options):
 
 
 @contextlib.contextmanager
-def long_link(listen, target):
-    ports = (address.split(":")[1] for address in (listen, target))
-    with running(sys.executable, HERE / "delay_relay.py", *ports, ROUND_TRIP_MS, stdout=subprocess.PIPE) as relay:
-        relay.stdout.readline()
-        yield
+def long_link(target):
+    """Gives the address of its far end."""
+    port = int(target.split(":")[1])
+    with contextlib.closing(Relays([port])) as relays:
+        relays.round_trip_s = ROUND_TRIP_MS / 1000
+        yield relays.address(port)
 
 
 # ---- Measurements. `ends` functions return a topic's end offsets, by partition; zeros while it does not exist.
@@ -153,8 +155,7 @@ def mirror_row(name, nodes, near, far, steady_topic):
 
 
 def from_flotilla():
-    far = free_address()
-    with Cluster(1) as source, long_link(far, source.addresses()):
+    with Cluster(1) as source, long_link(source.addresses()) as far:
         @contextlib.contextmanager
         def steady_topic(topic):
             with running(*perf_produce(source, topic, "--rate", STEADY_RECORDS_PER_S, "--seconds", 2 * TIMEOUT_S)):
@@ -214,8 +215,8 @@ def from_kafka():
         home = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="mirror-bench.")))
         download_jars("broker", home / "libs")
         (home / "payload").write_text(os.urandom(RECORD_BYTES // 2).hex())
-        behind_link, far = free_address(), free_address()
-        stack.enter_context(long_link(far, behind_link))
+        behind_link = free_address()
+        far = stack.enter_context(long_link(behind_link))
         source = stack.enter_context(KafkaBroker(home, home / "source", KAFKA_JVM, relayed=(behind_link, far)))
 
         @contextlib.contextmanager

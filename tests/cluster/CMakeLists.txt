@@ -47,7 +47,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_scenes(light http_api http_records)
   flotilla_scenes(light access_transfer copies)
   flotilla_scenes(light backup backup_manual backup_s3)
-  flotilla_scenes(light mirror mirror_manual)
+  flotilla_scenes(light mirror mirror_manual mirror_streams)
   # The longest first.
   flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval bank)
   # Kafka clients against gateways (gateway_scene.py): every gateway_NAME_test.py.

@@ -53,6 +53,26 @@ class MirrorSourceTest(SecuredGatewayScene):
         offsets = groups.GetOffsets(group_pb2.GetOffsetsRequest(group=self.topic), timeout=PATIENCE_S).offsets
         self.assertEqual([offset.offset for offset in offsets], [1])
 
+    def test_append_times_do_not_fall_after_a_restart_behind_a_gap(self):
+        self.create_topic(config={"transactions": "true"})
+        producer = self.producer({**self.certificate("root"), "transactional.id": "late"})
+        producer.init_transactions(PATIENCE_S)
+
+        def transact(end, count, timestamp):
+            producer.begin_transaction()
+            produce(producer, self.topic, *[b"v"] * count, timestamp=timestamp)
+            end(PATIENCE_S)
+
+        for timestamp in (1000, 5000):
+            transact(producer.commit_transaction, 1, timestamp)
+            transact(producer.abort_transaction, 40, 9000)
+        said(self.mirror())
+        transact(producer.commit_transaction, 1, 2000)
+        said(self.mirror())
+        batches = self.sink.nodes[0].client.fetch(self.topic).batches
+        self.assertEqual([(batch.max_timestamp_ms, batch.append_timestamp_ms) for batch in batches],
+                         [(1000, 1000), (5000, 5000), (2000, 5000)])
+
     def test_a_wrong_password_is_named_and_not_shown(self):
         done = self.mirror(password="wrong horse")
         self.assertNotEqual(done.returncode, 0)

@@ -6,21 +6,19 @@ import threading
 import time
 
 
-class SlowLink:
-    """Make it before the nodes start. A node's own `client` bypasses it."""
+class Relays:
+    """One relay for each of these ports of loopback."""
 
-    def __init__(self, nodes):
+    def __init__(self, ports):
         self.round_trip_s = 0.0
         self._up = threading.Event()
         self._up.set()
-        self._listeners = {node: socket.create_server(("127.0.0.1", 0)) for node in nodes}
-        for node, listener in self._listeners.items():
-            before, after = node.config_file.read_text().split("listen:\n")
-            node.config_file.write_text(f"{before}listen:\n  advertise_client: {self.addresses([node])}\n{after}")
-            threading.Thread(target=self._accept, args=(listener, node), daemon=True).start()
+        self._listeners = {port: socket.create_server(("127.0.0.1", 0)) for port in ports}
+        for port, listener in self._listeners.items():
+            threading.Thread(target=self._accept, args=(listener, port), daemon=True).start()
 
-    def addresses(self, nodes):
-        return ",".join(f"127.0.0.1:{self._listeners[node].getsockname()[1]}" for node in nodes)
+    def address(self, port):
+        return f"127.0.0.1:{self._listeners[port].getsockname()[1]}"
 
     def cut(self):
         """Connections stay open, and nothing arrives."""
@@ -35,13 +33,13 @@ class SlowLink:
             listener.shutdown(socket.SHUT_RDWR)
             listener.close()
 
-    def _accept(self, listener, node):
+    def _accept(self, listener, port):
         with contextlib.suppress(OSError):
             while True:
-                threading.Thread(target=self._relay, args=(listener.accept()[0], node), daemon=True).start()
+                threading.Thread(target=self._relay, args=(listener.accept()[0], port), daemon=True).start()
 
-    def _relay(self, inward, node):
-        with contextlib.suppress(OSError), inward, socket.create_connection(("127.0.0.1", node.client_port)) as onward:
+    def _relay(self, inward, port):
+        with contextlib.suppress(OSError), inward, socket.create_connection(("127.0.0.1", port)) as onward:
             back = threading.Thread(target=self._carry, args=(onward, inward), daemon=True)
             back.start()
             self._carry(inward, onward)
@@ -66,3 +64,16 @@ class SlowLink:
                 sink.sendall(data)
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)
+
+
+class SlowLink(Relays):
+    """Make it before the nodes start. A node's own `client` bypasses it."""
+
+    def __init__(self, nodes):
+        super().__init__([node.client_port for node in nodes])
+        for node in nodes:
+            before, after = node.config_file.read_text().split("listen:\n")
+            node.config_file.write_text(f"{before}listen:\n  advertise_client: {self.addresses([node])}\n{after}")
+
+    def addresses(self, nodes):
+        return ",".join(self.address(node.client_port) for node in nodes)
