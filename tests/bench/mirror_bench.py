@@ -80,6 +80,7 @@ def long_link(target):
 
 def catch_up_mb_per_s(sink_ends):
     first = wait_until("the sink has records", lambda: sum(sink_ends()), TIMEOUT_S)
+    assert first < RECORDS, "the copy was complete at once; raise --megabytes"
     began = time.monotonic()
     while True:
         time.sleep(POLL_S)
@@ -90,10 +91,10 @@ def catch_up_mb_per_s(sink_ends):
 
 def lag_text(source_ends, sink_ends):
     """While a producer writes at the steady rate. Its actual rate is part of the result."""
-    def has_caught_up():
-        return 0 < sum(source_ends()) <= sum(sink_ends()) + STEADY_RECORDS_PER_S
-
-    wait_until("the mirror is within a second of the producer", has_caught_up, TIMEOUT_S)
+    wait_until("the sink has records", lambda: min(sink_ends()) > 0, TIMEOUT_S)
+    # The backlog of the start is no steady state. A mirror that cannot catch up is measured anyway.
+    with contextlib.suppress(AssertionError):
+        wait_until("the mirror has caught up", lambda: sum(source_ends()) - sum(sink_ends()) < STEADY_RECORDS_PER_S / 4, CATCH_UP_S_MAX)
     pending, lags = collections.deque(), []
     first, began = sum(source_ends()), time.monotonic()
     while pending or time.monotonic() - began < OPTIONS.seconds:
@@ -172,7 +173,16 @@ def from_flotilla():
 def kafka_ends(kafka, topic):
     consumer = confluent_kafka.Consumer(kafka.config({"group.id": "unused", "isolation.level": "read_uncommitted"}))
     latest = [confluent_kafka.TopicPartition(topic, partition, confluent_kafka.OFFSET_END) for partition in range(PARTITIONS)]
-    return lambda: [max(0, partition.offset) for partition in consumer.offsets_for_times(latest, TIMEOUT_S)]
+
+    def ends():
+        return [partition.offset for partition in consumer.offsets_for_times(latest, TIMEOUT_S)]
+
+    def has_leaders():
+        with contextlib.suppress(confluent_kafka.KafkaException):
+            return min(ends()) >= 0
+
+    wait_until(f"the leaders of {topic} respond", has_leaders, TIMEOUT_S)
+    return ends
 
 
 def kafka_producer(home, kafka, topic, records, rate):
