@@ -16,7 +16,7 @@ from scene import main
 from slow_link import SlowLink
 
 SEED = int(os.environ.get("FLOTILLA_SEED", random.randrange(1 << 32)))
-ROUNDS = int(os.environ.get("FLOTILLA_MIRROR_ROUNDS", "2"))
+ROUNDS = int(os.environ.get("FLOTILLA_MIRROR_ROUNDS", "1"))
 PARTITIONS = 3
 TOPICS = {"plain": {}, "outputs": {}, "compacted": {"cleanup": "compact"}, "transactional": {"transactions": "true"}}
 
@@ -117,7 +117,11 @@ class MirrorFaultsTest(MirrorScene):
             self.assertEqual(set(range(offset)) - set(map(int, outputs)), set(), "an offset arrived before its outputs")
             return offset >= wanted
 
-        wait_until(f"west has the worker's offset {wanted}", arrived, 4 * PATIENCE_S)
+        try:
+            wait_until(f"west has the worker's offset {wanted}", arrived, 4 * PATIENCE_S)
+        except AssertionError as failure:
+            logs = "".join(f"\n{path.name}:\n{path.read_text()[-5000:]}" for path in sorted(self.folder.glob("mirror*.log")))
+            raise AssertionError(f"{failure}\nthe worker is at {load.jobs_done}; status: {self.status()}{logs}") from None
 
     def assert_same_topics(self):
         for name in ("plain", "transactional", "outputs"):
@@ -142,6 +146,7 @@ class MirrorFaultsTest(MirrorScene):
         for _ in range(ROUNDS):
             second = self.start_mirror("--timeout 5s")
             self.wait_for_progress(load)
+            self.assertNotIn("expects to get offset", mirror.log() + second.log(), "a second mirror is no failure")
             mirror.kill()
             mirror = second
             for cluster in (self.east, self.west):

@@ -7,7 +7,7 @@ import pathlib
 import re
 import subprocess
 
-from mirror_scene import MirrorScene, RunningMirror, commit, committed
+from mirror_scene import MirrorScene, RunningCommand, commit, committed
 from nodes import cli, wait_until
 from scene import main
 
@@ -48,7 +48,7 @@ class MirrorManualTest(MirrorScene):
         name, _, value = pathlib.Path(self.localize(unit["EnvironmentFile"].replace("%i", instance))).read_text().partition("=")
         program, *arguments = unit["ExecStart"].replace(f"${name}", value).split()
         self.assertEqual(program, "/usr/bin/flotilla")
-        mirror = RunningMirror(self.folder, arguments, {"HOME": str(self.folder / unit["User"]), "XDG_CONFIG_HOME": ""})
+        mirror = RunningCommand(self.folder, arguments, {"HOME": str(self.folder / unit["User"]), "XDG_CONFIG_HOME": ""})
         self.addCleanup(mirror.kill)
         return mirror
 

@@ -47,7 +47,9 @@ def contents(client, topic):
     return found
 
 
-class RunningMirror:
+class RunningCommand:
+    """The CLI in the background, usually a mirror."""
+
     def __init__(self, directory, arguments, environment=None):
         descriptor, path = tempfile.mkstemp(prefix="mirror", suffix=".log", dir=directory)
         self._log = pathlib.Path(path)
@@ -139,7 +141,7 @@ class MirrorScene(unittest.TestCase):
     def start_mirror(self, options="", back=False):
         ends = (self.west, self.east) if back else (self.east, self.west)
         arguments = self.mirror_arguments(f"run --interval 50ms --metrics-listen 127.0.0.1:0 {options}", *ends)
-        mirror = RunningMirror(self.folder, arguments, self.environment)
+        mirror = RunningCommand(self.folder, arguments, self.environment)
         self.addCleanup(mirror.kill)
         return mirror
 

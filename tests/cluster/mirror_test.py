@@ -11,7 +11,7 @@ import grpc
 
 from calls import TIMEOUT_S, reason_name
 from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc, metadata_pb2
-from mirror_scene import MirrorScene, commit, committed, contents, described
+from mirror_scene import MirrorScene, RunningCommand, commit, committed, contents, described
 from nodes import PATIENCE_S, Cluster, wait_until
 from open_transactions import TransactionalProducer
 from operations import Operations
@@ -214,6 +214,17 @@ class FailoverTest(TwoSites):
                 self.forward("promote --yes")
             finally:
                 promoted.set()
+        self.assertEqual(committed(self.sink, self.topic), {(self.topic, 0): 2})
+
+    def test_a_group_with_members_at_the_destination_is_skipped_and_named(self):
+        self.create(b"a", b"b")
+        self.forward("run --until-end")
+        command = ["-b", self.address(self.west), "consume", self.topic, "--group", self.topic, "--from", "start"]
+        member = RunningCommand(self.folder, command)
+        self.addCleanup(member.kill)
+        wait_until("the member commits", lambda: committed(self.sink, self.topic) == {(self.topic, 0): 2})
+        commit(self.source, self.topic, self.topic, 1)
+        self.assertIn(f"members at the destination: {self.topic}", self.forward("promote --yes").stderr)
         self.assertEqual(committed(self.sink, self.topic), {(self.topic, 0): 2})
 
     def test_an_interrupted_promotion_is_finished_by_the_next(self):

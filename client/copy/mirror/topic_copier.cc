@@ -59,6 +59,7 @@ Error TopicCopier::Round(const SourceTopic& source, const v1::Topic& listed) {
   AdvanceCaughtUp();
   for (size_t i = 0; i < jobs_.size() && failure.ok(); ++i) {
     const Error& error = jobs_[i].progress.error;
+    if (error.reason() == "OFFSET_MISMATCH") continue;  // another mirror was faster
     if (!error.ok() && ValueAt(ends_, i) < ValueAt(latest_.ends, i)) failure = error.Prefixed("partition " + std::to_string(i));
   }
   return failure;
