@@ -68,6 +68,7 @@ Chunk ChunkOfKafkaRecords(int64_t first_offset, const std::vector<KafkaRecord>& 
 
 std::map<std::string, std::string> SettingsOfKafkaTopic(const std::vector<KafkaConfig>& configs) {
   const auto has_effect = [](const auto& setting) { return !setting.first.starts_with("kafka."); };
+  const auto is_policy = [](const KafkaConfig& config) { return config.name == "cleanup.policy"; };
   std::vector<gateway::kafka::ConfigEdit> edits;
   for (const KafkaConfig& config : configs) {
     gateway::kafka::ConfigEdit edit = EditOfKafkaConfig(config);
@@ -78,7 +79,10 @@ std::map<std::string, std::string> SettingsOfKafkaTopic(const std::vector<KafkaC
   // Each edit is valid, and none depends on another.
   std::map<std::string, std::string> settings = gateway::kafka::TranslateConfigEdits({}, edits)->set;
   // Without a value the sink's defaults would delete records that Kafka keeps.
-  settings.try_emplace("cleanup", "delete");
+  // So would the retention limits under a policy that has no equivalent, such as the empty list.
+  if (settings.try_emplace("cleanup", "delete").second && std::any_of(configs.begin(), configs.end(), is_policy)) {
+    settings["retention_ms"] = settings["retention_bytes"] = "-1";
+  }
   settings.try_emplace("retention_ms", "-1");
   settings.try_emplace("retention_bytes", "-1");
   settings["key_placement"] = "free";

@@ -70,6 +70,11 @@ TEST(KafkaSettings, RetentionDoesNotApplyToACompactedTopic) {
       "-1");
 }
 
+TEST(KafkaSettings, ACleanupPolicyWithoutAnEquivalentDeletesNothing) {
+  EXPECT_EQ(SettingsOfKafkaTopic({{.name = "retention.ms", .value = "5000"}, {.name = "cleanup.policy", .value = ""}}).at("retention_ms"),
+            "-1");
+}
+
 TEST(KafkaProperties, AValueMayHoldAnyCharacter) {
   EXPECT_THAT(*ParseKafkaProperties("# comment\r\n\n sasl.password = a=b #c\r\n"),
               ::testing::ElementsAre(::testing::Pair("sasl.password", "a=b #c")));
