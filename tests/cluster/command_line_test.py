@@ -120,6 +120,17 @@ class OneNodeTest(CommandLineScene):
     def create(self, *options):
         return self.json_of("topic", "create", self.topic, "-p", "1", *options)["topic"]["topic"]["topic_id"]
 
+    def test_the_end_of_compaction_says_what_the_clusters_retention_then_deletes(self):
+        self.create()
+        self.client.write(self.topic, *[b"x" * 1000] * 30)
+        self.flotilla("topic", "alter", self.topic, "--set", "cleanup=compact", "--yes")
+        self.addCleanup(self.flotilla, "cluster", "config", "--unset", "topic.retention_bytes")
+        self.flotilla("cluster", "config", "--set", "topic.retention_bytes=1")
+        for change in ("--set cleanup=delete", "--set cleanup=compact,delete", "--unset cleanup"):
+            with self.subTest(change):
+                said = self.flotilla("topic", "alter", self.topic, *change.split(), "--dry-run").stderr
+                self.assertRegex(said, r"The new retention deletes up to \d+ of the 30 records")
+
     def test_a_dry_run_shows_the_new_settings_and_the_current_version(self):
         self.create("--set", "compression=lz4")
         answer = self.json_of("topic", "alter", self.topic, "--set", "retention_ms=6.048e+08", "--unset", "compression", "--dry-run")
