@@ -229,7 +229,7 @@ class Engine::Impl {
     }
     run.stage = Stage::kDraining;
     const int64_t skip_to = std::min(run.job.skip_to_offset, run.stop_offset());
-    if (end_offset < skip_to) Write(run, {.first_offset = end_offset, .end_offset = skip_to});
+    if (run.job.skip_from_offset <= end_offset && end_offset < skip_to) Write(run, {.first_offset = end_offset, .end_offset = skip_to});
     if (run.read_offset >= run.stop_offset()) return FinishIfDrained(run);
     reader_.Open(run.cursor, run.job.from, run.read_offset);
     ++reading_;

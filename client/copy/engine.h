@@ -24,7 +24,9 @@ using JobId = uint64_t;
 struct Job {
   ReadFrom from;
   WriteTo to;
-  // If the sink ends before this offset, the range up to it is written as a gap, without reading it.
+  // A recorded hole. If the sink ends inside this range, the rest of the range is written as a gap, without reading it. A sink that ends
+  // before the range has lost records, which are read again.
+  int64_t skip_from_offset = 0;
   int64_t skip_to_offset = 0;
   // The job is done once the sink ends here or later; it writes nothing beyond. Absent: it follows the source.
   std::optional<int64_t> stop_offset = {};

@@ -108,7 +108,7 @@ Error TopicCopier::EndFinishedJobs(bool compacted, Error* failure) {
     PartitionJob& job = jobs_[i];
     if (!job.id || job.progress.state == JobState::kRunning) continue;
     if (job.progress.state == JobState::kFailed) *failure = job.progress.error.Prefixed("partition " + std::to_string(i));
-    else if (job.progress.hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) job.skip_to_offset = job.progress.hole.end_offset();
+    else if (job.progress.hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) job.trimmed = job.progress.hole;
     RemoveJob(job);
   }
   return {};
@@ -247,14 +247,15 @@ Error TopicCopier::StartJobs(const SourceTopic& source) {
       last_append_times_ms_[i] = *appended_ms;
     }
     job.read_since_ms = ValueAt(read_since, i);
-    const int64_t after_holes = SkipStoredHoles(topic_.copy(), partition, ends_[i]);
-    if (after_holes > ends_[i]) job.skip_to_offset = std::max(job.skip_to_offset, after_holes);
+    int64_t after_holes = SkipStoredHoles(topic_.copy(), partition, ends_[i]);
+    if (job.trimmed.first_offset() <= ends_[i]) after_holes = std::max(after_holes, job.trimmed.end_offset());
     job.id = engine_.Start({.from = {.topic = source.key,
                                      .partition = partition,
                                      .read_since_ms = job.read_since_ms,
                                      .append_time_min_ms = last_append_times_ms_[i]},
                             .to = {.topic = KeyOf(topic_), .partition = partition, .mode_epoch = topic_.mode_epoch()},
-                            .skip_to_offset = job.skip_to_offset});
+                            .skip_from_offset = ends_[i],
+                            .skip_to_offset = after_holes});
   }
   has_started_jobs_ = true;
   return {};

@@ -45,7 +45,7 @@ class TopicCopier {
   struct PartitionJob {
     std::optional<JobId> id;
     int64_t read_since_ms = 0;
-    int64_t skip_to_offset = 0;
+    v1::CopyHole trimmed;  // the last that was stored; a long list of holes merges it with others
     JobProgress progress;
   };
   struct Watermarks {

@@ -171,6 +171,19 @@ TEST_F(CopyEngineTest, AHoleStopsTheJobUntilItIsSkipped) {
   EXPECT_THAT(Copied(), ::testing::ElementsAre("8=e"));
 }
 
+TEST_F(CopyEngineTest, RecordsThatTheSinkLosesBelowASkippedHoleAreANewHole) {
+  sink_.end = 3;
+  source_.start = 8;
+  const JobId job = Start({.from = {}, .to = {}, .skip_from_offset = 3, .skip_to_offset = 8});
+  EXPECT_EQ(Steps(job).end_offset, 12);
+  sink_ = {.end = 1};  // an unsafe recovery
+  source_.batches.push_back(BatchOfValues(source_.end++, {"f"}));
+  const JobProgress progress = Steps(job);
+  EXPECT_EQ(progress.state, JobState::kHole);
+  EXPECT_EQ(progress.hole.first_offset(), 1);
+  EXPECT_EQ(sink_.end, 1);
+}
+
 TEST_F(CopyEngineTest, ASkipEndsAtTheStopOffset) {
   EXPECT_EQ(Steps(Start({.from = {}, .to = {}, .skip_to_offset = 8, .stop_offset = 5})).state, JobState::kDone);
   EXPECT_EQ(sink_.end, 5);
