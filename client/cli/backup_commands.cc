@@ -12,8 +12,8 @@
 #include "client/copy/backup/create.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/clusters.h"
+#include "client/copy/flotilla_calls.h"
 #include "client/text/text.h"
-#include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {
 namespace {
@@ -85,24 +85,20 @@ int FailBackup(Session& session, const client::Error& error) {
 }
 
 client::Result<copy::RecoveryTimes> ListBackupRecoveries(client::Client& cluster) {
+  const auto partitions = copy::ListPartitionDetails(cluster, std::nullopt);
+  if (!partitions.ok()) return partitions.error();
   copy::RecoveryTimes times;
-  v1::ListPartitionsRequest request;
-  request.set_page_size(1000);
-  do {
-    v1::ListPartitionsResponse page;
-    if (client::Error error = cluster.Call("/flotilla.v1.AdminService/ListPartitions", request, &page); !error.ok()) return error;
-    for (const v1::PartitionDetails& details : page.partitions()) {
-      if (details.has_unsafe_recovery())
-        times[details.topic().topic_id()][details.partition().partition()] = details.unsafe_recovery().time_ms();
-    }
-    request.set_page_token(page.next_page_token());
-  } while (!request.page_token().empty());
+  for (const v1::PartitionDetails& details : *partitions) {
+    if (!details.has_unsafe_recovery()) continue;
+    times[details.topic().topic_id()][details.partition().partition()] = details.unsafe_recovery().time_ms();
+  }
   return times;
 }
 
 client::Result<copy::BackupSummary> BackUpCluster(Session& session, client::Client& cluster, copy::ObjectStore& store,
                                                   copy::CreateBackupOptions options) {
   options.list_recoveries = [&cluster] { return ListBackupRecoveries(cluster); };
+  options.list_committing = [&cluster] { return copy::ListCommittingTransactions(cluster); };
   return copy::CreateBackup(*copy::NewFlotillaSource(cluster), store, cluster.clock(), options, BackupDisplay(session).observer());
 }
 

@@ -194,14 +194,14 @@ int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& runni
     show(state);
   });
   session.EndProgress();
-  const bool stopped = error.reason() == "MIRROR_STOPPED";
-  if (!error.ok() && !stopped) return FailMirror(session, error);
+  const bool incomplete = error.reason() == "MIRROR_STOPPED" || error.reason() == "CONSUMER_GROUP_ACTIVE";
+  if (!error.ok() && !incomplete) return FailMirror(session, error);
   if (running.state().topics.empty() && !line.topics.empty()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
                                       "the source has no topic to copy that matches " + JoinText(line.topics)));
   }
   PrintCopies(session, running.state().topics);
-  if (!stopped) return kExitOk;
+  if (!incomplete) return kExitOk;
   session.Fail(error);
   return kExitUnhealthy;
 }

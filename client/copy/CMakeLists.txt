@@ -23,7 +23,7 @@ target_link_libraries(flotilla_copy_formats PUBLIC flotilla_messages)
 target_compile_options(flotilla_copy_formats PRIVATE -w -g0)
 
 # The engine, and the clusters that it reads and writes.
-set(engine_sources chunk.cc engine.cc holes.cc patterns.cc
+set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc
     copy_requests.cc flotilla_calls.cc flotilla_reader.cc flotilla_sink.cc flotilla_source.cc flotilla_writer.cc
     node_calls.cc sink_changes.cc
     kafka_client.cc kafka_reader.cc kafka_records.cc kafka_source.cc)

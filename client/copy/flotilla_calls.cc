@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "client/copy/patterns.h"
-#include "flotilla/v1/admin.pb.h"
+#include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::copy {
 namespace {
@@ -103,6 +103,24 @@ Result<std::vector<PartitionOffsets>> ListPartitionOffsets(client::Client& clien
     if (!error.ok()) return error;
   }
   return all;
+}
+
+Result<std::vector<v1::PartitionDetails>> ListPartitionDetails(client::Client& client, const std::optional<TopicKey>& topic) {
+  v1::ListPartitionsRequest request;
+  if (topic) *request.mutable_topic() = TopicRefOf(*topic);
+  v1::ListPartitionsResponse response;
+  if (Error error = ReadAllPages(client, "/flotilla.v1.AdminService/ListPartitions", request, &response); !error.ok()) return error;
+  return std::vector<v1::PartitionDetails>(response.partitions().begin(), response.partitions().end());
+}
+
+Result<std::vector<int64_t>> ListCommittingTransactions(client::Client& client) {
+  v1::ListTransactionsRequest request;
+  request.add_states(v1::TRANSACTION_STATE_PREPARE_COMMIT);
+  v1::ListTransactionsResponse response;
+  if (Error error = ReadAllPages(client, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok()) return error;
+  std::vector<int64_t> ids;
+  for (const v1::TransactionDescription& listed : response.transactions()) ids.push_back(listed.transaction_id());
+  return ids;
 }
 
 }  // namespace flotilla::copy

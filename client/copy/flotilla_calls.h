@@ -4,11 +4,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "client/copy/source.h"
 #include "client/cpp/client.h"
+#include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/consume.pb.h"
 
@@ -27,9 +29,26 @@ Error MalformedResponseError(const std::string& method);
 // Repeats an idempotent `attempt` after transient errors, for the client's call timeout. Client::Call retries only errors of a whole call.
 Error RetryTransientErrors(client::Client& client, const std::function<Error()>& attempt);
 
+// Merges all pages of a list into `all`.
+template <typename Request, typename Response>
+Error ReadAllPages(client::Client& client, const std::string& method, Request request, Response* all) {
+  request.set_page_size(kItemsPerRequestMax);
+  do {
+    Response page;
+    if (Error error = client.Call(method, request, &page); !error.ok()) return error;
+    all->MergeFrom(page);
+    request.set_page_token(page.next_page_token());
+  } while (!request.page_token().empty());
+  return {};
+}
+
 // Of a node that knows its cluster's id and feature level.
 Result<v1::GetServerInfoResponse> ReadServerInfo(client::Client& client);
 Result<std::vector<v1::Topic>> ListMatchingTopics(client::Client& client, const std::vector<std::string>& patterns);
 Result<std::vector<PartitionOffsets>> ListPartitionOffsets(client::Client& client, const TopicKey& topic, int32_t partition_count);
+// Without `topic`: of all topics.
+Result<std::vector<v1::PartitionDetails>> ListPartitionDetails(client::Client& client, const std::optional<TopicKey>& topic);
+// For AwaitCommitMarkers. Only the transactions that the caller may describe.
+Result<std::vector<int64_t>> ListCommittingTransactions(client::Client& client);
 
 }  // namespace flotilla::copy

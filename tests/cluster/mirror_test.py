@@ -11,7 +11,7 @@ import grpc
 
 from calls import TIMEOUT_S, reason_name
 from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc, metadata_pb2
-from mirror_scene import MirrorScene, RunningCommand, commit, committed, contents, described
+from mirror_scene import MirrorScene, commit, committed, contents, described
 from nodes import PATIENCE_S, Cluster, wait_until
 from open_transactions import TransactionalProducer
 from operations import Operations
@@ -216,15 +216,22 @@ class FailoverTest(TwoSites):
                 promoted.set()
         self.assertEqual(committed(self.sink, self.topic), {(self.topic, 0): 2})
 
-    def test_a_group_with_members_at_the_destination_is_skipped_and_named(self):
+    def test_a_group_with_members_at_the_destination_fails_the_commands(self):
         self.create(b"a", b"b")
         self.forward("run --until-end")
-        command = ["-b", self.address(self.west), "consume", self.topic, "--group", self.topic, "--from", "start"]
-        member = RunningCommand(self.folder, command)
-        self.addCleanup(member.kill)
-        wait_until("the member commits", lambda: committed(self.sink, self.topic) == {(self.topic, 0): 2})
-        commit(self.source, self.topic, self.topic, 1)
-        self.assertIn(f"members at the destination: {self.topic}", self.forward("promote --yes").stderr)
+        commit(self.source, self.topic, self.topic, 2)
+        groups = group_pb2_grpc.GroupServiceStub(self.sink.channel)
+        member = {"group": self.topic, "member": "early"}
+        groups.JoinGroup(group_pb2.JoinGroupRequest(**member, topics=[self.topic], session_ms=300_000, max_wait_ms=0), timeout=TIMEOUT_S)
+        self.assertIn(f"cannot be copied: {self.topic};", self.forward("run --until-end", status=9).stderr)
+        self.assertIn("committed offsets: skipped", self.at_west_alone("status", status=9).stdout)
+        self.assertIn("nothing was changed", self.forward("promote --yes", status=5).stderr)
+        self.assertEqual((self.write(self.source, b"c"), self.refusal(self.sink)), (2, "TOPIC_IS_COPY"))
+        self.forward("run --until-end --groups others")
+        self.at_west_alone("status")
+
+        groups.LeaveGroup(group_pb2.LeaveGroupRequest(**member), timeout=TIMEOUT_S)
+        self.forward("promote --yes")
         self.assertEqual(committed(self.sink, self.topic), {(self.topic, 0): 2})
 
     def test_an_interrupted_promotion_is_finished_by_the_next(self):
@@ -329,6 +336,14 @@ class AccessTest(MirrorScene):
         mirror = self.start_mirror("--access")
         mirror.wait_for_log("changed=.*ann.* skipped=mirror only_at_destination=local")
         self.assertEqual(said(self.attempt(self.west, f"consume {self.topic} --from start --until-end", ann)), "a\n")
+
+        said(self.attempt(self.west, f"acl revoke ann read topic:{self.topic}"))
+        rounds = set()
+        wait_until("three rounds", lambda: rounds.add(mirror.metrics()["flotilla_mirror_offsets_timestamp_seconds"]) or len(rounds) > 3)
+        self.assertEqual(self.attempt(self.west, f"consume {self.topic} --until-end", ann).returncode, 6)
+        said(self.attempt(self.east, "user create bob"))
+        wait_until("the grant is back", lambda: self.attempt(self.west, f"consume {self.topic} --until-end", ann).returncode == 0)
+
         said(self.attempt(self.east, f"acl revoke ann read topic:{self.topic}"))
         wait_until("the revocation", lambda: self.attempt(self.west, f"consume {self.topic} --until-end", ann).returncode == 6)
         said(self.attempt(self.east, "user delete ann --yes"))

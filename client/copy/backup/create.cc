@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <optional>
+#include <thread>
 #include <utility>
 
 #include "client/copy/backup/backup_plan.h"
@@ -51,9 +52,10 @@ class BackupCreator {
 
   Result<BackupSummary> Run() {
     // The order matters. A worker's outputs precede its committed offset, so they are below the high watermarks that are read later.
-    for (const auto step : {&BackupCreator::Begin, &BackupCreator::ReadGroupOffsets, &BackupCreator::WriteKeys, &BackupCreator::WriteAccess,
-                            &BackupCreator::ReadEndOffsets, &BackupCreator::ContinueEarlierBackups, &BackupCreator::CopyRecords,
-                            &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
+    for (const auto step :
+         {&BackupCreator::Begin, &BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets, &BackupCreator::WriteKeys,
+          &BackupCreator::WriteAccess, &BackupCreator::ReadEndOffsets, &BackupCreator::ContinueEarlierBackups, &BackupCreator::CopyRecords,
+          &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
       if (Error error = (this->*step)(); !error.ok()) return error;
     }
     return SummarizeBackup(manifest_);
@@ -95,6 +97,13 @@ class BackupCreator {
     std::vector<TopicKey> keys;
     for (const SourceTopic& topic : *listed) keys.push_back(topic.key);
     return keys;
+  }
+
+  Error AwaitPendingOffsets() {
+    return AwaitCommitMarkers(options_.list_committing, clock_, options_.limits.wait, [this](Duration pause) {
+      std::this_thread::sleep_for(pause);
+      return KeepGoing();
+    });
   }
 
   Error ReadGroupOffsets() {

@@ -8,6 +8,7 @@
 
 #include "client/copy/backup/catalog.h"
 #include "client/copy/backup/job_runner.h"
+#include "client/copy/commit_markers.h"
 #include "client/copy/source.h"
 
 namespace flotilla::copy {
@@ -22,12 +23,14 @@ struct CreateBackupOptions {
   bool full = false;  // build on no earlier backup
   BackupLimits limits = {};
   std::function<Result<RecoveryTimes>()> list_recoveries = [] { return Result<RecoveryTimes>(RecoveryTimes()); };
+  CommittingTransactions list_committing = [] { return Result<std::vector<int64_t>>(std::vector<int64_t>()); };
   size_t block_bytes = kBackupBlockBytes;
   size_t file_bytes = kBackupFileBytes;
 };
 
-// Reads committed offsets, keys and access, THEN the high watermarks, and copies the committed records up to those. The manifest is written
-// last, so after an error there is no new backup, and the earlier ones are unchanged.
+// Waits for the markers of committed transactions. Reads committed offsets, keys and access, THEN the high watermarks, and copies the
+// committed records up to those. The manifest is written last, so after an error there is no new backup, and the earlier ones are
+// unchanged.
 Result<BackupSummary> CreateBackup(Source& source, ObjectStore& store, const Clock& clock, const CreateBackupOptions& options,
                                    const BackupObserver& observer);
 

@@ -65,6 +65,14 @@ Error MirrorRefusal(std::string_view reason, std::string message) {
   return Error(client::ErrorCode::kFailedPrecondition, reason, client::Retry::kNever, std::move(message));
 }
 
+Error ActiveGroupsRefusal(const std::vector<std::string>& groups) {
+  std::string names;
+  for (const std::string& group : groups) names += (names.empty() ? "" : ", ") + group;
+  return MirrorRefusal("CONSUMER_GROUP_ACTIVE",
+                       "the committed offsets of groups with members at the destination cannot be copied: " + names +
+                           "; stop their consumers there, or leave them out of --groups, and run the command again");
+}
+
 std::string StateText(CopyState state) {
   switch (state) {
     case mirror::v1::COPY_STATE_COPYING: return "copying";

@@ -29,6 +29,9 @@ bool SameOffsets(const ByPartition& one, const ByPartition& other);
 // FAILED_PRECONDITION.
 Error MirrorRefusal(std::string_view reason, std::string message);
 
+// CONSUMER_GROUP_ACTIVE, for groups with members at the sink.
+Error ActiveGroupsRefusal(const std::vector<std::string>& groups);
+
 // "copying", "source-deleted".
 std::string StateText(CopyState state);
 

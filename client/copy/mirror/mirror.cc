@@ -315,7 +315,8 @@ Error Mirror::CatchUp(Duration timeout, const Observer& observe) {
       if (topic.state() == mirror::v1::COPY_STATE_COPYING && topic.report().caught_up_time_ms() < start_ms) caught_up = false;
     }
     if (state_.error.ok() && (stopped.empty() ? state_.offsets_time_ms != 0 : caught_up)) {
-      if (Error error = Report(/*current=*/true, /*all=*/true); !error.ok() || stopped.empty()) return error;
+      if (Error error = Report(/*current=*/true, /*all=*/true); !error.ok()) return error;
+      if (stopped.empty()) return state_.active_groups.empty() ? Error() : ActiveGroupsRefusal(state_.active_groups);
       return MirrorRefusal("MIRROR_STOPPED", "these topics are stopped, and hold back all committed offsets: " + MirrorNameList(stopped));
     }
     const MonotonicTime now = link_.host.clock.Now();

@@ -61,7 +61,7 @@ class Mirror {
 
   const MirrorState& Round();
   // Runs rounds until the sink has the records and the committed offsets that the source had at the call. Fails if errors have prevented
-  // all progress for `timeout`. MIRROR_STOPPED, once the other topics have caught up.
+  // all progress for `timeout`. MIRROR_STOPPED or CONSUMER_GROUP_ACTIVE, once the other topics or groups have caught up.
   Error CatchUp(Duration timeout, const Observer& observe);
   const MirrorState& state() const { return state_; }
 

@@ -6,6 +6,8 @@
 #include <set>
 #include <utility>
 
+#include "client/copy/commit_markers.h"
+#include "client/copy/flotilla_calls.h"
 #include "client/copy/holes.h"
 
 namespace flotilla::copy {
@@ -77,24 +79,6 @@ Error EndTransactions(Site& site, const std::vector<v1::Topic>& topics, const Tr
   }
 }
 
-// A committed transaction's offsets may still be pending in a group when its records are already stable.
-Error AwaitCommitMarkers(Site& site, Duration timeout, const MirrorHost& host) {
-  const MonotonicTime deadline = host.clock.Now() + timeout;
-  auto waiting = site.CommittingTransactions();
-  if (!waiting.ok()) return waiting.error();
-  while (!waiting->empty()) {
-    if (host.clock.Now() > deadline) {
-      return MirrorRefusal("OPEN_TRANSACTIONS", "transaction " + std::to_string(waiting->front()) +
-                                                    " is committed and still lacks markers; check `flotilla cluster health`");
-    }
-    if (Error interrupted = host.pause(kTransactionPollPause); !interrupted.ok()) return interrupted;
-    const auto now = site.CommittingTransactions();
-    if (!now.ok()) return now.error();
-    std::erase_if(*waiting, [&now](int64_t id) { return std::find(now->begin(), now->end(), id) == now->end(); });
-  }
-  return {};
-}
-
 Result<std::vector<ByPartition>> StableKafkaEnds(const Link& link, const std::vector<TopicPair>& pairs, Duration wait) {
   const MonotonicTime deadline = link.host.clock.Now() + wait;
   std::vector<ByPartition> ends;
@@ -122,7 +106,9 @@ Result<std::vector<ByPartition>> FinalSourceEnds(const Link& link, const std::ve
   for (const TopicPair& pair : pairs) topics.push_back(*pair.source_details);
   auto ends = FreezeTopics(*link.source_site, topics, options, link.host);
   if (!ends.ok()) return ends.error().Prefixed("source");
-  if (Error error = AwaitCommitMarkers(*link.source_site, options.timeout, link.host); !error.ok()) return error.Prefixed("source");
+  const auto committing = [&link] { return ListCommittingTransactions(link.source_site->connection()); };
+  if (Error error = AwaitCommitMarkers(committing, link.host.clock, options.timeout, link.host.pause); !error.ok())
+    return error.Prefixed("source");
   return ends;
 }
 
@@ -168,21 +154,36 @@ Error FreezeCopies(Site& site, std::vector<Promotion>& promotions) {
   return {};
 }
 
-// A running mirror may have committed older offsets after DrainSource's. It cannot any more, because the copies are read-only.
-Error CommitFinalGroupOffsets(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& group_patterns) {
-  if (pairs.empty()) return {};
+Result<GroupOffsets> SourceGroupOffsets(const Link& link, const std::vector<TopicPair>& pairs,
+                                        const std::vector<std::string>& group_patterns) {
   std::vector<TopicKey> topics;
   topics.reserve(pairs.size());
   for (const TopicPair& pair : pairs) topics.push_back(pair.source.key);
-  const auto groups = link.source.ListGroupOffsets(group_patterns, topics);
+  auto groups = link.source.ListGroupOffsets(group_patterns, topics);
   if (!groups.ok()) return groups.error().Prefixed("source");
+  return groups;
+}
+
+// A member that joins later fails the promotion when the offsets are committed, before any copy is writable.
+Error CheckGroupsAreEmpty(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& group_patterns) {
+  auto active = link.sink_site.GroupsWithMembers();
+  if (!active.ok()) return active.error().Prefixed("destination");
+  if (active->empty()) return {};
+  const auto groups = SourceGroupOffsets(link, pairs, group_patterns);
+  if (!groups.ok()) return groups.error();
+  std::erase_if(*active, [&groups](const std::string& group) { return !groups->contains(group); });
+  return active->empty() ? Error() : ActiveGroupsRefusal(*active).Prefixed("nothing was changed");
+}
+
+// A running mirror may have committed older offsets after DrainSource's. It cannot any more, because the copies are read-only.
+Error CommitFinalGroupOffsets(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& group_patterns) {
+  if (pairs.empty()) return {};
+  const auto groups = SourceGroupOffsets(link, pairs, group_patterns);
+  if (!groups.ok()) return groups.error();
   for (const auto& [group, offsets] : *groups) {
     const Error error = link.sink_site.sink().CommitFinalOffsets(group, offsets);
-    if (error.reason() == "CONSUMER_GROUP_ACTIVE") {
-      link.host.log("warning: group " + group + " has members at the destination, so its committed offsets were not copied");
-    } else if (!error.ok()) {
-      return error.Prefixed("committing the offsets of group " + group);
-    }
+    if (error.reason() == "CONSUMER_GROUP_ACTIVE") return ActiveGroupsRefusal({group});
+    if (!error.ok()) return error.Prefixed("committing the offsets of group " + group);
   }
   return {};
 }
@@ -306,6 +307,7 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
   }
   if (listed->pairs.empty()) return NothingToPromote();
   if (!pairs.empty()) {
+    if (Error error = CheckGroupsAreEmpty(link, pairs, options.groups); !error.ok()) return error;
     const std::string at_source = link.source_site != nullptr ? "read-only at the source, and " : "";
     if (Error refused = options.confirm("makes " + names + " " + at_source + "writable at the destination"); !refused.ok()) return refused;
     const auto drained = DrainSource(link, pairs, options);

@@ -6,6 +6,7 @@
 #include "client/copy/clusters.h"
 #include "client/copy/flotilla_calls.h"
 #include "flotilla/v1/consume.pb.h"
+#include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::copy {
@@ -13,18 +14,6 @@ namespace {
 
 // A conflict takes a second mirror, or a command, that writes the same topic's CopyInfo at the same moment.
 constexpr int kSetModeAttemptsMax = 10;
-
-template <typename Request, typename Response>
-Error CallSitePages(client::Client& connection, const std::string& method, Request request, Response* all) {
-  request.set_page_size(kItemsPerRequestMax);
-  do {
-    Response page;
-    if (Error error = connection.Call(method, request, &page); !error.ok()) return error;
-    all->MergeFrom(page);
-    request.set_page_token(page.next_page_token());
-  } while (!request.page_token().empty());
-  return {};
-}
 
 std::string ReportKey(const v1::Topic& topic) { return std::string(kMirrorRoot) + "/" + topic.topic().topic_id(); }
 
@@ -64,13 +53,7 @@ Error Site::DeleteTopic(const v1::Topic& topic) {
   return client_.Call("/flotilla.v1.AdminService/DeleteTopic", request, &response);
 }
 
-Result<std::vector<v1::PartitionDetails>> Site::ListPartitions(const TopicKey& topic) {
-  v1::ListPartitionsRequest request;
-  *request.mutable_topic() = TopicRefOf(topic);
-  v1::ListPartitionsResponse response;
-  if (Error error = CallSitePages(client_, "/flotilla.v1.AdminService/ListPartitions", request, &response); !error.ok()) return error;
-  return std::vector<v1::PartitionDetails>(response.partitions().begin(), response.partitions().end());
-}
+Result<std::vector<v1::PartitionDetails>> Site::ListPartitions(const TopicKey& topic) { return ListPartitionDetails(client_, topic); }
 
 Result<int64_t> Site::AppendTimeAt(const TopicKey& topic, int32_t partition, int64_t offset) {
   v1::FetchRequest request;
@@ -101,7 +84,7 @@ Result<std::vector<v1::OpenTransaction>> Site::OpenTransactions(const TopicKey& 
   v1::ListTransactionsRequest request;
   *request.mutable_topic() = TopicRefOf(topic);
   v1::ListTransactionsResponse response;
-  if (Error error = CallSitePages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok())
+  if (Error error = ReadAllPages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok())
     return error;
   for (const v1::TransactionDescription& listed : response.transactions()) {
     v1::OpenTransaction& open = by_id[listed.transaction_id()];
@@ -115,17 +98,6 @@ Result<std::vector<v1::OpenTransaction>> Site::OpenTransactions(const TopicKey& 
   return transactions;
 }
 
-Result<std::vector<int64_t>> Site::CommittingTransactions() {
-  v1::ListTransactionsRequest request;
-  request.add_states(v1::TRANSACTION_STATE_PREPARE_COMMIT);
-  v1::ListTransactionsResponse response;
-  if (Error error = CallSitePages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok())
-    return error;
-  std::vector<int64_t> ids;
-  for (const v1::TransactionDescription& listed : response.transactions()) ids.push_back(listed.transaction_id());
-  return ids;
-}
-
 Result<bool> Site::Abort(const v1::OpenTransaction& transaction) {
   v1::AbortTransactionRequest request;
   request.set_transactional_id(transaction.transactional_id());
@@ -135,6 +107,17 @@ Result<bool> Site::Abort(const v1::OpenTransaction& transaction) {
   if (error.reason() == "TRANSACTION_ENDED" || error.reason() == "TRANSACTION_NOT_FOUND") return false;
   if (!error.ok()) return error;
   return true;
+}
+
+Result<std::vector<std::string>> Site::GroupsWithMembers() {
+  v1::ListGroupsResponse response;
+  if (Error error = ReadAllPages(client_, "/flotilla.v1.GroupService/ListGroups", v1::ListGroupsRequest(), &response); !error.ok())
+    return error;
+  std::vector<std::string> names;
+  for (const v1::GroupSummary& group : response.groups()) {
+    if (group.members() > 0) names.push_back(group.group());
+  }
+  return names;
 }
 
 Result<std::optional<TopicStatus>> Site::ReadReport(const v1::Topic& topic) {

@@ -35,10 +35,11 @@ class Site {
 
   // The transactions that have written the topic and are not complete, by id.
   Result<std::vector<v1::OpenTransaction>> OpenTransactions(const TopicKey& topic);
-  // The ids of the committed transactions that lack markers, in any topic or group.
-  Result<std::vector<int64_t>> CommittingTransactions();
   // False: it had ended already.
   Result<bool> Abort(const v1::OpenTransaction& transaction);
+
+  // The committed offsets of these groups cannot be set from outside.
+  Result<std::vector<std::string>> GroupsWithMembers();
 
   // The report that a mirror has stored on the topic, since it became a copy of its present origin.
   Result<std::optional<TopicStatus>> ReadReport(const v1::Topic& topic);

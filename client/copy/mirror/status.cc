@@ -81,8 +81,9 @@ std::optional<CopyStatus> ClassifyTopic(const v1::Topic& topic, const std::optio
 bool NeedsAttention(const CopyStatus& status) {
   const bool settled = status.state() == mirror::v1::COPY_STATE_COPYING || status.state() == mirror::v1::COPY_STATE_PROMOTED ||
                        status.state() == mirror::v1::COPY_STATE_SOURCE_DELETED;
+  const bool offsets_fail = status.state() == mirror::v1::COPY_STATE_COPYING && !status.report().offsets_problem().empty();
   const auto& holes = status.copy().holes();
-  return !settled ||
+  return !settled || offsets_fail ||
          std::any_of(holes.begin(), holes.end(), [](const v1::CopyHole& hole) { return !hole.accepted() && IsAcceptable(hole); });
 }
 

@@ -66,6 +66,26 @@ TEST_F(BackupTest, RecordsAndTopicsThatPrecedeTheCommittedOffsetsAreIncluded) {
   EXPECT_EQ(ReadManifest(*store, summary.id)->topics(0).offsets(0).offset(), 1);
 }
 
+TEST_F(BackupTest, ThePendingOffsetsOfACommittedTransactionAreAwaitedAndLaterOnesAreNot) {
+  orders.Append({"a"});
+  int listings = 0;
+  options.list_committing = [&]() -> Result<std::vector<int64_t>> {
+    if (++listings < 3) return std::vector<int64_t>{7};
+    cluster.groups["billing"] = {{.topic = "orders", .offset = 1}};
+    return std::vector<int64_t>{8};
+  };
+  const Result<Manifest> manifest = ReadManifest(*store, Backup().id);
+  ASSERT_EQ(manifest->topics(0).offsets_size(), 1);
+  EXPECT_EQ(manifest->topics(0).offsets(0).offset(), 1);
+}
+
+TEST_F(BackupTest, ACommittedTransactionThatGetsNoMarkersFailsTheBackup) {
+  options.limits.wait = std::chrono::milliseconds(1);
+  options.list_committing = [] { return Result<std::vector<int64_t>>(std::vector<int64_t>{7}); };
+  EXPECT_THAT(std::string(TryBackup().error().message()), HasSubstr("transaction 7 is committed and still lacks markers"));
+  EXPECT_THAT(Files(kManifestFolder), IsEmpty());
+}
+
 TEST_F(BackupTest, ARecreatedTopicIsBackedUpInFull) {
   orders.Append({"old"});
   Backup();

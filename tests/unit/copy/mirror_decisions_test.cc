@@ -122,6 +122,16 @@ TEST_F(MirrorSitesTest, AnOldReportIsStaleAndAStoppingHoleOutranksAnyReport) {
   EXPECT_FALSE(ClassifyTopic(east, std::nullopt, 1000).has_value());
 }
 
+TEST_F(MirrorSitesTest, ACopyWhoseCommittedOffsetsAreNotCopiedNeedsAttention) {
+  TopicStatus report;
+  report.set_state(mirror::v1::COPY_STATE_COPYING);
+  report.set_report_time_ms(1000);
+  report.set_offsets_problem("group workers: no grant");
+  EXPECT_TRUE(NeedsAttention(ClassifyTopic(west, report, 1000).value()));
+  west.mutable_copy()->mutable_promotion();
+  EXPECT_FALSE(NeedsAttention(ClassifyTopic(west, report, 1000).value()));
+}
+
 TEST(MirrorHoles, ATrimStopsOnlyACompactedCopyThatHasRecords) {
   const auto stops = [](bool compacted, int64_t first_offset) {
     v1::CopyInfo info;
