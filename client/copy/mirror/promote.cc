@@ -129,7 +129,9 @@ Error CheckPromotable(const Link& link, const TopicPair& pair, TopicAction actio
 
 // For a topic that is promoted already, perhaps without its source.
 Error CheckSourceRefusesWrites(const TopicPair& pair) {
-  if (!pair.source_details || pair.source_details->mode() != v1::TOPIC_MODE_WRITABLE) return {};
+  if (!pair.source_details) return {};
+  const v1::TopicMode mode = pair.source_details->mode();  // UNSPECIFIED is writable: the mode was never set
+  if (mode == v1::TOPIC_MODE_READ_ONLY || mode == v1::TOPIC_MODE_COPY) return {};
   return MirrorRefusal("TOPIC_DIVERGED",
                        "topic " + pair.source.key.name + " was promoted earlier, and is writable at both clusters; " +
                            "run `flotilla mirror resolve --failback` with --from and --to swapped, or leave the topic out of --topics");
