@@ -202,7 +202,7 @@ def fill_kafka(home, kafka):
 
 @contextlib.contextmanager
 def mirrormaker(home, name, source, sink, topics):
-    """With batches of the size that `flotilla perf` uses. A copy is named NAME.TOPIC."""
+    """With batches of the size that `flotilla perf` uses. A copy is named NAME.TOPIC. Gives the `ends` function of the first."""
     folder = home / name
     folder.mkdir()
     (folder / "mm2.properties").write_text(
@@ -215,7 +215,9 @@ def mirrormaker(home, name, source, sink, topics):
     main_class = "org.apache.kafka.connect.mirror.MirrorMaker"
     process = EngineProcess(["java", *KAFKA_JVM.split(), "-cp", f"{home}/libs/*", main_class, "mm2.properties"], folder)
     try:
-        yield
+        ends = kafka_ends(sink, f"{name}.{topics[0]}")
+        process.wait_until("MirrorMaker has started", lambda: sum(ends()))
+        yield ends
     finally:
         process.kill()
 
@@ -241,10 +243,9 @@ def from_kafka():
         mirror_row("Kafka to Flotilla, RF 1", 1, f"kafka://{source.address}", f"kafka://{far}", steady_topic)
 
         sink = stack.enter_context(KafkaBroker(home, home / "sink", KAFKA_JVM))
-        with mirrormaker(home, "near", source.address, sink, ["full"]):
-            near_rate = catch_up_mb_per_s(kafka_ends(sink, "near.full"))
-        with mirrormaker(home, "far", far, sink, ["full", "steady"]):
-            ends = kafka_ends(sink, "far.full")
+        with mirrormaker(home, "near", source.address, sink, ["full"]) as ends:
+            near_rate = catch_up_mb_per_s(ends)
+        with mirrormaker(home, "far", far, sink, ["full", "steady"]) as ends:
             far_rate = catch_up_mb_per_s(ends)
             wait_until("MirrorMaker has caught up", lambda: sum(ends()) >= RECORDS, TIMEOUT_S)
             with steady_topic("steady") as source_ends:
