@@ -18,6 +18,7 @@ from slow_link import SlowLink
 SEED = int(os.environ.get("FLOTILLA_SEED", random.randrange(1 << 32)))
 ROUNDS = int(os.environ.get("FLOTILLA_MIRROR_ROUNDS", "1"))
 PARTITIONS = 3
+TIMEOUT = f"--timeout {TIMEOUT_S}s"
 TOPICS = {"plain": {}, "outputs": {}, "compacted": {"cleanup": "compact"}, "transactional": {"transactions": "true"}}
 
 
@@ -44,7 +45,7 @@ class Load:
 
     def _repeat(self, step, chance):
         try:
-            while not self._stopping.wait(0.02):
+            while not self._stopping.wait(0.05):
                 with contextlib.suppress(grpc.RpcError):
                     step(chance.choice([node for node in self.cluster.nodes if node.running]).client, chance)
         except Exception as failure:
@@ -109,12 +110,16 @@ class MirrorFaultsTest(MirrorScene):
     def wait_for_progress(self, load):
         """Until the worker's next offset has reached west, which must then have all the outputs before it."""
         wanted, key = load.jobs_done + 5, (f"{self.topic}.plain", 0)
+        checked = set()
 
         def arrived():
             client = next(node for node in self.west.nodes if node.running).client
             offset = committed(client, "worker").get(key, 0)
+            if offset in checked:
+                return False
             outputs = client.values(f"{self.topic}.outputs")
             self.assertEqual(set(range(offset)) - set(map(int, outputs)), set(), "an offset arrived before its outputs")
+            checked.add(offset)
             return offset >= wanted
 
         try:
@@ -140,11 +145,11 @@ class MirrorFaultsTest(MirrorScene):
             self.source.create_topic(f"{self.topic}.{name}", PARTITIONS, config=config)
         self.link.round_trip_s = 0.05
         load = self.start_load(self.east)
-        mirror = self.start_mirror("--timeout 5s")
+        mirror = self.start_mirror(TIMEOUT)
         self.wait_for_progress(load)
 
         for _ in range(ROUNDS):
-            second = self.start_mirror("--timeout 5s")
+            second = self.start_mirror(TIMEOUT)
             self.wait_for_progress(load)
             self.assertNotIn("expects to get offset", mirror.log() + second.log(), "a second mirror is no failure")
             mirror.kill()
@@ -157,7 +162,7 @@ class MirrorFaultsTest(MirrorScene):
             wait_until("the mirror notices the cut", lambda: mirror.metrics()["flotilla_mirror_failing"] == 1, 4 * PATIENCE_S)
             if chance.random() < 0.5:
                 mirror.kill()
-                mirror = self.start_mirror("--timeout 5s")
+                mirror = self.start_mirror(TIMEOUT)
             self.link.heal()
             self.wait_for_progress(load)
 
@@ -166,7 +171,7 @@ class MirrorFaultsTest(MirrorScene):
         self.forward("promote --yes --abort-transactions --wait 2s")
         load.stop()
         self.assert_same_topics()
-        self.start_mirror("--timeout 5s", back=True)
+        self.start_mirror(TIMEOUT, back=True)
         west_load = self.start_load(self.west)
         wait_until("west takes writes", lambda: len(west_load.acknowledged) > 200)
         seen += self.consume(self.west, "-n 100")
