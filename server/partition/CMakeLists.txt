@@ -33,6 +33,7 @@ flotilla_library(
     pending_batches.cc
     pending_transactions.cc
     produce.cc
+    produce_checks.cc
     producer_state.cc
     record_set.cc
     record_walk.cc
