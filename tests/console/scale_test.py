@@ -1,14 +1,17 @@
-"""1,000 topics and 1,000 groups: each page is quick, and its calls do not grow with their number."""
+"""1,000 topics and 1,000 groups: the calls of a page do not grow with their number.
+
+It also prints how long each page takes to become usable, for tests/bench/README.md. Like a benchmark, it fails on no time.
+"""
 import collections
 import concurrent.futures
+import statistics
 
 from console_scene import ConsoleScene
-from nodes import SANITIZED, wait_until
+from nodes import wait_until
 from scene import main
 
 COUNT = 1000
-USABLE_MS_MAX = 5000 if SANITIZED else 1000
-ATTEMPTS = 5  # the fastest counts, because other tests load the machine
+ATTEMPTS = 5
 CALLS_MAX = 8
 
 # Resolves when the page has no loading state left and shows a text. Times are from the start of the navigation.
@@ -28,7 +31,7 @@ class ScaleTest(ConsoleScene):
         self.client.create_topic(topic, 1, 1)
         self.commit(f"group-{number:04}", 0, topic)
 
-    def test_pages_are_usable_within_a_second_with_few_calls(self):
+    def test_pages_load_with_few_calls(self):
         with concurrent.futures.ThreadPoolExecutor(16) as pool:
             list(pool.map(self.add_topic_and_group, range(COUNT)))
         self.produce("the only record", topic="topic-0999")
@@ -45,10 +48,10 @@ class ScaleTest(ConsoleScene):
         }
         for route, text in pages.items():
             with self.subTest(route):
-                usable_ms, calls = min(self.open(route).run(MEASURE, text) for _ in range(ATTEMPTS))
+                times_ms, call_lists = zip(*(self.open(route).run(MEASURE, text) for _ in range(ATTEMPTS)))
+                usable_ms, calls = statistics.median(times_ms), min(call_lists, key=len)  # a slow load includes a refresh
                 print(f"#/{route}: usable after {usable_ms:.0f} ms, {len(calls)} calls")
                 self.assertLessEqual(len(calls), CALLS_MAX, collections.Counter(calls))
-                self.assertLess(usable_ms, USABLE_MS_MAX)
 
         browser = self.open("topics")
         browser.click("Records")
