@@ -54,6 +54,7 @@ struct MirrorLine {
   bool recopy = false;
   bool failback = false;
   std::string save;
+  bool promotes = false;
 
   bool from_kafka() const { return from.starts_with(kMirrorKafkaScheme); }
 };
@@ -124,7 +125,9 @@ class MirrorClusters {
 
  private:
   client::Error OpenKafka(const MirrorLine& line) {
-    copy::KafkaOptions options{.bootstrap_servers = line.from.substr(kMirrorKafkaScheme.size()), .timeout = session_.timeout()};
+    copy::KafkaOptions options{.bootstrap_servers = line.from.substr(kMirrorKafkaScheme.size()),
+                               .timeout = session_.timeout(),
+                               .require_stable_offsets = line.promotes};
     if (options.bootstrap_servers.empty()) return MirrorUsage("--from has no address; write kafka://HOST:PORT");
     if (!line.kafka_config.empty()) {
       std::ifstream file(line.kafka_config);
@@ -198,7 +201,8 @@ int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& runni
   if (!error.ok() && !incomplete) return FailMirror(session, error);
   if (running.state().topics.empty() && !line.topics.empty()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
-                                      "the source has no topic to copy that matches " + JoinText(line.topics)));
+                                      "the source has no topic to copy that matches " + JoinText(line.topics) +
+                                          "; check --topics, and that --from and --to are not swapped"));
   }
   PrintCopies(session, running.state().topics);
   if (!incomplete) return kExitOk;
@@ -373,6 +377,7 @@ void AddMirrorCommands(Command app, Session& session) {
   }
   {
     auto [command, line] = add("promote", "Make copies writable", PromoteMirror);
+    line.promotes = true;
     AddMirrorDestination(command, line);
     AddMirrorPatterns(command, "--topics", line.topics, "Topics to promote, such as 'orders*'").Required();
     command.AddOption("--from", line.from, "First stop writes at this source, and copy the rest; default: the source is lost")

@@ -20,6 +20,8 @@ struct KafkaOptions {
   // Properties of librdkafka, for TLS and SASL. Those that would change what is read, such as isolation.level, are rejected.
   std::map<std::string, std::string> properties = {};
   Duration timeout = std::chrono::seconds(30);
+  // ListGroupOffsets fails while a transaction has pending offsets. Only for a promotion: a busy group nearly always has some.
+  bool require_stable_offsets = false;
 };
 
 // Parses "name=value" lines, with "#" comments. INVALID_ARGUMENT names the line, and never shows a value.

@@ -95,7 +95,8 @@ Result<KafkaConf> NewKafkaConf(const KafkaOptions& options, KafkaIsolation isola
 
 Result<std::map<std::string, std::string>> ParseKafkaProperties(const std::string& text) {
   std::map<std::string, std::string> properties;
-  std::istringstream lines(text);
+  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+  std::istringstream lines(text.substr(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0));
   std::string line;
   for (int number = 1; std::getline(lines, line); ++number) {
     line = WithoutOuterBlanks(line);
@@ -163,8 +164,8 @@ Result<std::unique_ptr<KafkaClient>> KafkaClient::Create(const KafkaOptions& opt
 void KafkaClient::OnError(rd_kafka_t* /*handle*/, int code, const char* reason, void* client) {
   KafkaClient& self = *static_cast<KafkaClient*>(client);
   const bool all_down = code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
-  self.outage_ = self.outage_ || all_down;
   if (!all_down || self.connection_error_.ok()) self.connection_error_ = KafkaError(static_cast<rd_kafka_resp_err_t>(code), reason);
+  if (all_down || !self.outage_.ok()) self.outage_ = self.connection_error_;
 }
 
 Error KafkaClient::Explain(rd_kafka_resp_err_t code, const std::string& what) {
@@ -176,7 +177,13 @@ Error KafkaClient::Explain(rd_kafka_resp_err_t code, const std::string& what) {
 
 Error KafkaClient::TakeOutage() {
   rd_kafka_poll(handle(), 0);
-  return std::exchange(outage_, false) ? connection_error_ : Error();
+  return std::exchange(outage_, Error());
+}
+
+// Not at the start of a request: librdkafka reports a repeated error only every 30 seconds.
+void KafkaClient::ClearConnectionError() {
+  rd_kafka_poll(handle(), 0);
+  connection_error_ = Error();
 }
 
 Result<std::vector<int64_t>> KafkaClient::ListOffsets(const std::string& topic, const std::vector<int32_t>& partitions, int64_t point,
@@ -195,6 +202,7 @@ Result<std::vector<int64_t>> KafkaClient::ListOffsets(const std::string& topic, 
       return Explain(result.err != 0 ? result.err : RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE, what + "/" + std::to_string(partition));
     offsets.push_back(result.offset);
   }
+  ClearConnectionError();
   return offsets;
 }
 

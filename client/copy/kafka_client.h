@@ -44,6 +44,8 @@ class KafkaClient {
   Error Explain(rd_kafka_resp_err_t code, const std::string& what);
   // Not OK if all brokers became unreachable since the last call.
   Error TakeOutage();
+  // A broker has responded, so the connection errors until now explain no later failure.
+  void ClearConnectionError();
 
   // The offsets of partitions at RD_KAFKA_OFFSET_BEGINNING or RD_KAFKA_OFFSET_END. With kReadCommitted, the end is the last stable offset.
   Result<std::vector<int64_t>> ListOffsets(const std::string& topic, const std::vector<int32_t>& partitions, int64_t point, int timeout_ms);
@@ -53,8 +55,8 @@ class KafkaClient {
   static void OnError(rd_kafka_t* handle, int code, const char* reason, void* client);
 
   int timeout_ms_ = 0;
-  Error connection_error_;  // the latest
-  bool outage_ = false;
+  Error connection_error_;  // the latest since a response
+  Error outage_;
   KafkaPointer<rd_kafka_t, rd_kafka_destroy> handle_;
 };
 

@@ -93,6 +93,7 @@ class KafkaReader final : public Reader {
       if (message == nullptr) break;
       bytes += kKafkaMessageOverheadBytes + OnMessage(std::move(message));
     }
+    if (!messages_.empty()) kafka_->ClearConnectionError();
     while (!received_.empty()) EmitReceived(received_.begin()->first);
     messages_.clear();
     return std::exchange(events_, {});
@@ -166,6 +167,7 @@ class KafkaReader final : public Reader {
     const CursorId id = found->second;
     const Cursor& cursor = cursors_.at(id);
     if (!cursor.fetching) return 0;
+    if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) kafka_->ClearConnectionError();
     if (message->err != 0) {
       EmitReceived(id);
       OnFetchError(id, *message);

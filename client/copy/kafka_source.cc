@@ -18,6 +18,7 @@ namespace {
 
 using KafkaEvent = KafkaPointer<rd_kafka_event_t, rd_kafka_event_destroy>;
 using KafkaMetadata = KafkaPointer<const rd_kafka_metadata_t, rd_kafka_metadata_destroy>;
+using KafkaPartitions = KafkaPointer<rd_kafka_topic_partition_list_t, rd_kafka_topic_partition_list_destroy>;
 
 // Topics in one DescribeConfigs request. Each has about 2 KiB of configs.
 constexpr size_t kKafkaDescribedTopicsMax = 500;
@@ -35,6 +36,12 @@ class KafkaAdminRequest {
         queue_(rd_kafka_queue_new(kafka.handle())),
         options_(rd_kafka_AdminOptions_new(kafka.handle(), RD_KAFKA_ADMIN_OP_ANY)) {
     rd_kafka_AdminOptions_set_request_timeout(options_.get(), kafka.timeout_ms(), nullptr, 0);
+  }
+
+  // For ListConsumerGroupOffsets. A partition with a pending offset then has the error UNSTABLE_OFFSET_COMMIT.
+  Error RequireStableOffsets() {
+    const KafkaPointer<rd_kafka_error_t, rd_kafka_error_destroy> error(rd_kafka_AdminOptions_set_require_stable_offsets(options_.get(), 1));
+    return error == nullptr ? Error() : KafkaError(rd_kafka_error_code(error.get()), rd_kafka_error_string(error.get()));
   }
 
   rd_kafka_queue_t* queue() const { return queue_.get(); }
@@ -137,9 +144,13 @@ class KafkaSource final : public Source {
     if (!names.ok()) return names.error();
     std::set<std::string> topic_names;
     for (const TopicKey& topic : topics) topic_names.insert(topic.name);
+    // librdkafka 2.0 loses the flag require_stable in a request for all partitions.
+    const Result<KafkaPartitions> wanted =
+        options_.require_stable_offsets ? ListPartitions(topic_names) : Result<KafkaPartitions>(KafkaPartitions());
+    if (!wanted.ok()) return wanted.error();
     for (const std::string& name : *names) {
       if (!MatchesAny(group_patterns, name)) continue;
-      Result<std::vector<CommittedOffset>> offsets = OffsetsOfGroup(name, topic_names);
+      Result<std::vector<CommittedOffset>> offsets = OffsetsOfGroup(name, topic_names, wanted->get());
       if (!offsets.ok()) return offsets.error();
       if (!offsets->empty()) groups[name] = *std::move(offsets);
     }
@@ -152,7 +163,7 @@ class KafkaSource final : public Source {
   std::unique_ptr<Reader> NewReader() override { return NewKafkaReader(options_, clock_); }
 
  private:
-  // Begins every call. It also discards the connection errors that librdkafka has queued.
+  // Begins every call. It also drains librdkafka's queue of connection errors.
   Error Connect() {
     for (auto [kafka, isolation] :
          {std::pair(&kafka_, KafkaIsolation::kReadUncommitted), std::pair(&read_committed_, KafkaIsolation::kReadCommitted)}) {
@@ -171,6 +182,7 @@ class KafkaSource final : public Source {
     const rd_kafka_metadata_t* metadata = nullptr;
     const rd_kafka_resp_err_t code = rd_kafka_metadata(kafka_->handle(), all_topics ? 1 : 0, nullptr, &metadata, kafka_->timeout_ms());
     if (code != RD_KAFKA_RESP_ERR_NO_ERROR) return kafka_->Explain(code, "reading the metadata of " + options_.bootstrap_servers);
+    kafka_->ClearConnectionError();
     return KafkaMetadata(metadata);
   }
 
@@ -217,12 +229,27 @@ class KafkaSource final : public Source {
     return names;
   }
 
-  Result<std::vector<CommittedOffset>> OffsetsOfGroup(const std::string& group, const std::set<std::string>& topics) {
+  Result<KafkaPartitions> ListPartitions(const std::set<std::string>& topics) {
+    const Result<KafkaMetadata> metadata = ReadMetadata(/*all_topics=*/true);
+    if (!metadata.ok()) return metadata.error();
+    KafkaPartitions partitions(rd_kafka_topic_partition_list_new(0));
+    for (const rd_kafka_metadata_topic_t& topic : std::span((*metadata)->topics, static_cast<size_t>((*metadata)->topic_cnt))) {
+      if (!topics.contains(topic.topic)) continue;
+      if (topic.partition_cnt == 0) return kafka_->Explain(RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE, std::string("topic ") + topic.topic);
+      rd_kafka_topic_partition_list_add_range(partitions.get(), topic.topic, 0, topic.partition_cnt - 1);
+    }
+    return Result<KafkaPartitions>(std::move(partitions));
+  }
+
+  // `wanted` null: all partitions.
+  Result<std::vector<CommittedOffset>> OffsetsOfGroup(const std::string& group, const std::set<std::string>& topics,
+                                                      const rd_kafka_topic_partition_list_t* wanted) {
     const std::string what = "reading the offsets of group " + group;
     KafkaAdminRequest request(*kafka_);
-    rd_kafka_ListConsumerGroupOffsets_t* all_partitions = rd_kafka_ListConsumerGroupOffsets_new(group.c_str(), nullptr);
-    rd_kafka_ListConsumerGroupOffsets(kafka_->handle(), &all_partitions, 1, request.options(), request.queue());
-    rd_kafka_ListConsumerGroupOffsets_destroy(all_partitions);
+    if (Error error = options_.require_stable_offsets ? request.RequireStableOffsets() : Error(); !error.ok()) return error;
+    rd_kafka_ListConsumerGroupOffsets_t* query = rd_kafka_ListConsumerGroupOffsets_new(group.c_str(), wanted);
+    rd_kafka_ListConsumerGroupOffsets(kafka_->handle(), &query, 1, request.options(), request.queue());
+    rd_kafka_ListConsumerGroupOffsets_destroy(query);
     const Result<KafkaEvent> event = request.Await(what);
     if (!event.ok()) return event.error();
 
@@ -236,6 +263,10 @@ class KafkaSource final : public Source {
     for (int i = 0; partitions != nullptr && i < partitions->cnt; ++i) {
       const rd_kafka_topic_partition_t& partition = partitions->elems[i];
       if (!topics.contains(partition.topic)) continue;
+      if (partition.err == RD_KAFKA_RESP_ERR_UNSTABLE_OFFSET_COMMIT) {
+        return KafkaError(partition.err, "group " + group + " has offsets of topic " + partition.topic +
+                                             " in an open transaction; stop its consumers, and run the command again when it has ended");
+      }
       if (partition.err != RD_KAFKA_RESP_ERR_NO_ERROR) return kafka_->Explain(partition.err, what);
       if (partition.offset < 0) continue;
       offsets.push_back({.topic = partition.topic, .partition = partition.partition, .offset = partition.offset});

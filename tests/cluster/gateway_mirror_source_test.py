@@ -1,11 +1,14 @@
 """`mirror --from kafka://` with TLS and SASL. A gateway stands in for Kafka; ../kafka/mirror_kafka_test.py uses a real one."""
 import pathlib
 import re
+import signal
 
 import confluent_kafka
 
 from flotilla.v1 import group_pb2, group_pb2_grpc
-from gateway_scene import SecuredGatewayScene, produce
+from gateway_scene import GatewayScene, SecuredGatewayScene, produce
+from kafka_transactions import TransactionalProducer
+from mirror_scene import RunningCommand, commit, committed
 from nodes import PATIENCE_S, Cluster
 from scene import main
 from secured import run_cli, said
@@ -83,6 +86,46 @@ class MirrorSourceTest(SecuredGatewayScene):
         done = self.mirror(more="isolation.level=read_uncommitted")
         self.assertNotEqual(done.returncode, 0)
         self.assertIn("isolation.level cannot be set", done.stderr)
+
+
+class PlainMirrorSourceTest(GatewayScene):
+    @classmethod
+    def setUpClass(cls):
+        cls.sink = cls.enterClassContext(Cluster(1))
+        super().setUpClass()
+
+    def arguments(self, command):
+        ends = ["--from", f"kafka://{self.gateway.address}", "--to", self.sink.addresses()]
+        return ["mirror", *command.split(), *ends, "--topics", self.topic]
+
+    def test_a_promotion_waits_for_pending_offsets(self):
+        self.create_topic()
+        self.client.write(self.topic, b"a", b"b")
+        commit(self.client, self.topic, self.topic, 1)
+        worker = TransactionalProducer(self.raw_connection(), self.topic, self.topic)
+        self.assertEqual((worker.init(), worker.add_offsets(self.topic), worker.commit_offset(self.topic, 2)), (0, 0, 0))
+        said(run_cli(*self.arguments("run --until-end")))
+
+        promotion = RunningCommand(self.sink.directory, self.arguments(f"promote --yes --timeout {PATIENCE_S:.0f}s"))
+        self.addCleanup(promotion.kill)
+        promotion.wait_for_log("in an open transaction")
+        self.assertEqual(worker.end(commit=True), 0)
+        self.assertEqual(promotion.process.wait(PATIENCE_S), 0, promotion.log())
+        self.assertEqual(committed(self.sink.nodes[0].client, self.topic), {(self.topic, 0): 2})
+
+    def test_an_old_connection_error_does_not_explain_a_later_timeout(self):
+        self.create_topic()
+        self.gateway.kill()
+        mirror = RunningCommand(self.sink.directory, self.arguments("run --interval 50ms --timeout 1s"))
+        self.addCleanup(mirror.kill)
+        mirror.wait_for_log("Connection refused")
+        self.gateway.start()
+        mirror.wait_for_log("copying topic=")
+        logged = len(mirror.log())
+        self.gateway.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.gateway.process.send_signal, signal.SIGCONT)
+        mirror.wait_for_log(rf"(?s)^.{{{logged}}}.*listing topics: source: ")
+        self.assertNotIn("Connection refused", mirror.log()[logged:])
 
 
 if __name__ == "__main__":

@@ -80,6 +80,12 @@ TEST(KafkaProperties, AValueMayHoldAnyCharacter) {
               ::testing::ElementsAre(::testing::Pair("sasl.password", "a=b #c")));
 }
 
+TEST(KafkaProperties, AByteOrderMarkIsDropped) {
+  const auto properties = ParseKafkaProperties("\xEF\xBB\xBFsasl.username=mirror\r\n");
+  ASSERT_TRUE(properties.ok());
+  EXPECT_THAT(*properties, ::testing::ElementsAre(::testing::Pair("sasl.username", "mirror")));
+}
+
 TEST(KafkaProperties, AnErrorNamesTheLineAndNoValue) {
   EXPECT_EQ(ParseKafkaProperties("a=b\nsasl.password secret=\n").error().message(), "line 2 is not of the form name=value");
   EXPECT_EQ(ParseKafkaProperties("a=b\na=secret\n").error().message(), "line 2 sets a a second time");
