@@ -116,6 +116,7 @@ int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArgu
       BackUpCluster(session, session.client(), store,
                     {.topics = arguments.topics, .access = arguments.access, .full = arguments.full, .limits = arguments.limits()});
   if (!summary.ok()) return FailBackup(session, summary.error().Prefixed("no backup was created"));
+  if (summary->topics.empty()) session.Say("warning: the backup has no topic; check the cluster and this user's grants");
   PrintCreatedBackup(session, *summary);
   return kExitOk;
 }
@@ -201,6 +202,12 @@ std::string CheckBackupDuration(const std::string& text) {
   return duration && *duration > Duration::zero() ? "" : "'" + text + "' is not a duration; use 30s, 5m or 7d";
 }
 
+// A bare number would be seconds, and so select all backups but the newest.
+std::string CheckBackupAge(const std::string& text) {
+  const bool lacks_unit = text.find_first_not_of("0123456789.") == std::string::npos;
+  return lacks_unit ? "'" + text + "' needs a unit, such as 30d or 12h" : CheckBackupDuration(text);
+}
+
 void AddBackupTransferOptions(Command command, BackupArguments& arguments) {
   command.AddOption("--topics", arguments.topics, "Only the topics that match, such as 'orders*'; repeatable; default: all topics")
       .ValueName("PATTERN")
@@ -274,7 +281,7 @@ void AddBackupCommands(Command app, Session& session) {
   rule.AddOption("--keep", pruning.keep, "Keep this many of the newest backups; default: use --older-than").InRange(1, 1'000'000);
   rule.AddOption("--older-than", pruning.older_than, "Delete the backups that started longer ago, such as 30d; default: use --keep")
       .ValueName("TIME")
-      .Check(CheckBackupDuration);
+      .Check(CheckBackupAge);
   prune.AddFlag("--dry-run", pruning.dry_run, "Show what would be deleted, and change nothing");
 
   AddBackupRestoreCommand(parent, session);

@@ -28,6 +28,8 @@ client::Result<std::unique_ptr<copy::ObjectStore>> OpenBackupPlace(const BackupP
     if (place.place.find("://") != std::string::npos || place.place.starts_with("s3:")) {
       return copy::InvalidBackupArgument("'" + place.place + "' is neither a directory nor s3://BUCKET/PREFIX");
     }
+    if (place.place.starts_with("~/"))
+      return copy::InvalidBackupArgument("the shell did not expand '" + place.place + "'; write the full path");
     if (!place.s3_endpoint.empty()) return copy::InvalidBackupArgument("--s3-endpoint needs a place such as s3://BUCKET/PREFIX");
     return copy::NewDirectoryStore(place.place);
   }

@@ -65,8 +65,10 @@ void PrintBackupHoles(Session& session, const std::string& id, const std::vector
     session.out() << "hole in backup " << id << ": topic " << topic << ", " << copy::DescribeHole(hole) << "\n";
 }
 
-std::string RetentionRestoreCommand(const copy::RestoredTopic& topic) {
-  std::string command = "flotilla topic alter " + topic.name;
+// It names the cluster, because the default cluster may have a topic of the same name.
+std::string RetentionRestoreCommand(const Session& session, const copy::RestoredTopic& topic) {
+  const std::string profile = session.ignores_environment ? "--profile " + session.options.profile + " " : "";
+  std::string command = "flotilla " + profile + "-b " + JoinText(session.options.brokers) + " topic alter " + topic.name;
   for (const auto& [setting, value] : topic.suspended_config) command += " --set " + setting + "=" + value;
   return command;
 }
@@ -176,7 +178,7 @@ void PrintRestoreReport(Session& session, const copy::RestoreReport& report) {
     if (topic.already_restored) out << "topic " << topic.name << " was already restored\n";
     if (topic.suspended_config.empty()) continue;
     out << "retention of topic " << topic.name << " is off, because it could delete restored records within a day; to turn it on:\n  "
-        << RetentionRestoreCommand(topic) << "\n";
+        << RetentionRestoreCommand(session, topic) << "\n";
   }
 }
 

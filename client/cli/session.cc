@@ -46,6 +46,10 @@ std::string HintFor(const client::Error& error) {
   const std::string_view reason = error.reason();
   const bool about_tls = error.message().find("certificate") != std::string_view::npos;
   if (reason == client::reasons::kUnreachable && about_tls) return "flotilla cert inspect FILE shows what a certificate is for";
+  // A mirror's clusters do not come from -b.
+  if (reason == client::reasons::kUnreachable && error.message().starts_with("source: "))
+    return "check --from; Kafka needs kafka://HOST:PORT";
+  if (reason == client::reasons::kUnreachable && error.message().starts_with("destination: ")) return "check --to";
   if (reason == client::reasons::kUnreachable) return "name running brokers with -b HOST:PORT or FLOTILLA_BROKERS";
   if (reason == client::reasons::kConnectionLost) {
     return "if it closes at once: is this the client port (9650), and does the cluster want TLS?";
@@ -57,7 +61,8 @@ std::string HintFor(const client::Error& error) {
   if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists succeeds if the topic exists";
   if (reason == client::reasons::kDeadlineExceeded && !names_command) return "increase --timeout";
   if (reason == client::reasons::kNoLeader) return "flotilla partition list --leaderless; flotilla cluster health";
-  if (reason == "TOPIC_IS_COPY") return "flotilla mirror status; flotilla mirror promote makes a copy writable";
+  if (reason == "TOPIC_IS_COPY")
+    return "flotilla mirror status; flotilla mirror promote makes a copy writable; after an interrupted restore, run it again";
   if (reason == "TOPIC_READ_ONLY") return "flotilla topic describe TOPIC; flotilla topic set-mode TOPIC writable";
   if (reason == "TRANSACTION_NOT_FOUND") {
     const std::string name = error.Metadata("transactional_id").value_or("");

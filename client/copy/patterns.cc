@@ -11,4 +11,12 @@ bool MatchesAny(const std::vector<std::string>& patterns, const std::string& nam
   return patterns.empty() || std::any_of(patterns.begin(), patterns.end(), matches);
 }
 
+std::string FirstPatternWithoutMatch(const std::vector<std::string>& patterns, const std::vector<std::string>& names) {
+  for (const std::string& pattern : patterns) {
+    const auto matches = [&pattern](const std::string& name) { return MatchesAny({pattern}, name); };
+    if (std::none_of(names.begin(), names.end(), matches)) return pattern;
+  }
+  return "";
+}
+
 }  // namespace flotilla::copy

@@ -11,7 +11,7 @@ from backup_scene import BackupScene, commit, committed, contents
 from copy_calls import APPEND_TIME_MS, copy_item, create_copy, describe, send
 from load import Load
 from looks import metric
-from nodes import wait_until
+from nodes import Cluster, wait_until
 from open_transactions import TransactionalProducer
 from scene import long_scene, main
 
@@ -100,11 +100,15 @@ class BackupTest(BackupScene):
             self.assert_written(send(self.client, name, copy_item(0, 5, b"old"))[0])
         self.create()
         output = self.backup("restore", "--topics", self.topic + "*", "--quiet")
-        self.assertIn(f"flotilla topic alter {self.topic} --set retention_ms={soon}\n", output)
+        self.assertIn(f"flotilla -b {self.target.addresses()} topic alter {self.topic} --set retention_ms={soon}\n", output)
         self.assertEqual(output.count("topic alter"), 1)
         target = self.target.nodes[0].client
         self.assertEqual([describe(target, name).config["retention_ms"] for name in (self.topic, self.topic + ".long")], ["-1", century])
         self.assert_restored()
+        self.environment["XDG_CONFIG_HOME"] = str(self.folder / "config")
+        self.run_on(self.target, "profile", "add", "new")
+        again = self.backup("restore", "--topics", self.topic, "--profile", "new")
+        self.assertIn(f"flotilla --profile new -b {self.target.addresses()} topic alter {self.topic} ", again)
 
     def test_verify_and_restore_name_a_flipped_bit_a_missing_file_and_a_cut_manifest(self):
         self.create_topic()
@@ -138,6 +142,7 @@ class BackupTest(BackupScene):
         wait_until("a part is restored", lambda: target.place(self.topic) > 0)
         restore.kill()
         self.assert_error(target.write(self.topic, b"too early").error, "TOPIC_IS_COPY")
+        self.assertIn("interrupted restore", self.run_on(self.target, "produce", self.topic, stdin="too early\n", code=5))
         self.client.write(self.topic, b"later")
         self.create()
         self.assertIn(first, self.backup("restore", "--topics", self.topic))
@@ -241,6 +246,12 @@ class BackupTest(BackupScene):
         self.assertIn("--keep", self.backup("prune", code=2))
         self.assertIn("is not a size", self.backup("create", "--rate", "0", code=2))
         self.assertIn("neither a directory nor", self.run_on(self.cluster, "backup", "list", "gs://bucket", code=2))
+        self.assertIn("did not expand", self.run_on(self.cluster, "backup", "list", "~/backups", code=2))
+        self.assertIn("needs a unit", self.backup("prune", "--older-than", "30", "--yes", code=2))
+
+    def test_a_backup_without_topics_is_a_warning(self):
+        with Cluster(1) as empty:
+            self.assertIn("the backup has no topic", self.start(empty, "backup", "create", self.place).communicate(timeout=60)[1])
 
     @long_scene
     def test_a_key_whose_tombstone_was_removed_between_backups_is_not_revived(self):

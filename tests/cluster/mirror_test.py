@@ -15,6 +15,7 @@ from mirror_scene import MirrorScene, commit, committed, contents, described
 from nodes import PATIENCE_S, Cluster, wait_until
 from open_transactions import TransactionalProducer
 from operations import Operations
+from ports import free_ports
 from scene import long_scene, main
 from secured import Secured, run_cli, said
 
@@ -93,8 +94,19 @@ class FollowingTest(TwoSites):
         self.assertIn("no copy", self.forward("promote --yes", status=5).stderr)
         self.write(self.source, b"still writable")
 
+    def test_a_pattern_that_matches_nothing_is_named(self):
+        self.create(b"a")
+        commit(self.source, "matched", self.topic, 1)
+        log = self.forward("run --until-end --topics typo --groups matched,tpyo").stderr
+        self.assertEqual(log.count("'typo' matches no topic"), 1, log)
+        self.assertEqual(log.count("'tpyo' matches no group"), 1, log)
+        self.assertNotIn("warning", self.forward("run --until-end --groups matched").stderr)
+        for promote in (self.forward, self.at_west_alone):
+            self.assertIn("'typo' matches no copy", promote("promote --topics typo", status=2).stderr)
+
     def test_wrong_command_lines(self):
         east, west = self.address(self.east), self.address(self.west)
+        nobody = f"127.0.0.1:{free_ports(1)[0]}"
         for arguments, status, message in [
             (f"run --from {east} --to {east}", 2, "same cluster"),
             (f"run --from {east} --to wset", 4, "no profile 'wset'"),
@@ -102,7 +114,9 @@ class FollowingTest(TwoSites):
             (f"run --from kafka://{east} --to {west} --access", 2, "--access needs"),
             (f"run --from {east} --to {west} --rate fast", 2, "--rate"),
             (f"run --from {east} --to {west} --metrics-listen {west}", 5, "--metrics-listen"),
-            (f"run --from {east} --to {west} --topics typo --until-end", 4, "typo"),
+            (f"run --from {east} --to {west} --topics typo --until-end", 4, "typo; check --topics, and that --from and --to"),
+            (f"run --from {nobody} --to {west} --until-end --timeout 1s", 3, "hint: check --from"),
+            (f"status --to {nobody} --timeout 1s", 3, "hint: check --to"),
             (f"promote --to {west} --topics typo --yes", 4, "no copy"),
             (f"resolve --to {west} --topics typo --failback", 2, "needs --from"),
         ]:
@@ -156,7 +170,8 @@ class HolesTest(TwoSites):
         self.create(b"new", b"newer")
         mirror.wait_for_log("stopped .* created again")
         wait_until("the metric", lambda: mirror.metrics()[f'flotilla_mirror_stopped{{topic="{self.topic}"}}'] == 1)
-        self.assertIn("--recopy", self.at_west_alone("resolve --accept --yes", status=5).stderr)
+        refusal = self.at_west_alone("resolve --accept --yes", status=5).stderr
+        self.assertIn(f"resolve --to DESTINATION --topics {self.topic} --recopy", refusal)
         self.assertEqual(self.sink.values(self.topic), [b"old"])
         self.at_west_alone("resolve --recopy --yes")
         self.wait_for_values(self.sink, [b"new", b"newer"])

@@ -89,11 +89,10 @@ Error CheckDataFileListed(const DataFileSizes& sizes, const backup::v1::File& fi
 }
 
 std::string FindUnmatchedPattern(const std::vector<std::string>& patterns, const std::vector<TopicKey>& topics) {
-  for (const std::string& pattern : patterns) {
-    const auto matches = [&pattern](const TopicKey& topic) { return MatchesAny({pattern}, topic.name); };
-    if (std::none_of(topics.begin(), topics.end(), matches)) return pattern;
-  }
-  return "";
+  std::vector<std::string> names;
+  names.reserve(topics.size());
+  for (const TopicKey& topic : topics) names.push_back(topic.name);
+  return FirstPatternWithoutMatch(patterns, names);
 }
 
 }  // namespace flotilla::copy

@@ -134,7 +134,7 @@ const v1::CopyHole* FindStoppingHole(const v1::CopyInfo& info) {
 }
 
 std::string StoppedText(const std::string& topic, const v1::CopyHole& hole) {
-  return DescribeHole(hole) + "; `flotilla mirror resolve --topics " + topic + " --recopy` copies the topic again" +
+  return DescribeHole(hole) + "; `flotilla mirror resolve --to DESTINATION --topics " + topic + " --recopy` copies the topic again" +
          (IsAcceptable(hole) ? ", and --accept continues with this copy" : "");
 }
 

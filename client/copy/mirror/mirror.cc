@@ -5,6 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "client/copy/patterns.h"
+
 namespace flotilla::copy {
 namespace {
 
@@ -26,7 +28,7 @@ std::string ConflictText(const v1::Topic& topic) {
     return "the destination has a topic of this name that is not a copy; delete that topic, or leave it out of --topics";
   }
   return "the destination has a copy from another origin, cluster " + topic.copy().origin().cluster_id() +
-         "; check --from, or replace the copy with `flotilla mirror resolve --topics " + name + " --recopy`";
+         "; check --from, or replace the copy with `flotilla mirror resolve --to DESTINATION --topics " + name + " --recopy`";
 }
 
 }  // namespace
@@ -116,6 +118,7 @@ Error Mirror::FollowTopics() {
     SetState(name, entry, mirror::v1::COPY_STATE_FAILING, std::string(error.message()));
     if (state_.error.ok()) state_.error = error.Prefixed("topic " + name);
   }
+  WarnOfUnmatchedPattern(options_.topics, {names.begin(), names.end()}, "topic", &unmatched_topics_);
   for (const v1::Topic& topic : listed->without_source) {
     if (topic.mode() != v1::TOPIC_MODE_COPY) continue;
     const std::string& name = topic.topic().name();
@@ -220,6 +223,11 @@ void Mirror::SetState(const std::string& name, Entry& entry, CopyState state, co
 }
 
 Error Mirror::FollowOffsets(std::optional<GroupOffsets> offsets, int64_t read_time_ms) {
+  if (offsets) {
+    std::vector<std::string> groups;
+    for (const auto& [group, committed] : *offsets) groups.push_back(group);
+    WarnOfUnmatchedPattern(options_.groups, groups, "group with committed offsets in these topics", &unmatched_groups_);
+  }
   CopyPositions positions;
   for (const auto& [name, entry] : entries_) {
     const bool stopped = entry.state == mirror::v1::COPY_STATE_STOPPED;
@@ -299,6 +307,14 @@ void Mirror::LogChange(const std::string& subject, const std::string& problem, s
   if (problem == *logged) return;
   *logged = problem;
   link_.host.log(subject + ": " + (problem.empty() ? "working again" : problem));
+}
+
+// Not an error: the topic or the group may be created later.
+void Mirror::WarnOfUnmatchedPattern(const std::vector<std::string>& patterns, const std::vector<std::string>& names,
+                                    const std::string& noun, std::string* logged) const {
+  const std::string pattern = FirstPatternWithoutMatch(patterns, names);
+  if (std::exchange(*logged, pattern) == pattern || pattern.empty()) return;
+  link_.host.log("warning: '" + pattern + "' matches no " + noun + " at the source; check the pattern and this user's grants");
 }
 
 Error Mirror::CatchUp(Duration timeout, const Observer& observe) {

@@ -88,6 +88,8 @@ class Mirror {
   Error FollowAccess();
   Error Report(bool current, bool all);
   void LogChange(const std::string& subject, const std::string& problem, std::string* logged) const;
+  void WarnOfUnmatchedPattern(const std::vector<std::string>& patterns, const std::vector<std::string>& names, const std::string& noun,
+                              std::string* logged) const;
 
   const Link& link_;
   const MirrorOptions options_;
@@ -106,6 +108,8 @@ class Mirror {
   std::string offsets_problem_;
   std::string access_problem_;
   std::string report_problem_;
+  std::string unmatched_topics_;
+  std::string unmatched_groups_;
 
   std::atomic<bool> stopping_{false};
   std::thread engine_thread_;

@@ -9,6 +9,7 @@
 #include "client/copy/commit_markers.h"
 #include "client/copy/flotilla_calls.h"
 #include "client/copy/holes.h"
+#include "client/copy/patterns.h"
 
 namespace flotilla::copy {
 namespace {
@@ -27,6 +28,12 @@ struct Promotion {
 Error NothingToPromote() {
   return Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
                "no copy matches --topics; `flotilla mirror status` lists the copies");
+}
+
+// Not an error: an obsolete pattern in a runbook must not prevent a failover.
+void WarnOfPatternWithoutCopy(const std::vector<std::string>& patterns, const std::vector<std::string>& copies, const MirrorHost& host) {
+  const std::string pattern = FirstPatternWithoutMatch(patterns, copies);
+  if (!pattern.empty()) host.log("warning: '" + pattern + "' matches no copy; check the pattern and this user's grants");
 }
 
 std::string OpenTransactionText(const v1::OpenTransaction& open) {
@@ -295,8 +302,10 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
   }
   std::vector<TopicPair> pairs;
   std::vector<Promotion> promotions;
+  std::vector<std::string> copies;
   std::string names;
   for (const TopicPair& pair : listed->pairs) {
+    copies.push_back(pair.source.key.name);
     const TopicAction action = DecideTopic(pair);
     if (action == TopicAction::kPromoted) {
       if (Error error = CheckSourceRefusesWrites(pair); !error.ok()) return error;
@@ -308,6 +317,7 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
     names += (names.empty() ? "" : ", ") + pair.source.key.name;
   }
   if (listed->pairs.empty()) return NothingToPromote();
+  WarnOfPatternWithoutCopy(options.topics, copies, link.host);
   if (!pairs.empty()) {
     if (Error error = CheckGroupsAreEmpty(link, pairs, options.groups); !error.ok()) return error;
     const std::string at_source = link.source_site != nullptr ? "read-only at the source, and " : "";
@@ -322,10 +332,11 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
 }
 
 Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOptions& options, const MirrorHost& host) {
-  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error();
+  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error().Prefixed("destination");
   const auto topics = site.sink().ListTopics(options.topics);
   if (!topics.ok()) return topics.error();
   std::vector<Promotion> promotions;
+  std::vector<std::string> copies;
   std::string losses;
   for (const v1::Topic& topic : *topics) {
     if (!topic.has_copy() || topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP) continue;
@@ -333,6 +344,7 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
       return MirrorRefusal("NOT_A_COPY",
                            "topic " + topic.topic().name() + " is read-only and not a copy; `flotilla topic set-mode` changes that");
     }
+    copies.push_back(topic.topic().name());
     Promotion& promotion = promotions.emplace_back(Promotion{.topic = topic});
     if (topic.copy().has_promotion()) continue;
     // The report is advisory: a failover must not depend on it.
@@ -344,6 +356,7 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
     losses += KnownLossText(topic, report, HighWatermarks(*offsets), host.clock.WallMillis());
   }
   if (promotions.empty()) return NothingToPromote();
+  WarnOfPatternWithoutCopy(options.topics, copies, host);
   if (!losses.empty()) {
     Error refused = options.confirm("promotes without the source, which is not stopped from accepting writes" + losses +
                                     "\ntransactions may be torn: one partition may have a transaction's records while another lacks them");

@@ -13,7 +13,7 @@ Error NothingToResolve(const std::string& what) {
 }
 
 Result<std::vector<v1::Topic>> ListMirroredTopics(Site& site, const std::vector<std::string>& patterns) {
-  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error();
+  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error().Prefixed("destination");
   auto topics = site.sink().ListTopics(patterns);
   if (!topics.ok()) return topics;
   std::erase_if(*topics,

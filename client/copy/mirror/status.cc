@@ -88,7 +88,7 @@ bool NeedsAttention(const CopyStatus& status) {
 }
 
 Result<std::vector<CopyStatus>> ReadStatus(Site& site, const std::vector<std::string>& patterns, const Clock& clock) {
-  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error();
+  if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error().Prefixed("destination");
   const auto topics = site.sink().ListTopics(patterns);
   if (!topics.ok()) return topics.error();
   std::vector<CopyStatus> all;
