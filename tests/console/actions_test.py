@@ -1,4 +1,5 @@
 """Changes of topics, groups, transactions, locks and keys, and the layout of every page."""
+import base64
 import subprocess
 import time
 import urllib.parse
@@ -68,6 +69,22 @@ class ActionsTest(ConsoleScene):
         browser.see(f"Deleted group {group}")
         self.assertNotIn(group, self.flotilla("group", "list"))
 
+    def test_shown_commands_survive_hyphens_and_control_characters(self):
+        self.create_topic()
+        self.produce("a")
+        for group in ("--force", "it's\t\x03\\"):
+            self.commit(group, 1)
+            self.open(f"groups/{urllib.parse.quote(group, safe='')}").click("Reset offsets")
+            self.run_shown_command("--force" if group == "--force" else r"$'it\'s\x09\x03\\'", shell="bash")
+            self.assertEqual(self.committed(group), [0])
+
+        key = {"key": "/bytes/zero"}
+        value = base64.b64encode(b"a\0b\r\n").decode()
+        self.ok(self.call("CoordinationService/Put", {**key, "value": value}))
+        self.open("keys?prefix=/bytes").click("Edit /bytes/zero")
+        self.run_shown_command("flotilla kv put")
+        self.assertEqual(self.ok(self.call("CoordinationService/Range", {"prefix": "/bytes"}))["entries"][0]["value"], value)
+
     def test_a_kafka_group_shows_its_members_and_lag(self):
         self.create_topic()
         self.produce("a", "b")
@@ -110,6 +127,34 @@ class ActionsTest(ConsoleScene):
         browser.click("Delete /app/mode")
         browser.confirm("/app/mode", "Delete key")
         browser.see("No key has this prefix")
+
+    def test_a_copy_and_a_read_only_topic_offer_no_writing(self):
+        def set_mode(mode, version, **fields):
+            request = {"topic": {"name": self.topic}, "mode": f"TOPIC_MODE_{mode}", "expectedVersion": version, **fields}
+            self.ok(self.call("AdminService/SetTopicMode", request))
+
+        self.create_topic()
+        self.produce("visible")
+        set_mode("READ_ONLY", 0)
+        browser = self.open(f"topics?q={self.topic}")
+        browser.see_column(0, [f"{self.topic}Read-only"])
+        browser.click(self.topic)
+        browser.see("This topic is read-only", "visible")
+        self.assertFalse(browser.has("Write record"))
+
+        set_mode("COPY", 1, copy={"origin": {"kind": "COPY_ORIGIN_KIND_KAFKA", "clusterId": "east", "topicName": "orders"}})
+        browser.see("This topic is a copy of orders in Kafka cluster east")
+        self.assertFalse(browser.has("Write record"))
+        browser.click("0")
+        browser.see("flotilla consume")
+        self.assertFalse(browser.has("Write again"))
+        browser = self.open(f"topics?q={self.topic}")
+        browser.see_column(0, [f"{self.topic}Copy"])
+
+        set_mode("WRITABLE", 2)
+        browser.click(self.topic)
+        browser.see("was a copy of orders")
+        self.assertTrue(browser.has("Write record"))
 
     def test_a_read_only_gateway_offers_no_changes(self):
         self.create_topic()

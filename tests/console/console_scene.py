@@ -1,6 +1,7 @@
 """A cluster, a gateway and a browser, shared by the tests of a class. Import this module first."""
 import json
 import pathlib
+import subprocess
 import sys
 import tempfile
 
@@ -9,6 +10,7 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "cluster"))
 from browser import Browser  # noqa: E402
 from gateway_scene import GatewayScene, SecuredGatewayScene  # noqa: E402
 from http_api_test import HTTP, HttpCalls, port_of  # noqa: E402
+from nodes import PATIENCE_S, wait_until  # noqa: E402
 
 PRINTED_PAGE_CHARACTERS = 2000
 
@@ -40,6 +42,14 @@ class _Console(HttpCalls):
         """Each record is a line of `produce --jsonl`, or a string for its value."""
         lines = "\n".join(json.dumps({"value": record} if isinstance(record, str) else record) for record in records)
         self.ok(self.request("POST", f"/topics/{topic or self.topic}/records", lines, {"Content-Type": "application/x-ndjson"}))
+
+    def run_shown_command(self, part, shell="sh"):
+        """Copies the open dialog's command, which must contain `part`, and runs it."""
+        self.browser.clipboard()
+        self.browser.click("Copy command")
+        wait_until("the command is in the clipboard", lambda: part in self.browser.clipboard())
+        function = f'flotilla() {{ "$FLOTILLA" --profile none -b {self.cluster.addresses()} "$@"; }}'
+        subprocess.run([shell, "-c", f"{function}; {self.browser.clipboard()}"], check=True, timeout=PATIENCE_S)
 
     def stored(self):
         return [json.loads(line) for line in self.flotilla("consume", self.topic, "--until-end", "--json").splitlines()]

@@ -1,10 +1,9 @@
 """The records page: unusual records, positions, search, key lookup and the live tail."""
 import base64
-import subprocess
 import urllib.parse
 
 from console_scene import ConsoleScene
-from nodes import PATIENCE_S, wait_until
+from nodes import wait_until
 from ports import free_ports
 from scene import main
 from selenium.webdriver.common.keys import Keys
@@ -57,11 +56,7 @@ class RecordsTest(ConsoleScene):
         self.produce(record)
         browser = self.open_records(record="0:0")
         browser.click("Write again")
-        browser.clipboard()
-        browser.click("Copy command")
-        wait_until("the command is in the clipboard", lambda: "flotilla produce" in browser.clipboard())
-        function = f'flotilla() {{ "$FLOTILLA" --profile none -b {self.cluster.addresses()} "$@"; }}'
-        subprocess.run(["sh", "-c", f"{function}; {browser.clipboard()}"], check=True, timeout=PATIENCE_S)
+        self.run_shown_command("flotilla produce")
         self.assertEqual([{name: stored[name] for name in record} for stored in self.stored()], [record, record])
 
     def test_bytes_that_are_not_utf8(self):

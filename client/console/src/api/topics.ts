@@ -1,5 +1,15 @@
 import { changeIdempotently, Int64, read, readList, readPages, TopicRef } from "./rpc";
 
+export interface CopyInfo {
+  origin: {
+    kind: `COPY_ORIGIN_KIND_${"UNSPECIFIED" | "FLOTILLA" | "KAFKA" | "BACKUP"}`;
+    clusterId: string;
+    topicName: string;
+    backupId: string;
+  };
+  holes: { accepted: boolean }[];
+}
+
 export interface Topic {
   topic: TopicRef;
   partitionCount: number;
@@ -7,6 +17,8 @@ export interface Topic {
   config: Record<string, string>;
   deleteTimeMs: Int64;
   purgeTimeMs: Int64;
+  mode: `TOPIC_MODE_${"UNSPECIFIED" | "WRITABLE" | "READ_ONLY" | "COPY"}`;
+  copy?: CopyInfo; // stays after a promotion
 }
 
 export interface TopicStats {
@@ -49,6 +61,14 @@ export interface NewTopic {
 
 export function isCompacted(topic: Topic): boolean {
   return topic.config.cleanup?.includes("compact") ?? false;
+}
+
+export function isCopy(topic: Topic): boolean {
+  return topic.mode === "TOPIC_MODE_COPY";
+}
+
+export function isWritable(topic: Topic): boolean {
+  return topic.mode === "TOPIC_MODE_UNSPECIFIED" || topic.mode === "TOPIC_MODE_WRITABLE";
 }
 
 export async function listTopicsWithStats(signal: AbortSignal): Promise<TopicWithStats[]> {

@@ -1,13 +1,29 @@
 /** False and undefined are left out, so that options can be written as `force && "--force"`. */
 type Word = string | number | false | undefined | Word[];
 
-/** The CLI command of an action, quoted for a POSIX shell. */
-export function flotilla(...words: Word[]): string {
-  return ["flotilla", ...words.flatMap(flatten)].join(" ");
+/**
+ * The CLI command of an action, quoted for a shell: flotilla("group delete", [name], force && "--force").
+ * Operands that look like options come last, after "--".
+ */
+export function flotilla(command: string, operands: string[], ...options: Word[]): string {
+  const words = operands.some((operand) => operand.startsWith("-")) ? [options, "--", operands] : [operands, options];
+  return ["flotilla", command, ...flatten(words)].join(" ");
 }
 
 export function shellQuote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, `'\\''`)}'`;
+  if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
+  if (!hasControlCharacter(word)) return `'${word.replace(/'/g, `'\\''`)}'`;
+  const escaped = word.replace(/[\\']/g, "\\$&").replace(/\p{Cc}/gu, encodeAsHexEscapes);
+  return `$'${escaped}'`;
+}
+
+/** A terminal interprets these when they are pasted. A newline is safe inside quotes. */
+export function hasControlCharacter(text: string): boolean {
+  return /(?!\n)\p{Cc}/u.test(text);
+}
+
+function encodeAsHexEscapes(character: string): string {
+  return encodeURIComponent(character).replace(/%/g, "\\x");
 }
 
 function flatten(word: Word): string[] {

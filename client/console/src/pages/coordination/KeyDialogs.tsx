@@ -4,8 +4,8 @@ import { ActionDialog } from "../../components/ActionDialog";
 import { TextField } from "../../components/Form";
 import { PayloadField } from "../../components/PayloadField";
 import { Notice } from "../../components/States";
-import { flotilla, shellQuote } from "../../lib/command";
-import { fromBase64, isValid, sourceOf, toBase64 } from "../../lib/payload";
+import { flotilla, hasControlCharacter, shellQuote } from "../../lib/command";
+import { fromBase64, isValid, Payload, sourceOf, toBase64 } from "../../lib/payload";
 
 /** An entry with revision 0 is a new key. */
 export function PutKeyDialog({ entry, onClose }: { entry: KeyValue; onClose: () => void }) {
@@ -13,8 +13,8 @@ export function PutKeyDialog({ entry, onClose }: { entry: KeyValue; onClose: () 
   const [key, setKey] = useState(entry.key);
   const [value, setValue] = useState(fromBase64(entry.value));
 
-  const input = `printf %s ${shellQuote(sourceOf(value))}${typeof value === "string" ? "" : " | base64 -d"}`;
-  const command = `${input} | ${flotilla("kv", "put", key, isNew ? "--if-absent" : ["--if-revision", entry.revision])}`;
+  const condition = isNew ? "--if-absent" : ["--if-revision", entry.revision];
+  const command = `${printCommand(value)} | ${flotilla("kv put", [key], condition)}`;
 
   async function save() {
     await putKey(key, toBase64(value), entry.revision);
@@ -40,6 +40,12 @@ export function PutKeyDialog({ entry, onClose }: { entry: KeyValue; onClose: () 
   );
 }
 
+/** A shell word cannot hold every byte, so anything but plain text goes through base64. */
+function printCommand(value: Payload): string {
+  if (typeof value === "string" && !hasControlCharacter(value)) return `printf %s ${shellQuote(value)}`;
+  return `printf %s ${shellQuote(typeof value === "string" ? toBase64(value) : sourceOf(value))} | base64 -d`;
+}
+
 export function DeleteKeyDialog({ entry, onClose }: { entry: KeyValue; onClose: () => void }) {
   async function remove() {
     await deleteKey(entry);
@@ -49,7 +55,7 @@ export function DeleteKeyDialog({ entry, onClose }: { entry: KeyValue; onClose: 
   return (
     <ActionDialog
       title="Delete key"
-      command={flotilla("kv", "delete", entry.key, "--if-revision", entry.revision)}
+      command={flotilla("kv delete", [entry.key], "--if-revision", entry.revision)}
       confirmName={entry.key}
       onSubmit={remove}
       onClose={onClose}

@@ -108,7 +108,7 @@ function ReleaseDialog({ initialLock, onClose }: { initialLock: Lock; onClose: (
   return (
     <ActionDialog
       title="Release lock"
-      command={flotilla("lock", "release", lock.name, "--force", now && "--now")}
+      command={flotilla("lock release", [lock.name], "--force", now && "--now")}
       confirmName={lock.name}
       onSubmit={release}
       onClose={onClose}

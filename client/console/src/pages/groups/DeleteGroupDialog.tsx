@@ -18,7 +18,7 @@ export function DeleteGroupDialog({ group: { group, members }, onClose }: { grou
   return (
     <ActionDialog
       title="Delete group"
-      command={flotilla("group", "delete", group, force && "--force")}
+      command={flotilla("group delete", [group], force && "--force")}
       confirmName={group}
       ready={force || members.length === 0}
       onSubmit={remove}

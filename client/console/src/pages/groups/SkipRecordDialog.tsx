@@ -40,7 +40,7 @@ function SkipRecordDialog({
   return (
     <ActionDialog
       title="Skip record"
-      command={flotilla("group", "skip", group, partitionName(row))}
+      command={flotilla("group skip", [group, partitionName(row)])}
       confirmName={group}
       ready={offset !== undefined}
       onSubmit={skip}

@@ -31,7 +31,7 @@ export function commandOf(group: string, { topic, partition, target, time, offse
     target === "time"
       ? ["--to-time", time ? new Date(time).toISOString() : "TIME"]
       : ["--to", target === "offset" ? offset || "OFFSET" : target];
-  return flotilla("group", "reset", group, scope, to, force && "--force");
+  return flotilla("group reset", [group], scope, to, force && "--force");
 }
 
 function positionOf({ target, time, offset, partition }: ResetForm): StartPosition | null {

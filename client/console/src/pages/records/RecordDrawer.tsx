@@ -1,5 +1,5 @@
 import { getRecord, TopicRecord } from "../../api/records";
-import { Topic } from "../../api/topics";
+import { isWritable, Topic } from "../../api/topics";
 import { CopyButton } from "../../components/Button";
 import { Command } from "../../components/Command";
 import { Dialog } from "../../components/Dialog";
@@ -36,7 +36,7 @@ export function RecordDrawer({ topic, id, onClose }: { topic: Topic; id: string;
 
   const actions = (
     <>
-      {useAccess().allowsChange("WRITE", "TOPIC", name) && record && (
+      {useAccess().allowsChange("WRITE", "TOPIC", name) && isWritable(topic) && record && (
         <DialogButton label="Write again" icon="copy">
           {(close) => <WriteRecordDialog topic={topic} template={record} onClose={close} />}
         </DialogButton>
@@ -83,7 +83,7 @@ function RecordDetails({ topic, record }: { topic: string; record: TopicRecord }
           </div>
         </section>
       )}
-      <Command text={flotilla("consume", topic, "-p", partition, "--from", offset, "-n", 1, "--json")} />
+      <Command text={flotilla("consume", [topic], "-p", partition, "--from", offset, "-n", 1, "--json")} />
     </>
   );
 }

@@ -1,4 +1,5 @@
 import { useState } from "react";
+import { isWritable, Topic } from "../../api/topics";
 import { Meter, Status } from "../../components/Badge";
 import { Button } from "../../components/Button";
 import { Command } from "../../components/Command";
@@ -12,10 +13,10 @@ import { Tail, TAIL_RECORDS_MAX, useTail } from "./useTail";
 import { RecordView } from "./view";
 
 /** Change the `key` to show another view. */
-export function RecordList({ topic, initialView, live }: { topic: string; initialView: RecordView; live: boolean }) {
+export function RecordList({ topic, initialView, live }: { topic: Topic; initialView: RecordView; live: boolean }) {
   const [view] = useState(initialView);
-  const { reading, stop, resume } = useRecords(topic, view);
-  const tail = useTail(topic, view, reading.start, live);
+  const { reading, stop, resume } = useRecords(topic.topic.name, view);
+  const tail = useTail(topic.topic.name, view, reading.start, live);
 
   // Once the tail has dropped records, the older pages would follow a gap.
   const overflowed = tail.received > tail.records.length;
@@ -90,8 +91,9 @@ function SearchProgress({ reading, onStop, onResume }: { reading: Reading; onSto
   );
 }
 
-function NoRecords({ topic, view }: { topic: string; view: RecordView }) {
-  const writable = useAccess().allows("WRITE", "TOPIC", topic);
+function NoRecords({ topic, view }: { topic: Topic; view: RecordView }) {
+  const { name } = topic.topic;
+  const writable = useAccess().allows("WRITE", "TOPIC", name) && isWritable(topic);
   if (view.search !== "") return <Empty icon="search" title="No record matches" />;
   if (view.from || view.offset || view.partition) {
     return (
@@ -102,7 +104,7 @@ function NoRecords({ topic, view }: { topic: string; view: RecordView }) {
   }
   return (
     <Empty icon="topics" title="This topic has no records">
-      {writable && <Command text={`echo hello | ${flotilla("produce", topic)}`} />}
+      {writable && <Command text={`echo hello | ${flotilla("produce", [name])}`} />}
     </Empty>
   );
 }

@@ -44,7 +44,7 @@ export function RecordsTab({ topic }: { topic: Topic }) {
         {isLookup && !live ? (
           <KeyLookup key={listKey} topic={name} recordKey={view.search} />
         ) : (
-          <RecordList key={listKey} topic={name} initialView={view} live={live} />
+          <RecordList key={listKey} topic={topic} initialView={view} live={live} />
         )}
       </Card>
       {parameters.record && (

@@ -38,7 +38,7 @@ export function WriteRecordDialog({
     <ActionDialog
       title="Write record"
       submitLabel="Write"
-      command={`printf '%s\\n' ${shellQuote(recordLine(record))} | ${flotilla("produce", name, "--jsonl")}`}
+      command={`printf '%s\\n' ${shellQuote(recordLine(record))} | ${flotilla("produce", [name], "--jsonl")}`}
       ready={[key, value, ...headers.map((header) => header.value)].every(isValid)}
       onSubmit={write}
       onClose={onClose}

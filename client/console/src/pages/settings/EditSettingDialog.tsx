@@ -35,7 +35,7 @@ export function EditSettingDialog({ topic, config, entry, onClose }: Props) {
     <ActionDialog
       title={`Change ${name}`}
       submitLabel="Apply"
-      command={flotilla("topic", "alter", topic.name, inherit ? ["--unset", name] : ["--set", `${name}=${value}`])}
+      command={flotilla("topic alter", [topic.name], inherit ? ["--unset", name] : ["--set", `${name}=${value}`])}
       confirmName={impact.data?.deletions.length ? topic.name : undefined}
       ready={impact.data !== undefined}
       onSubmit={apply}

@@ -36,8 +36,9 @@ export function CreateTopicDialog({ onClose }: { onClose: () => void }) {
   else if (retention) config.retention_ms = retention;
 
   const command = flotilla(
-    ["topic", "create", name || "NAME"],
-    partitions !== "" && ["--partitions", partitions],
+    "topic create",
+    [name || "NAME"],
+    partitions !== "" && ["--partitions", Number(partitions)],
     replicas !== "" && ["--replicas", replicas],
     Object.entries(config).map((setting) => ["--set", setting.join("=")]),
   );

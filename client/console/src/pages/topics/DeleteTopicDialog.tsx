@@ -18,7 +18,7 @@ export function DeleteTopicDialog({ topic, onClose }: { topic: TopicRef; onClose
   return (
     <ActionDialog
       title="Delete topic"
-      command={flotilla("topic", "delete", topic.name, now && "--now")}
+      command={flotilla("topic delete", [topic.name], now && "--now")}
       confirmName={topic.name}
       onSubmit={remove}
       onClose={onClose}

@@ -45,7 +45,7 @@ function Restore({ topic: { topic } }: { topic: Topic }) {
       {(close) => (
         <ActionDialog
           title="Restore topic"
-          command={flotilla("topic", "undelete", topic.name)}
+          command={flotilla("topic undelete", [topic.name])}
           onSubmit={restore}
           onClose={close}
         >

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { addPartitions, PartitionDetails, Replica, Topic } from "../../api/topics";
+import { addPartitions, isCopy, PartitionDetails, Replica, Topic } from "../../api/topics";
 import { ActionDialog } from "../../components/ActionDialog";
 import { Badge, Status, Tone } from "../../components/Badge";
 import { DialogButton } from "../../components/DialogButton";
@@ -64,7 +64,7 @@ export function recordCount({ logStartOffset, highWatermark }: PartitionDetails)
 }
 
 export function PartitionsTab({ topic, partitions }: { topic: Topic; partitions: Query<PartitionDetails[]> }) {
-  const add = useAccess().allowsChange("ALTER", "TOPIC", topic.topic.name) && (
+  const add = useAccess().allowsChange("ALTER", "TOPIC", topic.topic.name) && !isCopy(topic) && (
     <DialogButton label="Add partitions" icon="plus" variant="quiet">
       {(close) => <AddPartitionsDialog topic={topic} onClose={close} />}
     </DialogButton>
@@ -101,13 +101,13 @@ function AddPartitionsDialog({ topic, onClose }: { topic: Topic; onClose: () => 
 
   async function add() {
     await addPartitions(topic, Number(total));
-    return `Topic ${name} has ${total} partitions`;
+    return `Topic ${name} has ${plural(Number(total), "partition")}`;
   }
 
   return (
     <ActionDialog
       title="Add partitions"
-      command={flotilla("topic", "add-partitions", name, total)}
+      command={flotilla("topic add-partitions", [name, String(Number(total))])}
       confirmName={name}
       onSubmit={add}
       onClose={onClose}

@@ -1,6 +1,6 @@
 import { ComponentType } from "react";
 import { listGroups } from "../../api/groups";
-import { getTopic, isCompacted, listPartitions, PartitionDetails, Topic } from "../../api/topics";
+import { getTopic, isCompacted, isCopy, isWritable, listPartitions, PartitionDetails, Topic } from "../../api/topics";
 import { DialogButton } from "../../components/DialogButton";
 import { Card, Page, Tabs } from "../../components/Layout";
 import { Empty, Loaded } from "../../components/States";
@@ -15,6 +15,7 @@ import { WriteRecordDialog } from "../records/WriteRecordDialog";
 import { SettingsTab } from "../settings/SettingsTab";
 import { DeleteTopicDialog } from "./DeleteTopicDialog";
 import { PartitionsTab, recordCount } from "./PartitionsTab";
+import { ModeNotice, originOf } from "./TopicMode";
 
 const TABS = new Map<string, ComponentType<{ topic: Topic; partitions: Query<PartitionDetails[]> }>>([
   ["records", RecordsTab],
@@ -40,6 +41,7 @@ export function TopicPage({ name }: { name: string }) {
       subtitle={topic.data && describe(topic.data, partitions.data)}
       actions={topic.data && <Actions topic={topic.data} />}
     >
+      {topic.data && <ModeNotice topic={topic.data} />}
       <Tabs
         tabs={tabs.map((tab) => ({ label: capitalize(tab), href: topicHref(name, tab === "records" ? {} : { tab }) }))}
         current={capitalize(current)}
@@ -53,9 +55,11 @@ function describe(topic: Topic, partitions?: PartitionDetails[]): string {
   const facts = [plural(topic.partitionCount, "partition"), plural(topic.replicationFactor, "replica")];
   if (isCompacted(topic)) facts.push("compacted");
   if (partitions?.every(({ leaderAnswered }) => leaderAnswered)) {
-    facts.push((isCompacted(topic) ? "up to " : "") + plural(sum(partitions.map(recordCount)), "record"));
+    const hasGaps = isCompacted(topic) || topic.copy !== undefined;
+    facts.push((hasGaps ? "up to " : "") + plural(sum(partitions.map(recordCount)), "record"));
     facts.push(formatBytes(sum(partitions.map(({ sizeBytes }) => sizeBytes))));
   }
+  if (topic.copy && !isCopy(topic)) facts.push(`was a copy of ${originOf(topic.copy)}`);
   return facts.join(" · ");
 }
 
@@ -68,7 +72,7 @@ function Actions({ topic }: { topic: Topic }) {
           {(close) => <DeleteTopicDialog topic={topic.topic} onClose={close} />}
         </DialogButton>
       )}
-      {access.allowsChange("WRITE", "TOPIC", topic.topic.name) && (
+      {isWritable(topic) && access.allowsChange("WRITE", "TOPIC", topic.topic.name) && (
         <DialogButton label="Write record" icon="plus" variant="primary">
           {(close) => <WriteRecordDialog topic={topic} onClose={close} />}
         </DialogButton>

@@ -13,6 +13,7 @@ import { href, topicHref } from "../../lib/route";
 import { TopicWithRates } from "../../lib/traffic";
 import { CreateTopicDialog } from "./CreateTopicDialog";
 import { DeletedTopics } from "./DeletedTopics";
+import { ModeBadge } from "./TopicMode";
 
 const TABS = [
   { label: "Active", href: href(["topics"]) },
@@ -112,6 +113,7 @@ function TopicName({ topic }: { topic: TopicWithRates }) {
   return (
     <>
       <a href={topicHref(topic.topic.name)}>{topic.topic.name}</a>
+      <ModeBadge topic={topic} />
       {isCompacted(topic) && <Badge>Compacted</Badge>}
       {Boolean(topic.stats?.partitionsUnknown) && <Badge tone="bad">Leader unavailable</Badge>}
       {Boolean(topic.stats?.partitionsUnderReplicated) && <Badge tone="warning">Under-replicated</Badge>}

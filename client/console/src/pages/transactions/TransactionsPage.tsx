@@ -76,6 +76,10 @@ function Abort({ transaction }: { transaction: Transaction }) {
     : access.allowsChange("ALTER", "CLUSTER");
   if (!allowed || !isOpen(transaction)) return null;
 
+  const command = transactionalId
+    ? flotilla("transaction abort", [transactionalId])
+    : flotilla("transaction abort", [], "--id", transactionId);
+
   async function abort() {
     await abortTransaction(transaction);
     return `Aborted transaction ${name}`;
@@ -86,7 +90,7 @@ function Abort({ transaction }: { transaction: Transaction }) {
       {(close) => (
         <ActionDialog
           title="Abort transaction"
-          command={flotilla("transaction", "abort", transactionalId || ["--id", transactionId])}
+          command={command}
           confirmName={name}
           onSubmit={abort}
           onClose={close}

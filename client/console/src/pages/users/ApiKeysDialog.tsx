@@ -29,7 +29,7 @@ export function ApiKeysDialog({ user: { name, keys }, onClose }: { user: User; o
       {(close) => (
         <ActionDialog
           title="Create API key"
-          command={flotilla("user", "add-key", name)}
+          command={flotilla("user add-key", [name])}
           onSubmit={create}
           onClose={close}
         >
@@ -76,7 +76,7 @@ function Revoke({ user, keyId }: { user: string; keyId: string }) {
       {(close) => (
         <ActionDialog
           title="Revoke API key"
-          command={flotilla("user", "delete-key", user, keyId)}
+          command={flotilla("user delete-key", [user, keyId])}
           confirmName={keyId}
           onSubmit={revoke}
           onClose={close}

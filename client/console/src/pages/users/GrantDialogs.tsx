@@ -25,9 +25,9 @@ export function resourceOf({ kind, name, prefix }: Grant): string {
   return kind === "RESOURCE_KIND_CLUSTER" ? kindName : `${kindName}:${name}${prefix ? "*" : ""}`;
 }
 
-/** The arguments of `flotilla acl grant`. */
-export function grantWords(grant: SubjectGrant): string[] {
-  return [grant.subject || "SUBJECT", actionOf(grant), resourceOf(grant), ...(grant.deny ? ["--deny"] : [])];
+function commandOf(verb: "grant" | "revoke", grant: SubjectGrant): string {
+  const operands = [grant.subject || "SUBJECT", actionOf(grant), resourceOf(grant)];
+  return flotilla(`acl ${verb}`, operands, grant.deny && "--deny");
 }
 
 export function AddGrantDialog({ onClose }: { onClose: () => void }) {
@@ -52,7 +52,7 @@ export function AddGrantDialog({ onClose }: { onClose: () => void }) {
   return (
     <ActionDialog
       title="Add grant"
-      command={flotilla("acl", "grant", grantWords(grant))}
+      command={commandOf("grant", grant)}
       ready={subject !== "" && (!named || pattern !== "")}
       onSubmit={add}
       onClose={onClose}
@@ -96,7 +96,7 @@ export function RemoveGrantDialog({ grant, onClose }: { grant: SubjectGrant; onC
   return (
     <ActionDialog
       title="Revoke grant"
-      command={flotilla("acl", "revoke", grantWords(grant))}
+      command={commandOf("revoke", grant)}
       onSubmit={remove}
       onClose={onClose}
     >

@@ -6,9 +6,10 @@ import { Empty, Loaded } from "../../components/States";
 import { Column, Table } from "../../components/Table";
 import { usePolling } from "../../hooks/useQuery";
 import { useAccess } from "../../hooks/useSession";
-import { actionOf, grantWords, RemoveGrantDialog, resourceOf } from "./GrantDialogs";
+import { actionOf, RemoveGrantDialog, resourceOf } from "./GrantDialogs";
 
-const textOf = (grant: SubjectGrant) => grantWords(grant).join(" ");
+const textOf = (grant: SubjectGrant) =>
+  `${grant.subject} ${actionOf(grant)} ${resourceOf(grant)}${grant.deny ? " --deny" : ""}`;
 
 const COLUMNS: Column<SubjectGrant>[] = [
   {

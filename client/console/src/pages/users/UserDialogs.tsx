@@ -17,7 +17,8 @@ export function UserDialog({ user, onClose }: { user?: User; onClose: () => void
   const newRoles = roles.filter((role) => !user?.roles.includes(role));
   const oldRoles = user?.roles.filter((role) => !roles.includes(role)) ?? [];
   const command = flotilla(
-    ["user", user ? "alter" : "create", name || "NAME"],
+    user ? "user alter" : "user create",
+    [name || "NAME"],
     password !== "" && "--password",
     newRoles.length > 0 && [user ? "--add-role" : "--role", newRoles.join(",")],
     oldRoles.length > 0 && ["--remove-role", oldRoles.join(",")],
@@ -67,7 +68,7 @@ export function DeleteUserDialog({ name, onClose }: { name: string; onClose: () 
   return (
     <ActionDialog
       title="Delete user"
-      command={flotilla("user", "delete", name)}
+      command={flotilla("user delete", [name])}
       confirmName={name}
       onSubmit={remove}
       onClose={onClose}
