@@ -69,6 +69,25 @@ class ActionsTest(ConsoleScene):
         browser.see(f"Deleted group {group}")
         self.assertNotIn(group, self.flotilla("group", "list"))
 
+    def test_an_open_dialog_notices_changes_of_its_group(self):
+        self.create_topic()
+        self.produce("a", "b", "c")
+        self.commit(self.topic, 2)
+        browser = self.open(f"groups/{self.topic}")
+        browser.click("Skip record")
+        browser.see("Offset 2")
+        self.flotilla("group", "reset", self.topic, "--to", "earliest")
+        browser.confirm(self.topic, "Skip record")
+        browser.see("The committed offset was reset meanwhile")
+        self.assertEqual(self.committed(self.topic), [0])
+
+        browser.click("Cancel")
+        browser.click("Reset offsets")
+        browser.choose("Reset to", "Latest offset")
+        browser.see("Skips 3")
+        self.produce("d")
+        browser.see("Skips 4")
+
     def test_shown_commands_survive_hyphens_and_control_characters(self):
         self.create_topic()
         self.produce("a")

@@ -59,6 +59,15 @@ class RecordsTest(ConsoleScene):
         self.run_shown_command("flotilla produce")
         self.assertEqual([{name: stored[name] for name in record} for stored in self.stored()], [record, record])
 
+    def test_an_edited_key_chooses_its_own_partition(self):
+        self.create_topic(2)
+        self.produce({"key": "old", "value": "v", "partition": 1})
+        browser = self.open_records(record="1:0")
+        browser.click("Write again")
+        browser.see('{"key":"old","value":"v","partition":1}')
+        browser.fill("Key", "new")
+        browser.see('{"key":"new","value":"v"}')
+
     def test_bytes_that_are_not_utf8(self):
         record = {"key": binary(b"\xff"), "value": binary(b"\x00\xff\xfeAB"), "headers": [{"key": "h", "value": binary(b"\x80")}]}
         self.create_topic()

@@ -26,9 +26,10 @@ export function listLocks(prefix: string, signal: AbortSignal): Promise<Lock[]> 
   return readList("CoordinationService/ListLocks", "locks", { prefix }, signal);
 }
 
-/** The token keeps the call from revoking the lock of a later holder. */
-export function forceUnlock(lock: Lock, atOnce: boolean): Promise<unknown> {
-  return change("CoordinationService/ForceUnlock", { name: lock.name, token: lock.holders[0]?.token, atOnce });
+/** The token keeps the call from revoking the lock of a later holder. Returns false if nobody lost the lock. */
+export async function forceUnlock(lock: Lock, atOnce: boolean): Promise<boolean> {
+  const request = { name: lock.name, token: lock.holders[0]?.token, atOnce };
+  return (await change<{ holders: LockHolder[] }>("CoordinationService/ForceUnlock", request)).holders.length > 0;
 }
 
 export function listRoots(signal: AbortSignal): Promise<string[]> {

@@ -1,3 +1,4 @@
+import { ApiError } from "./errors";
 import { change, Int64, read, readList, TopicRef } from "./rpc";
 
 export type GroupType = `GROUP_TYPE_${"UNSPECIFIED" | "CONSUMER" | "CLASSIC"}`;
@@ -82,11 +83,19 @@ export function resetOffsets(reset: OffsetReset): Promise<unknown> {
   return change("GroupService/ResetOffsets", reset);
 }
 
-/** Commits past one record. Returns false, and changes nothing, if the group has done so meanwhile. */
-export async function skipRecord(group: string, topic: TopicRef, partition: number, offset: Int64): Promise<boolean> {
+/**
+ * Commits past the record at `offset`, which was the next one for `seen`. Returns false, and changes nothing, if the
+ * group has done so meanwhile.
+ */
+export async function skipRecord(group: string, seen: GroupPartition, offset: Int64): Promise<boolean> {
+  const { topic, partition } = seen;
   const { partitions } = await getGroup(group, new AbortController().signal);
   const committed = partitions.find((row) => row.topic.name === topic.name && row.partition === partition)?.offset;
   if (committed !== undefined && BigInt(committed) > BigInt(offset)) return false;
+  if (committed === undefined || BigInt(committed) < BigInt(seen.offset ?? 0)) {
+    const message = "The committed offset was reset meanwhile, so this would skip other records too.";
+    throw new ApiError({ code: "aborted", reason: "", message, hint: "Nothing was changed. Open this dialog again." });
+  }
   const position = { offset: String(BigInt(offset) + 1n) };
   await resetOffsets({ group, topic, partitions: [partition], position, force: true });
   return true;

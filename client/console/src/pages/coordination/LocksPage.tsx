@@ -12,7 +12,7 @@ import { usePolling } from "../../hooks/useQuery";
 import { useParameter } from "../../hooks/useRoute";
 import { useAccess } from "../../hooks/useSession";
 import { flotilla } from "../../lib/command";
-import { formatCount, formatDuration, formatEnum, UNKNOWN } from "../../lib/format";
+import { formatCount, formatDuration, formatEnum, plural, UNKNOWN } from "../../lib/format";
 import { PrefixForm } from "./PrefixForm";
 
 const COLUMNS: Column<Lock>[] = [
@@ -101,8 +101,7 @@ function ReleaseDialog({ initialLock, onClose }: { initialLock: Lock; onClose: (
   const [now, setNow] = useState(false);
 
   async function release() {
-    await forceUnlock(lock, now);
-    return `Revoked ${lock.name}`;
+    return (await forceUnlock(lock, now)) ? `Revoked ${lock.name}` : "The holder has released the lock meanwhile";
   }
 
   return (
@@ -114,8 +113,9 @@ function ReleaseDialog({ initialLock, onClose }: { initialLock: Lock; onClose: (
       onClose={onClose}
     >
       <p>
-        Revokes the lock from <strong>{lock.holders[0]?.owner}</strong>. The next waiter gets it when the holders have
-        stopped or their sessions have expired.
+        Revokes the lock from <strong>{lock.holders[0]?.owner}</strong>
+        {lock.holderCount > 1 && ` and ${plural(lock.holderCount - 1, "other holder")}`}. The next waiter gets it when
+        the holders have stopped or their sessions have expired.
       </p>
       <Checkbox checked={now} onChange={setNow}>
         Do not wait: the holders are known to be dead

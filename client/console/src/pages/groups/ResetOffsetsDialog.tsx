@@ -70,9 +70,9 @@ export function ResetOffsetsDialog({ group, onClose }: { group: Group; onClose: 
           <TextField
             label="Offset"
             inputMode="numeric"
-            help={!form.partition && "Choose a topic and a partition."}
+            help={form.partition ? !request && "Enter a whole number." : "Choose a topic and a partition."}
             value={form.offset}
-            onChange={(offset) => update({ offset })}
+            onChange={(offset) => update({ offset: offset.trim() })}
           />
         )}
       </div>
@@ -85,6 +85,9 @@ export function ResetOffsetsDialog({ group, onClose }: { group: Group; onClose: 
             <Loading />
           )}
         </Card>
+      )}
+      {preview.data && form.target === "latest" && (
+        <p className="muted">Records that arrive before you confirm are skipped too.</p>
       )}
       {active && (
         <Checkbox checked={form.force} onChange={(force) => update({ force })}>

@@ -31,7 +31,7 @@ function SkipRecordDialog({
   const offset = next.error ? row.offset : next.data?.offset;
 
   async function skip() {
-    const skipped = offset !== undefined && (await skipRecord(group, row.topic, row.partition, offset));
+    const skipped = offset !== undefined && (await skipRecord(group, row, offset));
     return skipped
       ? `Skipped offset ${offset} of ${partitionName(row)}`
       : "The group has committed the record meanwhile";

@@ -6,7 +6,7 @@ import { Button, IconButton } from "../../components/Button";
 import { Input, numberOptions, SelectField } from "../../components/Form";
 import { PayloadField } from "../../components/PayloadField";
 import { flotilla, shellQuote } from "../../lib/command";
-import { isValid, sourceOf } from "../../lib/payload";
+import { isValid, sourceOf, toBase64 } from "../../lib/payload";
 
 export const RECORD_WRITTEN_EVENT = "flotilla:record-written";
 
@@ -25,7 +25,10 @@ export function WriteRecordDialog({
   const [key, setKey] = useState(template.key);
   const [value, setValue] = useState(template.value);
   const [headers, setHeaders] = useState(template.headers);
-  const [partition, setPartition] = useState(String(template.partition ?? ""));
+  const [chosenPartition, setPartition] = useState<string>();
+  // A record with another key belongs in that key's partition.
+  const keepsKey = key === template.key || (isValid(key) && toBase64(key) === toBase64(template.key));
+  const partition = chosenPartition ?? (keepsKey ? String(template.partition ?? "") : "");
   const record: NewRecord = { key, value, headers, partition: partition === "" ? undefined : Number(partition) };
 
   async function write() {

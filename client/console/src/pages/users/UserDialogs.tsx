@@ -6,8 +6,9 @@ import { useAccess } from "../../hooks/useSession";
 import { flotilla } from "../../lib/command";
 import { withWarnings } from "./warnings";
 
-/** Edits `user`, or creates one. */
-export function UserDialog({ user, onClose }: { user?: User; onClose: () => void }) {
+/** Edits `initialUser`, or creates one. */
+export function UserDialog({ initialUser, onClose }: { initialUser?: User; onClose: () => void }) {
+  const [user] = useState(initialUser); // a role that somebody else changes meanwhile must not be changed back
   const [name, setName] = useState(user?.name ?? "");
   const [password, setPassword] = useState("");
   const [rolesText, setRolesText] = useState(user?.roles.join(", ") ?? "");

@@ -65,7 +65,7 @@ function Actions({ user }: { user: User }) {
             {(close) => <ApiKeysDialog user={user} onClose={close} />}
           </DialogButton>
           <DialogButton label={`Edit ${user.name}`} icon="edit" variant="icon">
-            {(close) => <UserDialog user={user} onClose={close} />}
+            {(close) => <UserDialog initialUser={user} onClose={close} />}
           </DialogButton>
         </>
       )}
