@@ -1,5 +1,8 @@
 """An open page shows that a node or the gateway has died."""
+import signal
+
 from console_scene import ConsoleScene
+from nodes import wait_until
 from scene import main
 
 
@@ -28,6 +31,16 @@ class FailureTest(ConsoleScene):
         gateway.stop()
         browser.see("This data is out of date", "The gateway does not respond")
         browser.see_no("The cluster is healthy")
+
+    def test_old_data_is_marked_while_the_gateway_hangs(self):
+        gateway = self.extra_gateway()
+        browser = self.open("topics", gateway)
+        wait_until("the page is loaded", lambda: browser.run("return document.querySelector('.card :is(table, .state)')"))
+        gateway.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(gateway.process.send_signal, signal.SIGCONT)
+        browser.see("This data is out of date")
+        gateway.process.send_signal(signal.SIGCONT)
+        browser.see_no("This data is out of date")
 
 
 if __name__ == "__main__":

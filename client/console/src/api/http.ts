@@ -6,19 +6,28 @@ export interface HttpOptions {
   body?: string; // makes the request a POST
   headers?: Record<string, string>;
   signal?: AbortSignal;
+  timeoutMs?: number; // until the response's headers arrive
   token?: string | null; // default: the stored token
 }
 
 export const UNAUTHENTICATED_EVENT = "flotilla:unauthenticated";
+const TIMEOUT_MS = 60_000; // twice the gateway's default, so that its own error arrives first
 
 /** Returns a 2xx response, or throws an ApiError. */
 export async function request(path: string, options: HttpOptions = {}): Promise<Response> {
-  const { body, signal, token = getToken() } = options;
+  const { body, signal, timeoutMs = TIMEOUT_MS, token = getToken() } = options;
   const headers = { ...options.headers, ...(token === null ? {} : { Authorization: `Bearer ${token}` }) };
   const method = body === undefined ? "GET" : "POST";
-  const response = await fetch(path, { method, headers, body, signal }).catch(() => {
-    throw unreachable("The gateway does not respond.");
-  });
+  const controller = new AbortController();
+  const abort = () => controller.abort();
+  if (signal?.aborted) abort();
+  signal?.addEventListener("abort", abort);
+  const timer = setTimeout(abort, timeoutMs);
+  const response = await fetch(path, { method, headers, body, signal: controller.signal })
+    .catch(() => {
+      throw unreachable("The gateway does not respond.");
+    })
+    .finally(() => clearTimeout(timer));
   if (response.ok) return response;
   if (response.status === 401 && options.token === undefined) dispatchEvent(new Event(UNAUTHENTICATED_EVENT));
   throw await errorOf(response);
@@ -27,11 +36,17 @@ export async function request(path: string, options: HttpOptions = {}): Promise<
 export async function postJson<T>(path: string, body: object, options: HttpOptions = {}): Promise<T> {
   const headers = { ...options.headers, "Content-Type": "application/json" };
   const response = await request(path, { ...options, headers, body: JSON.stringify(body) });
-  return (await response.json()) as T;
+  return JSON.parse(await textOf(response)) as T;
+}
+
+export function textOf(response: Response): Promise<string> {
+  return response.text().catch(() => {
+    throw unreachable("The connection to the gateway was lost.");
+  });
 }
 
 /** A proxy in front of the gateway may answer with a page of its own. */
 async function errorOf(response: Response): Promise<ApiError> {
   const body = (await response.json().catch(() => null)) as ErrorBody | null;
-  return body?.code ? new ApiError(body) : unreachable(`The server responded with HTTP status ${response.status}.`);
+  return body?.code && body.message ? new ApiError(body) : unreachable(`The server responded with HTTP status ${response.status}.`);
 }

@@ -2,7 +2,7 @@
 import { parseJson, toPlain } from "../lib/json";
 import { Payload } from "../lib/payload";
 import { hasReason } from "./errors";
-import { request } from "./http";
+import { request, textOf } from "./http";
 import { Int64 } from "./rpc";
 
 export interface Header {
@@ -51,7 +51,7 @@ export async function readRecords(topic: string, parameters: ReadParameters, sig
   const response = await request(recordsPath(topic, parameters), { signal });
   const header = (name: string) => response.headers.get(`Flotilla-${name}`) ?? "";
   return {
-    records: (await response.text()).split("\n").filter(Boolean).map(parseRecord),
+    records: (await textOf(response)).split("\n").filter(Boolean).map(parseRecord),
     start: header("Start"),
     next: header("Next"),
     end: header("End") === "true",
@@ -68,7 +68,7 @@ export async function getRecord(
   signal: AbortSignal,
 ): Promise<TopicRecord> {
   const path = `${topicPath(topic)}/partitions/${encodeURIComponent(partition)}/records/${encodeURIComponent(offset)}`;
-  return parseRecord(await (await request(path, { signal })).text());
+  return parseRecord(await textOf(await request(path, { signal })));
 }
 
 /** Returns the first record at or after an offset, which compaction or retention may have deleted. Null: none. */
@@ -89,7 +89,7 @@ export async function getNextRecord(
 export async function lookUpKey(topic: string, key: string, signal: AbortSignal): Promise<TopicRecord | null> {
   try {
     const path = `${topicPath(topic)}/keys?truncate=${PREVIEW_BYTES}&key=${encodeURIComponent(key)}`;
-    return parseRecord(await (await request(path, { signal })).text());
+    return parseRecord(await textOf(await request(path, { signal })));
   } catch (error) {
     if (hasReason(error, "KEY_NOT_FOUND")) return null;
     throw error;
@@ -99,7 +99,7 @@ export async function lookUpKey(topic: string, key: string, signal: AbortSignal)
 export async function writeRecord(topic: string, record: NewRecord): Promise<{ partition: string; offset: Int64 }> {
   const headers = { "Content-Type": "application/x-ndjson" };
   const response = await request(`${topicPath(topic)}/records`, { headers, body: recordLine(record) });
-  const { records } = toPlain(parseJson(await response.text())) as { records: [{ partition: string; offset: Int64 }] };
+  const { records } = toPlain(parseJson(await textOf(response))) as { records: [{ partition: string; offset: Int64 }] };
   return records[0];
 }
 

@@ -41,6 +41,7 @@ export function JumpDialog({ sections, onClose }: { sections: Section[]; onClose
     })),
   ];
   const matches = targets.filter(({ label }) => matchesFilter(label, filter)).slice(0, SHOWN_MAX);
+  const loading = [topics, groups].some(({ data, error }) => !data && !error);
 
   function onKeyDown(event: KeyboardEvent) {
     const target = matches[selected];
@@ -89,7 +90,7 @@ export function JumpDialog({ sections, onClose }: { sections: Section[]; onClose
             <small>{target.kind}</small>
           </li>
         ))}
-        {matches.length === 0 && <li className="muted">{topics.data && groups.data ? "No matches" : "Loading…"}</li>}
+        {matches.length === 0 && <li className="muted">{loading ? "Loading…" : "No matches"}</li>}
       </ul>
     </Dialog>
   );

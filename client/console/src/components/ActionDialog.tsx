@@ -24,7 +24,7 @@ export function ActionDialog(props: ActionDialogProps) {
   const { title, submitLabel = title, command, confirmName, ready = true, onSubmit, onClose, children } = props;
   const [typedName, setTypedName] = useState("");
   const { run, busy, error } = useAction();
-  const enabled = ready && !busy && (confirmName === undefined || typedName === confirmName);
+  const enabled = ready && !busy && (confirmName === undefined || typedName.trim() === confirmName.trim());
 
   function submit(event: FormEvent) {
     event.preventDefault();
@@ -55,7 +55,9 @@ export function ActionDialog(props: ActionDialogProps) {
           )}
           <Command text={command} />
         </div>
-        <ErrorNotice error={error} />
+        <ErrorNotice error={error}>
+          {error?.reason === "GATEWAY_UNREACHABLE" && " The change may have been made: check before you repeat it."}
+        </ErrorNotice>
         <footer>
           <Button onClick={onClose}>Cancel</Button>
           <Button

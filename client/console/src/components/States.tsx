@@ -70,11 +70,12 @@ export function Notice({ tone, title, children }: { tone: Tone; title?: string; 
   );
 }
 
-export function ErrorNotice({ error }: { error?: ApiError }) {
+export function ErrorNotice({ error, children }: { error?: ApiError; children?: ReactNode }) {
   if (!error) return null;
   return (
     <Notice tone="bad" title={capitalize(error.message)}>
       {error.hint}
+      {children}
     </Notice>
   );
 }
