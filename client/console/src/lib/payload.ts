@@ -26,6 +26,12 @@ export function isValid(payload: Payload): boolean {
   return payload.base64.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(payload.base64);
 }
 
+/** Compares the bytes, whatever their encoding. */
+export function isSame(a: Payload, b: Payload): boolean {
+  if (a === null || b === null) return a === b;
+  return isValid(a) && isValid(b) && toBase64(a) === toBase64(b);
+}
+
 /** The text itself, or the base64 of bytes. */
 export function sourceOf(payload: Payload): string {
   return typeof payload === "string" ? payload : (payload?.base64 ?? "");

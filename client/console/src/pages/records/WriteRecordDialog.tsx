@@ -6,7 +6,7 @@ import { Button, IconButton } from "../../components/Button";
 import { Input, numberOptions, SelectField } from "../../components/Form";
 import { PayloadField } from "../../components/PayloadField";
 import { flotilla, shellQuote } from "../../lib/command";
-import { isValid, sourceOf, toBase64 } from "../../lib/payload";
+import { isSame, isValid, sourceOf } from "../../lib/payload";
 
 export const RECORD_WRITTEN_EVENT = "flotilla:record-written";
 
@@ -27,7 +27,7 @@ export function WriteRecordDialog({
   const [headers, setHeaders] = useState(template.headers);
   const [chosenPartition, setPartition] = useState<string>();
   // A record with another key belongs in that key's partition.
-  const keepsKey = key === template.key || (isValid(key) && toBase64(key) === toBase64(template.key));
+  const keepsKey = isSame(key, template.key);
   const partition = chosenPartition ?? (keepsKey ? String(template.partition ?? "") : "");
   const record: NewRecord = { key, value, headers, partition: partition === "" ? undefined : Number(partition) };
 
