@@ -19,6 +19,7 @@ class ActionsTest(ConsoleScene):
         old_written = time.monotonic()
         browser = self.open(f"topics/{self.topic}?tab=settings")
         browser.click("Edit retention_ms")
+        browser.see("Allowed: -1 or at least 1000")
         browser.fill("Value", "soon")
         browser.see('"soon"')
         browser.fill("Value", "3600000")
@@ -33,6 +34,25 @@ class ActionsTest(ConsoleScene):
         browser.see("Changed retention_ms")
         topic = self.ok(self.call("AdminService/GetTopic", {"topic": {"name": self.topic}}))["topic"]
         self.assertEqual(topic["config"], {"retention_ms": "20000"})
+
+    def test_careless_input_is_corrected_or_explained(self):
+        browser = self.open("topics")
+        browser.click("Create topic")
+        browser.fill("Name", "two words")
+        browser.click("Create topic")
+        browser.see("has a space")
+        self.assertNotIn("openapi", browser.text())
+        browser.fill("Name", f"{self.topic} ")
+        browser.choose("Cleanup", "Delete old records")  # the cluster's default may be compaction
+        browser.see(f"flotilla topic create {self.topic} --set cleanup=delete")
+        browser.choose("Cleanup", "Compact by key")
+        browser.click("Create topic")
+        browser.see("This topic has no records")
+        self.run_shown_command("flotilla produce")
+        self.assertEqual([record["key"] for record in self.stored()], ["key"])
+        browser.click("Write record")
+        browser.see("a record needs a key")
+        self.assertFalse(browser.has("Write"))
 
     def test_a_topic_grows_is_deleted_and_is_restored(self):
         self.create_topic()

@@ -44,7 +44,7 @@ class _Console(HttpCalls):
         self.ok(self.request("POST", f"/topics/{topic or self.topic}/records", lines, {"Content-Type": "application/x-ndjson"}))
 
     def run_shown_command(self, part, shell="sh"):
-        """Copies the open dialog's command, which must contain `part`, and runs it."""
+        """Copies the shown command, which must contain `part`, and runs it."""
         self.browser.clipboard()
         self.browser.click("Copy command")
         wait_until("the command is in the clipboard", lambda: part in self.browser.clipboard())

@@ -15,12 +15,25 @@ class FailureTest(ConsoleScene):
         browser.see("The cluster is healthy", "3 of 3")
         self.nodes[0].kill()
         browser.see("The cluster needs attention", "Node dead", "Nodes alive\n2 of 3", "Dead")
+        self.assertEqual(browser.run("return document.querySelectorAll('a[href*=coordinators]').length"), 0, "no page shows it")
         browser.click("Topics")
         browser.see("Under-replicated")
         browser.click(self.topic)
         browser.click("Partitions")
         browser.see("unreachable")
         browser.click("Overview")
+        self.cluster.heal()
+        browser.see("The cluster is healthy")
+
+    def test_a_lost_quorum_is_shown(self):
+        self.create_topic(3)
+        browser = self.open(f"topics/{self.topic}?live=1")
+        browser.see("Waiting for new records")
+        for node in self.nodes[:2]:
+            node.kill()
+        browser.see("Leader unavailable for 3 of 3 partitions")
+        browser.click("Overview")
+        browser.see("The cluster is failing", "Nodes alive\n–")
         self.cluster.heal()
         browser.see("The cluster is healthy")
 

@@ -3,7 +3,7 @@ export interface ErrorBody {
   code: string;
   reason: string;
   message: string;
-  hint: string;
+  hint?: string;
 }
 
 export class ApiError extends Error {
@@ -15,7 +15,7 @@ export class ApiError extends Error {
     super(body.message);
     this.code = body.code;
     this.reason = body.reason;
-    this.hint = body.hint;
+    this.hint = body.hint?.includes("/openapi.json") ? "" : (body.hint ?? ""); // that hint is for programmers
   }
 
   /** The same request may succeed later. */

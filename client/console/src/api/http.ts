@@ -48,5 +48,6 @@ export function textOf(response: Response): Promise<string> {
 /** A proxy in front of the gateway may answer with a page of its own. */
 async function errorOf(response: Response): Promise<ApiError> {
   const body = (await response.json().catch(() => null)) as ErrorBody | null;
-  return body?.code && body.message ? new ApiError(body) : unreachable(`The server responded with HTTP status ${response.status}.`);
+  if (body?.code && body.message) return new ApiError(body);
+  return unreachable(`The server responded with HTTP status ${response.status}.`);
 }

@@ -7,6 +7,7 @@ export type Base64 = string;
 
 export interface TopicRef {
   name: string;
+  topicNamespace?: string;
   topicId?: string;
 }
 

@@ -59,6 +59,8 @@ export interface NewTopic {
   config: Record<string, string>;
 }
 
+export const PARTITIONS_MAX = 10_000;
+
 export function isCompacted(topic: Topic): boolean {
   return topic.config.cleanup?.includes("compact") ?? false;
 }

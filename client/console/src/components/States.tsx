@@ -45,14 +45,18 @@ export function Failure({ error, onRetry = refreshQueries }: { error: ApiError; 
       </Empty>
     );
   }
+  // The gateway's hint for a timeout warns of duplicates, which a read cannot cause.
+  const hint = error.code === "deadline_exceeded" ? "The overview shows the cluster's health." : error.hint;
   return (
     <div role="alert" className="failure">
       <Empty icon="error" title={error.code === "not_found" ? "Not found" : "The request failed"}>
         <p>{capitalize(error.message)}</p>
-        {error.hint && <p>{error.hint}</p>}
-        <Button icon="refresh" onClick={onRetry}>
-          Try again
-        </Button>
+        {hint && <p>{hint}</p>}
+        {error.code !== "invalid_argument" && (
+          <Button icon="refresh" onClick={onRetry}>
+            Try again
+          </Button>
+        )}
       </Empty>
     </div>
   );

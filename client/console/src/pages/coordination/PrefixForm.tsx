@@ -7,7 +7,8 @@ export function PrefixForm({ prefix, onChange }: { prefix: string; onChange: (pr
 
   function submit(event: FormEvent) {
     event.preventDefault();
-    onChange(draft);
+    const path = draft.trim().replace(/^\/+/, "");
+    onChange(path && `/${path}`);
   }
 
   return (

@@ -34,7 +34,9 @@ export function HealthSummary({ health }: { health: Health }) {
             </Badge>
             <span>
               <Message text={capitalize(message)} />{" "}
-              {topic && <a href={topicHref(topic.name, { tab: "partitions" })}>Show partitions</a>}
+              {topic && topic.topicNamespace !== "system" && (
+                <a href={topicHref(topic.name, { tab: "partitions" })}>Show partitions</a>
+              )}
             </span>
           </li>
         ))}

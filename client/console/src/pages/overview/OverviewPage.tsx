@@ -32,8 +32,8 @@ export function OverviewPage() {
       <Stats>
         <Stat
           label="Nodes alive"
-          value={health.data ? `${health.data.nodesAlive} of ${health.data.nodes}` : UNKNOWN}
-          note={health.data?.controllerNodeId ? `Controller: node ${health.data.controllerNodeId}` : undefined}
+          value={health.data?.controllerNodeId ? `${health.data.nodesAlive} of ${health.data.nodes}` : UNKNOWN}
+          note={health.data && describeController(health.data)}
         />
         <Stat
           label="Topics"
@@ -62,4 +62,9 @@ export function OverviewPage() {
       </div>
     </Page>
   );
+}
+
+/** Only the controller detects that a node has died. */
+function describeController({ controllerNodeId }: Health): string {
+  return controllerNodeId ? `Controller: node ${controllerNodeId}` : "Not known without a controller";
 }

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { isWritable, Topic } from "../../api/topics";
+import { isCompacted, isWritable, Topic } from "../../api/topics";
 import { Meter, Status } from "../../components/Badge";
 import { Button } from "../../components/Button";
 import { Command } from "../../components/Command";
@@ -102,9 +102,12 @@ function NoRecords({ topic, view }: { topic: Topic; view: RecordView }) {
       </Empty>
     );
   }
+  const example = isCompacted(topic)
+    ? `echo key:hello | ${flotilla("produce", [name], "--key-delimiter", ":")}`
+    : `echo hello | ${flotilla("produce", [name])}`;
   return (
     <Empty icon="topics" title="This topic has no records">
-      {writable && <Command text={`echo hello | ${flotilla("produce", [name])}`} />}
+      {writable && <Command text={example} />}
     </Empty>
   );
 }

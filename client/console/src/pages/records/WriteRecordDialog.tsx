@@ -1,10 +1,11 @@
 import { useState } from "react";
 import { Header, NewRecord, recordLine, writeRecord } from "../../api/records";
-import { Topic } from "../../api/topics";
+import { isCompacted, Topic } from "../../api/topics";
 import { ActionDialog } from "../../components/ActionDialog";
 import { Button, IconButton } from "../../components/Button";
 import { Input, numberOptions, SelectField } from "../../components/Form";
 import { PayloadField } from "../../components/PayloadField";
+import { Notice } from "../../components/States";
 import { flotilla, shellQuote } from "../../lib/command";
 import { isSame, isValid, sourceOf } from "../../lib/payload";
 
@@ -30,6 +31,7 @@ export function WriteRecordDialog({
   const keepsKey = isSame(key, template.key);
   const partition = chosenPartition ?? (keepsKey ? String(template.partition ?? "") : "");
   const record: NewRecord = { key, value, headers, partition: partition === "" ? undefined : Number(partition) };
+  const lacksKey = key === null && isCompacted(topic);
 
   async function write() {
     const written = await writeRecord(name, record);
@@ -42,11 +44,12 @@ export function WriteRecordDialog({
       title="Write record"
       submitLabel="Write"
       command={`printf '%s\\n' ${shellQuote(recordLine(record))} | ${flotilla("produce", [name], "--jsonl")}`}
-      ready={[key, value, ...headers.map((header) => header.value)].every(isValid)}
+      ready={!lacksKey && [key, value, ...headers.map((header) => header.value)].every(isValid)}
       onSubmit={write}
       onClose={onClose}
     >
       <PayloadField label="Key" rows={1} nullLabel="None" payload={key} onChange={setKey} />
+      {lacksKey && <Notice tone="neutral">This topic is compacted, so a record needs a key.</Notice>}
       <PayloadField label="Value" rows={7} nullLabel="Tombstone" payload={value} onChange={setValue} />
       <HeaderFields headers={headers} onChange={setHeaders} />
       <SelectField

@@ -9,7 +9,7 @@ import { usePreview } from "../../hooks/usePreview";
 import { flotilla } from "../../lib/command";
 import { capitalize } from "../../lib/format";
 import { Impact, previewImpact } from "./impact";
-import { readableValue } from "./values";
+import { readableRange, readableValue } from "./values";
 
 interface Props {
   topic: TopicRef;
@@ -25,6 +25,7 @@ export function EditSettingDialog({ topic, config, entry, onClose }: Props) {
   const change: ConfigChange = { topic, name, value: inherit ? null : value, expectedVersion: config.version };
   const changed = inherit || value !== entry.value;
   const impact = usePreview(changed ? change : null, (request, signal) => previewImpact(request, config, signal));
+  const allowed = entry.range && `Allowed: ${readableRange(entry.range)}`;
 
   async function apply() {
     await applyConfigChange(change);
@@ -47,9 +48,9 @@ export function EditSettingDialog({ topic, config, entry, onClose }: Props) {
       <TextField
         label="Value"
         disabled={inherit}
-        help={[readableValue(name, value), entry.range].filter(Boolean).join(" · ")}
+        help={[readableValue(name, value), allowed].filter(Boolean).join(" · ")}
         value={value}
-        onChange={setValue}
+        onChange={(text) => setValue(text.trim())}
       />
       {entry.source === "CONFIG_SOURCE_TOPIC" && (
         <Checkbox checked={inherit} onChange={setInherit}>

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { createTopic } from "../../api/topics";
+import { createTopic, PARTITIONS_MAX } from "../../api/topics";
 import { ActionDialog } from "../../components/ActionDialog";
 import { SelectField, TextField } from "../../components/Form";
 import { flotilla } from "../../lib/command";
@@ -13,6 +13,7 @@ const REPLICAS = [
   ["5", "5"],
 ] as const;
 const CLEANUPS = [
+  ["", "Cluster default"],
   ["delete", "Delete old records"],
   ["compact", "Compact by key"],
 ] as const;
@@ -25,15 +26,16 @@ const RETENTIONS = [
 ] as const;
 
 export function CreateTopicDialog({ onClose }: { onClose: () => void }) {
-  const [name, setName] = useState("");
+  const [typedName, setName] = useState("");
   const [partitions, setPartitions] = useState("");
   const [replicas, setReplicas] = useState("");
-  const [cleanup, setCleanup] = useState("delete");
+  const [cleanup, setCleanup] = useState("");
   const [retention, setRetention] = useState("");
 
+  const name = typedName.trim();
   const config: Record<string, string> = {};
-  if (cleanup === "compact") config.cleanup = cleanup;
-  else if (retention) config.retention_ms = retention;
+  if (cleanup) config.cleanup = cleanup;
+  if (retention && cleanup !== "compact") config.retention_ms = retention;
 
   const command = flotilla(
     "topic create",
@@ -56,7 +58,7 @@ export function CreateTopicDialog({ onClose }: { onClose: () => void }) {
       <TextField
         label="Name"
         help="Letters, digits, periods, underscores and hyphens."
-        value={name}
+        value={typedName}
         onChange={setName}
       />
       <div className="field-row">
@@ -64,6 +66,7 @@ export function CreateTopicDialog({ onClose }: { onClose: () => void }) {
           label="Partitions"
           type="number"
           min={1}
+          max={PARTITIONS_MAX}
           placeholder="Cluster default"
           value={partitions}
           onChange={setPartitions}
@@ -72,7 +75,7 @@ export function CreateTopicDialog({ onClose }: { onClose: () => void }) {
       </div>
       <div className="field-row">
         <SelectField label="Cleanup" value={cleanup} options={CLEANUPS} onChange={setCleanup} />
-        {cleanup === "delete" && (
+        {cleanup !== "compact" && (
           <SelectField label="Retention" value={retention} options={RETENTIONS} onChange={setRetention} />
         )}
       </div>

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { addPartitions, isCopy, PartitionDetails, Replica, Topic } from "../../api/topics";
+import { addPartitions, isCopy, PartitionDetails, PARTITIONS_MAX, Replica, Topic } from "../../api/topics";
 import { ActionDialog } from "../../components/ActionDialog";
 import { Badge, Status, Tone } from "../../components/Badge";
 import { DialogButton } from "../../components/DialogButton";
@@ -117,6 +117,7 @@ function AddPartitionsDialog({ topic, onClose }: { topic: Topic; onClose: () => 
         type="number"
         required
         min={topic.partitionCount + 1}
+        max={PARTITIONS_MAX}
         value={total}
         onChange={setTotal}
       />

@@ -3,7 +3,7 @@ import { listGroups } from "../../api/groups";
 import { getTopic, isCompacted, isCopy, isWritable, listPartitions, PartitionDetails, Topic } from "../../api/topics";
 import { DialogButton } from "../../components/DialogButton";
 import { Card, Page, Tabs } from "../../components/Layout";
-import { Empty, Loaded } from "../../components/States";
+import { Empty, Loaded, Notice } from "../../components/States";
 import { Query, usePolling } from "../../hooks/useQuery";
 import { useParameter } from "../../hooks/useRoute";
 import { useAccess } from "../../hooks/useSession";
@@ -42,6 +42,7 @@ export function TopicPage({ name }: { name: string }) {
       actions={topic.data && <Actions topic={topic.data} />}
     >
       {topic.data && <ModeNotice topic={topic.data} />}
+      {partitions.data && <UnavailableNotice partitions={partitions.data} />}
       <Tabs
         tabs={tabs.map((tab) => ({ label: capitalize(tab), href: topicHref(name, tab === "records" ? {} : { tab }) }))}
         current={capitalize(current)}
@@ -56,11 +57,22 @@ function describe(topic: Topic, partitions?: PartitionDetails[]): string {
   if (isCompacted(topic)) facts.push("compacted");
   if (partitions?.every(({ leaderAnswered }) => leaderAnswered)) {
     const hasGaps = isCompacted(topic) || topic.copy !== undefined;
-    facts.push((hasGaps ? "up to " : "") + plural(sum(partitions.map(recordCount)), "record"));
+    const records = sum(partitions.map(recordCount));
+    facts.push((hasGaps && records > 0 ? "up to " : "") + plural(records, "record"));
     facts.push(formatBytes(sum(partitions.map(({ sizeBytes }) => sizeBytes))));
   }
   if (topic.copy && !isCopy(topic)) facts.push(`was a copy of ${originOf(topic.copy)}`);
   return facts.join(" · ");
+}
+
+function UnavailableNotice({ partitions }: { partitions: PartitionDetails[] }) {
+  const count = partitions.filter(({ leaderAnswered }) => !leaderAnswered).length;
+  if (count === 0) return null;
+  return (
+    <Notice tone="warning" title={`Leader unavailable for ${count} of ${plural(partitions.length, "partition")}`}>
+      Reads and writes there wait or fail. The <a href={href([])}>overview</a> shows the cluster's health.
+    </Notice>
+  );
 }
 
 function Actions({ topic }: { topic: Topic }) {
