@@ -25,7 +25,8 @@ const RESPONSE_GRACE_MS = 2000; // for the gateway's own timeout error to arrive
 /** Calls a method that changes nothing, such as "AdminService/GetTopic". */
 export function read<Response>(method: string, request: object, signal: AbortSignal): Promise<Response> {
   const headers = { "Connect-Timeout-Ms": String(READ_TIMEOUT_MS) };
-  return postJson(`flotilla.v1.${method}`, request, { headers, signal, timeoutMs: READ_TIMEOUT_MS + RESPONSE_GRACE_MS });
+  const timeoutMs = READ_TIMEOUT_MS + RESPONSE_GRACE_MS;
+  return postJson(`flotilla.v1.${method}`, request, { headers, signal, timeoutMs });
 }
 
 /** Calls a method that changes something. Leaving the page does not cancel it. */
