@@ -122,7 +122,8 @@ class HttpConnection {
       const MonotonicTime wait_end = std::min(deadline, loop_.Now() + kBodyStallTimeout);
       const IoStatus status = co_await ReadMore(bytes_max, wait_end);
       const bool may_wait = loop_.Now() < deadline && !(budgeted && services_.request_memory.has_waiters());
-      if (status != IoStatus::kOk && !(status == IoStatus::kTimedOut && may_wait)) co_return ReadFailure(status);
+      const bool continues = status == IoStatus::kOk || (status == IoStatus::kTimedOut && may_wait);
+      if (!continues) co_return ReadFailure(status);
     }
     memory.ShrinkTo(parser.received_body_bytes());
     co_return client::Error();

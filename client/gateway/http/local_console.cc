@@ -39,8 +39,9 @@ class LocalConsole::State {
   Status Listen() {
     Result<std::unique_ptr<Listener>> listener =
         Listener::Open(loop_, {.address = {.host = "127.0.0.1", .port = options_.port}, .connections_max = kLocalConnectionsMax});
-    if (listener.ok()) listener_ = *std::move(listener);
-    return listener.status();
+    if (!listener.ok()) return listener.status();
+    listener_ = *std::move(listener);
+    return {};
   }
 
   void Run() { RunUntilDone(loop_, Serve()); }

@@ -155,7 +155,7 @@ class PageReader {
   }
 
   client::Error Accept(PartitionScan& scan, PartitionRead& read, bool buffer_large) {
-    const client::Error error = read.result.error;
+    client::Error error = read.result.error;
     if (error.code() == client::ErrorCode::kOutOfRange && read.offset < read.result.log_start_offset) {
       scan.SkipTo(read.result.log_start_offset);
       return {};

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <memory>
+#include <string>
+#include <string_view>
 #include <utility>
 
 #include "server/broker/routing/retry.h"
@@ -35,8 +37,8 @@ void FillResponse(const v1::TransactResponse& done, v1::DeleteResponse* response
 
 auto& EntriesOf(v1::ListLocksResponse& page) { return *page.mutable_locks(); }
 auto& EntriesOf(v1::ListRootsResponse& page) { return *page.mutable_roots(); }
-const std::string& EntryName(const v1::LockState& lock) { return lock.name(); }
-const std::string& EntryName(const std::string& root) { return root; }
+std::string_view EntryName(const v1::LockState& lock) { return lock.name(); }
+std::string_view EntryName(const std::string& root) { return root; }
 
 // `page` has the merged pages of several coordinators, and a page token if one of them has more entries.
 template <typename Response>
@@ -45,7 +47,7 @@ void CutToPage(int32_t page_size, Response& page) {
   std::sort(entries.pointer_begin(), entries.pointer_end(), [](const auto* a, const auto* b) { return EntryName(*a) < EntryName(*b); });
   if (entries.size() <= page_size) return;
   entries.DeleteSubrange(page_size, entries.size() - page_size);
-  page.set_next_page_token(EntryName(*entries.rbegin()));
+  page.set_next_page_token(std::string(EntryName(*entries.rbegin())));
 }
 
 }  // namespace
