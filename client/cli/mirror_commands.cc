@@ -339,8 +339,7 @@ void AddMirrorRunOptions(Command command, MirrorLine& line) {
       .Check([](const std::string& text) {
         return ParseBytes(text).value_or(0) > 0 ? std::string() : "'" + text + "' is not a size above 0; use 500KiB or 20MiB";
       });
-  command.AddOption("-r,--replicas", line.replicas, "Replication factor of new copies: 1, 3 or 5; default: the destination's default")
-      .Check([](const std::string& text) { return text == "1" || text == "3" || text == "5" ? "" : "use 1, 3 or 5"; });
+  command.AddOption("-r,--replicas", line.replicas, "Replication factor of new copies: 1, 3 or 5; default: the destination's default");
   command.AddOption("--interval", line.interval, "How often topics, settings, committed offsets and users are compared")
       .ValueName("TIME")
       .Check([](const std::string& text) {
