@@ -172,10 +172,10 @@ TEST_F(RegistrationTest, AReturnedNodeIsAliveAgain) {
 
 TEST_F(RegistrationTest, ATooOldProgramIsRefused) {
   NodeDescription old = NodeCalled(9);
-  old.features = {7, 8};
+  old.features = {100, 101};
   const Result<Decision> refused = scene_.Register({.cluster = {}, .claimed = {}, .description = old});
   EXPECT_EQ(ReasonOf(refused), "PROTOCOL_MISMATCH");
-  EXPECT_EQ(refused.status().Detail("theirs"), "7-8");
+  EXPECT_EQ(refused.status().Detail("theirs"), "100-101");
 }
 
 TEST_F(RegistrationTest, ABadDescriptionIsRefusedByField) {

@@ -294,13 +294,13 @@ TEST(ForwardRequestCodec, AWrappingSequenceTravelsAsItCame) {
 
 // As generated code of a newer version would write them, each with the number 1.
 const std::string kField18("\x90\x01\x01");
-const std::string kField40("\xC0\x02\x01");
+const std::string kField41("\xC8\x02\x01");
 const std::string kField100("\xA0\x06\x01");
 
 // Of a newer node: skipped, the write would be done without them.
 TEST(ForwardRequestCodec, UnknownConditionsAndAttributesAreRefused) {
   wire::ForwardStreamRequest condition = GeneratedAppend(SetOf("x"));
-  EXPECT_TRUE(condition.mutable_append()->MergeFromString(kField40));
+  EXPECT_TRUE(condition.mutable_append()->MergeFromString(kField41));
   wire::ForwardStreamRequest attribute = GeneratedAppend(SetOf("x"));
   EXPECT_TRUE(attribute.mutable_append()->mutable_batch()->MergeFromString(kField18));
   for (const auto& part : {condition, attribute}) {

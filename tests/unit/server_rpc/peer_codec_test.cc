@@ -299,7 +299,7 @@ TEST(PeerCodec, AnEntryOfAnotherGroupIsNoticed) {
 
 TEST(PeerCodec, UnknownKindsOfEntriesAreRefused) {
   EntryMaker make(GroupId{7});
-  for (const uint32_t kind : {0u, 6u, 255u, 257u, 0x7fffffffu}) {
+  for (const uint32_t kind : {0u, 7u, 255u, 257u, 0x7fffffffu}) {
     wire::PeerMessage bundle = Generated(BundleOf(AppendOf({make.Data("a")})));
     bundle.mutable_messages(0)->mutable_append_request()->mutable_entries(0)->set_kind(kind);
     ExpectCorrupt(Decode(bundle.SerializeAsString()), "unknown kind " + std::to_string(kind));
