@@ -191,7 +191,7 @@ class ProduceTest(ClusterTest):
 
     def test_a_condition_that_is_not_known_is_refused_and_nothing_written(self):
         self.create_topic()
-        unknown = b"\xc0\x02\x01"  # field 40
+        unknown = b"\xc8\x02\x01"  # field 41
         item = produce_pb2.ProduceItem(partition=0, batch={"records": {"records": [{"value": b"x"}]}})
         item.MergeFromString(unknown)
         of_item = produce_pb2.ProduceRequest(topic={"name": self.topic}, items=[item])

@@ -104,7 +104,7 @@ TEST_F(CommitSplitTest, RefusesAcksBelowQuorum) {
 }
 
 TEST_F(CommitSplitTest, RefusesAnUnknownCondition) {
-  ASSERT_TRUE(AddWrite("bills", {"a"}).mutable_items(0)->MergeFromString("\xC0\x02\x01"));  // field 40
+  ASSERT_TRUE(AddWrite("bills", {"a"}).mutable_items(0)->MergeFromString("\xC8\x02\x01"));  // field 41
   EXPECT_EQ(Summary(Split().status()), "UNSUPPORTED 40 0/0");
 }
 

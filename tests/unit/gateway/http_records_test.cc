@@ -66,7 +66,7 @@ class HttpRecordsTest : public testing::Test {
     return exchange;
   }
   void RunAll() { RunUntilDone(loop_, WhenAll(std::exchange(queued_, {}))); }
-  const RecordsExchange& Completed(const RecordsExchange& exchange) {
+  const RecordsExchange& Completed(RecordsExchange& exchange) {
     RunAll();
     return exchange;
   }
