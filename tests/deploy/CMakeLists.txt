@@ -1,7 +1,7 @@
 # What is shipped in deploy/, and what flotillad and systemd say to each other: quick. Real machines: the label `deploy`.
 if(TARGET flotillad AND TARGET flotilla_cli)
   set(programs FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli> FLOTILLA_BUILD_DIR=${CMAKE_BINARY_DIR})
-  flotilla_python_test(deploy_files_test SCRIPT files_test.py LABEL cluster KIND scene ENVIRONMENT ${programs})
+  flotilla_python_test(deploy_files_test SCRIPT files_test.py LABEL cluster KIND scene TIMEOUT 180 ENVIRONMENT ${programs})
   flotilla_python_test(
     deploy_daemon_test
     SCRIPT daemon_test.py
