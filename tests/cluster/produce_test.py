@@ -201,7 +201,7 @@ class ProduceTest(ClusterTest):
         of_request.MergeFromString(unknown)
         with failing() as failure:
             self.client.produce.Produce(of_request, timeout=TIMEOUT_S)
-        self.assert_error(failure.error, "UNSUPPORTED", text="field 40 of ProduceRequest")
+        self.assert_error(failure.error, "UNSUPPORTED", text="field 41 of ProduceRequest")
         self.assertEqual(self.client.values(self.topic), [])
 
     def test_answers_tell_how_many_partitions_there_are(self):

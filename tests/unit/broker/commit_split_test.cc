@@ -105,7 +105,7 @@ TEST_F(CommitSplitTest, RefusesAcksBelowQuorum) {
 
 TEST_F(CommitSplitTest, RefusesAnUnknownCondition) {
   ASSERT_TRUE(AddWrite("bills", {"a"}).mutable_items(0)->MergeFromString("\xC8\x02\x01"));  // field 41
-  EXPECT_EQ(Summary(Split().status()), "UNSUPPORTED 40 0/0");
+  EXPECT_EQ(Summary(Split().status()), "UNSUPPORTED 41 0/0");
 }
 
 TEST_F(CommitSplitTest, LimitsTheItemsOfAllWritesTogether) {
