@@ -11,7 +11,7 @@
 
 namespace flotilla::copy {
 
-// The files of a backup without a manifest are deleted after this time. Before, it may be running, or its manifest may still be on its way
+// The files of a backup without a manifest are deleted after this time. Before, it may be running, or its manifest may still be in flight
 // from another store.
 inline constexpr int64_t kUnfinishedBackupGraceMs = int64_t{7} * 24 * 60 * 60 * 1000;
 

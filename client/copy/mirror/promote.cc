@@ -16,7 +16,7 @@ namespace {
 
 constexpr Duration kTransactionPollPause = std::chrono::milliseconds(100);
 
-// A copy on its way to being writable.
+// A copy that is being promoted.
 struct Promotion {
   v1::Topic topic;
   // The source's end offsets: final if `complete`, else the last that are known.
