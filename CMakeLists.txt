@@ -114,7 +114,7 @@ set(standard_headers <algorithm> <array> <atomic> <chrono> <condition_variable> 
                      <utility> <variant> <vector> <glog/logging.h>)
 set(message_headers "\"flotilla/v1/admin.pb.h\"" "\"flotilla/v1/cluster.pb.h\"" "\"flotilla/v1/consume.pb.h\"" "\"flotilla/v1/produce.pb.h\""
                     "\"flotilla/v1/coordination.pb.h\"" "\"flotilla/v1/group.pb.h\"" "\"flotilla/v1/security.pb.h\""
-                    "\"flotilla/v1/transaction.pb.h\"" "\"flotilla/internal/v1/peer.pb.h\"")
+                    "\"flotilla/v1/queue.pb.h\"" "\"flotilla/v1/transaction.pb.h\"" "\"flotilla/internal/v1/peer.pb.h\"")
 set(service_headers <grpcpp/grpcpp.h> "\"flotilla/v1/consume.grpc.pb.h\"" "\"flotilla/v1/produce.grpc.pb.h\"")
 set(test_headers <gmock/gmock.h> <gtest/gtest.h>)
 

@@ -26,6 +26,7 @@ set(with_messages
     flotilla/internal/v1/group_state
     flotilla/internal/v1/node_state
     flotilla/internal/v1/path_state
+    flotilla/internal/v1/queue_state
     flotilla/internal/v1/raft
     flotilla/internal/v1/raw
     flotilla/internal/v1/transaction_state
@@ -38,6 +39,7 @@ set(with_services
     flotilla/v1/coordination
     flotilla/v1/group
     flotilla/v1/produce
+    flotilla/v1/queue
     flotilla/v1/security
     flotilla/v1/transaction
     flotilla/internal/v1/forward

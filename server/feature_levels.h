@@ -47,6 +47,8 @@ inline constexpr Feature kTransactions{6, "Transactions, their settings, and gra
 inline constexpr Feature kCopies{7, "Topics that are copies or read-only, and gaps in a log."};
 inline constexpr Feature kAccessExport{7, "Exporting and importing users with their hashed secrets."};
 
+inline constexpr Feature kQueues{8, "Work queues, grants on them, and the setting dead_letters_of."};
+
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
                                     kProduceConditions,
@@ -70,7 +72,8 @@ inline constexpr std::array kAll = {kBase,
                                     kImpersonation,
                                     kTransactions,
                                     kCopies,
-                                    kAccessExport};
+                                    kAccessExport,
+                                    kQueues};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

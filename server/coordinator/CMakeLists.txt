@@ -2,4 +2,5 @@
 add_subdirectory(runtime)
 add_subdirectory(groups)
 add_subdirectory(locks)
+add_subdirectory(queues)
 add_subdirectory(transactions)

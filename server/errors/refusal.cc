@@ -102,6 +102,9 @@ constexpr std::array kRefusals = {
     RefusalRow{Refusal::kTopicIsCopy, "TOPIC_IS_COPY", kFailedPrecondition},
     RefusalRow{Refusal::kTopicReadOnly, "TOPIC_READ_ONLY", kFailedPrecondition},
     RefusalRow{Refusal::kModeChanged, "MODE_CHANGED", kFailedPrecondition},
+    RefusalRow{Refusal::kQueueNotFound, "QUEUE_NOT_FOUND", kNotFound},
+    RefusalRow{Refusal::kQueueExists, "QUEUE_EXISTS", kAlreadyExists},
+    RefusalRow{Refusal::kQueueActive, "QUEUE_ACTIVE", kFailedPrecondition},
 };
 
 constexpr bool RowsStandAtTheirRefusal() {

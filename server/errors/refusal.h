@@ -104,8 +104,12 @@ enum class Refusal : uint8_t {
   kTopicIsCopy,
   kTopicReadOnly,
   kModeChanged,
+  // Work queues.
+  kQueueNotFound,  // queue
+  kQueueExists,    // queue
+  kQueueActive,    // queue
 };
-inline constexpr Refusal kLastRefusal = Refusal::kModeChanged;
+inline constexpr Refusal kLastRefusal = Refusal::kQueueActive;
 
 std::string_view RefusalName(Refusal refusal);
 // The number of google.rpc.Code, some of which flotilla::Code does not have. `refusal` is not kNone.

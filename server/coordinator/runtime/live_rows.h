@@ -33,6 +33,17 @@ struct Slack {
   uint64_t records = 0;
 };
 
+// The latest versions of a kind's rows.
+struct LiveSize {
+  size_t rows = 0;
+  size_t bytes = 0;
+};
+
+// Whether a row that was written at `at` should be rewritten.
+inline bool IsOverdue(Position at, Position end, const LiveSize& live, const Slack& slack) {
+  return end.bytes - at.bytes > 2 * live.bytes + slack.bytes || end.offset - at.offset > 2 * live.rows + slack.records;
+}
+
 // `Row` is what the kind needs to rewrite a row.
 template <typename Row>
 class LiveRows {
@@ -55,7 +66,7 @@ class LiveRows {
   bool Contains(const std::string& id) const { return by_id_.contains(id); }
 
   bool IsOverdue(Position at, Position end) const {
-    return end.bytes - at.bytes > 2 * bytes_ + slack_.bytes || end.offset - at.offset > 2 * by_age_.size() + slack_.records;
+    return coordinator::IsOverdue(at, end, {.rows = by_age_.size(), .bytes = bytes_}, slack_);
   }
   // Returns the oldest overdue rows, about kRewriteBytes of them.
   std::vector<Row> Overdue(Position end) const {
