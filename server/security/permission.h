@@ -27,7 +27,7 @@ inline constexpr std::string_view kOthers = "(others)";
 
 // With the numbers of flotilla.v1.AuthMode and ResourceKind.
 enum class Mode : uint8_t { kOff = 1, kTrial, kOn };
-enum class Kind : uint8_t { kTopic = 1, kGroup, kCluster, kUser, kPath, kTransactionalId };
+enum class Kind : uint8_t { kTopic = 1, kGroup, kCluster, kUser, kPath, kTransactionalId, kQueue };
 
 // Which resources a name stands for.
 enum class Extent : uint8_t {
