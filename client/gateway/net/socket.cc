@@ -34,7 +34,10 @@ bool WouldBlock(ssize_t result) { return result < 0 && (errno == EAGAIN || errno
 }  // namespace
 
 Socket::Socket(EventLoop& loop, int fd, config::Address peer)
-    : loop_(loop), peer_(std::move(peer)), ready_(loop), descriptor_(loop, fd, [this] { ready_.NotifyAll(); }) {}
+    : loop_(loop), peer_(std::move(peer)), ready_(loop), descriptor_(loop, fd, [this] {
+        drained_ = false;
+        ready_.NotifyAll();
+      }) {}
 
 Socket::~Socket() {
   if (ssl_ == nullptr || tls_failed_ || SSL_is_init_finished(ssl_.get()) != 1) return;
@@ -117,7 +120,9 @@ Socket::Attempt Socket::TryRead(std::span<char> buffer) {
     ERR_clear_error();
     return TlsAttempt(SSL_read(ssl_.get(), buffer.data(), ClampToInt(buffer.size())));
   }
+  if (drained_) return {.blocked_on = Descriptor::Direction::kRead};
   const ssize_t result = ::recv(descriptor_.fd(), buffer.data(), buffer.size(), 0);
+  drained_ = result > 0 && static_cast<size_t>(result) < buffer.size();
   if (result > 0) return {.bytes = static_cast<size_t>(result)};
   return {.closed = !WouldBlock(result), .blocked_on = Descriptor::Direction::kRead};
 }
@@ -150,9 +155,22 @@ Socket::Attempt Socket::TlsAttempt(int result) {
 
 Task<IoStatus> Socket::AwaitRetry(Attempt attempt, std::stop_token stop, MonotonicTime deadline) {
   if (attempt.closed || !descriptor_.Arm(attempt.blocked_on)) co_return IoStatus::kClosed;
-  const bool ready = co_await ready_.Wait(stop, deadline);
-  if (ready) co_return IoStatus::kOk;
-  co_return stop.stop_requested() ? IoStatus::kCancelled : IoStatus::kTimedOut;
+  if (loop_.Now() < deadline) {
+    WakeBy(deadline);
+    co_await ready_.Wait(stop, kNoDeadline);
+  }
+  if (stop.stop_requested()) co_return IoStatus::kCancelled;
+  co_return loop_.Now() < deadline ? IoStatus::kOk : IoStatus::kTimedOut;
+}
+
+// Nearly every wait has a later deadline than the one before. So the timer is kept, and a task that it wakes early just waits again.
+void Socket::WakeBy(MonotonicTime deadline) {
+  if (deadline >= wake_at_) return;
+  wake_at_ = deadline;
+  wake_timer_.emplace(loop_, deadline, [this] {
+    wake_at_ = kNoDeadline;
+    ready_.NotifyAll();
+  });
 }
 
 void Socket::SavePeerCertificate() {

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <stop_token>
 #include <string>
@@ -67,12 +68,17 @@ class Socket {
   Attempt TryWrite(std::span<const Bytes> pieces);
   Attempt TlsAttempt(int result);
   Task<IoStatus> AwaitRetry(Attempt attempt, std::stop_token stop, MonotonicTime deadline);
+  void WakeBy(MonotonicTime deadline);
   void SavePeerCertificate();
 
   EventLoop& loop_;
   const config::Address peer_;
   Condition ready_;
   Descriptor descriptor_;
+  // A read has emptied the kernel's buffer, and the descriptor has not been ready since. Plain text only.
+  bool drained_ = false;
+  std::optional<Timer> wake_timer_;
+  MonotonicTime wake_at_ = kNoDeadline;
   SslPointer ssl_;
   const tls::Trust* trust_ = nullptr;
   bool tls_failed_ = false;       // OpenSSL forbids further calls
