@@ -99,7 +99,10 @@ Error CheckS3Options(const S3Options& options) {
   }
   const std::string path = "/" + S3KeyPrefix(options);
   const auto has = [&path](const char* part) { return path.find(part) != std::string::npos; };
-  if (!IsUrlUnreserved(path, "/") || has("//") || has("/./") || has("/../")) {
+  if (has("//") || has("/./") || has("/../")) {
+    return InvalidBackupArgument("the prefix '" + options.prefix + "' has an empty part, '.' or '..'; write s3://BUCKET/FOLDER/FOLDER");
+  }
+  if (!IsUrlUnreserved(path, "/")) {
     return InvalidBackupArgument("the prefix '" + options.prefix + "' is not supported; use letters, digits, '-', '.', '_', '~' and '/'");
   }
   if (!options.endpoint.empty() && !IsS3Endpoint(options.endpoint)) {

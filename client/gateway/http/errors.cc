@@ -20,7 +20,8 @@ struct ErrorRow {
 };
 
 constexpr std::string_view kRetryHint = "Retry after a pause. If it persists, run: flotilla cluster health";
-constexpr std::string_view kUnknownOutcomeHint = "The request may have been applied. Retry only if a duplicate does no harm.";
+constexpr std::string_view kUnknownOutcomeHint =
+    "A read is safe to retry. A change may have been applied: retry it only if a duplicate does no harm.";
 constexpr std::string_view kRequestHint = "Correct the request. GET /openapi.json describes every route.";
 constexpr std::string_view kLogHint = "Check the nodes' logs, and run: flotilla cluster health";
 
