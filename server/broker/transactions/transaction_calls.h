@@ -28,6 +28,7 @@ class TransactionCalls final : public CallService {
   TransactionCalls(const MemberContext& member, const Surroundings& around);
 
   TransactionCoordinators& coordinators() { return client_; }
+  CommitHandler& commits() { return commits_; }
   TransactionCounters counters() const { return driver_.counters(); }
   void Tick() override;
 
