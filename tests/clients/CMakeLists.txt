@@ -29,6 +29,8 @@ flotilla_client_test(client_conformance_features_test SCRIPT conformance_test.py
                      ARGUMENTS python,cpp CommitsTest ReadersTest ProducersTest KeysTest LABEL cluster TIMEOUT 180)
 flotilla_client_test(client_conformance_transactions_test SCRIPT conformance_test.py ARGUMENTS python,cpp TransactionsTest
                      LABEL cluster TIMEOUT 180)
+flotilla_client_test(client_conformance_queues_test SCRIPT conformance_test.py ARGUMENTS python,cpp QueuesTest
+                     LABEL cluster TIMEOUT 180)
 flotilla_client_test(client_protos_test SCRIPT protos_test.py)
 flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
 
