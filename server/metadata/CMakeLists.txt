@@ -23,6 +23,7 @@ flotilla_library(
           change_feed.cc
           cluster_model.cc
           config_schema.cc
+          dead_letter_topics.cc
           difference.cc
           founding.cc
           image.cc

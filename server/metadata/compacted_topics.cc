@@ -4,6 +4,7 @@
 
 #include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/transactional_topics.h"
 
 namespace flotilla::metadata {
@@ -24,6 +25,7 @@ std::string_view ValueIn(const Settings& configs, std::string_view name, std::st
 std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, kCleanup, kDelete); }
 
 uint32_t LevelOf(std::string_view name, std::string_view value) {
+  if (name == kDeadLettersOfSetting) return feature::kQueues.level;
   if (IsKafkaConfig(name) || name.ends_with(kKeyPlacement) || name == "node_replicas_max") return feature::kKafkaTopics.level;
   if (name.ends_with(kTransactionsSetting) || name.starts_with("transaction_")) return feature::kTransactions.level;
   if (name == kCleanup) return value == kCompact || value == kDelete ? feature::kCompactedTopics.level : feature::kStorageSettings.level;
@@ -84,7 +86,7 @@ bool HasFreeKeyPlacement(const Topic& topic) { return ValueIn(topic.configs, kKe
 bool Inherits(const Topic& topic, std::string_view name, const Image& image) {
   if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
   if (name == "compression") return !IsCompacted(topic) || image.feature_level() >= feature::kSegmentedCompaction.level;
-  return name != kCleanup && name != kKeyPlacement && name != kTransactionsSetting;
+  return name != kCleanup && name != kKeyPlacement && name != kTransactionsSetting && name != kDeadLettersOfSetting;
 }
 
 std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image) {

@@ -8,6 +8,7 @@
 
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
+#include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/limits.h"
 
 namespace flotilla::metadata {
@@ -45,6 +46,13 @@ constexpr std::array kKeys = {
               .choices = "lz4|none|zstd",
               .doc = "The codec with which the broker compresses uncompressed batches before it stores them. This is transparent to "
                      "consumers."},
+    ConfigKey{.name = kDeadLettersOfSetting,
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kTopicList,
+              .default_value = "",
+              .doc = "The topics whose dead letters this topic holds, separated by commas. A queue sets it on its dead-letter topic. A "
+                     "user may read the topic with permission to read all of those, or with a grant on its exact name. No subscription "
+                     "by prefix matches it. There is no cluster setting."},
     ConfigKey{.name = "default_partition_count",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
@@ -185,7 +193,7 @@ std::string NameIn(ConfigScope scope, const ConfigKey& key) {
   return prefixed ? std::string(kTopicPrefix) + std::string(key.name) : std::string(key.name);
 }
 
-bool IsIn(ConfigScope scope, const ConfigKey& key) { return scope == ConfigScope::kCluster || key.scope == scope; }
+bool IsIn(ConfigScope scope, const ConfigKey& key) { return scope == ConfigScope::kCluster ? key.InCluster() : key.scope == scope; }
 
 // How many letters have to change (Levenshtein).
 size_t EditDistance(std::string_view a, std::string_view b) {
@@ -271,6 +279,7 @@ bool IsKafkaConfig(std::string_view name) { return name.starts_with(kKafkaPrefix
 std::string ConfigKey::Range() const {
   if (!choices.empty()) return std::string(choices);
   if (type == ConfigType::kBoolean) return "false|true";
+  if (type == ConfigType::kTopicList) return "TOPIC,...";
   return (unlimited ? "-1|" : "") + std::to_string(min) + ".." + (max == kNoEnd ? "" : std::to_string(max));
 }
 
@@ -283,7 +292,7 @@ const ConfigKey* FindConfigKey(ConfigScope scope, std::string_view name) {
     wanted = ConfigScope::kTopic;
   }
   for (const ConfigKey& key : kKeys) {
-    if (key.scope == wanted && key.name == name) return &key;
+    if (key.scope == wanted && key.name == name && IsIn(scope, key)) return &key;
   }
   return nullptr;
 }
@@ -300,6 +309,7 @@ Status CheckConfig(ConfigScope scope, std::string_view name, std::string_view va
   FLOTILLA_RETURN_IF_ERROR(CheckConfigName(scope, name));
   if (IsKafkaConfig(name)) return CheckKafkaConfigValue(name, value);
   const ConfigKey& key = *FindConfigKey(scope, name);
+  if (key.type == ConfigType::kTopicList) return CheckDeadLettersOf(value);
   if (Accepts(key, value)) return {};
   const bool misspelled = key.type == ConfigType::kInteger && !ParseInteger(value);
   return Status(Reason::kInvalidArgument, "setting " + std::string(name) + " cannot be " + Quoted(value) + "; it takes " + key.Range() +

@@ -21,12 +21,12 @@
 
 namespace flotilla::metadata {
 
-enum class ConfigType : uint8_t { kInteger, kBoolean, kChoice };
+enum class ConfigType : uint8_t { kInteger, kBoolean, kChoice, kTopicList };
 enum class ConfigScope : uint8_t { kTopic, kCluster };
 
 struct ConfigKey {
   std::string_view name;
-  ConfigScope scope;  // kTopic: also for the cluster, as "topic.NAME"
+  ConfigScope scope;  // kTopic: also for the cluster, as "topic.NAME", unless it is a kTopicList
   ConfigType type;
   std::string_view default_value;
   // kInteger: both ends included.
@@ -39,6 +39,8 @@ struct ConfigKey {
 
   // "1..8388608", "create|append", for people.
   std::string Range() const;
+  // Whether the cluster has the setting, if only as a default for topics.
+  bool InCluster() const { return type != ConfigType::kTopicList; }
 };
 
 // Sorted by name.

@@ -191,6 +191,10 @@ Result<AccessImport> ParseAccessImport(const v1::ImportAccessRequest& request, c
 
 Result<ImportPlan> PlanAccessImport(const AccessImport& request, const std::string& caller, const metadata::Image& image) {
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("ImportAccess", feature::kAccessExport.level, image));
+  for (const Subject& subject : request.subjects) {
+    for (const SubjectGrant& grant : subject.grants())
+      FLOTILLA_RETURN_IF_ERROR(CheckKindSupported(static_cast<v1::ResourceKind>(grant.kind()), image));
+  }
   ImportPlan plan;
   for (const Subject& subject : request.subjects) PlanSubjectImport(subject, request, caller, image, &plan);
   for (const std::string& name : request.deleted_subjects) {

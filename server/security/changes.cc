@@ -38,12 +38,6 @@ Status CheckImpersonationGrant(const v1::Grant& grant, const Image& image) {
   return CheckImpersonationSupported(image);
 }
 
-// The same for the resource kind.
-Status CheckTransactionalIdGrant(const v1::Grant& grant, const Image& image) {
-  if (grant.kind() != v1::RESOURCE_KIND_TRANSACTIONAL_ID) return {};
-  return metadata::CheckLevel("a grant on a transactional id", feature::kTransactions.level, image);
-}
-
 template <typename Request>
 ChangeAccess Once(const Request& request, decltype(ChangeAccess::decide) decide) {
   ChangeAccess change{};
@@ -269,7 +263,7 @@ ChangeAccess ChangeOf(const v1::AddGrantsRequest& request) {
       const Result<SubjectGrant> grant = GrantOf(wanted);
       if (!grant.ok()) return grant.status();
       FLOTILLA_RETURN_IF_ERROR(CheckImpersonationGrant(wanted, image));
-      FLOTILLA_RETURN_IF_ERROR(CheckTransactionalIdGrant(wanted, image));
+      FLOTILLA_RETURN_IF_ERROR(CheckKindSupported(wanted.kind(), image));
       if (FindGrant(*subject, *grant) == subject->grants().end()) *subject->add_grants() = *grant;
     }
     return CheckGrantCount(subject->grants_size());
@@ -325,6 +319,12 @@ ChangeAccess AdminReset(const HashedKey& key) {
   }};
 }
 
+Status CheckKindSupported(v1::ResourceKind kind, const Image& image) {
+  if (kind == v1::RESOURCE_KIND_QUEUE) return metadata::CheckLevel("a grant on a queue", feature::kQueues.level, image);
+  if (kind != v1::RESOURCE_KIND_TRANSACTIONAL_ID) return {};
+  return metadata::CheckLevel("a grant on a transactional id", feature::kTransactions.level, image);
+}
+
 Result<SubjectGrant> GrantOf(const v1::Grant& grant) {
   // A later version may narrow a grant by a new field. Without that field the grant would allow more than was meant.
   if (!v1::Grant::GetReflection()->GetUnknownFields(grant).empty()) return Invalid("grants", "a grant has a field that is not known here");
@@ -376,6 +376,6 @@ Status NoSuchUser(std::string_view name) {
 
 static_assert(static_cast<int>(Action::kImpersonate) == v1::ACTION_IMPERSONATE &&
               static_cast<int>(Kind::kTransactionalId) == v1::RESOURCE_KIND_TRANSACTIONAL_ID &&
-              static_cast<int>(Mode::kOn) == v1::AUTH_MODE_ON);
+              static_cast<int>(Kind::kQueue) == v1::RESOURCE_KIND_QUEUE && static_cast<int>(Mode::kOn) == v1::AUTH_MODE_ON);
 
 }  // namespace flotilla::security

@@ -34,6 +34,8 @@ metadata::ChangeAccess AdminReset(const HashedKey& key);
 
 // INVALID_ARGUMENT, LIMIT_EXCEEDED.
 Result<SubjectGrant> GrantOf(const v1::Grant& grant);
+// UNSUPPORTED below the kind's feature level: nodes that do not know a resource kind must never find it in the metadata log.
+Status CheckKindSupported(v1::ResourceKind kind, const metadata::Image& image);
 v1::Grant DescribeGrant(const SubjectGrant& grant);
 v1::Quota DescribeQuota(const Subject& subject);
 Status NoSuchUser(std::string_view name);

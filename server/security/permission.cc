@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/errors/refusal.h"
+#include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/deleted_topics.h"
 #include "server/security/limits.h"
 
@@ -17,7 +18,10 @@ using metadata::Image;
 
 constexpr std::array<std::string_view, 9> kActionNames = {"",       "read",  "write", "describe",   "create",
                                                           "delete", "alter", "admin", "impersonate"};
-constexpr std::array<std::string_view, 7> kKindNames = {"", "topic", "group", "cluster", "user", "path", "transactional_id"};
+constexpr std::array<std::string_view, 8> kKindNames = {"", "topic", "group", "cluster", "user", "path", "transactional_id", "queue"};
+
+// How many dead-letter topics may lie between a topic and the sources that make it readable. It also ends a cycle.
+constexpr size_t kDeadLetterChainMax = 8;
 
 std::string NameOf(Action action) { return std::string(kActionNames.at(static_cast<size_t>(action))); }
 std::string NameOf(Kind kind) { return std::string(kKindNames.at(static_cast<size_t>(kind))); }
@@ -43,14 +47,75 @@ bool Applies(const SubjectGrant& grant, const Need& need) {
   return one_is_enough ? Overlaps(grant, need) : Includes(grant, need);
 }
 
+// Which allowing grants count. Every denial counts.
+enum class Allowing : uint8_t { kAnyGrant, kExactName };
+
 // A denial is final. Otherwise the first allowing grant decides.
-void Consult(const Subject* subject, const Need& need, Verdict* verdict) {
+void Consult(const Subject* subject, const Need& need, Allowing allowing, Verdict* verdict) {
   if (subject == nullptr || (verdict->grant != nullptr && verdict->grant->deny())) return;
   for (const SubjectGrant& grant : subject->grants()) {
     if ((verdict->grant != nullptr && !grant.deny()) || !Applies(grant, need)) continue;
+    if (allowing == Allowing::kExactName && !grant.deny() && (grant.prefix() || grant.name() != need.name)) continue;
     *verdict = {.allowed = !grant.deny(), .subject = subject, .grant = &grant};
     if (grant.deny()) return;
   }
+}
+
+Verdict JudgeByGrants(const Image& image, const Subject& user, const Need& need, Allowing allowing) {
+  Verdict verdict{.allowed = need.kind == Kind::kUser && need.action == Action::kDescribe && need.extent == Extent::kOne &&
+                             need.name == user.name()};
+  Consult(&user, need, allowing, &verdict);
+  for (const std::string& role : user.roles()) Consult(FindSubject(image, role), need, allowing, &verdict);
+  Consult(FindSubject(image, kEverybody), need, allowing, &verdict);
+  return verdict;
+}
+
+// The dead-letter topic that the need is to read or describe. Null: it is another need.
+const metadata::Topic* DeadLetterTopicOf(const Image& image, const Need& need) {
+  const bool reads = need.action == Action::kRead || need.action == Action::kDescribe;
+  if (!reads || need.kind != Kind::kTopic || need.extent != Extent::kOne) return nullptr;
+  const metadata::Topic* topic = image.FindTopic(metadata::kDefaultNamespace, need.name);
+  return topic != nullptr && metadata::IsDeadLetterTopic(*topic) ? topic : nullptr;
+}
+
+// Whether the user may read all topics in `dead_letters_of`. A source may be a dead-letter topic itself, and then its sources count in
+// turn.
+bool MayReadAllSources(const Image& image, const Subject& user, const metadata::Topic& dead_letters) {
+  std::set<const metadata::Topic*> level = {&dead_letters};
+  for (size_t depth = 0; depth < kDeadLetterChainMax && !level.empty(); ++depth) {
+    for (const metadata::Topic* topic : std::exchange(level, {})) {
+      for (const std::string& source : metadata::DeadLetterSources(*topic)) {
+        const Need read{.action = Action::kRead, .kind = Kind::kTopic, .name = source};
+        const metadata::Topic* further = DeadLetterTopicOf(image, read);
+        const Verdict verdict = JudgeByGrants(image, user, read, further == nullptr ? Allowing::kAnyGrant : Allowing::kExactName);
+        if (verdict.allowed) continue;
+        if (further == nullptr || verdict.grant != nullptr) return false;
+        level.insert(further);
+      }
+    }
+  }
+  return level.empty();
+}
+
+// Dead letters are copies of the sources' records, so a grant on a prefix that happens to match the topic does not allow reading it.
+Verdict JudgeDeadLetterTopic(const Image& image, const Subject& user, const Need& need, const metadata::Topic& topic) {
+  const Verdict own = JudgeByGrants(image, user, need, need.action == Action::kRead ? Allowing::kExactName : Allowing::kAnyGrant);
+  if (own.grant != nullptr) return own;
+  const Verdict read = JudgeByGrants(image, user, {.action = Action::kRead, .kind = Kind::kTopic, .name = need.name}, Allowing::kExactName);
+  return {.allowed = read.grant == nullptr && MayReadAllSources(image, user, topic)};
+}
+
+// Whether both images have the same dead-letter topics with the same sources.
+bool SameDeadLetterTopics(const Image& a, const Image& b) {
+  bool same = true;
+  Compare(a.topics, b.topics,
+          [&same](const Uuid&, const metadata::Shared<metadata::Topic>* before, const metadata::Shared<metadata::Topic>* after) {
+            const auto sources = [](const auto* topic) {
+              return topic == nullptr ? std::set<std::string>() : metadata::DeadLetterSources(**topic);
+            };
+            same = same && sources(before) == sources(after);
+          });
+  return same;
 }
 
 std::string ResourceText(const Need& need) {
@@ -123,12 +188,8 @@ const Subject* FindUser(const Image& image, std::string_view name) { return IsUs
 Verdict Judge(const Image& image, std::string_view user, const Need& need) {
   const Subject* own = FindUser(image, user);
   if (own == nullptr) return {};
-  Verdict verdict{.allowed =
-                      need.kind == Kind::kUser && need.action == Action::kDescribe && need.extent == Extent::kOne && need.name == user};
-  Consult(own, need, &verdict);
-  for (const std::string& role : own->roles()) Consult(FindSubject(image, role), need, &verdict);
-  Consult(FindSubject(image, kEverybody), need, &verdict);
-  return verdict;
+  if (const metadata::Topic* topic = DeadLetterTopicOf(image, need)) return JudgeDeadLetterTopic(image, *own, need, *topic);
+  return JudgeByGrants(image, *own, need, Allowing::kAnyGrant);
 }
 
 Status Permit(const Image& image, std::string_view user, const Need& need) {
@@ -158,7 +219,7 @@ bool SameGrants(const Image& a, const Image& b, std::string_view user) {
   if (user.empty() || (ModeOf(a) != Mode::kOn && ModeOf(b) != Mode::kOn)) return true;
   const auto same = [&a, &b](std::string_view subject) { return FindSubject(a, subject) == FindSubject(b, subject); };
   const Subject* own = FindUser(a, user);
-  return ModeOf(a) == ModeOf(b) && same(user) && same(kEverybody) &&
+  return ModeOf(a) == ModeOf(b) && same(user) && same(kEverybody) && SameDeadLetterTopics(a, b) &&
          (own == nullptr || std::all_of(own->roles().begin(), own->roles().end(), same));
 }
 
@@ -242,6 +303,13 @@ std::string Explain(const Image& image, std::string_view user, const Need& need,
   constexpr char kNoGrant[] = "no grant of the user, of its roles or of \"*\" allows it";
   const Verdict verdict = Judge(image, user, need);
   const std::string head = "user " + Quoted(user) + (verdict.allowed ? " may " : " may not ") + Describe(need) + ": ";
+  if (verdict.grant == nullptr && DeadLetterTopicOf(image, need) != nullptr) {
+    if (verdict.allowed) return head + "it is a dead-letter topic, and the user may read all topics in its setting dead_letters_of";
+    if (Sees(image, caller, Kind::kTopic, need.name)) {
+      return head +
+             "it is a dead-letter topic, which needs a grant on its exact name, or read on all topics in its setting dead_letters_of";
+    }
+  }
   if (verdict.grant == nullptr) return head + (verdict.allowed ? "every user may describe itself" : kNoGrant);
   if (!verdict.allowed && !MaySeeDenial(image, caller, *verdict.grant)) {
     // A denial that changes nothing is not mentioned: its name could be found by trying prefixes.

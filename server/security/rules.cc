@@ -9,8 +9,11 @@
 #include <utility>
 
 #include "flotilla/internal/v1/raw.pb.h"
+#include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/common.pb.h"
+#include "flotilla/v1/queue.pb.h"
 #include "flotilla/v1/security.pb.h"
+#include "server/metadata/dead_letter_topics.h"
 #include "server/security/limits.h"
 
 namespace flotilla::security {
@@ -37,6 +40,11 @@ constexpr Term DeletedTopic(Action action) { return {action, Kind::kTopic, "topi
 constexpr Term Group(Action action, std::string_view field = "group", Absent absent = Absent::kAll) {
   return {action, Kind::kGroup, field, absent};
 }
+constexpr Term WorkQueue(Action action, std::string_view field = "queue", Absent absent = Absent::kAll) {
+  return {action, Kind::kQueue, field, absent};
+}
+// Otherwise `create` or `alter` on a topic would be enough to become its reader.
+constexpr Term ReadIfDeadLettersOfChanges(std::string_view field) { return {kRead, Kind::kTopic, field, kIfAny, Form::kDeadLettersOf}; }
 constexpr Term TransactionalId(Action action, Absent absent = Absent::kAll) {
   return {action, Kind::kTransactionalId, "transactional_id", absent};
 }
@@ -47,6 +55,7 @@ constexpr Term Path(Action action, std::string_view field, Absent absent = Absen
 constexpr Term AdminIfAny(std::string_view field) { return {kAdmin, Kind::kCluster, field, kIfAny}; }
 // For calls whose answers or errors may name any topic.
 constexpr Term kAllTopics = Topic(kDescribe, "");
+constexpr Term kDeadLetterTopic = Topic(kWrite, "settings.dead_letter_topic", kIfAny);
 constexpr Term kSession = Path(kWrite, "path", Absent::kAll, Form::kRoot);
 constexpr Term kGateway = {Action::kImpersonate, Kind::kUser, "", Absent::kSome};
 
@@ -88,9 +97,27 @@ constexpr Rule kRules[] = {
     {"GroupService/ResetOffsets", kChange, {Group(kAlter), Topic(kDescribe, "topic", kIfAny)}},
     {"GroupService/DeleteGroup", kChange, {Group(kDelete)}},
 
+    {"QueueService/Take", kOut, {WorkQueue(kRead), TopicsOfMember("topics"), kDeadLetterTopic}},
+    // It extends leases. The coordinator checks the topic of each job.
+    {"QueueService/Settle", kUnthrottled, {WorkQueue(kRead)}},
+    {"QueueService/CreateQueue", kChange, {WorkQueue(kRead), TopicsOfMember("topics"), kDeadLetterTopic}},
+    {"QueueService/GetQueue", 0, {WorkQueue(kDescribe)}},
+    {"QueueService/ListQueues"},
+    {"QueueService/AlterQueue", kChange, {WorkQueue(kAlter), Topic(kDescribe, "remove_topics", kIfAny), kDeadLetterTopic}},
+    {"QueueService/RedriveQueue", kChange, {WorkQueue(kAlter)}},
+    {"QueueService/DeleteQueue", kChange, {WorkQueue(kDelete)}},
+    {"QueueService/ExportQueue", 0, {WorkQueue(kDescribe)}},
+    // The queue will read each topic that the state names, and may copy its records to the dead-letter topic.
+    {"QueueService/ImportQueue",
+     kChange,
+     {WorkQueue(kAlter, "state.queue"), Topic(kRead, "state.topics.topic", kIfAny), Topic(kRead, "state.sources.topic", kIfAny),
+      Topic(kRead, "state.sources.dead_letter_topic", kIfAny), TopicsOfMember("state.subscription"),
+      Topic(kWrite, "state.settings.dead_letter_topic", kIfAny)}},
+
     {"TransactionService/Commit",
      kIn,
-     {Topic(kWrite, "writes.topic", kIfAny), Group(kRead, "group", kIfAny), TransactionalId(kWrite, kIfAny)}},
+     {Topic(kWrite, "writes.topic", kIfAny), Group(kRead, "group", kIfAny), WorkQueue(kRead, "queue", kIfAny),
+      TransactionalId(kWrite, kIfAny)}},
     {"TransactionService/InitTransactions", 0, {TransactionalId(kWrite)}},
     // A throttled call would keep its transaction open, and so hold back the readers of other users.
     {"TransactionService/Begin", kUnthrottled, {TransactionalId(kWrite)}},
@@ -101,7 +128,7 @@ constexpr Rule kRules[] = {
     {"TransactionService/AbortTransaction", kChange, {TransactionalId(kAlter, Absent::kCluster)}},
     {"TransactionService/DescribeProducers", 0, {Topic(kDescribe, "partition.topic")}},
 
-    {"AdminService/CreateTopic", kChange, {Topic(kCreate)}},
+    {"AdminService/CreateTopic", kChange, {Topic(kCreate), ReadIfDeadLettersOfChanges("topic")}},
     {"AdminService/GetTopic", kUnthrottled, {Topic(kDescribe)}},
     {"AdminService/ListTopics"},
     {"AdminService/DeleteTopic", kChange, {Topic(kDelete)}},
@@ -118,7 +145,9 @@ constexpr Rule kRules[] = {
     {"AdminService/CancelMove", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic")}},
     {"AdminService/ListMoves", 0, {Cluster(kDescribe), kAllTopics}},
     {"AdminService/GetConfig", kUnthrottled, {Topic(kDescribe, "resource.topic", Absent::kCluster)}},
-    {"AdminService/UpdateConfig", kChange, {Topic(kAlter, "resource.topic", Absent::kCluster)}},
+    {"AdminService/UpdateConfig",
+     kChange,
+     {Topic(kAlter, "resource.topic", Absent::kCluster), ReadIfDeadLettersOfChanges("resource.topic")}},
 
     {"ClusterService/InitCluster", kChange, {Cluster(kAdmin)}},
     {"ClusterService/GetServerInfo", kUnthrottled | kForNodes},
@@ -211,12 +240,25 @@ void KeepOnlyNames(v1::ImportAccessRequest* request) {
   }
 }
 
+void DropJobs(v1::ImportQueueRequest* request) {
+  request->mutable_state()->clear_sources();
+  request->mutable_state()->clear_jobs();
+}
+
+bool ChangesDeadLettersOf(const Message& request) {
+  const std::string setting(metadata::kDeadLettersOfSetting);
+  if (const auto* create = dynamic_cast<const v1::CreateTopicRequest*>(&request)) return create->config().contains(setting);
+  const auto& update = dynamic_cast<const v1::UpdateConfigRequest&>(request);
+  return update.set_values().contains(setting) || std::count(update.unset_names().begin(), update.unset_names().end(), setting) != 0;
+}
+
 // Gathers the needs of one term.
 class TermReader {
  public:
   TermReader(const metadata::Image& image, const Term& term, std::set<Need>* needs) : image_(image), term_(term), needs_(*needs) {}
 
   void Read(const Message& request) {
+    if (term_.form == Form::kDeadLettersOf && !ChangesDeadLettersOf(request)) return;
     if (!term_.field.empty()) Walk(request, term_.field);
     if (found_ || term_.absent == Absent::kNothing) return;
     if (term_.absent == Absent::kCluster) return Add({.action = term_.action, .kind = Kind::kCluster});
@@ -307,6 +349,7 @@ RequestText TextOf(const Rule& rule, std::string_view request) {
                    .validate_only = validate_only != nullptr && fields.GetBool(*message, validate_only)};
   if (told.had_password) fields.SetString(message.get(), password, "(secret)");
   if (auto* access = dynamic_cast<v1::ImportAccessRequest*>(message.get())) KeepOnlyNames(access);
+  if (auto* queue = dynamic_cast<v1::ImportQueueRequest*>(message.get())) DropJobs(queue);
   message->DiscardUnknownFields();
   told.text = message->ShortDebugString().substr(0, limits::kAuditDetailBytesMax);  // escaped, so it can be cut anywhere
   return told;

@@ -34,6 +34,8 @@ enum class Form : uint8_t {
   kDeleted,  // a deleted topic, by name or by id
   kPrefix,   // all that begin with it
   kRoot,     // any key under the path's first component
+  // A topic, but only if the request sets or unsets its `dead_letters_of`, which decides who may read it.
+  kDeadLettersOf,
 };
 
 // What is needed when the request leaves a field out.
@@ -52,7 +54,7 @@ struct Rule {
   std::string_view call;  // "AdminService/DeleteTopic"
   unsigned traits = 0;
   // All terms are required. Without terms any user may call, and the response is filtered by the user's grants.
-  std::array<Term, 3> terms = {};  // NOLINT(bugprone-invalid-enum-default-initialization): Term has a default for each enum
+  std::array<Term, 6> terms = {};  // NOLINT(bugprone-invalid-enum-default-initialization): Term has a default for each enum
   bool Has(Trait trait) const { return (traits & trait) != 0; }
 };
 

@@ -14,6 +14,7 @@
 #include "flotilla/v1/coordination.pb.h"
 #include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/produce.pb.h"
+#include "flotilla/v1/queue.pb.h"
 #include "flotilla/v1/security.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
@@ -21,7 +22,8 @@ namespace flotilla::gateway::web {
 namespace {
 
 constexpr std::array<std::string_view, 4> kReadingVerbs = {"Get", "List", "Describe", "Check"};
-constexpr std::array<std::string_view, 5> kReadingMethods = {"Fetch", "Lookup", "Scan", "Range", "Login"};
+// ExportQueue returns offsets and counts. ExportAccess is not listed, because it returns hashed secrets.
+constexpr std::array<std::string_view, 6> kReadingMethods = {"Fetch", "Lookup", "Scan", "Range", "Login", "ExportQueue"};
 
 // One message of each file with services. Naming it also makes the linker keep the file's descriptors.
 std::vector<const ApiMethod*> ListApiMethods() {
@@ -29,7 +31,7 @@ std::vector<const ApiMethod*> ListApiMethods() {
   for (const google::protobuf::Descriptor* message :
        {v1::CreateTopicRequest::descriptor(), v1::GetHealthRequest::descriptor(), v1::FetchRequest::descriptor(),
         v1::LockRequest::descriptor(), v1::PollRequest::descriptor(), v1::ProduceRequest::descriptor(), v1::LoginRequest::descriptor(),
-        v1::BeginRequest::descriptor()}) {
+        v1::BeginRequest::descriptor(), v1::TakeRequest::descriptor()}) {
     for (int i = 0; i < message->file()->service_count(); ++i) {
       const google::protobuf::ServiceDescriptor* service = message->file()->service(i);
       for (int j = 0; j < service->method_count(); ++j) methods.push_back(service->method(j));

@@ -39,6 +39,7 @@ v1::ConfigType TypeOf(metadata::ConfigType type) {
     case metadata::ConfigType::kInteger: return v1::CONFIG_TYPE_INTEGER;
     case metadata::ConfigType::kBoolean: return v1::CONFIG_TYPE_BOOLEAN;
     case metadata::ConfigType::kChoice: return v1::CONFIG_TYPE_CHOICE;
+    case metadata::ConfigType::kTopicList: return v1::CONFIG_TYPE_STRING;
   }
   return v1::CONFIG_TYPE_UNSPECIFIED;
 }
@@ -77,6 +78,7 @@ void AddEntries(const metadata::Image& image, const metadata::Topic* topic, goog
       if (of_topic) AddEntry(key, name, EffectiveSetting(image, *topic, name), entries);
       continue;
     }
+    if (!key.InCluster()) continue;
     const std::string cluster_name = of_topic ? "topic." + name : name;
     AddEntry(key, cluster_name, EffectiveSetting(image, cluster_name), entries);
   }

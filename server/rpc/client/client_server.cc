@@ -18,6 +18,7 @@
 #include "flotilla/v1/coordination.pb.h"
 #include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/produce.pb.h"
+#include "flotilla/v1/queue.pb.h"
 #include "flotilla/v1/security.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 #include "grpc/health/v1/health.pb.h"
@@ -37,7 +38,7 @@ std::vector<const google::protobuf::ServiceDescriptor*> AllServices() {
   for (const google::protobuf::Descriptor* message :
        {v1::ProduceRequest::descriptor(), v1::FetchRequest::descriptor(), v1::PollRequest::descriptor(), v1::LockRequest::descriptor(),
         v1::LoginRequest::descriptor(), v1::CreateTopicRequest::descriptor(), v1::InitClusterRequest::descriptor(),
-        v1::CommitRequest::descriptor(), grpc::health::v1::HealthCheckRequest::descriptor(),
+        v1::CommitRequest::descriptor(), v1::TakeRequest::descriptor(), grpc::health::v1::HealthCheckRequest::descriptor(),
         grpc::reflection::v1::ServerReflectionRequest::descriptor(), grpc::reflection::v1alpha::ServerReflectionRequest::descriptor()}) {
     const google::protobuf::FileDescriptor* file = message->file();
     for (int i = 0; i < file->service_count(); ++i) services.push_back(file->service(i));
