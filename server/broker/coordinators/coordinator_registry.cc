@@ -59,9 +59,14 @@ Coordinator& CoordinatorRegistry::CoordinatorOf(GroupId group) {
     const metadata::Partition* partition = member_.image().FindPartition(group);
     CHECK(partition != nullptr) << group;
     coordinator = std::make_unique<Coordinator>(member_, leadership_, group, partition->number, slack_, random_.Fork(),
-                                                [this, group](const Status& why) { listener_.OnDropped(group, why); });
+                                                [this, group](const Status& why) { OnDropped(group, why); });
   }
   return *coordinator;
+}
+
+void CoordinatorRegistry::OnDropped(GroupId group, const Status& why) {
+  listener_.OnDropped(group, why);
+  for (const auto& on_dropped : drop_listeners_) on_dropped(group, why);
 }
 
 raft::Tick CoordinatorRegistry::WaitUntil(uint64_t call, Duration wait) const {

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/broker/coordinators/coordinator.h"
@@ -37,7 +38,8 @@ class CoordinatorRegistry {
   // The first part of the path hashes as the name of a group does.
   Result<GroupId> GroupForPath(std::string_view path) const;
 
-  // Call before the first coordinator is created.
+  // Call these two before the first coordinator is created. `on_dropped` runs after Listener::OnDropped.
+  void AddDropListener(std::function<void(GroupId, const Status&)> on_dropped) { drop_listeners_.push_back(std::move(on_dropped)); }
   void set_slack(const coordinator::Slack& slack) { slack_ = slack; }
   // Returns the coordinator of a partition of the topic. It lives as long as the registry.
   Coordinator& CoordinatorOf(GroupId group);
@@ -55,10 +57,12 @@ class CoordinatorRegistry {
  private:
   // Lock sessions expire on time only if a new leader loads them without waiting for a request.
   void LoadLedPartitions();
+  void OnDropped(GroupId group, const Status& why);
 
   const MemberContext member_;
   Random random_;
   Listener& listener_;
+  std::vector<std::function<void(GroupId, const Status&)>> drop_listeners_;
   coordinator::Slack slack_ = locks::limits::kLogSlack;
   LeadershipChecks leadership_{member_};
   std::map<GroupId, std::unique_ptr<Coordinator>> coordinators_;
