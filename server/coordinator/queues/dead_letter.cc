@@ -1,0 +1,148 @@
+#include "server/coordinator/queues/dead_letter.h"
+
+#include <zstd.h>
+
+#include <array>
+#include <charconv>
+#include <memory>
+#include <utility>
+
+#include "server/coordinator/queues/limits.h"
+#include "server/errors/refusal.h"
+#include "server/partition/limits.h"
+
+namespace flotilla::queues {
+namespace {
+
+// A dead letter ends with these headers, in this order. Only a wrapped one has kWrappedHeader after them, so the headers of the original
+// record cannot be mistaken for them.
+constexpr std::array<std::string_view, 6> kLetterHeaders = {"flotilla-queue",  "flotilla-topic",    "flotilla-partition",
+                                                            "flotilla-offset", "flotilla-attempts", "flotilla-error"};
+constexpr int kLetterHeaderCount = static_cast<int>(kLetterHeaders.size());
+constexpr std::string_view kWrappedHeader = "flotilla-wrapped";
+constexpr std::string_view kWrappedCodec = "zstd";
+// A wrapped letter repeats a key up to this size, for those who browse the topic.
+constexpr size_t kWrappedKeyBytesMax = 1024;
+// The second level is slow. It is for a record that its producer compressed better than the first level does.
+constexpr std::array kWrapLevels = {3, 12};
+constexpr int kWrapWindowLog = 25;
+static_assert(size_t{1} << kWrapWindowLog == partition::limits::kRecordBytesMax);
+static_assert(limits::kErrorBytesMax + kWrappedKeyBytesMax + 2 * limits::kTopicTextBytesMax + 512 < kDeadLetterOverheadBytes);
+
+void AddLetterHeader(std::string_view name, std::string_view value, v1::Record* record) {
+  v1::Header& header = *record->add_headers();
+  header.set_key(std::string(name));
+  header.set_value(std::string(value));
+}
+
+void AddLetterHeaders(const DeadLetter& letter, std::string_view error, v1::Record* record) {
+  const std::array<std::string, kLetterHeaders.size()> values = {letter.queue,
+                                                                 letter.topic,
+                                                                 std::to_string(letter.partition),
+                                                                 std::to_string(letter.offset.value()),
+                                                                 std::to_string(letter.attempts),
+                                                                 std::string(error)};
+  for (size_t i = 0; i < values.size(); ++i) AddLetterHeader(kLetterHeaders.at(i), values.at(i), record);
+}
+
+std::optional<std::string> CompressRecord(std::string_view serialized, int level) {
+  const std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> context(ZSTD_createCCtx(), ZSTD_freeCCtx);
+  if (context == nullptr) return std::nullopt;
+  ZSTD_CCtx_setParameter(context.get(), ZSTD_c_compressionLevel, level);
+  ZSTD_CCtx_setParameter(context.get(), ZSTD_c_windowLog, kWrapWindowLog);
+  ZSTD_CCtx_setParameter(context.get(), ZSTD_c_enableLongDistanceMatching, level == kWrapLevels.back() ? 1 : 0);
+  std::string frame(ZSTD_compressBound(serialized.size()), '\0');
+  const size_t size = ZSTD_compress2(context.get(), frame.data(), frame.size(), serialized.data(), serialized.size());
+  if (ZSTD_isError(size) != 0) return std::nullopt;
+  frame.resize(size);
+  return frame;
+}
+
+std::optional<v1::Record> DecompressRecord(std::string_view frame) {
+  // The values for "unknown" and "not a frame" are above the limit too.
+  const auto size = ZSTD_getFrameContentSize(frame.data(), frame.size());
+  if (size > partition::limits::kRecordBytesMax) return std::nullopt;
+  std::string serialized(size, '\0');
+  if (ZSTD_decompress(serialized.data(), serialized.size(), frame.data(), frame.size()) != size) return std::nullopt;
+  v1::Record record;
+  if (!record.ParseFromString(serialized)) return std::nullopt;
+  return record;
+}
+
+// Without `details` the letter is as small as it can be: it has no key, no timestamp and an empty error.
+v1::Record WrappedLetter(const DeadLetter& letter, const std::string& frame, bool details) {
+  v1::Record wrapped;
+  if (details && letter.record.has_key() && letter.record.key().size() <= kWrappedKeyBytesMax) wrapped.set_key(letter.record.key());
+  if (details && letter.record.has_timestamp_ms()) wrapped.set_timestamp_ms(letter.record.timestamp_ms());
+  wrapped.set_value(frame);
+  AddLetterHeaders(letter, details ? std::string_view(letter.error) : std::string_view(), &wrapped);
+  AddLetterHeader(kWrappedHeader, kWrappedCodec, &wrapped);
+  return wrapped;
+}
+
+template <typename Number>
+bool ParseHeaderNumber(std::string_view text, Number* number) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), *number);
+  return error == std::errc() && end == text.data() + text.size();
+}
+
+}  // namespace
+
+Result<v1::Record> EncodeDeadLetter(const DeadLetter& letter, size_t bytes_max) {
+  if (static_cast<size_t>(letter.record.headers_size()) + kLetterHeaders.size() <= partition::limits::kRecordHeadersMax) {
+    v1::Record plain = letter.record;
+    AddLetterHeaders(letter, letter.error, &plain);
+    if (plain.ByteSizeLong() <= bytes_max) return plain;
+  }
+  const std::string serialized = letter.record.SerializeAsString();
+  std::optional<std::string> frame;
+  for (const int level : kWrapLevels) {
+    frame = CompressRecord(serialized, level);
+    if (!frame) return Status(Reason::kOverloaded, "there is not enough memory to compress a dead letter");
+    if (v1::Record wrapped = WrappedLetter(letter, *frame, true); wrapped.ByteSizeLong() <= bytes_max) return wrapped;
+  }
+  v1::Record smallest = WrappedLetter(letter, frame.value_or(""), false);
+  const size_t bytes = smallest.ByteSizeLong();
+  if (bytes <= bytes_max) return smallest;
+  return Refuse(Refusal::kRecordTooLarge, "the dead letter of offset " + std::to_string(letter.offset.value()) + " of " + letter.topic +
+                                              "/" + std::to_string(letter.partition) + " takes " + std::to_string(bytes) +
+                                              " bytes compressed, and the limit is " + std::to_string(bytes_max))
+      .With("value", bytes)
+      .With("limit", bytes_max);
+}
+
+std::optional<DeadLetter> DecodeDeadLetter(std::string_view serialized) {
+  v1::Record record;
+  if (!record.ParseFromArray(serialized.data(), static_cast<int>(serialized.size())) || record.headers().empty()) return std::nullopt;
+  const v1::Header& last = *record.headers().rbegin();
+  const bool wrapped = last.key() == kWrappedHeader;
+  if (wrapped && last.value() != kWrappedCodec) return std::nullopt;
+  const int first = record.headers_size() - kLetterHeaderCount - (wrapped ? 1 : 0);
+  if (first < 0) return std::nullopt;
+  for (int i = 0; i < kLetterHeaderCount; ++i) {
+    if (record.headers(first + i).key() != kLetterHeaders.at(static_cast<size_t>(i))) return std::nullopt;
+  }
+
+  const auto value = [&record, first](int index) -> const std::string& { return record.headers(first + index).value(); };
+  DeadLetter letter;
+  letter.queue = value(0);
+  letter.topic = value(1);
+  letter.error = value(5);
+  uint64_t offset = 0;
+  if (!ParseHeaderNumber(value(2), &letter.partition) || !ParseHeaderNumber(value(3), &offset) ||
+      !ParseHeaderNumber(value(4), &letter.attempts)) {
+    return std::nullopt;
+  }
+  letter.offset = Offset{offset};
+  if (wrapped) {
+    std::optional<v1::Record> original = DecompressRecord(record.value());
+    if (!original) return std::nullopt;
+    letter.record = *std::move(original);
+  } else {
+    record.mutable_headers()->DeleteSubrange(first, kLetterHeaderCount);
+    letter.record = std::move(record);
+  }
+  return letter;
+}
+
+}  // namespace flotilla::queues
