@@ -51,7 +51,7 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     if (colon != std::string::npos) grant.set_name(resource.substr(colon + 1));
     if (grant.kind() == v1::RESOURCE_KIND_UNSPECIFIED || grant.name().empty() != (grant.kind() == v1::RESOURCE_KIND_CLUSTER)) {
       return "'" + Excerpt(resource) +
-             "' is not a resource; write cluster, topic:NAME, group:NAME, user:NAME, path:NAME or transactional_id:NAME";
+             "' is not a resource; write cluster, topic:NAME, group:NAME, queue:NAME, user:NAME, path:NAME or transactional_id:NAME";
     }
     grant.set_prefix(grant.name().ends_with('*'));
     if (grant.prefix()) grant.mutable_name()->pop_back();
@@ -187,7 +187,7 @@ void AddAclCommands(Command app, Session& session) {
     verb.AddOption("ACTIONS", options->actions, "Comma-separated: read, write, describe, create, delete, alter, admin, impersonate")
         .Required();
     verb.AddOption("RESOURCE", options->resources,
-                   "cluster, or topic:, group:, user:, path: or transactional_id: with NAME, 'PREFIX*' or '*'")
+                   "cluster, or topic:, group:, queue:, user:, path: or transactional_id: with NAME, 'PREFIX*' or '*'")
         .Required();
   }
   grant.AddFlag("--force", options->force, "Apply it even if no administrator remains");

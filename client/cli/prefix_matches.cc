@@ -9,6 +9,7 @@
 #include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/coordination.pb.h"
 #include "flotilla/v1/group.pb.h"
+#include "flotilla/v1/queue.pb.h"
 
 namespace flotilla::cli {
 namespace {
@@ -31,6 +32,11 @@ class PrefixMatches {
     v1::ListGroupsRequest request;
     request.set_name_prefix(prefix_);
     return AddPages<v1::ListGroupsResponse>("/flotilla.v1.GroupService/ListGroups", request);
+  }
+  client::Error AddQueues() {
+    v1::ListQueuesRequest request;
+    request.set_name_prefix(prefix_);
+    return AddPages<v1::ListQueuesResponse>("/flotilla.v1.QueueService/ListQueues", request);
   }
   client::Error AddUsers() { return AddPages<v1::ListUsersResponse>(SecurityMethod("ListUsers"), v1::ListUsersRequest()); }
   client::Error AddPaths() {
@@ -81,6 +87,9 @@ class PrefixMatches {
   void Add(const v1::ListGroupsResponse& page) {
     for (const auto& group : page.groups()) Add(group.group());
   }
+  void Add(const v1::ListQueuesResponse& page) {
+    for (const auto& queue : page.queues()) Add(queue.queue());
+  }
   void Add(const v1::ListUsersResponse& page) {
     for (const auto& user : page.users()) Add(user.name());
   }
@@ -107,6 +116,7 @@ std::string DescribeMatches(Session& session, const v1::Grant& grant) {
   client::Error error;
   if (grant.kind() == v1::RESOURCE_KIND_TOPIC) error = matches.AddTopics();
   if (grant.kind() == v1::RESOURCE_KIND_GROUP) error = matches.AddGroups();
+  if (grant.kind() == v1::RESOURCE_KIND_QUEUE) error = matches.AddQueues();
   if (grant.kind() == v1::RESOURCE_KIND_USER) error = matches.AddUsers();
   if (grant.kind() == v1::RESOURCE_KIND_PATH) error = matches.AddPaths();
   return error.ok() ? matches.Text() : "could not be matched against what exists: " + std::string(error.message());

@@ -215,6 +215,9 @@ def topic_settings_page(node: Node) -> str:
         settings(of_topics=True),
         "A topic also stores settings named `kafka.NAME`: Kafka's topic configs that have no equivalent here. They have no\n"
         "effect, and `topic describe` marks them so.",
+        "`dead_letters_of` lists the topics whose dead letters a topic holds, separated by commas, in at most 32 KiB. A queue\n"
+        "sets it on its dead-letter topic. It decides [who may read the topic](security.md#dead-letter-topics), and has no\n"
+        "cluster setting.",
         "## Cluster settings",
         "    flotilla cluster config --set move_rate_bytes=20MiB",
         settings(of_topics=False))

@@ -15,6 +15,8 @@ TOPIC = {"topic": {"name": "t"}}
 PARTITION = {"partition": TOPIC}
 GROUP = {"group": "g"}
 MEMBER = {**GROUP, "topics": ["t"]}
+QUEUE = {"queue": "q"}
+DEAD_LETTERS = {"settings": {"dead_letter_topic": "d"}}
 NODE = {"node_id": 99}
 USER = {"user": "u"}
 ITEM = {**TOPIC, "items": [{"batch": {"records": {"records": [{"value": b"v"}]}}}]}
@@ -25,7 +27,7 @@ ANY_USER = ""
 
 # The grants that a call takes, and a request. What requests name does not exist, so that they change nothing.
 CALLS = {
-    "GetIdentity GetServerInfo ListTopics ListGroups ListRoots ListTransactions ListUsers": (ANY_USER, {}),
+    "GetIdentity GetServerInfo ListTopics ListGroups ListQueues ListRoots ListTransactions ListUsers": (ANY_USER, {}),
     "InitProducer RaiseFence": ("write topic:t", TOPIC),
     "Produce": ("write topic:t", ITEM),
     "ProduceStream": ("write topic:t", {"correlation_id": 1, "request": ITEM}),
@@ -43,6 +45,13 @@ CALLS = {
     "GetOffsets": ("describe group:g, describe topic:t", {**GROUP, **TOPIC}),
     "ResetOffsets DeleteOffsets": ("alter group:g, describe topic:t", {**GROUP, **TOPIC}),
     "DeleteGroup": ("delete group:g", GROUP),
+    "Take CreateQueue": ("read queue:q, read topic:t, write topic:d", {**QUEUE, **DEAD_LETTERS, "topics": ["t"]}),
+    "Settle": ("read queue:q", QUEUE),
+    "GetQueue ExportQueue": ("describe queue:q", QUEUE),
+    "AlterQueue": ("alter queue:q, write topic:d", {**QUEUE, **DEAD_LETTERS}),
+    "RedriveQueue": ("alter queue:q", QUEUE),
+    "DeleteQueue": ("delete queue:q", QUEUE),
+    "ImportQueue": ("alter queue:q, read topic:t", {"state": {**QUEUE, "sources": [{"topic": "t"}]}}),
     "Commit": ("write topic:t, read group:g", {**GROUP, "writes": [ITEM]}),
     "InitTransactions Begin End": ("write transactional_id:x", {"transactional_id": "x"}),
     "GetTransaction": ("describe transactional_id:x", {"transactional_id": "x"}),

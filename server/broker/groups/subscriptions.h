@@ -5,6 +5,7 @@
 #include <string>
 
 #include "server/coordinator/groups/group.h"
+#include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/image.h"
 
 namespace flotilla::broker {
@@ -23,7 +24,8 @@ SubscriptionMatch MatchSubscription(const metadata::Image& image, const TopicTex
 // Makes the group follow the caller's `topics` and its members' subscriptions. Errors as Group::Follow.
 Status FollowSubscription(const metadata::Image& image, const TopicTexts& topics, groups::Group* group, groups::Now now);
 
-// Returns the topics of the image that match the subscription `wanted`.
+// Returns the topics of the image that match the subscription `wanted`. A prefix matches no dead-letter topic, because a grant on the
+// prefix does not allow reading it.
 template <typename Subscriptions>
 groups::TopicShapes ShapesOf(const metadata::Image& image, const Subscriptions& wanted) {
   groups::TopicShapes shapes;
@@ -33,7 +35,9 @@ groups::TopicShapes ShapesOf(const metadata::Image& image, const Subscriptions& 
     const std::string begin = many ? text.substr(0, text.size() - 1) : text;
     image.topic_names.ForEachFrom({space, begin}, [&](const metadata::TopicName& name, const Uuid& id) {
       if (name.topic_namespace != space || !groups::MatchesTopic(text, name.name)) return false;
-      shapes[name.name] = {.id = id, .partitions = static_cast<uint32_t>(image.FindTopic(id)->partitions.size())};
+      const metadata::Topic& topic = *image.FindTopic(id);
+      if (many && metadata::IsDeadLetterTopic(topic)) return true;
+      shapes[name.name] = {.id = id, .partitions = static_cast<uint32_t>(topic.partitions.size())};
       return many;
     });
   }

@@ -217,9 +217,10 @@ TEST_F(HttpRouterTest, ReadOnlyModeServesExactlyTheseMethods) {
             "GetTopic ListTopics ListPartitions ListMoves GetConfig GetServerInfo ListNodes GetNode CheckSafeToStop GetBalance GetHealth "
             "GetQuorum GetMetadata Fetch ListOffsets Lookup Scan DescribeLock ListLocks Get Range ListRoots GetOffsets GetGroup ListGroups "
             "Login GetIdentity GetAuth ListUsers ListGrants CheckAccess ListQuotas ListAuditEvents GetTopicUsage GetTransaction "
-            "ListTransactions DescribeProducers ");
+            "ListTransactions DescribeProducers GetQueue ListQueues ExportQueue ");
   EXPECT_EQ(methods[501], "WatchMetadata Subscribe KeepAliveStream ObserveLeader Watch Consume ProduceStream Authenticate LoginScram ");
   EXPECT_THAT(methods[403], HasSubstr(" Poll "));
+  EXPECT_THAT(methods[403], HasSubstr(" Take Settle "));
   EXPECT_EQ(methods.size(), 3U);
   EXPECT_EQ(Serve(Post("AdminService/DeleteTopic", {}, R"({"validateOnly":true})")).status, 200);
   EXPECT_EQ(Serve(Post("AdminService/DeleteTopic", {}, R"({"validateOnly":false,"requestId":"r"})")).status, 403);
