@@ -1,7 +1,7 @@
 import { change, changeIdempotently, Int64, Page, read, readList } from "./rpc";
 
 export const ACTIONS = ["READ", "WRITE", "DESCRIBE", "CREATE", "DELETE", "ALTER", "ADMIN", "IMPERSONATE"] as const;
-export const RESOURCE_KINDS = ["TOPIC", "GROUP", "CLUSTER", "USER", "PATH", "TRANSACTIONAL_ID"] as const;
+export const RESOURCE_KINDS = ["TOPIC", "GROUP", "QUEUE", "CLUSTER", "USER", "PATH", "TRANSACTIONAL_ID"] as const;
 
 export type Action = (typeof ACTIONS)[number];
 export type ResourceKind = (typeof RESOURCE_KINDS)[number];

@@ -1,12 +1,13 @@
 import { KeyboardEvent, useState } from "react";
 import { listGroups } from "../api/groups";
+import { listQueues } from "../api/queues";
 import { listTopics } from "../api/topics";
 import { Dialog } from "../components/Dialog";
 import { Input, matchesFilter } from "../components/Form";
 import { Icon, IconName } from "../components/Icon";
 import { ErrorNotice } from "../components/States";
 import { useQuery } from "../hooks/useQuery";
-import { groupHref, href, navigate, topicHref } from "../lib/route";
+import { groupHref, href, navigate, queueHref, topicHref } from "../lib/route";
 import { Section } from "./sections";
 
 interface Target {
@@ -18,12 +19,13 @@ interface Target {
 
 const SHOWN_MAX = 8;
 
-/** Goes to a page, topic or group by keyboard. */
+/** Goes to a page, topic, group or queue by keyboard. */
 export function JumpDialog({ sections, onClose }: { sections: Section[]; onClose: () => void }) {
   const [filter, setFilter] = useState("");
   const [selected, setSelected] = useState(0);
   const topics = useQuery("topics", listTopics);
   const groups = useQuery("groups", listGroups);
+  const queues = useQuery("queues", listQueues); // its error is not shown: a cluster below feature level 8 has none
 
   const targets: Target[] = [
     ...sections.map(({ label, icon, path }) => ({ label, kind: "Page", icon, href: href([path]) })),
@@ -39,9 +41,15 @@ export function JumpDialog({ sections, onClose }: { sections: Section[]; onClose
       icon: "groups",
       href: groupHref(group),
     })),
+    ...(queues.data ?? []).map(({ queue }): Target => ({
+      label: queue,
+      kind: "Queue",
+      icon: "queues",
+      href: queueHref(queue),
+    })),
   ];
   const matches = targets.filter(({ label }) => matchesFilter(label, filter)).slice(0, SHOWN_MAX);
-  const loading = [topics, groups].some(({ data, error }) => !data && !error);
+  const loading = [topics, groups, queues].some(({ data, error }) => !data && !error);
 
   function onKeyDown(event: KeyboardEvent) {
     const target = matches[selected];
@@ -66,11 +74,11 @@ export function JumpDialog({ sections, onClose }: { sections: Section[]; onClose
     <Dialog title="Go to" variant="palette" onClose={onClose}>
       <Input
         role="combobox"
-        aria-label="Page, topic or group"
+        aria-label="Page, topic, group or queue"
         aria-expanded
         aria-controls="jump-targets"
         aria-activedescendant={`jump-${selected}`}
-        placeholder="Go to a page, topic or group…"
+        placeholder="Go to a page, topic, group or queue…"
         value={filter}
         onChange={changeFilter}
         onKeyDown={onKeyDown}

@@ -7,6 +7,8 @@ import { LocksPage } from "../pages/coordination/LocksPage";
 import { GroupPage } from "../pages/groups/GroupPage";
 import { GroupsPage } from "../pages/groups/GroupsPage";
 import { OverviewPage } from "../pages/overview/OverviewPage";
+import { QueuePage } from "../pages/queues/QueuePage";
+import { QueuesPage } from "../pages/queues/QueuesPage";
 import { TopicPage } from "../pages/topics/TopicPage";
 import { TopicsPage } from "../pages/topics/TopicsPage";
 import { TransactionsPage } from "../pages/transactions/TransactionsPage";
@@ -30,6 +32,7 @@ export const SECTIONS: Section[] = [
   { path: "", label: "Overview", icon: "overview", Page: OverviewPage },
   { path: "topics", label: "Topics", icon: "topics", Page: TopicsPage, ItemPage: TopicPage },
   { path: "groups", label: "Groups", icon: "groups", Page: GroupsPage, ItemPage: GroupPage },
+  { path: "queues", label: "Queues", icon: "queues", Page: QueuesPage, ItemPage: QueuePage },
   { path: "transactions", label: "Transactions", icon: "transactions", Page: TransactionsPage },
   { path: "locks", label: "Locks", icon: "lock", heading: "Coordination", Page: LocksPage, visible: readsPaths },
   { path: "keys", label: "Keys", icon: "key", Page: KeysPage, visible: readsPaths },

@@ -34,6 +34,10 @@ export function groupHref(group: string): string {
   return href(["groups", group]);
 }
 
+export function queueHref(queue: string): string {
+  return href(["queues", queue]);
+}
+
 /** The current address with some parameters changed. */
 export function withParameters(changes: Parameters): string {
   const { path, parameters } = parseRoute(location.hash);
