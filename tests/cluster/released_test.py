@@ -9,11 +9,12 @@ import unittest
 
 import private
 from calls import TIMEOUT_S, reason_name
-from flotilla.v1 import group_pb2, group_pb2_grpc, transaction_pb2, transaction_pb2_grpc
+from flotilla.v1 import cluster_pb2, group_pb2, group_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 from looks import flotilla
 from nodes import Cluster, Node, Place, wait_until
 from open_transactions import TransactionalProducer
 from operations import refused
+from queue_scene import DONE, Queue
 from scene import main
 
 FIXTURE = pathlib.Path(__file__).with_name("released-0.1.0.tar.gz")
@@ -75,6 +76,22 @@ class ReleasedTest(unittest.TestCase):
         enable = ("topic", "alter", "plain", "--set", "transactions=true", "--yes")
         self.assertIn("cluster upgrade", flotilla(self.cluster, *enable, fails=True))
 
+    def assert_level_7_refuses_queues(self):
+        client = self.cluster.nodes[0].client
+        client.cluster.RaiseFeatureLevel(cluster_pb2.RaiseFeatureLevelRequest(feature_level=7), timeout=TIMEOUT_S)
+        for method, fields in (("Take", {"topics": ["plain"]}), ("CreateQueue", {"topics": ["plain"]}), ("GetQueue", {})):
+            error = refused(Queue(client, "q").call, method, **fields)
+            self.assertEqual((reason_name(error), error.metadata.get("needed")), ("UNSUPPORTED", "8"), method)
+            self.assertIn("cluster upgrade", error.message)
+
+    def assert_old_topics_serve_queues(self):
+        queue = Queue(self.cluster.nodes[0].client, "q", "trimmed")
+        values = queue.client.values("trimmed")
+        jobs = queue.take_exactly(len(values))
+        self.assertEqual([job.value for job in jobs], values)
+        queue.settle(DONE, jobs)
+        queue.await_counts(done_total=len(values), lost_total=0)
+
     def assert_old_topics_take_transactions(self):
         """A log then has batches of both versions, and a restart must keep the outcomes."""
         client = self.cluster.nodes[0].client
@@ -104,6 +121,7 @@ class ReleasedTest(unittest.TestCase):
         # Nodes serve before they have told the cluster of their new version.
         wait_until("all nodes have told their version", lambda: "would go" in flotilla(self.cluster, "cluster", "upgrade", "--dry-run"))
         self.assertEqual(self.formats(), {"format: 1"})
+        self.assert_level_7_refuses_queues()
         flotilla(self.cluster, "cluster", "upgrade", "--yes")
         wait_until("all directories have the new format", lambda: self.formats() == {"format: 2"})
         flotilla(self.cluster, *compress)
@@ -111,6 +129,7 @@ class ReleasedTest(unittest.TestCase):
         flotilla(self.cluster, "produce", "trimmed", stdin="new" * 100)
         self.assertEqual(self.cluster.nodes[0].client.values("trimmed")[-2:], [b"1000", b"new" * 100])
         self.assert_old_topics_take_transactions()
+        self.assert_old_topics_serve_queues()
 
 
 if __name__ == "__main__":
