@@ -26,6 +26,9 @@ flotilla_library(
           producer.cc
           producer_core.cc
           producer_timer.cc
+          queue.cc
+          queue_wire.cc
+          queue_worker.cc
           record_cursor.cc
           record_set_writer.cc
           record_size.cc
