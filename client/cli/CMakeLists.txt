@@ -34,6 +34,7 @@ flotilla_library(
           guarded_command.cc
           health_hints.cc
           histogram.cc
+          job_command.cc
           key_commands.cc
           kv_commands.cc
           lock_commands.cc
@@ -54,6 +55,9 @@ flotilla_library(
           profile_commands.cc
           profiles.cc
           program.cc
+          queue_commands.cc
+          queue_options.cc
+          queue_run_command.cc
           quorum_command.cc
           quota_commands.cc
           reflection.cc

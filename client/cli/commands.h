@@ -1,5 +1,5 @@
-// The commands, a function for each noun; some verbs of cluster, topic, partition and group have files of their own. Each adds its part
-// to the command line; the callback of a chosen command sets Session::action, which is run once all of the line is parsed.
+// The commands, a function for each noun; some verbs of cluster, topic, partition, group and queue have files of their own. Each adds
+// its part to the command line; the callback of a chosen command sets Session::action, which is run once all of the line is parsed.
 #pragma once
 
 #include "client/cli/command_line.h"
@@ -22,6 +22,8 @@ void AddUnsafeRecoverCommand(Command partition, Session& session);
 void AddGroupCommands(Command app, Session& session);
 void AddGroupResetCommand(Command group, Session& session);
 void AddGroupSkipCommand(Command group, Session& session);
+void AddQueueCommands(Command app, Session& session);
+void AddQueueRunCommand(Command queue, Session& session);
 void AddTransactionCommands(Command app, Session& session);
 void AddProduceCommand(Command app, Session& session);
 void AddConsumeCommand(Command app, Session& session);

@@ -20,6 +20,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/cli/exit_codes.h"
 #include "client/text/text.h"
 
 namespace flotilla::cli {
@@ -28,12 +29,8 @@ namespace {
 constexpr Duration kGuardCheckInterval = std::chrono::milliseconds(20);
 // Processes that outlive the command get SIGTERM, and SIGKILL after this time.
 constexpr Duration kLeftoversGrace = std::chrono::seconds(15);
-// The exit statuses that shells use.
-constexpr int kStatusCannotRun = 126;
-constexpr int kStatusNoSuchCommand = 127;
-constexpr int kStatusSignalled = 128;
 
-int ShellStatusOf(int status) { return WIFEXITED(status) ? WEXITSTATUS(status) : kStatusSignalled + WTERMSIG(status); }
+int ShellStatusOf(int status) { return WIFEXITED(status) ? WEXITSTATUS(status) : kExitSignalled + WTERMSIG(status); }
 
 bool BecomesReadable(int descriptor, Duration timeout) {
   pollfd wanted{.fd = descriptor, .events = POLLIN, .revents = 0};
@@ -82,7 +79,7 @@ void SignalDescendants(int signal) {
   execvp(arguments.front(), arguments.data());
   const int why = errno;
   std::fprintf(stderr, "error: cannot run '%s': %s\n", Excerpt(command.front()).c_str(), std::strerror(why));
-  _exit(why == ENOENT ? kStatusNoSuchCommand : kStatusCannotRun);
+  _exit(why == ENOENT ? kExitNoSuchCommand : kExitCannotRun);
 }
 
 bool ReceivePermission(int socket, GuardedCommand::Permission* permission) {
@@ -104,7 +101,7 @@ int SuperviseProcesses(pid_t command, pid_t terminal_group, int socket, GuardedC
   while (true) {
     int status = 0;
     const pid_t reaped = waitpid(-1, &status, WNOHANG);
-    if (reaped < 0) return ended.value_or(kStatusCannotRun);
+    if (reaped < 0) return ended.value_or(kExitCannotRun);
     if (reaped == command) {
       ended = ShellStatusOf(status);
       leftovers_end = SystemClock().Now() + kLeftoversGrace;
@@ -132,12 +129,12 @@ int SuperviseProcesses(pid_t command, pid_t terminal_group, int socket, GuardedC
   // With a name of its own, the guard survives when the CLI is killed by name.
   prctl(PR_SET_NAME, "lock-guard");
   GuardedCommand::Permission permission;
-  if (!ReceivePermission(socket, &permission) || SystemClock().Now() >= permission.kill_at) _exit(kStatusCannotRun);
+  if (!ReceivePermission(socket, &permission) || SystemClock().Now() >= permission.kill_at) _exit(kExitCannotRun);
   for (const auto& [name, value] : environment) value ? setenv(name.c_str(), value->c_str(), 1) : unsetenv(name.c_str());
   setenv("FLOTILLA_LOCK_TOKEN", std::to_string(permission.token).c_str(), 1);
   // A Ctrl-C from before the command's start would not reach it.
   sigset_t pending;
-  if (sigpending(&pending) == 0 && sigismember(&pending, SIGINT) == 1) _exit(kStatusSignalled + SIGINT);
+  if (sigpending(&pending) == 0 && sigismember(&pending, SIGINT) == 1) _exit(kExitSignalled + SIGINT);
   const pid_t terminal_group = getpgrp();
   const pid_t child = fork();
   if (child == 0) BecomeCommand(command, blocked_before);

@@ -5,6 +5,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/cli/child_command.h"
 #include "client/cli/commands.h"
 #include "client/cli/coordination_options.h"
 #include "client/cli/exit_codes.h"
@@ -35,19 +36,6 @@ struct LockCommandOptions {
 };
 
 // --- run, elect
-
-// A nested CLI call must reach the cluster that granted the lock.
-GuardedCommand::Environment EnvironmentOfCommand(const Session& session, const LockCommandOptions& line) {
-  GuardedCommand::Environment environment = {{"FLOTILLA_LOCK_NAME", line.lock.name}};
-  if (session.options.profile.empty()) return environment;
-  environment["FLOTILLA_PROFILE"] = session.options.profile;
-  // --profile turns these variables off, and FLOTILLA_PROFILE does not.
-  if (!session.ignores_environment) return environment;
-  for (const char* name : {"BROKERS", "CA", "CERT", "KEY", "TLS_NAME", "API_KEY", "USER", "PASSWORD"}) {
-    environment[std::string("FLOTILLA_") + name] = std::nullopt;
-  }
-  return environment;
-}
 
 client::Result<std::unique_ptr<client::Lock>> WaitForLock(Session& session, const LockCommandOptions& line, const RelayedSignals& signals) {
   client::LockOptions options = line.lock;
@@ -84,12 +72,11 @@ int SuperviseCommand(Session& session, GuardedCommand& command, const client::Lo
 }
 
 int RunUnderLock(Session& session, const LockCommandOptions& line) {
-  // The command is taken from the raw arguments, because CLI11 reads "[a,b]" as a list.
-  const auto dashes = std::find(session.arguments.begin(), session.arguments.end(), "--");
-  if (session.arguments.end() - dashes < 2 || line.parsed_command.front() != dashes[1]) {
-    return session.FailUsage("write the lock's name, then --, then the command: NAME -- COMMAND...");
-  }
-  GuardedCommand command({dashes + 1, session.arguments.end()}, EnvironmentOfCommand(session, line));
+  const std::vector<std::string> words = CommandAfterDashes(session, line.parsed_command);
+  if (words.empty()) return session.FailUsage("write the lock's name, then --, then the command: NAME -- COMMAND...");
+  EnvironmentChanges environment = ProfileEnvironment(session);
+  environment["FLOTILLA_LOCK_NAME"] = line.lock.name;
+  GuardedCommand command(words, environment);
   if (command.error() != 0) {
     return session.Fail(client::Error(client::ErrorCode::kResourceExhausted, "CANNOT_START", client::Retry::kSafe,
                                       std::string("cannot start a process: ") + std::strerror(command.error())));

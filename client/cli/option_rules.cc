@@ -151,7 +151,7 @@ std::vector<std::string> TimeZoneWarnings(const CLI::App& app) {
   std::vector<std::string> warnings;
   for (const CLI::Option* option : command->get_options()) {
     const std::string name = option->get_name();
-    if (!name.ends_with("-time") && name != "--since") continue;
+    if (!name.ends_with("-time") && name != "--since" && name != "--not-before") continue;
     for (const std::string& text : option->results()) {
       if (!LacksTimeZone(text)) continue;
       std::string& warning = warnings.emplace_back("warning: " + name);

@@ -19,6 +19,7 @@
 #include "client/text/text_input.h"
 #include "client/cli/usage_errors.h"
 #include "client/cpp/producer.h"
+#include "client/cpp/queue.h"
 
 namespace flotilla::cli {
 namespace {
@@ -39,6 +40,8 @@ struct ProduceOptions {
   client::Codec compression = client::Codec::kNone;
   std::string linger = "2ms";
   std::optional<client::Fence> fence;
+  std::string delay;
+  std::string not_before;
 };
 
 // How lines become records.
@@ -48,10 +51,30 @@ struct LineForm {
   bool tombstones = false;
   bool raw = false;
   bool repartition = false;  // the partition of a JSON line is ignored
+  // At most one of them, for the header flotilla-not-before.
+  std::optional<Duration> delay = {};
+  std::optional<int64_t> not_before_ms = {};
 };
 
 client::Error Unusable(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, std::move(message));
+}
+
+client::Result<LineForm> LineFormOf(const ProduceOptions& options) {
+  LineForm form{.key_delimiter = Unescape(options.key_delimiter),
+                .jsonl = options.jsonl,
+                .tombstones = options.tombstones,
+                .raw = options.raw,
+                .repartition = options.repartition};
+  if (!options.delay.empty()) {
+    form.delay = ParseDuration(options.delay);
+    if (!form.delay) return Unusable("--delay is '" + Excerpt(options.delay) + "'; use a duration such as 30s, 10m or 2d");
+  }
+  if (!options.not_before.empty()) {
+    form.not_before_ms = ParseTime(options.not_before, SystemClock().WallMillis());
+    if (!form.not_before_ms) return Unusable("--not-before: " + WrongTime(options.not_before));
+  }
+  return form;
 }
 
 // People leave blank lines behind and between what they write. Without keys each is a record with an empty value.
@@ -119,6 +142,10 @@ class LineSender {
     for (const auto& [key, value] : record->headers) {
       headers.push_back({.key = key, .value = value ? std::string_view(*value) : std::string_view(), .value_is_null = !value});
     }
+    // Of several such headers the last counts.
+    const client::NotBefore not_before =
+        form_.delay ? client::NotBefore::After(*form_.delay) : client::NotBefore::At(form_.not_before_ms.value_or(0));
+    if (form_.delay || form_.not_before_ms) headers.push_back(not_before.header());
     const client::RecordView view{.key = record->key, .value = record->value, .headers = headers, .timestamp_ms = record->timestamp_ms};
     if (record->partition && partition_ && record->partition != partition_ && !std::exchange(warned_of_partition_, true)) {
       session_.Say("warning: line " + std::to_string(tag.line) + " names partition " + std::to_string(*record->partition) +
@@ -175,6 +202,8 @@ client::Error CheckInputs(const std::vector<std::string>& inputs) {
 int Produce(Session& session, const ProduceOptions& options) {
   const auto linger = ParseDuration(options.linger);
   if (!linger) return session.FailUsage("--linger is '" + options.linger + "'; use a time such as 5ms");
+  const client::Result<LineForm> form = LineFormOf(options);
+  if (!form.ok()) return session.Fail(form.error());
   std::vector<client::HeaderView> headers;
   for (const std::string& header : options.headers) {
     const size_t equals = header.find('=');
@@ -199,13 +228,7 @@ int Produce(Session& session, const ProduceOptions& options) {
   auto producer = client::Producer::Open(session.client(), producer_options);
   if (!producer.ok()) return session.Fail(producer.error());
 
-  LineSender sender(session, **producer, outcome,
-                    {.key_delimiter = Unescape(options.key_delimiter),
-                     .jsonl = options.jsonl,
-                     .tombstones = options.tombstones,
-                     .raw = options.raw,
-                     .repartition = options.repartition},
-                    options.partition, headers);
+  LineSender sender(session, **producer, outcome, *form, options.partition, headers);
   const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl}, sender, outcome);
   if (session.interrupted() && !(*producer)->Flush(kQuietWait).ok()) {
     session.Say("waiting for records that are not acknowledged; interrupt again to exit without knowing their outcome");
@@ -241,6 +264,10 @@ void AddProduceCommand(Command app, Session& session) {
   command.AddOption("-p,--partition", options->partition, "Target partition, unless a JSON line names one; default: chosen by the key");
   command.AddFlag("--repartition", options->repartition, "Ignore the partitions that JSON lines name").Needs("--jsonl");
   command.AddFlag("--raw", options->raw, "Keep every byte: do not decode UTF-16, strip CR or skip blank lines").Excludes("--jsonl");
+  command.AddOption("--delay", options->delay, "Queues deliver each record this long after it is sent, such as 10m; default: at once")
+      .ValueName("TIME");
+  command.AddOption("--not-before", options->not_before, "Queues deliver the records at this time: 2026-01-31T12:00:00Z; default: at once")
+      .Excludes("--delay");
   AddFenceFlag(command, options->fence);
   command.AddChoice("--acks", options->acks, AcksChoices(), "Required acknowledgement: quorum (Kafka's all), leader or none")
       .ValueName("ACKS");

@@ -22,10 +22,11 @@ namespace {
 using AddCommands = void (*)(Command, Session&);
 // In the order in which help shows them.
 constexpr AddCommands kCommands[] = {
-    AddClusterCommands, AddNodeCommands,   AddTopicCommands,  AddPartitionCommands, AddGroupCommands,     AddTransactionCommands,
-    AddProduceCommand,  AddConsumeCommand, AddKeyCommands,    AddLockCommands,      AddKvCommands,        AddPerfCommands,
-    AddConsoleCommand,  AddCallCommand,    AddCertCommands,   AddProfileCommands,   AddUserCommands,      AddAclCommands,
-    AddAuthCommands,    AddQuotaCommands,  AddMirrorCommands, AddBackupCommands,    AddCompletionCommand, AddVersionCommand};
+    AddClusterCommands, AddNodeCommands,        AddTopicCommands,  AddPartitionCommands, AddGroupCommands,
+    AddQueueCommands,   AddTransactionCommands, AddProduceCommand, AddConsumeCommand,    AddKeyCommands,
+    AddLockCommands,    AddKvCommands,          AddPerfCommands,   AddConsoleCommand,    AddCallCommand,
+    AddCertCommands,    AddProfileCommands,     AddUserCommands,   AddAclCommands,       AddAuthCommands,
+    AddQuotaCommands,   AddMirrorCommands,      AddBackupCommands, AddCompletionCommand, AddVersionCommand};
 
 constexpr char kRootFooter[] =
     "The options above apply to every command, and can be given anywhere on the command line.\n"
@@ -133,8 +134,8 @@ void FindOutputFormat(const std::vector<std::string>& arguments, GlobalOptions& 
 }
 
 // These print any number of lines, none included, or leave the standard output to a child process.
-constexpr std::array<std::string_view, 8> kStreamingCommands = {"audit",    "call",     "consume", "elect",
-                                                                "kv watch", "lock run", "produce", "scan"};
+constexpr std::array<std::string_view, 9> kStreamingCommands = {"audit",    "call",    "consume",   "elect", "kv watch",
+                                                                "lock run", "produce", "queue run", "scan"};
 
 // With -o json every other command that succeeds prints a JSON document, also when there was nothing to do.
 int RunAction(const CLI::App& app, Session& session) {

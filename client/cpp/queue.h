@@ -136,9 +136,7 @@ Error Work(Client& client, const WorkerOptions& options, const std::function<Job
 
 // As Work, with exactly-once output. If `handler` returns Done, the records that it has sent are committed in the transaction that finishes
 // the job. With any other outcome they are discarded. `handler` may run more than once for a job.
-//
-// Invalid records are a failed attempt. Any other permanent error of a commit, such as TRANSACTIONS_DISABLED, releases the job and is
-// returned.
+// A commit that fails is a failed attempt.
 Error ProcessJobs(Client& client, const WorkerOptions& options, const std::function<JobOutcome(const Job&, Transaction&)>& handler);
 
 // The header that delays a record's job in every queue. Consumer groups ignore it.

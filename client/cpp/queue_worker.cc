@@ -235,24 +235,17 @@ std::optional<JobOutcome> QueueWorker::Handle(Lease& lease) {
   return Commit(job, request);
 }
 
-// After an unknown outcome it is safe to release the job: either the commit or the release takes effect, never both.
+// After an unknown outcome it is safe to retry the job: either the commit or the retry takes effect, never both.
 std::optional<JobOutcome> QueueWorker::Commit(const Job& job, const v1::CommitRequest& request) {
   v1::CommitResponse response;
-  const Error error = client_.Call(kCommitJobMethod, request, &response);
-  if (error.ok()) {
-    if (!response.committed()) {
-      Report({.kind = QueueNotice::Kind::kStale, .message = JobName(job) + " was not committed: " + response.message()});
-    }
-    return std::nullopt;
+  if (const Error error = client_.Call(kCommitJobMethod, request, &response); !error.ok()) {
+    Report({.kind = QueueNotice::Kind::kFailed, .message = "the commit of " + JobName(job) + " failed: " + error.ToString()});
+    return JobOutcome::Retry(error.ToString());
   }
-  const bool invalid_records = error.code() == ErrorCode::kInvalidArgument;
-  if (!invalid_records && !WorthAnotherAttempt(error, /*idempotent=*/true)) {
-    const std::lock_guard lock(mutex_);
-    Stop(error);
-    return JobOutcome::Release();
+  if (!response.committed()) {
+    Report({.kind = QueueNotice::Kind::kStale, .message = "the commit of " + JobName(job) + " is stale: " + response.message()});
   }
-  Report({.kind = QueueNotice::Kind::kFailed, .message = "the commit of " + JobName(job) + " failed: " + error.ToString()});
-  return invalid_records ? JobOutcome::Retry(error.ToString()) : JobOutcome::Release();
+  return std::nullopt;
 }
 
 // --- The settler
@@ -349,7 +342,7 @@ void QueueWorker::ApplyResults(const std::vector<PendingOutcome>& sent, const Re
     if (stale) {
       notices_.push_back({.kind = QueueNotice::Kind::kStale,
                           .message = "the outcome of " + JobName(JobOf(leases_.at(pending.lease).job)) +
-                                     " had no effect: its lease has expired, or the job was deleted"});
+                                     " is stale, and had no effect: its lease has expired, or the job was deleted"});
     }
     leases_.erase(pending.lease);
   }
@@ -364,7 +357,7 @@ void QueueWorker::OnExtended(LeaseId id, bool stale) {
   lease.extend_at = stale ? MonotonicTime::max() : client_.clock().Now() + options_.lease / kExtensionsPerLease;
   if (!stale || lease.handled) return;
   notices_.push_back({.kind = QueueNotice::Kind::kStale,
-                      .message = "the lease of " + JobName(JobOf(lease.job)) + " is lost; another worker may run this job too"});
+                      .message = "the lease of " + JobName(JobOf(lease.job)) + " is stale; another worker may run this job too"});
   if (std::erase(queued_, id) != 0) Finish(id, std::nullopt);
 }
 

@@ -98,8 +98,8 @@ class QueueWorker {
   LeaseId next_lease_ = 1;
   std::deque<LeaseId> queued_;  // no handler has started them
   int32_t running_ = 0;
-  std::optional<LeaseId> suspect_;       // queued or running
-  std::deque<PendingOutcome> outcomes_;  // in no call
+  std::optional<LeaseId> suspect_;                  // queued or running
+  std::deque<PendingOutcome> outcomes_;             // in no call
   MonotonicTime extend_at_ = MonotonicTime::max();  // no lease is due before
   int64_t jobs_left_;
   bool taking_ = false;  // a Take is in flight, or waits for its retry

@@ -38,6 +38,8 @@ EXIT_CLI = """
 7|timeout; --watch: no progress within --timeout
 8|partial failure
 9|cluster health: unhealthy
+126|lock run, elect, queue run: the command cannot be started
+127|lock run, elect, queue run: the command does not exist
 130|interrupted
 """
 

@@ -13,7 +13,7 @@ import textwrap
 import typing
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "client/docs"
-CPP_HEADERS = ("compacted_topic", "consumer", "coordination", "group_consumer", "producer", "topics", "transaction")
+CPP_HEADERS = ("compacted_topic", "consumer", "coordination", "group_consumer", "producer", "queue", "topics", "transaction")
 
 # The program, with @EXAMPLES@ and @CALLS@; an example as a function; its call.
 FRAMES = {

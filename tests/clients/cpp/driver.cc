@@ -1,5 +1,6 @@
 // The driver for C++. ../README.md has its commands; this one lacks send, create, pour, relay, lock and elect.
 #include <chrono>
+#include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
 #include <deque>
@@ -7,6 +8,8 @@
 #include <iostream>
 #include <iterator>
 #include <memory>
+#include <mutex>
+#include <set>
 #include <sstream>
 #include <stdexcept>
 #include <string>
@@ -18,6 +21,7 @@
 #include "client/cpp/consumer.h"
 #include "client/cpp/group_consumer.h"
 #include "client/cpp/producer.h"
+#include "client/cpp/queue.h"
 #include "client/cpp/topics.h"
 #include "client/cpp/transaction.h"
 
@@ -363,9 +367,70 @@ void ReadStale(Client& client, const std::string& topic, const std::string& key)
   Check(keys.Scan(key, say, {.stale_ok = true}));
 }
 
+// --- Queues
+
+// The names of the `go` lines so far.
+class GoLines {
+ public:
+  void Add(const std::string& name) {
+    const std::lock_guard lock(mutex_);
+    names_.insert(name);
+    added_.notify_all();
+  }
+  void Await(const std::string& name) {
+    std::unique_lock lock(mutex_);
+    added_.wait(lock, [&] { return names_.contains(name); });
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable added_;
+  std::set<std::string> names_;
+};
+
+JobOutcome RunSteps(const Job& job, Transaction& transaction, GoLines& go) {
+  const std::string value(job.value.value_or(""));
+  Say(value + " " + std::to_string(job.delivery));
+  std::istringstream steps(value);
+  std::string name;
+  std::getline(steps, name, ':');
+  for (std::string step; std::getline(steps, step, ':');) {
+    if (step == "hold") go.Await(name);
+    if (step == "send") transaction.Send(std::string(job.topic) + ".out", {.value = name});
+    if (step == "fail") throw std::runtime_error("out of paper");
+    if (step == "reject") return JobOutcome::Reject("no such address");
+    if (step == "later") return JobOutcome::Retry("not yet", std::chrono::hours(1));
+  }
+  return JobOutcome::Done();
+}
+
+void WorkOnQueue(Client& client, const std::string& topic, int parallel, milliseconds lease, const std::string& order) {
+  std::stop_source stop;
+  GoLines go;
+  const std::jthread input([&] {
+    for (Words words = ReadWords(); !words.empty(); words = ReadWords()) {
+      if (words[0] == "go") go.Add(words.at(1));
+      else stop.request_stop();
+    }
+    stop.request_stop();
+  });
+  const QueueSettings settings{
+      .order = order == "key" ? QueueOrder::kKey : QueueOrder::kUnspecified, .deliveries_max = 3, .retry_delay = milliseconds(50)};
+  const WorkerOptions options{
+      .queue = topic, .topics = {topic}, .parallel = parallel, .lease = lease, .settings = settings, .stop = stop.get_token()};
+  const Error error =
+      ProcessJobs(client, options, [&go](const Job& job, Transaction& transaction) { return RunSteps(job, transaction, go); });
+  Say(error.ok() ? "stopped" : std::string(error.reason()));
+}
+
+void SendDelayed(Client& client, const std::string& topic, const std::string& value, milliseconds delay) {
+  const auto producer = Must(Producer::Open(client, {.topic = topic}));
+  SayOutcomeOfBody(producer->SendAndWait({.value = value, .headers = NotBefore::After(delay).headers()}).error());
+}
+
 int Run(Words words) {
   if (words.size() < 3) return 2;
-  words.resize(5);
+  words.resize(6);
   const std::string& command = words[0];
   const std::string& topic = words[2];
   ClientOptions options;
@@ -387,6 +452,8 @@ int Run(Words words) {
   else if (command == "transact") WriteAtomically(client, topic);
   else if (command == "uncommitted") ReadToEnd(client, {.topic = topic, .until_end = true, .isolation_level = kUncommitted});
   else if (command == "stale") ReadStale(client, topic, words[3]);
+  else if (command == "work") WorkOnQueue(client, topic, std::stoi(words[3]), milliseconds(std::stoi(words[4])), words[5]);
+  else if (command == "delay") SendDelayed(client, topic, words[3], milliseconds(std::stoi(words[4])));
   else return 2;
   return 0;
 }

@@ -1,0 +1,245 @@
+// `queue`: create, inspect and manage work queues. `queue run` has a file of its own.
+#include <algorithm>
+#include <iterator>
+#include <memory>
+#include <utility>
+
+#include "client/cli/commands.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/pages.h"
+#include "client/cli/queue_options.h"
+#include "client/cli/table.h"
+#include "client/cpp/consumer_core.h"
+#include "client/cpp/queue_wire.h"
+#include "client/text/text.h"
+
+namespace flotilla::cli {
+namespace {
+
+struct QueueCommandOptions {
+  std::string queue;
+  std::string prefix;
+  std::vector<std::string> topics;
+  client::StartAt start;
+  client::QueueSettings settings;
+  bool if_not_exists = false;
+  bool force = false;
+  bool dry_run = false;
+};
+
+// --- Tables
+
+std::vector<std::string> JoinCells(std::vector<std::string> cells, std::vector<std::string> more) {
+  std::ranges::move(more, std::back_inserter(cells));
+  return cells;
+}
+
+std::vector<std::string> JobCountHeader() { return {"READY", "IN-FLIGHT", "WAITING", "DEAD", "OLDEST"}; }
+
+std::vector<std::string> JobCountCells(const v1::QueueCounts& counts) {
+  return {std::to_string(counts.ready()), std::to_string(counts.in_flight()),
+          std::to_string(counts.waiting_for_time() + counts.waiting_for_key()), std::to_string(counts.dead()),
+          counts.oldest_age_ms() == 0 ? "" : SpanText(counts.oldest_age_ms())};
+}
+
+void PrintQueueSettings(Session& session, const v1::QueueSettings& settings) {
+  Table table({"SETTING", "VALUE"});
+  for (const QueueSettingText& setting : QueueSettingTexts(settings)) table.Add({setting.name, setting.value});
+  table.Print(session.out());
+}
+
+std::string UnfinishedJobsText(const v1::QueueCounts& counts) {
+  return std::to_string(counts.ready() + counts.in_flight() + counts.waiting_for_time() + counts.waiting_for_key()) + " unfinished jobs";
+}
+
+void ReportQueueState(Session& session, const v1::GetQueueResponse& queue) {
+  const v1::QueueCounts& counts = queue.counts();
+  session.Say("coordinator: node " + std::to_string(queue.coordinator_node_id()) +
+              "; workers waiting for jobs: " + std::to_string(queue.waiting_takes()));
+  if (counts.waiting_for_time() + counts.waiting_for_key() != 0) {
+    session.Say("waiting: " + std::to_string(counts.waiting_for_time()) + " for a retry or their time, " +
+                std::to_string(counts.waiting_for_key()) + " for an earlier job of their key");
+  }
+  if (counts.unread() != 0) {
+    session.Say("READY includes " + std::to_string(counts.unread()) + " offsets that the queue has not read yet; some may have to wait");
+  }
+  if (counts.dead() > counts.dead_unwritten()) {
+    session.Say("to see the dead letters: flotilla consume " + queue.settings().dead_letter_topic() +
+                " --until-end --json; to retry them: flotilla queue redrive " + queue.queue());
+  }
+  if (queue.incomplete()) session.Say("warning: some partitions did not respond, so READY and OLDEST may be too small");
+  for (const v1::QueueNotice& notice : queue.notices()) session.Say("warning: " + notice.message());
+}
+
+// --- Commands
+
+int CreateQueue(Session& session, const QueueCommandOptions& options) {
+  v1::CreateQueueRequest request;
+  request.set_queue(options.queue);
+  for (const std::string& topic : options.topics) request.add_topics(topic);
+  *request.mutable_start() = client::PositionOf(options.start);
+  *request.mutable_settings() = client::SettingsMessage(options.settings);
+  request.set_request_id(client::NewRequestId());
+  v1::CreateQueueResponse response;
+  const client::Error error = session.Call(QueueMethod("CreateQueue"), request, &response);
+  if (options.if_not_exists && error.reason() == client::reasons::kQueueExists) {
+    return session.Say("queue " + options.queue + " exists already, and was not changed"), kExitOk;
+  }
+  if (!error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(response), kExitOk;
+  session.Say("created " + options.queue);
+  return kExitOk;
+}
+
+int ListQueues(Session& session, const QueueCommandOptions& options) {
+  v1::ListQueuesRequest request;
+  request.set_name_prefix(options.prefix);
+  v1::ListQueuesResponse response;
+  if (client::Error error = CallAllPages(session, QueueMethod("ListQueues"), request, &response); !error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(response), kExitOk;
+  Table table(JoinCells(JoinCells({"QUEUE", "ORDER"}, JobCountHeader()), {"TOPICS"}));
+  for (const v1::QueueSummary& queue : response.queues()) {
+    table.Add(
+        JoinCells(JoinCells({queue.queue(), QueueOrderText(queue.order())}, JobCountCells(queue.counts())), {JoinText(queue.topics())}));
+  }
+  table.Print(session.out());
+  return kExitOk;
+}
+
+int DescribeQueue(Session& session, const QueueCommandOptions& options) {
+  const client::Result<v1::GetQueueResponse> queue = GetQueue(session, options.queue);
+  if (!queue.ok()) return session.Fail(queue.error());
+  if (session.json()) return session.PrintJson(*queue), kExitOk;
+  Table table(JoinCells(JoinCells({"TOPIC"}, JobCountHeader()), {"DONE", "FAILED", "LOST"}));
+  for (const v1::QueueTopic& topic : queue->topics()) {
+    const v1::QueueCounts& counts = topic.counts();
+    table.Add(JoinCells(JoinCells({topic.topic()}, JobCountCells(counts)),
+                        {std::to_string(counts.done_total()), std::to_string(counts.failed_total()), std::to_string(counts.lost_total())}));
+  }
+  table.Print(session.out());
+  session.out() << "\n";
+  PrintQueueSettings(session, queue->settings());
+  session.out().flush();
+  ReportQueueState(session, *queue);
+  return kExitOk;
+}
+
+int PreviewAlterQueue(Session& session, const v1::AlterQueueRequest& request) {
+  const client::Result<v1::GetQueueResponse> queue = GetQueue(session, request.queue());
+  if (!queue.ok()) return session.Fail(queue.error());
+  v1::AlterQueueResponse response;
+  *response.mutable_settings() = queue->settings();
+  response.mutable_settings()->MergeFrom(request.settings());
+  if (session.json()) session.PrintJson(response);
+  else PrintQueueSettings(session, response.settings());
+  for (const v1::QueueTopic& topic : queue->topics()) {
+    if (std::count(request.remove_topics().begin(), request.remove_topics().end(), topic.topic()) == 0) continue;
+    session.Say("would remove " + topic.topic() + " with " + UnfinishedJobsText(topic.counts()));
+  }
+  session.Say("nothing was changed");
+  return kExitOk;
+}
+
+int AlterQueue(Session& session, const QueueCommandOptions& options) {
+  v1::AlterQueueRequest request;
+  request.set_queue(options.queue);
+  *request.mutable_settings() = client::SettingsMessage(options.settings);
+  for (const std::string& topic : options.topics) request.add_remove_topics(topic);
+  if (request.settings().ByteSizeLong() == 0 && options.topics.empty()) {
+    return session.FailUsage("nothing to change; give a setting such as --deliveries-max, or --remove-topics");
+  }
+  if (options.dry_run) return PreviewAlterQueue(session, request);
+  const std::string what = "removes " + JoinText(options.topics) + " from queue " + options.queue + ", with their unfinished jobs";
+  if (!options.topics.empty() && !session.Confirm(what, options.queue)) return kExitUsage;
+  v1::AlterQueueResponse response;
+  if (client::Error error = session.Call(QueueMethod("AlterQueue"), request, &response); !error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(response), kExitOk;
+  PrintQueueSettings(session, response.settings());
+  if (!options.topics.empty()) session.Say("removed " + JoinText(options.topics));
+  return kExitOk;
+}
+
+int RedriveQueue(Session& session, const QueueCommandOptions& options) {
+  v1::RedriveQueueRequest request;
+  request.set_queue(options.queue);
+  request.set_dry_run(options.dry_run);
+  v1::RedriveQueueResponse response;
+  if (client::Error error = session.Call(QueueMethod("RedriveQueue"), request, &response); !error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(response), kExitOk;
+  const std::string letters = std::to_string(response.redriven()) + " dead letters";
+  session.Say(options.dry_run ? "would redrive " + letters + "; nothing was changed" : "redrove " + letters);
+  return kExitOk;
+}
+
+int PreviewDeleteQueue(Session& session, const QueueCommandOptions& options) {
+  const client::Result<v1::GetQueueResponse> queue = GetQueue(session, options.queue);
+  if (!queue.ok()) return session.Fail(queue.error());
+  if (session.json()) session.PrintJson(*queue);
+  session.Say("would delete " + options.queue + " with " + UnfinishedJobsText(queue->counts()) + "; nothing was changed");
+  if (!options.force && (queue->waiting_takes() != 0 || queue->counts().in_flight() != 0)) {
+    session.Say("warning: the queue has workers; stop them first, or give --force");
+  }
+  return kExitOk;
+}
+
+int DeleteQueue(Session& session, const QueueCommandOptions& options) {
+  if (options.dry_run) return PreviewDeleteQueue(session, options);
+  const std::string what = "deletes queue " + options.queue + ", which forgets which jobs are done; its topics and dead letters stay";
+  if (!session.Confirm(what, options.queue)) return kExitUsage;
+  v1::DeleteQueueRequest request;
+  request.set_queue(options.queue);
+  request.set_force(options.force);
+  v1::DeleteQueueResponse response;
+  if (client::Error error = session.Call(QueueMethod("DeleteQueue"), request, &response); !error.ok()) return session.Fail(error);
+  if (session.json()) return session.PrintJson(response), kExitOk;
+  session.Say("deleted " + options.queue);
+  return kExitOk;
+}
+
+std::pair<Command, QueueCommandOptions&> AddQueueVerb(Command queue, Session& session, const char* verb, const char* about,
+                                                      int (*run)(Session&, const QueueCommandOptions&)) {
+  auto options = std::make_shared<QueueCommandOptions>();
+  const Command command = queue.AddCommand(verb, about);
+  if (run != ListQueues) command.AddOption("QUEUE", options->queue, "Queue name").Required();
+  command.AddFlagCallback("--json", [&session] { session.options.output = OutputFormat::kJson; }, "Print JSON, as -o json does");
+  command.OnParsed([&session, options, run] { session.action = [&session, options, run] { return run(session, *options); }; });
+  return {command, *options};
+}
+
+}  // namespace
+
+void AddQueueCommands(Command app, Session& session) {
+  const Command queue = app.AddCommand("queue", "Run workers of work queues, and inspect and manage the queues").RequireSubcommand();
+  AddQueueRunCommand(queue, session);
+  {
+    auto [command, options] = AddQueueVerb(queue, session, "create", "Create a queue before its first worker starts", CreateQueue);
+    AddQueueSourceOptions(command, options.topics, options.start);
+    AddQueueSettingOptions(command, options.settings, /*altering=*/false);
+    command.AddFlag("--if-not-exists", options.if_not_exists, "Succeed if the queue already exists");
+  }
+  {
+    auto [command, options] = AddQueueVerb(queue, session, "list", "List queues, with the numbers of their jobs", ListQueues);
+    command.AddOption("--prefix", options.prefix, "Only names with this prefix; default: all");
+  }
+  AddQueueVerb(queue, session, "describe", "Show a queue's jobs by topic and state, and its settings", DescribeQueue);
+  {
+    auto [command, options] = AddQueueVerb(queue, session, "alter", "Change a queue's settings, or remove topics from it", AlterQueue);
+    AddQueueSettingOptions(command, options.settings, /*altering=*/true);
+    command.AddOption("--remove-topics", options.topics, "Topics to remove with their unfinished jobs, comma-separated; default: none")
+        .CommaSeparated()
+        .RepeatableWithOneArgument()
+        .ValueName("LIST");
+    command.AddFlag("--dry-run", options.dry_run, "Show the resulting settings, and change nothing");
+  }
+  {
+    auto [command, options] = AddQueueVerb(queue, session, "redrive", "Deliver a queue's dead letters again, to it alone", RedriveQueue);
+    command.AddFlag("--dry-run", options.dry_run, "Count the dead letters, and change nothing");
+  }
+  {
+    auto [command, options] = AddQueueVerb(queue, session, "delete", "Delete a queue; its topics and dead letters stay", DeleteQueue);
+    command.AddFlag("--force", options.force, "Delete the queue even if it has workers; they then create it again");
+    command.AddFlag("--dry-run", options.dry_run, "Count the unfinished jobs, and change nothing");
+  }
+}
+
+}  // namespace flotilla::cli
