@@ -240,7 +240,7 @@ void AddBackupRestoreCommand(Command parent, Session& session) {
       .Check([](const std::string& text) { return ParseTime(text, SystemClock().WallMillis()) ? "" : WrongTime(text); });
   command.AddOption("--as", arguments.new_name, "Restore one topic under this name; default: its name in the backup").ValueName("NAME");
   command.AddOption("-r,--replicas", arguments.replicas, "Replication factor: 1, 3 or 5; default: as in the backup");
-  command.AddFlag("--no-offsets", arguments.no_offsets, "Do not restore the committed offsets of consumer groups");
+  command.AddFlag("--no-offsets", arguments.no_offsets, "Do not restore the committed offsets of consumer groups, or queues");
 }
 
 }  // namespace

@@ -85,6 +85,7 @@ BackupJson RestoreReportJson(const copy::RestoreReport& report) {
           {"topics", topics},
           {"holes", BackupHolesJson(report.holes)},
           {"groups", report.groups},
+          {"queues", report.queues},
           {"keys_restored", report.keys_restored},
           {"keys_kept", report.keys_kept},
           {"subjects_restored", report.subjects_restored},
@@ -169,6 +170,7 @@ void PrintRestoreReport(Session& session, const copy::RestoreReport& report) {
   std::ostream& out = session.out();
   out << "restored backup " << report.backup_id << ": " << BackupCount(report.topics.size(), "topic") << ", the offsets of "
       << BackupCount(report.groups.size(), "group") << ", " << BackupCount(static_cast<uint64_t>(report.keys_restored), "key") << "\n";
+  if (!report.queues.empty()) out << "restored queues: " << JoinText(report.queues, ", ") << "\n";
   if (report.keys_kept > 0) out << "existing keys that were not overwritten: " << report.keys_kept << "\n";
   if (!report.subjects_restored.empty()) out << "restored users and roles: " << JoinText(report.subjects_restored, ", ") << "\n";
   if (!report.subjects_kept.empty())

@@ -197,7 +197,8 @@ int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& runni
     show(state);
   });
   session.EndProgress();
-  const bool incomplete = error.reason() == "MIRROR_STOPPED" || error.reason() == "CONSUMER_GROUP_ACTIVE";
+  const bool incomplete =
+      error.reason() == "MIRROR_STOPPED" || error.reason() == "CONSUMER_GROUP_ACTIVE" || error.reason() == "QUEUE_ACTIVE";
   if (!error.ok() && !incomplete) return FailMirror(session, error);
   if (running.state().topics.empty() && !line.topics.empty()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
@@ -331,7 +332,7 @@ void AddMirrorRunOptions(Command command, MirrorLine& line) {
   command.AddOption("--from", line.from, "The source: a profile, HOST:PORT,..., or kafka://HOST:PORT").ValueName("CLUSTER").Required();
   AddMirrorDestination(command, line);
   AddMirrorPatterns(command, "--topics", line.topics, "Topics to copy, such as 'orders*'; default: all");
-  AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are copied; default: all");
+  AddMirrorPatterns(command, "--groups", line.groups, "Groups and queues whose offsets and state are copied; default: all");
   command.AddFlag("--access", line.access, "Also copy users with their hashed secrets, grants and quotas; needs admin at both clusters");
   command.AddFlag("--until-end", line.until_end, "Exit once everything that the source has now is copied");
   command.AddOption("--rate", line.rate, "Bytes per second, such as 20MiB; default: no limit")
@@ -381,7 +382,8 @@ void AddMirrorCommands(Command app, Session& session) {
     AddMirrorPatterns(command, "--topics", line.topics, "Topics to promote, such as 'orders*'").Required();
     command.AddOption("--from", line.from, "First stop writes at this source, and copy the rest; default: the source is lost")
         .ValueName("CLUSTER");
-    AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are copied; default: all").Needs("--from");
+    AddMirrorPatterns(command, "--groups", line.groups, "Groups and queues whose offsets and state are copied; default: all")
+        .Needs("--from");
     AddMirrorTransactionOptions(command, line);
     AddMirrorKafkaConfig(command, line);
   }

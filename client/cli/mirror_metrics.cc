@@ -67,6 +67,8 @@ void MirrorMetrics::Collect(http::MetricWriter& writer) {
                MirrorSeconds(std::max(state_.offsets_time_ms, start_time_ms_)));
   writer.Gauge("flotilla_mirror_skipped_groups", "Groups whose offsets are not copied, because they have members at the destination.", {},
                static_cast<double>(state_.active_groups.size()));
+  writer.Gauge("flotilla_mirror_skipped_queues", "Queues whose state is not copied, because they have workers at the destination.", {},
+               static_cast<double>(state_.active_queues.size()));
   for (const copy::CopyStatus& topic : state_.topics) {
     if (topic.has_report()) CollectMirrorTopic(topic, writer);
   }

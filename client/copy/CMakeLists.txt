@@ -23,14 +23,14 @@ target_link_libraries(flotilla_copy_formats PUBLIC flotilla_messages)
 target_compile_options(flotilla_copy_formats PRIVATE -w -g0)
 
 # The engine, and the clusters that it reads and writes.
-set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc
-    copy_requests.cc flotilla_calls.cc flotilla_reader.cc flotilla_sink.cc flotilla_source.cc flotilla_writer.cc
+set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc
+    copy_requests.cc flotilla_calls.cc flotilla_queues.cc flotilla_reader.cc flotilla_sink.cc flotilla_source.cc flotilla_writer.cc
     node_calls.cc sink_changes.cc
     kafka_client.cc kafka_reader.cc kafka_records.cc kafka_source.cc)
 
 # mirror/
-set(mirror_sources mirror/decisions.cc mirror/mirror.cc mirror/offset_sync.cc mirror/promote.cc mirror/resolve.cc mirror/site.cc
-    mirror/status.cc mirror/topic_copier.cc)
+set(mirror_sources mirror/decisions.cc mirror/mirror.cc mirror/offset_sync.cc mirror/promote.cc mirror/queue_sync.cc
+    mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
 
 # backup/
 set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc directory_store.cc format.cc job_runner.cc

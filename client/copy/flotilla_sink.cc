@@ -6,6 +6,7 @@
 
 #include "client/copy/clusters.h"
 #include "client/copy/flotilla_calls.h"
+#include "client/copy/flotilla_queues.h"
 #include "client/copy/flotilla_writer.h"
 #include "client/copy/sink_changes.h"
 #include "flotilla/v1/admin.pb.h"
@@ -104,6 +105,10 @@ class FlotillaSink final : public Sink {
   Error CommitFinalOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) override {
     return Commit(group, offsets, /*copies_only=*/false);
   }
+
+  Error CheckQueuesSupported() override { return CheckClusterHasQueues(client_); }
+  Error ImportQueue(const v1::QueueState& state) override { return ImportQueueState(client_, state, /*copies_only=*/true); }
+  Error ImportFinalQueue(const v1::QueueState& state) override { return ImportQueueState(client_, state, /*copies_only=*/false); }
 
   Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) override {
     v1::ImportAccessResponse merged;

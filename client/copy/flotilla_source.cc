@@ -6,6 +6,7 @@
 
 #include "client/copy/clusters.h"
 #include "client/copy/flotilla_calls.h"
+#include "client/copy/flotilla_queues.h"
 #include "client/copy/flotilla_reader.h"
 #include "client/copy/patterns.h"
 #include "flotilla/v1/admin.pb.h"
@@ -83,6 +84,10 @@ class FlotillaSource final : public Source {
     return groups;
   }
 
+  Result<QueueStates> ExportQueues(const std::vector<std::string>& queue_patterns, const std::vector<TopicKey>& topics) override {
+    return ExportMatchingQueues(client_, queue_patterns, topics);
+  }
+
   Result<AccessExport> ExportAccess(const std::string& known_fingerprint) override {
     AccessExport access;
     if (Error error = RetryTransientErrors(client_, [&] { return ExportAllPages(known_fingerprint, &access); }); !error.ok()) return error;
@@ -131,7 +136,9 @@ class FlotillaSource final : public Source {
     v1::GetConfigResponse response;
     if (Error error = client_.Call(kSourceGetConfigMethod, request, &response); !error.ok()) return error;
     Settings effective;
-    for (const v1::ConfigEntry& entry : response.entries()) effective[entry.name()] = entry.value();
+    for (const v1::ConfigEntry& entry : response.entries()) {
+      if (entry.name() != kDeadLettersOfConfig || !entry.value().empty()) effective[entry.name()] = entry.value();
+    }
     if (response.version() == topic.config_version()) effective_settings_[own] = effective;
     return effective;
   }

@@ -157,6 +157,9 @@ class KafkaSource final : public Source {
     return groups;
   }
 
+  Result<QueueStates> ExportQueues(const std::vector<std::string>& /*queue_patterns*/, const std::vector<TopicKey>& /*topics*/) override {
+    return QueueStates();
+  }
   Result<AccessExport> ExportAccess(const std::string& /*known_fingerprint*/) override { return NotInKafkaError("users and grants"); }
   Error VisitKeys(const std::function<Error(const v1::KeyValue&)>& /*visit*/) override { return NotInKafkaError("a key-value store"); }
 

@@ -1,4 +1,4 @@
-// Selects topics and groups by name.
+// Selects topics, groups and queues by name.
 #pragma once
 
 #include <string>

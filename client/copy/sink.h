@@ -42,6 +42,13 @@ class Sink {
   virtual Error CommitOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) = 0;
   // The same without `copies_only`, for a promotion whose copies are read-only already.
   virtual Error CommitFinalOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) = 0;
+  // UNSUPPORTED, naming `cluster upgrade`, below the feature level of queues.
+  virtual Error CheckQueuesSupported() = 0;
+  // Creates the queue, or replaces its state in the topics of `state`, which must be copies. A queue that also reads other topics keeps its
+  // settings. QUEUE_ACTIVE, MODE_CHANGED, UNSUPPORTED.
+  virtual Error ImportQueue(const v1::QueueState& state) = 0;
+  // The same for a promotion whose copies are read-only already.
+  virtual Error ImportFinalQueue(const v1::QueueState& state) = 0;
   // Splits the request into calls of the allowed size, and merges the responses. Roles are imported first, and deletions last.
   virtual Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) = 0;
   // Returns false, and changes nothing, if the key exists and `overwrite` is false.

@@ -31,7 +31,8 @@ SettingsUpdate SettingsToFollow(const v1::Topic& topic, const SourceTopic& like)
   if (stays_compacted && keys_anywhere) update.set.erase("key_placement");
 
   for (const auto& own : topic.config()) {
-    if (own.first.starts_with("kafka.") && !like.config.contains(own.first)) update.unset.push_back(own.first);
+    const bool optional = own.first.starts_with("kafka.") || own.first == kDeadLettersOfConfig;
+    if (optional && !like.config.contains(own.first)) update.unset.push_back(own.first);
   }
   std::sort(update.unset.begin(), update.unset.end());
   return update;

@@ -11,12 +11,15 @@
 
 #include "client/copy/transfer.h"
 #include "flotilla/v1/coordination.pb.h"
+#include "flotilla/v1/queue.pb.h"
 #include "flotilla/v1/security.pb.h"
 
 namespace flotilla::copy {
 
 // The root of the keys in which mirrors report their status. It is never copied.
 inline constexpr char kMirrorRoot[] = "/flotilla.mirror";
+// The setting of a dead-letter topic. SourceTopic::config has it only for those, because older clusters do not know it.
+inline constexpr char kDeadLettersOfConfig[] = "dead_letters_of";
 
 struct SourceTopic {
   TopicKey key;
@@ -42,6 +45,9 @@ struct CommittedOffset {
 // By group name.
 using GroupOffsets = std::map<std::string, std::vector<CommittedOffset>>;
 
+// By queue name.
+using QueueStates = std::vector<v1::QueueState>;
+
 struct AccessExport {
   std::string fingerprint;
   std::vector<v1::ExportedSubject> subjects = {};  // empty if the fingerprint was known
@@ -62,6 +68,8 @@ class Source {
   virtual Result<std::vector<int64_t>> ReadSince(const SourceTopic& topic) = 0;
   // The committed offsets in `topics` of the groups that match. Pending offsets of transactions are not included.
   virtual Result<GroupOffsets> ListGroupOffsets(const std::vector<std::string>& group_patterns, const std::vector<TopicKey>& topics) = 0;
+  // The whole states of the queues that match, and read one of `topics`. A source that cannot have queues returns none.
+  virtual Result<QueueStates> ExportQueues(const std::vector<std::string>& queue_patterns, const std::vector<TopicKey>& topics) = 0;
   // One consistent export.
   virtual Result<AccessExport> ExportAccess(const std::string& known_fingerprint) = 0;
   // Visits the persistent keys of the key-value store, outside kMirrorRoot. Stops at the first error of `visit`.

@@ -8,6 +8,7 @@ import threading
 import time
 
 from backup_scene import BackupScene, commit, committed, contents
+from copied_queues import Worker
 from copy_calls import APPEND_TIME_MS, copy_item, create_copy, describe, send
 from load import Load
 from looks import metric
@@ -65,6 +66,27 @@ class BackupTest(BackupScene):
         self.assertIn("was already restored", self.backup("restore"))
         self.assert_written(target.write(self.topic, b"new"), base_offset=self.client.place(self.topic))
         self.assertIn("these topics exist: " + self.topic + ";", self.backup("restore", code=5))
+
+    def test_a_restore_has_the_unfinished_jobs_and_dead_letters_of_a_queue(self):
+        self.create_topic()
+        self.client.write(self.topic, b"done", b"dead", b"in flight")
+        worker = Worker(self.client, self.topic)
+        done, dead, _ = worker.take(3)
+        worker.finish(done, reject=dead)
+        self.create()
+
+        self.assertIn(f"restored queues: {self.topic}\n", self.backup("restore"))
+        target = self.target.nodes[0].client
+        restored = Worker(target, self.topic)
+        self.assertEqual(restored.redrive(), 1)
+        jobs = restored.take(2)
+        self.assertCountEqual([job.value for job in jobs], [b"in flight", b"dead"])
+        renaming = ("restore", "--topics", self.topic, "--as", self.topic + ".old")
+        self.assertIn("queues with workers", self.backup(*renaming, code=5))
+        restored.finish(*jobs)
+        self.backup(*renaming)
+        self.assertEqual([job.value for job in Worker(target, self.topic, self.topic + ".old").take(1)], [b"in flight"])
+        self.assertEqual(restored.counts().ready, 0)
 
     def test_a_restore_changes_nothing_if_one_topic_exists(self):
         self.create_topic()

@@ -10,6 +10,7 @@ from unittest import mock
 import grpc
 
 from calls import TIMEOUT_S, reason_name
+from copied_queues import Worker
 from flotilla.v1 import admin_pb2, group_pb2, group_pb2_grpc, metadata_pb2
 from mirror_scene import MirrorScene, commit, committed, contents, described
 from nodes import PATIENCE_S, Cluster, wait_until
@@ -178,6 +179,28 @@ class HolesTest(TwoSites):
 
 
 class FailoverTest(TwoSites):
+    def test_a_queue_continues_at_the_destination_with_its_unfinished_jobs_and_dead_letters(self):
+        self.create(b"done", b"dead", b"in flight", b"done later")
+        east, west = Worker(self.source, self.topic), Worker(self.sink, self.topic)
+        done, dead, _, done_later = east.take(4)
+        east.finish(done, reject=dead)
+        self.forward("run --until-end")
+        self.assertEqual(described(self.sink, f"{self.topic}.dead").config["dead_letters_of"], self.topic)
+        early = west.take(2)
+        self.assertEqual([job.value for job in early], [b"in flight", b"done later"])
+        self.assertIn("queues with workers", self.forward("run --until-end", status=9).stderr)
+        self.assertIn("nothing was changed", self.forward("promote --yes", status=5).stderr)
+        west.finish(*early)
+
+        east.finish(done_later)
+        self.forward("promote --yes")
+        self.assertEqual(west.redrive(), 1)
+        remaining = west.take(2)
+        self.assertCountEqual([job.value for job in remaining], [b"in flight", b"dead"])
+        west.finish(*remaining)
+        self.forward("run --until-end")
+        self.assertEqual((west.counts().ready, west.counts().done_total), (0, 4))
+
     def test_a_planned_failover_names_and_aborts_open_transactions(self):
         self.create(b"a", transactions="true")
         self.forward("run --until-end")

@@ -15,6 +15,7 @@ std::vector<BlockRef*> AllBackupBlocks(Manifest* manifest) {
   std::vector<BlockRef*> blocks;
   for (BlockRef& block : *manifest->mutable_keys()) blocks.push_back(&block);
   for (BlockRef& block : *manifest->mutable_access()) blocks.push_back(&block);
+  for (BlockRef& block : *manifest->mutable_queues()) blocks.push_back(&block);
   for (backup::v1::Topic& topic : *manifest->mutable_topics()) {
     for (backup::v1::Partition& partition : *topic.mutable_partitions()) {
       for (BlockRef& block : *partition.mutable_blocks()) blocks.push_back(&block);

@@ -10,6 +10,7 @@
 #include "client/copy/backup/backup_writer.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/store_lock.h"
+#include "client/copy/queue_state.h"
 #include "storage/base/coding.h"
 #include "storage/tls/digests.h"
 
@@ -52,10 +53,10 @@ class BackupCreator {
 
   Result<BackupSummary> Run() {
     // The order matters. A worker's outputs precede its committed offset, so they are below the high watermarks that are read later.
-    for (const auto step :
-         {&BackupCreator::Begin, &BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets, &BackupCreator::WriteKeys,
-          &BackupCreator::WriteAccess, &BackupCreator::ReadEndOffsets, &BackupCreator::ContinueEarlierBackups, &BackupCreator::CopyRecords,
-          &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
+    for (const auto step : {&BackupCreator::Begin, &BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets,
+                            &BackupCreator::ReadQueues, &BackupCreator::WriteKeys, &BackupCreator::WriteAccess,
+                            &BackupCreator::ReadEndOffsets, &BackupCreator::WriteQueues, &BackupCreator::ContinueEarlierBackups,
+                            &BackupCreator::CopyRecords, &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
       if (Error error = (this->*step)(); !error.ok()) return error;
     }
     return SummarizeBackup(manifest_);
@@ -112,6 +113,7 @@ class BackupCreator {
     if (const std::string pattern = FindUnmatchedPattern(options_.topics, *keys); !pattern.empty()) {
       return BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, "no topic matches '" + pattern + "'");
     }
+    first_listed_ = *keys;
     const Result<GroupOffsets> groups = source_.ListGroupOffsets({}, *keys);
     if (!groups.ok()) return groups.error();
     std::map<std::string, std::string> ids;
@@ -124,6 +126,33 @@ class BackupCreator {
         stored.set_offset(offset.offset);
         stored.set_metadata(offset.metadata);
       }
+    }
+    return {};
+  }
+
+  Error ReadQueues() {
+    Result<QueueStates> states = source_.ExportQueues({}, first_listed_);
+    if (!states.ok()) return states.error();
+    queues_ = std::move(*states);
+    return {};
+  }
+
+  // After ReadEndOffsets, which also finds a dead-letter topic that is newer than the first listing.
+  Error WriteQueues() {
+    CopiedQueueTopics copied;
+    for (const auto& [key, topic] : topics_) {
+      if (topic.state != State::kDeleted) copied[key.name] = {};
+    }
+    // A state has only the names of topics. That of a topic which was created again may be the earlier topic's.
+    for (const TopicKey& key : first_listed_) {
+      if (!topics_.contains(key)) copied.erase(key.name);
+    }
+    for (const v1::QueueState& state : std::exchange(queues_, {})) {
+      const std::optional<SelectedQueue> selected = SelectQueueState(state, copied);
+      if (!selected) continue;
+      for (const std::string& warning : selected->warnings) observer_.on_notice(warning);
+      if (Error error = files_.Append(selected->state, manifest_.add_queues()); !error.ok()) return error;
+      if (Error error = KeepGoing(); !error.ok()) return error;
     }
     return {};
   }
@@ -386,6 +415,8 @@ class BackupCreator {
   std::vector<BackupSummary> earlier_;
   RecoveryTimes recoveries_;
   std::map<TopicKey, std::vector<backup::v1::CommittedOffset>> group_offsets_;
+  std::vector<TopicKey> first_listed_;
+  QueueStates queues_;
   std::map<TopicKey, TopicBackup> topics_;
   BackupProgress progress_;
 };

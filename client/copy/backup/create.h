@@ -28,8 +28,8 @@ struct CreateBackupOptions {
   size_t file_bytes = kBackupFileBytes;
 };
 
-// Waits for the markers of committed transactions. Reads committed offsets, keys and access, THEN the high watermarks, and copies the
-// committed records up to those. The manifest is written last, so after an error there is no new backup, and the earlier ones are
+// Waits for the markers of committed transactions. Reads committed offsets, queues, keys and access, THEN the high watermarks, and copies
+// the committed records up to those. The manifest is written last, so after an error there is no new backup, and the earlier ones are
 // unchanged.
 Result<BackupSummary> CreateBackup(Source& source, ObjectStore& store, const Clock& clock, const CreateBackupOptions& options,
                                    const BackupObserver& observer);

@@ -72,7 +72,7 @@ std::string FindManifestInconsistency(const Manifest& manifest) {
   for (const backup::v1::File& file : manifest.files()) {
     if (!IdOfDataFileName(DataFileName(file)) || file.size_bytes() > kBackupFileBytesMax) return "a data file has an invalid name or size";
   }
-  for (const auto* blocks : {&manifest.keys(), &manifest.access()}) {
+  for (const auto* blocks : {&manifest.keys(), &manifest.access(), &manifest.queues()}) {
     for (const BlockRef& block : *blocks) {
       if (!BlockIsInItsFile(manifest, block)) return "a block is outside its data file";
     }

@@ -9,6 +9,7 @@
 #include "client/copy/backup/errors.h"
 #include "client/copy/holes.h"
 #include "client/copy/patterns.h"
+#include "client/copy/queue_state.h"
 
 namespace flotilla::copy {
 namespace {
@@ -54,11 +55,11 @@ class BackupRestorer {
       : store_(store), sink_(sink), clock_(clock), options_(options), observer_(observer) {}
 
   Result<RestoreReport> Run() {
-    // The first four change nothing. Promotion is last, so a writable topic has its records and its committed offsets.
+    // The first five change nothing. Promotion is last, so a writable topic has its records, committed offsets and queues.
     for (const auto step :
          {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::CheckNames, &BackupRestorer::CheckFiles,
-          &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords, &BackupRestorer::CommitOffsets, &BackupRestorer::RestoreKeys,
-          &BackupRestorer::RestoreAccess, &BackupRestorer::PromoteCopies}) {
+          &BackupRestorer::ReadQueues, &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords, &BackupRestorer::CommitOffsets,
+          &BackupRestorer::ImportQueues, &BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess, &BackupRestorer::PromoteCopies}) {
       Error error = observer_.CheckInterrupt();
       if (error.ok()) error = (this->*step)();
       if (error.ok()) continue;
@@ -132,6 +133,7 @@ class BackupRestorer {
     }
     if (!restores_keys()) manifest_.clear_keys();
     if (!options_.access) manifest_.clear_access();
+    if (!options_.offsets) manifest_.clear_queues();
     if (Error error = options_.until_time_ms == 0 ? Error() : TruncateBackupAt(store_, options_.until_time_ms, &manifest_); !error.ok()) {
       return error;
     }
@@ -194,6 +196,28 @@ class BackupRestorer {
       if (Error error = CheckDataFileListed(*sizes, file); !error.ok()) return error.Prefixed("nothing was restored");
     }
     return {};
+  }
+
+  // An earlier run has imported the queues of the topics that are no copies any more.
+  Error ReadQueues() {
+    CopiedQueueTopics copied;
+    bool has_dead_letter_topic = false;
+    for (const TopicRestore& restore : topics_) {
+      copied[restore.stored->name()] = {.new_name = options_.new_name,
+                                        .end_offsets = RestoredEndOffsets(*restore.stored),
+                                        .promoted = restore.topic && !restore.is_copy()};
+      has_dead_letter_topic = has_dead_letter_topic || restore.stored->config().contains(kDeadLettersOfConfig);
+    }
+    BlockReader blocks(store_, manifest_);
+    for (const BlockRef& block : manifest_.queues()) {
+      v1::QueueState state;
+      if (Error error = blocks.Read(block, &state); !error.ok()) return error.Prefixed("nothing was restored");
+      if (std::optional<SelectedQueue> selected = SelectQueueState(state, copied)) queues_.push_back(std::move(*selected));
+    }
+    if (queues_.empty() && !has_dead_letter_topic) return {};
+    const Error supported = sink_.CheckQueuesSupported();
+    if (supported.reason() != "UNSUPPORTED") return supported;
+    return supported.Prefixed("nothing was restored (--no-offsets leaves out queues, and --topics can leave out dead-letter topics)");
   }
 
   v1::CopyInfo NewCopyInfo(const backup::v1::Topic& stored) const {
@@ -286,6 +310,25 @@ class BackupRestorer {
                        "the offsets of groups with members cannot be restored: " + active + "; stop their consumers, or add --no-offsets");
   }
 
+  Error ImportQueues() {
+    std::string active;
+    for (const SelectedQueue& queue : queues_) {
+      const std::string& name = queue.state.queue();
+      const Error error = sink_.ImportQueue(queue.state);
+      if (error.ok()) {
+        report_.queues.push_back(name);
+        for (const std::string& warning : queue.warnings) observer_.on_notice(warning);
+      } else if (error.reason() == "QUEUE_ACTIVE") {
+        active += (active.empty() ? "" : ", ") + name;
+      } else {
+        return error.Prefixed("cannot restore queue " + name);
+      }
+    }
+    if (active.empty()) return {};
+    return BackupError(client::ErrorCode::kFailedPrecondition, "QUEUE_ACTIVE",
+                       "queues with workers cannot be restored: " + active + "; stop their workers, or add --no-offsets");
+  }
+
   Error RestoreKeys() {
     BlockReader blocks(store_, manifest_);
     for (const BlockRef& block : manifest_.keys()) {
@@ -365,6 +408,7 @@ class BackupRestorer {
   std::map<std::string, v1::Topic> existing_;
   Manifest manifest_;
   std::vector<TopicRestore> topics_;
+  std::vector<SelectedQueue> queues_;
   bool started_ = false;
   RestoreReport report_;
 };

@@ -21,7 +21,7 @@ struct RestoreOptions {
   std::vector<std::string> topics = {};  // patterns; each must match. Keys are restored only if there is none.
   int64_t until_time_ms = 0;             // 0: to the backup's end
   std::string new_name = {};             // needs exactly one topic
-  bool offsets = true;
+  bool offsets = true;                   // and the states of queues
   bool access = false;
   int32_t replication_factor = 0;  // 0: as in the backup
   BackupLimits limits = {};
@@ -40,6 +40,7 @@ struct RestoreReport {
   std::vector<RestoredTopic> topics = {};
   std::vector<BackupHole> holes = {};
   std::vector<std::string> groups = {};
+  std::vector<std::string> queues = {};
   int64_t keys_restored = 0;
   int64_t keys_kept = 0;  // they existed
   std::vector<std::string> subjects_restored = {};

@@ -4,12 +4,13 @@
 #include <utility>
 
 #include "client/copy/backup/errors.h"
+#include "flotilla/v1/queue.pb.h"
 #include "storage/base/crc32c.h"
 
 namespace flotilla::copy {
 namespace {
 
-enum class BackupBlockKind : uint8_t { kRecords, kKeys, kAccess };
+enum class BackupBlockKind : uint8_t { kRecords, kKeys, kAccess, kQueue };
 
 struct FileToVerify {
   backup::v1::File file;
@@ -31,6 +32,7 @@ void AddFilesToVerify(const Manifest& manifest, FilesToVerify* files) {
   };
   add(BackupBlockKind::kKeys, manifest.keys());
   add(BackupBlockKind::kAccess, manifest.access());
+  add(BackupBlockKind::kQueue, manifest.queues());
   for (const backup::v1::Topic& topic : manifest.topics()) {
     for (const backup::v1::Partition& partition : topic.partitions()) add(BackupBlockKind::kRecords, partition.blocks());
   }
@@ -38,6 +40,8 @@ void AddFilesToVerify(const Manifest& manifest, FilesToVerify* files) {
 
 Error VerifyBackupBlock(const std::string& name, const Bytes& content, BackupBlockKind kind, const BlockRef& block) {
   if (kind == BackupBlockKind::kRecords) return DecodeRecordsBlock(name, content, block).error();
+  v1::QueueState queue;
+  if (kind == BackupBlockKind::kQueue) return DecodeBlock(name, content, block, &queue);
   backup::v1::Keys keys;
   backup::v1::Access subjects;
   return kind == BackupBlockKind::kKeys ? DecodeBlock(name, content, block, &keys) : DecodeBlock(name, content, block, &subjects);

@@ -65,6 +65,13 @@ Error MirrorRefusal(std::string_view reason, std::string message) {
   return Error(client::ErrorCode::kFailedPrecondition, reason, client::Retry::kNever, std::move(message));
 }
 
+Error ActiveQueuesRefusal(const std::vector<std::string>& queues) {
+  std::string names;
+  for (const std::string& queue : queues) names += (names.empty() ? "" : ", ") + queue;
+  return MirrorRefusal("QUEUE_ACTIVE", "the state of queues with workers at the destination cannot be copied: " + names +
+                                           "; stop their workers there, or leave them out of --groups, and run the command again");
+}
+
 Error ActiveGroupsRefusal(const std::vector<std::string>& groups) {
   std::string names;
   for (const std::string& group : groups) names += (names.empty() ? "" : ", ") + group;

@@ -29,6 +29,8 @@ bool SameOffsets(const ByPartition& one, const ByPartition& other);
 // FAILED_PRECONDITION.
 Error MirrorRefusal(std::string_view reason, std::string message);
 
+// QUEUE_ACTIVE, for queues with workers at the sink.
+Error ActiveQueuesRefusal(const std::vector<std::string>& queues);
 // CONSUMER_GROUP_ACTIVE, for groups with members at the sink.
 Error ActiveGroupsRefusal(const std::vector<std::string>& groups);
 

@@ -31,6 +31,27 @@ std::string ConflictText(const v1::Topic& topic) {
          "; check --from, or replace the copy with `flotilla mirror resolve --to DESTINATION --topics " + name + " --recopy`";
 }
 
+// Whether a name stands for another topic now.
+bool AnyTopicWasRecreated(const std::vector<TopicKey>& before, const std::vector<TopicKey>& now) {
+  std::map<std::string, std::string> ids;
+  for (const TopicKey& topic : before) ids[topic.name] = topic.id;
+  return std::any_of(now.begin(), now.end(),
+                     [&ids](const TopicKey& topic) { return ids.contains(topic.name) && ids.at(topic.name) != topic.id; });
+}
+
+// Empty: nothing was skipped.
+std::string SkippedConsumersText(const MirrorState& state) {
+  std::string text;
+  if (!state.active_groups.empty()) text = "skipped for groups with members at the destination: " + MirrorNameList(state.active_groups);
+  if (state.active_queues.empty()) return text;
+  return text + (text.empty() ? "" : "; ") + "skipped for queues with workers at the destination: " + MirrorNameList(state.active_queues);
+}
+
+Error SkippedConsumersRefusal(const MirrorState& state) {
+  if (!state.active_groups.empty()) return ActiveGroupsRefusal(state.active_groups);
+  return state.active_queues.empty() ? Error() : ActiveQueuesRefusal(state.active_queues);
+}
+
 }  // namespace
 
 bool IsMisconfiguration(const Error& error) {
@@ -61,13 +82,12 @@ const MirrorState& Mirror::Round() {
   };
   // The offsets are read before the topics are listed. So the watermarks cover every topic and partition that a group had written by then.
   const int64_t read_time_ms = link_.host.clock.WallMillis();
-  std::optional<GroupOffsets> offsets;
+  std::optional<ConsumerStates> offsets;
   Error offsets_error;
   if (source_topics_ && !offsets_.has_snapshot()) {
-    auto read =
-        source_topics_->empty() ? Result<GroupOffsets>(GroupOffsets()) : link_.source.ListGroupOffsets(options_.groups, *source_topics_);
+    auto read = ReadConsumerStates(*source_topics_);
     if (read.ok()) offsets = std::move(*read);
-    else offsets_error = read.error().Prefixed("reading committed offsets");
+    else offsets_error = read.error();
   }
 
   const Error link_error = FollowTopics();
@@ -89,6 +109,15 @@ const MirrorState& Mirror::Round() {
   LogChange("storing the status", std::string(report_error.message()), &report_problem_);
   note(report_error);
   return state_;
+}
+
+Result<Mirror::ConsumerStates> Mirror::ReadConsumerStates(const std::vector<TopicKey>& topics) {
+  if (topics.empty()) return ConsumerStates();
+  auto offsets = link_.source.ListGroupOffsets(options_.groups, topics);
+  if (!offsets.ok()) return offsets.error().Prefixed("reading committed offsets");
+  auto queues = link_.source.ExportQueues(options_.groups, topics);
+  if (!queues.ok()) return queues.error().Prefixed("reading queues");
+  return ConsumerStates{.offsets = std::move(*offsets), .queues = std::move(*queues), .topics = topics};
 }
 
 // The errors of single topics go to `state_`.
@@ -222,11 +251,12 @@ void Mirror::SetState(const std::string& name, Entry& entry, CopyState state, co
     link_.host.log(StateText(state) + " topic=" + name + (problem.empty() ? "" : ": " + problem));
 }
 
-Error Mirror::FollowOffsets(std::optional<GroupOffsets> offsets, int64_t read_time_ms) {
-  if (offsets) {
-    std::vector<std::string> groups;
-    for (const auto& [group, committed] : *offsets) groups.push_back(group);
-    WarnOfUnmatchedPattern(options_.groups, groups, "group with committed offsets in these topics", &unmatched_groups_);
+Error Mirror::FollowOffsets(std::optional<ConsumerStates> read, int64_t read_time_ms) {
+  if (read) {
+    std::vector<std::string> names;
+    for (const auto& [group, committed] : read->offsets) names.push_back(group);
+    for (const v1::QueueState& queue : read->queues) names.push_back(queue.queue());
+    WarnOfUnmatchedPattern(options_.groups, names, "group with committed offsets, and no queue, in these topics", &unmatched_groups_);
   }
   CopyPositions positions;
   for (const auto& [name, entry] : entries_) {
@@ -239,19 +269,39 @@ Error Mirror::FollowOffsets(std::optional<GroupOffsets> offsets, int64_t read_ti
     }
     positions[name] = *position;
   }
-  if (offsets) offsets_.TakeSnapshot(std::move(*offsets), read_time_ms, positions);
+  if (read) TakeSnapshot(std::move(*read), read_time_ms, positions);
   Sink& sink = link_.sink_site.sink();
   const auto result = offsets_.CommitIfReached(positions, [&sink](const std::string& group, const std::vector<CommittedOffset>& changed) {
     return sink.CommitOffsets(group, changed);
   });
   if (!result) return {};
+  Error queue_error = ImportQueues(positions);
   if (!result->error.ok()) return result->error;
+  if (!queue_error.ok()) return queue_error;
   state_.offsets_time_ms = result->read_time_ms;
   state_.active_groups = result->active_groups;
-  const std::string skipped = "skipped for groups with members at the destination: " + MirrorNameList(result->active_groups);
-  LogChange("committed offsets", result->active_groups.empty() ? "" : skipped, &offsets_problem_);
+  LogChange("committed offsets", SkippedConsumersText(state_), &offsets_problem_);
   for (const auto& [name, position] : positions) entries_[name].offsets_time_ms = result->read_time_ms;
   return {};
+}
+
+void Mirror::TakeSnapshot(ConsumerStates read, int64_t read_time_ms, const CopyPositions& positions) {
+  // A queue's state has only the names of topics, so it may be that of the earlier topic. The next round reads it again.
+  if (!source_topics_ || AnyTopicWasRecreated(read.topics, *source_topics_)) return;
+  offsets_.TakeSnapshot(std::move(read.offsets), read_time_ms, positions);
+  queues_.TakeSnapshot(std::move(read.queues), positions);
+}
+
+Error Mirror::ImportQueues(const CopyPositions& positions) {
+  Sink& sink = link_.sink_site.sink();
+  const QueueImportResult result =
+      queues_.ImportSnapshot(positions, [&sink](const v1::QueueState& state) { return sink.ImportQueue(state); });
+  for (const std::string& warning : result.warnings) {
+    if (!queue_warnings_.contains(warning)) link_.host.log(warning);
+  }
+  queue_warnings_ = std::set<std::string>(result.warnings.begin(), result.warnings.end());
+  state_.active_queues = result.active_queues;
+  return result.error;
 }
 
 Error Mirror::FollowAccess() {
@@ -332,7 +382,7 @@ Error Mirror::CatchUp(Duration timeout, const Observer& observe) {
     }
     if (state_.error.ok() && (stopped.empty() ? state_.offsets_time_ms != 0 : caught_up)) {
       if (Error error = Report(/*current=*/true, /*all=*/true); !error.ok()) return error;
-      if (stopped.empty()) return state_.active_groups.empty() ? Error() : ActiveGroupsRefusal(state_.active_groups);
+      if (stopped.empty()) return SkippedConsumersRefusal(state_);
       return MirrorRefusal("MIRROR_STOPPED", "these topics are stopped, and hold back all committed offsets: " + MirrorNameList(stopped));
     }
     const MonotonicTime now = link_.host.clock.Now();

@@ -1,4 +1,4 @@
-// Follows a source cluster: its topics, their records, the groups' committed offsets, and users.
+// Follows a source cluster: its topics, their records, the groups' committed offsets, the states of queues, and users.
 //
 //   Mirror running(link, {.topics = {"orders*"}});
 //   while (host.pause(interval).ok()) Publish(running.Round());
@@ -13,10 +13,12 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "client/copy/mirror/queue_sync.h"
 #include "client/copy/mirror/topic_copier.h"
 
 namespace flotilla::copy {
@@ -24,7 +26,7 @@ namespace flotilla::copy {
 struct MirrorOptions {
   // Patterns (patterns.h).
   std::vector<std::string> topics = {};
-  std::vector<std::string> groups = {};
+  std::vector<std::string> groups = {};  // and queues
   bool access = false;
   // Of new copies. 0: the sink's default.
   int32_t replication_factor = 0;
@@ -40,6 +42,8 @@ struct MirrorState {
   int64_t offsets_time_ms = 0;
   // Groups that were skipped then, because they have members at the sink.
   std::vector<std::string> active_groups;
+  // Queues that were skipped then, because they have workers there.
+  std::vector<std::string> active_queues;
   // The first error of the round, in any part.
   Error error;
   // Whether any round has reached both clusters.
@@ -61,7 +65,7 @@ class Mirror {
 
   const MirrorState& Round();
   // Runs rounds until the sink has the records and the committed offsets that the source had at the call. Fails if errors have prevented
-  // all progress for `timeout`. MIRROR_STOPPED or CONSUMER_GROUP_ACTIVE, once the other topics or groups have caught up.
+  // all progress for `timeout`. MIRROR_STOPPED, CONSUMER_GROUP_ACTIVE or QUEUE_ACTIVE, once everything else has caught up.
   Error CatchUp(Duration timeout, const Observer& observe);
   const MirrorState& state() const { return state_; }
 
@@ -78,13 +82,23 @@ class Mirror {
     std::string reported_problems;
   };
 
+  // How far the source's groups and queues have come.
+  struct ConsumerStates {
+    GroupOffsets offsets;
+    QueueStates queues;
+    std::vector<TopicKey> topics;  // as listed before
+  };
+
+  Result<ConsumerStates> ReadConsumerStates(const std::vector<TopicKey>& topics);
   Error FollowTopics();
   Error FollowTopic(const TopicPair& pair, Entry& entry);
   Error CopyTopic(const TopicPair& pair, Entry& entry);
   Error TryFailback(const TopicPair& pair, Entry& entry);
   Error OpenCopier(Entry& entry);
   void SetState(const std::string& name, Entry& entry, CopyState state, const std::string& problem) const;
-  Error FollowOffsets(std::optional<GroupOffsets> offsets, int64_t read_time_ms);
+  Error FollowOffsets(std::optional<ConsumerStates> read, int64_t read_time_ms);
+  void TakeSnapshot(ConsumerStates read, int64_t read_time_ms, const CopyPositions& positions);
+  Error ImportQueues(const CopyPositions& positions);
   Error FollowAccess();
   Error Report(bool current, bool all);
   void LogChange(const std::string& subject, const std::string& problem, std::string* logged) const;
@@ -102,6 +116,7 @@ class Mirror {
   std::string source_cluster_id_;
   std::optional<std::vector<TopicKey>> source_topics_;  // of the previous round
   OffsetSync offsets_;
+  QueueSync queues_;
   std::string access_fingerprint_;
   // As last logged.
   std::string link_problem_;
@@ -110,6 +125,7 @@ class Mirror {
   std::string report_problem_;
   std::string unmatched_topics_;
   std::string unmatched_groups_;
+  std::set<std::string> queue_warnings_;
 
   std::atomic<bool> stopping_{false};
   std::thread engine_thread_;

@@ -8,8 +8,10 @@
 
 #include "client/copy/commit_markers.h"
 #include "client/copy/flotilla_calls.h"
+#include "client/copy/flotilla_queues.h"
 #include "client/copy/holes.h"
 #include "client/copy/patterns.h"
+#include "client/copy/queue_state.h"
 
 namespace flotilla::copy {
 namespace {
@@ -197,6 +199,55 @@ Error CommitFinalGroupOffsets(const Link& link, const std::vector<TopicPair>& pa
   return {};
 }
 
+// The states in the topics of `pairs`.
+Result<std::vector<SelectedQueue>> SourceQueues(const Link& link, const std::vector<TopicPair>& pairs,
+                                                const std::vector<std::string>& patterns) {
+  std::vector<TopicKey> keys;
+  CopiedQueueTopics topics;
+  for (const TopicPair& pair : pairs) {
+    keys.push_back(pair.source.key);
+    topics[pair.source.key.name] = {};
+  }
+  const auto states = link.source.ExportQueues(patterns, keys);
+  if (!states.ok()) return states.error().Prefixed("source");
+  std::vector<SelectedQueue> queues;
+  for (const v1::QueueState& state : *states) {
+    if (std::optional<SelectedQueue> selected = SelectQueueState(state, topics)) queues.push_back(std::move(*selected));
+  }
+  return queues;
+}
+
+// Returns the warnings, as lines that continue the confirmation. A worker that starts later fails the promotion at the import.
+Result<std::string> CheckQueuesCanBeImported(const Link& link, const std::vector<TopicPair>& pairs,
+                                             const std::vector<std::string>& patterns) {
+  const auto queues = SourceQueues(link, pairs, patterns);
+  if (!queues.ok()) return queues.error();
+  if (queues->empty()) return std::string();
+  if (Error error = link.sink_site.sink().CheckQueuesSupported(); !error.ok()) return error.Prefixed("nothing was changed");
+  std::vector<std::string> active;
+  std::string warnings;
+  for (const SelectedQueue& queue : *queues) {
+    const Result<bool> has_workers = QueueHasWorkers(link.sink_site.connection(), queue.state.queue());
+    if (!has_workers.ok()) return has_workers.error().Prefixed("destination");
+    if (*has_workers) active.push_back(queue.state.queue());
+    for (const std::string& warning : queue.warnings) warnings += "\n" + warning;
+  }
+  if (!active.empty()) return ActiveQueuesRefusal(active).Prefixed("nothing was changed");
+  return warnings;
+}
+
+// As CommitFinalGroupOffsets. This state also has the dead jobs whose letters the source could not write any more.
+Error ImportFinalQueues(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& patterns) {
+  const auto queues = SourceQueues(link, pairs, patterns);
+  if (!queues.ok()) return queues.error();
+  for (const SelectedQueue& queue : *queues) {
+    const Error error = link.sink_site.sink().ImportFinalQueue(queue.state);
+    if (error.reason() == "QUEUE_ACTIVE") return ActiveQueuesRefusal({queue.state.queue()});
+    if (!error.ok()) return error.Prefixed("importing queue " + queue.state.queue());
+  }
+  return {};
+}
+
 // After FreezeCopies.
 Result<std::vector<CopyStatus>> MakeWritable(Site& site, const std::vector<Promotion>& promotions, const MirrorHost& host) {
   std::vector<CopyStatus> promoted;
@@ -320,14 +371,18 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
   WarnOfPatternWithoutCopy(options.topics, copies, link.host);
   if (!pairs.empty()) {
     if (Error error = CheckGroupsAreEmpty(link, pairs, options.groups); !error.ok()) return error;
+    const auto warnings = CheckQueuesCanBeImported(link, pairs, options.groups);
+    if (!warnings.ok()) return warnings.error();
     const std::string at_source = link.source_site != nullptr ? "read-only at the source, and " : "";
-    if (Error refused = options.confirm("makes " + names + " " + at_source + "writable at the destination"); !refused.ok()) return refused;
+    if (Error refused = options.confirm("makes " + names + " " + at_source + "writable at the destination" + *warnings); !refused.ok())
+      return refused;
     const auto drained = DrainSource(link, pairs, options);
     if (!drained.ok()) return drained.error();
     promotions.insert(promotions.end(), drained->begin(), drained->end());
   }
   if (Error error = FreezeCopies(link.sink_site, promotions); !error.ok()) return error;
   if (Error error = CommitFinalGroupOffsets(link, pairs, options.groups); !error.ok()) return error;
+  if (Error error = ImportFinalQueues(link, pairs, options.groups); !error.ok()) return error;
   return MakeWritable(link.sink_site, promotions, link.host);
 }
 

@@ -27,13 +27,14 @@ Result<std::vector<ByPartition>> FreezeTopics(Site& site, std::vector<v1::Topic>
 
 struct PromoteOptions {
   std::vector<std::string> topics;
-  std::vector<std::string> groups;
+  std::vector<std::string> groups;  // and queues
   TransactionWait transactions;
   Confirmation confirm;
   Mirror::Observer observe;
 };
 
-// A planned failover: stops writes at the source, and copies the last records and committed offsets. Returns the promoted topics.
+// A planned failover: stops writes at the source, and copies the last records, committed offsets and states of queues.
+// Returns the promoted topics.
 Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const PromoteOptions& options);
 // An unplanned failover. What the source is known to have beyond the copies is stored as holes.
 Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOptions& options, const MirrorHost& host);

@@ -43,6 +43,8 @@ class BackedUpCluster final : public Source {
   std::string id = "east";
   std::map<std::string, BackedUpLog> logs;
   GroupOffsets groups;
+  QueueStates queues;
+  std::function<void()> after_queues = [] {};
   std::function<void()> after_group_offsets = [] {};
   std::function<void(int64_t offset)> before_read = [](int64_t) {};
 
@@ -64,6 +66,11 @@ class BackedUpCluster final : public Source {
   Result<GroupOffsets> ListGroupOffsets(const std::vector<std::string>&, const std::vector<TopicKey>&) override {
     GroupOffsets read = groups;
     after_group_offsets();
+    return read;
+  }
+  Result<QueueStates> ExportQueues(const std::vector<std::string>&, const std::vector<TopicKey>&) override {
+    QueueStates read = queues;
+    after_queues();
     return read;
   }
   Result<AccessExport> ExportAccess(const std::string&) override { return AccessExport{.fingerprint = "none"}; }

@@ -66,6 +66,34 @@ TEST_F(BackupTest, RecordsAndTopicsThatPrecedeTheCommittedOffsetsAreIncluded) {
   EXPECT_EQ(ReadManifest(*store, summary.id)->topics(0).offsets(0).offset(), 1);
 }
 
+TEST_F(BackupTest, AQueueIsStoredWithTheDeadLettersThatPrecedeItsState) {
+  v1::QueueState& queue = cluster.queues.emplace_back();
+  queue.set_queue("mailer");
+  queue.add_sources()->set_topic("orders");
+  queue.mutable_sources(0)->set_dead_letter_topic("mailer.dead");
+  queue.add_topics()->set_topic("orders");
+  queue.set_truncated(true);
+  Backup();
+  EXPECT_THAT(notices, HasSubstr("dead-letter topic mailer.dead is not among"));
+  notices.clear();
+  cluster.after_queues = [this] { cluster.logs["mailer.dead"].Append({"letter"}); };
+  const BackupSummary summary = Backup();
+  const Manifest manifest = *ReadManifest(*store, summary.id);
+  ASSERT_THAT(manifest.queues(), SizeIs(1));
+  v1::QueueState stored;
+  ASSERT_TRUE(BlockReader(*store, manifest).Read(manifest.queues(0), &stored).ok());
+  EXPECT_EQ(stored.sources(0).dead_letter_topic(), "mailer.dead");
+  EXPECT_EQ(summary.record_count, 1);
+  EXPECT_THAT(notices, HasSubstr("queue mailer has more unfinished jobs"));
+  EXPECT_THAT(VerifyBackups(*store, "", {})->damaged, IsEmpty());
+}
+
+TEST_F(BackupTest, ATopicThatIsCreatedAgainDoesNotGetTheStateOfItsPredecessor) {
+  cluster.queues.emplace_back().add_sources()->set_topic("orders");
+  cluster.after_queues = [this] { orders.id = "another"; };
+  EXPECT_THAT(ReadManifest(*store, Backup().id)->queues(), IsEmpty());
+}
+
 TEST_F(BackupTest, ThePendingOffsetsOfACommittedTransactionAreAwaitedAndLaterOnesAreNot) {
   orders.Append({"a"});
   int listings = 0;

@@ -25,6 +25,11 @@ TEST(SinkChanges, ChangesThatAClusterRefusesAreLeftOut) {
   EXPECT_THAT(UpdateBetween(own, {{"cleanup", "delete"}, {"key_placement", "hash"}}).set, ::testing::SizeIs(2));
 }
 
+TEST(SinkChanges, ACopyIsADeadLetterTopicOnlyWhileItsOriginIsOne) {
+  EXPECT_THAT(UpdateBetween({{"dead_letters_of", "a"}}, {{"dead_letters_of", "a,b"}}).set, ::testing::SizeIs(1));
+  EXPECT_THAT(UpdateBetween({{"dead_letters_of", "a"}}, {}).unset, ::testing::ElementsAre("dead_letters_of"));
+}
+
 TEST(SinkChanges, AnImportHasRolesFirstAndDeletionsLast) {
   v1::ImportAccessRequest request;
   request.set_origin_cluster_id("east");

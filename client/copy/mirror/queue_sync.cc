@@ -1,0 +1,60 @@
+#include "client/copy/mirror/queue_sync.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "client/copy/queue_state.h"
+
+namespace flotilla::copy {
+namespace {
+
+// The source is about to write the letters of these jobs. If the sink wrote them too, it would create the dead-letter topic, which the
+// mirror could then not copy. So a job gets its last attempt back until its letter is copied.
+void ReviveUnwrittenDeadJobs(v1::QueueState* state) {
+  for (v1::QueueJobState& job : *state->mutable_jobs()) {
+    if (!job.dead()) continue;
+    job.set_dead(false);
+    job.set_failed_attempts(std::max(job.failed_attempts() - 1, 0));
+  }
+}
+
+}  // namespace
+
+void QueueSync::TakeSnapshot(QueueStates states, CopyPositions positions) {
+  states_ = std::move(states);
+  positions_ = std::move(positions);
+}
+
+QueueImportResult QueueSync::ImportSnapshot(const CopyPositions& positions, const Import& import_state) {
+  CopiedQueueTopics topics;
+  for (const auto& [name, then] : positions_) {
+    if (positions.contains(name)) topics[name] = {};
+  }
+  QueueImportResult result;
+  std::map<std::string, size_t> imported;
+  for (const v1::QueueState& state : std::exchange(states_, {})) {
+    std::optional<SelectedQueue> selected = SelectQueueState(state, topics);
+    if (!selected) continue;
+    result.warnings.insert(result.warnings.end(), selected->warnings.begin(), selected->warnings.end());
+    ReviveUnwrittenDeadJobs(&selected->state);
+    const size_t fingerprint = FingerprintOf(selected->state);
+    const auto known = imported_.find(state.queue());
+    const Error error = known != imported_.end() && known->second == fingerprint ? Error() : import_state(selected->state);
+    if (error.ok()) imported[state.queue()] = fingerprint;
+    else if (error.reason() == "QUEUE_ACTIVE") result.active_queues.push_back(state.queue());
+    else if (result.error.ok()) result.error = error.Prefixed("queue " + state.queue());
+  }
+  imported_ = std::move(imported);
+  return result;
+}
+
+size_t QueueSync::FingerprintOf(const v1::QueueState& state) const {
+  std::string text = state.SerializeAsString();
+  for (const v1::QueueSourceState& source : state.sources()) {
+    text += positions_.at(source.dead_letter_topic().empty() ? source.topic() : source.dead_letter_topic()).incarnation;
+  }
+  return std::hash<std::string>()(text);
+}
+
+}  // namespace flotilla::copy
