@@ -78,6 +78,7 @@ flotilla_library(
     groups/group_rules.cc
     groups/group_stream.cc
     groups/joins.cc
+    groups/lag_scan.cc
     groups/offset_resolver.cc
     groups/polled_records.cc
     groups/polls.cc
@@ -104,6 +105,7 @@ flotilla_library(
     transactions/commit_handler.cc
     transactions/coordinator_client.cc
     transactions/describe_transaction.cc
+    transactions/job_commit.cc
     transactions/marker_sender.cc
     transactions/participants.cc
     transactions/request_checks.cc

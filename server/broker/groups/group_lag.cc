@@ -17,38 +17,18 @@ constexpr Duration kIdleInterval = std::chrono::seconds(1);
 constexpr Duration kListedScanInterval = std::chrono::seconds(3);
 constexpr Duration kListedDuration = std::chrono::minutes(5);
 constexpr size_t kSummaryTopicsMax = 100;
-constexpr Duration kTimeout = std::chrono::seconds(1);
-// Limits the work of one tick, so that a scan of many partitions does not block the executor.
-constexpr size_t kRequestsPerTick = 20;
-// The offsets, the timestamps, and the timestamps again if a trim happened in between.
-constexpr int kRoundsMax = 3;
 
 }  // namespace
 
-Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& partition) {
-  const metadata::PartitionKey key{.topic = partition.topic, .partition = partition.partition};
-  const Result<GroupId> group = GroupOf(member.image(), key);
-  if (!group.ok()) return group.status();
-  const Leader leader = member.leaders.Of(*group);
-  return leader.node.value() != 0 ? Status() : LeaderIsElsewhere(member.image(), key, leader);
-}
-
 void GroupLagWatch::Tick() {
-  if (!requests_.empty()) return SendRequests();
-  if (!waiting_.empty()) return;
-  if (rounds_ == 0) {
-    if (check_at_ <= member_.time.now()) BeginScan();
-    return;
+  if (scan_.running()) {
+    if (scan_.Step()) Publish();
+  } else if (check_at_ <= member_.time.now()) {
+    BeginScan();
   }
-  if (rounds_ < kRoundsMax) requests_ = AgesWanted();
-  ++rounds_;
-  if (!requests_.empty()) return SendRequests();
-  Publish();
-  rounds_ = 0;
 }
 
 void GroupLagWatch::BeginScan() {
-  rounds_ = 1;
   offsets_.clear();
   left_out_ = 0;
   std::vector<Coordinator*> coordinators;
@@ -73,8 +53,10 @@ void GroupLagWatch::BeginScan() {
     for (Coordinator* coordinator : coordinators) AddOffsets(*coordinator, with_members);
   }
   if (offsets_.empty() && !loading) check_at_ = member_.time.In(kIdleInterval);
-  DropUnusedPartitions();
-  for (const auto& [partition, seen] : seen_) requests_.push_back({.partition = partition, .record = {}});
+  std::vector<LagScan::Position> positions;
+  positions.reserve(offsets_.size());
+  for (const CommittedOffset& committed : offsets_) positions.push_back({.partition = committed.partition, .next = committed.next});
+  scan_.Begin(std::move(positions));
 }
 
 void GroupLagWatch::AddOffsets(Coordinator& coordinator, bool with_members) {
@@ -97,78 +79,9 @@ void GroupLagWatch::AddOffsets(Coordinator& coordinator, bool with_members) {
   }
 }
 
-void GroupLagWatch::DropUnusedPartitions() {
-  std::map<groups::PartitionId, LogBounds> kept;
-  for (const CommittedOffset& committed : offsets_) {
-    LogBounds& seen = kept[committed.partition];
-    const auto before = seen_.find(committed.partition);
-    if (before == seen_.end()) continue;
-    seen.known = before->second.known;
-    seen.log_start = before->second.log_start;
-    seen.end = before->second.end;
-    const std::optional<Offset> next = seen.NextOf(committed.next);
-    const auto age = next ? before->second.appended_at_ms.find(*next) : before->second.appended_at_ms.end();
-    if (age != before->second.appended_at_ms.end()) seen.appended_at_ms.insert(*age);
-  }
-  seen_ = std::move(kept);
-}
-
-std::vector<GroupLagWatch::OffsetRequest> GroupLagWatch::AgesWanted() const {
-  std::map<std::pair<groups::PartitionId, Offset>, OffsetRequest> wanted;  // groups may have the same committed offset
-  for (const CommittedOffset& committed : offsets_) {
-    const LogBounds& seen = seen_.at(committed.partition);
-    const std::optional<Offset> next = seen.NextOf(committed.next);
-    if (next && !seen.appended_at_ms.contains(*next))
-      wanted[{committed.partition, *next}] = {.partition = committed.partition, .record = next};
-  }
-  std::vector<OffsetRequest> requests;
-  requests.reserve(wanted.size());
-  for (const auto& [record, request] : wanted) requests.push_back(request);
-  return requests;
-}
-
-void GroupLagWatch::SendRequests() {
-  const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + kTimeout};
-  for (size_t i = 0; i < kRequestsPerTick && !requests_.empty(); ++i) {
-    const OffsetRequest request = requests_.back();
-    requests_.pop_back();
-    if (!CheckHasLeader(member_, request.partition).ok()) continue;
-    const uint64_t token = next_token_++;
-    waiting_.emplace(token, request);
-    ReadCall call{.partition = {.topic = request.partition.topic, .partition = request.partition.partition},
-                  .start = partition::Latest{},
-                  .max_bytes = 1,
-                  .deadline = member_.time.In(kTimeout)};
-    if (request.record) {
-      call.start = *request.record;
-      member_.reads.Fetch(call, self, token, *this);
-    } else {
-      member_.reads.Locate(call, self, token, *this);
-    }
-  }
-}
-
-void GroupLagWatch::OnRead(uint64_t token, ReadAnswer answer) {
-  const auto at = waiting_.find(token);
-  if (at == waiting_.end()) return;
-  const OffsetRequest request = at->second;
-  waiting_.erase(at);
-  const bool trimmed = answer.status.reason() == Reason::kOffsetOutOfRange;
-  if (!answer.status.ok() && !trimmed) return;
-  LogBounds& seen = seen_.at(request.partition);
-  const partition::FetchResult& read = answer.result;
-  // A shorter log has other records at these offsets.
-  if (read.last_stable_offset() < seen.end) seen.appended_at_ms.clear();
-  seen.known = seen.answered = true;
-  seen.log_start = read.log_start_offset;
-  seen.end = read.last_stable_offset();
-  if (request.record && !trimmed && FoundOnlyGap(read)) seen.in_last_gap.insert(*request.record);
-  if (request.record && !read.batches.empty()) seen.appended_at_ms[*request.record] = read.batches.front().header.append_timestamp_ms;
-}
-
 // Without the topic's name.
 GroupLag GroupLagWatch::LagOf(const CommittedOffset& committed, int64_t now_ms) const {
-  const LogBounds& seen = seen_.at(committed.partition);
+  const LagScan::LogBounds& seen = *scan_.Find(committed.partition);
   GroupLag lag;
   lag.group = committed.group;
   lag.partition = committed.partition.partition;
@@ -190,7 +103,7 @@ void GroupLagWatch::Publish() {
   topic_lags_.clear();
   for (size_t i = 0; i < offsets_.size(); ++i) {
     const CommittedOffset& committed = offsets_[i];
-    const LogBounds& seen = seen_.at(committed.partition);
+    const LagScan::LogBounds& seen = *scan_.Find(committed.partition);
     const metadata::Topic* topic = TopicInUse(member_.image(), committed.partition.topic);
     TopicLag& sum = topic_lags_[committed.group][committed.partition.topic];
     if (!seen.known || topic == nullptr) continue;

@@ -5,8 +5,7 @@
 //   std::shared_ptr<const GroupLags> lags = watch.lags();    // as of the last scan; any thread may keep it
 //   watch.AddToSummary(group, principal, &summary);          // for ListGroups
 //
-// A scan requests each partition's start and end offsets once, however many groups read it. It requests a record's timestamp only when a
-// committed offset first points at it. So 10,000 idle groups cost no more than their partitions. Executor only.
+// A scan asks about each partition once (lag_scan.h), so 10,000 idle groups cost no more than their partitions. Executor only.
 #pragma once
 
 #include <algorithm>
@@ -14,11 +13,11 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
 #include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/groups/lag_scan.h"
 
 namespace flotilla::v1 {
 class GroupSummary;
@@ -34,14 +33,6 @@ inline uint64_t LagRecords(Offset committed, Offset log_start, Offset end) {
   const Offset next = std::max(committed, log_start);
   return next < end ? end - next : 0;
 }
-
-// Whether a fetch found only aborted or compacted records up to the last stable offset. A reader has nothing left to read then.
-inline bool FoundOnlyGap(const partition::FetchResult& read) {
-  return read.batches.empty() && read.start_offset < read.next_offset && read.last_stable_offset() <= read.next_offset;
-}
-
-// NO_LEADER if this node knows of no leader of the partition. A read of its offsets would then only wait for its timeout.
-Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& partition);
 
 // The lag of one group in one partition.
 struct GroupLag {
@@ -60,10 +51,10 @@ struct GroupLags {
   uint64_t left_out = 0;
 };
 
-class GroupLagWatch final : private ReadSink {
+class GroupLagWatch {
  public:
   GroupLagWatch(const MemberContext& member, CoordinatorRegistry& coordinators)
-      : member_(member), coordinators_(coordinators), lags_(std::make_shared<const GroupLags>()) {}
+      : member_(member), coordinators_(coordinators), lags_(std::make_shared<const GroupLags>()), scan_(member) {}
 
   void Tick();
   const std::shared_ptr<const GroupLags>& lags() const { return lags_; }
@@ -85,36 +76,12 @@ class GroupLagWatch final : private ReadSink {
     Offset next;
     int64_t committed_at_ms = 0;
   };
-  // What a partition's leaders have reported.
-  struct LogBounds {
-    bool known = false;
-    bool answered = false;  // in this scan
-    Offset log_start;
-    Offset end;                                // the last stable offset
-    std::map<Offset, int64_t> appended_at_ms;  // of the records at committed offsets
-    std::set<Offset> in_last_gap;              // the committed offsets from which this scan found no record to read
-
-    // The offset of a group's next record; nothing if no lag is known.
-    std::optional<Offset> NextOf(Offset committed) const {
-      const Offset next = std::max(committed, log_start);
-      return known && next < end && !in_last_gap.contains(next) ? std::optional(next) : std::nullopt;
-    }
-  };
-  struct OffsetRequest {
-    groups::PartitionId partition;
-    std::optional<Offset> record;  // whose timestamp is wanted; nothing: the start and end offsets
-  };
 
   void BeginScan();
   void AddOffsets(Coordinator& coordinator, bool with_members);
-  void DropUnusedPartitions();
-  // Returns the requests for the timestamps that are still unknown.
-  std::vector<OffsetRequest> AgesWanted() const;
-  void SendRequests();
   GroupLag LagOf(const CommittedOffset& committed, int64_t now_ms) const;
   void Publish();
   bool IsListed() const { return member_.time.now() < listed_until_; }
-  void OnRead(uint64_t token, ReadAnswer answer) override;
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
@@ -123,13 +90,9 @@ class GroupLagWatch final : private ReadSink {
   raft::Tick listed_until_ = 0;
   raft::Tick check_at_ = 0;
   // State of the scan in progress.
-  int rounds_ = 0;  // 0: no scan is in progress
+  LagScan scan_;
   std::vector<CommittedOffset> offsets_;
   uint64_t left_out_ = 0;
-  std::vector<OffsetRequest> requests_;        // not sent yet
-  std::map<uint64_t, OffsetRequest> waiting_;  // by token
-  uint64_t next_token_ = 1;
-  std::map<groups::PartitionId, LogBounds> seen_;
 };
 
 }  // namespace flotilla::broker

@@ -8,6 +8,7 @@
 
 #include "server/broker/routing/retry.h"
 #include "server/broker/transactions/participants.h"
+#include "server/broker/transactions/request_checks.h"
 #include "server/coordinator/transactions/limits.h"
 
 namespace flotilla::broker {
@@ -34,7 +35,16 @@ void CommitHandler::Commit(uint64_t call, const Result<GroupId>& group, const in
 }
 
 void CommitHandler::Start(uint64_t call, const std::shared_ptr<const internal::v1::RawCommitRequest>& request, Coordinator& coordinator) {
-  Attempt attempt{.call = call, .coordinator = &coordinator, .generation = coordinator.generation(), .client = driver_.ClientOf(call)};
+  const Caller& client = *member_.board.CallerOf(call);
+  const auto respond = [&board = member_.board, call](const Result<v1::CommitResponse>& response) {
+    response.ok() ? board.Answer(call, *response) : board.Fail(call, response.status());
+  };
+  Attempt attempt{.call = call,
+                  .caller = {.principal = client.principal, .address = client.address, .deadline = client.deadline},
+                  .done = respond,
+                  .coordinator = &coordinator,
+                  .generation = coordinator.generation(),
+                  .client = driver_.ClientOf(call)};
   if (!request->group().empty()) {
     Result<groups::PollToken> token = groups::DecodePollToken(request->done());
     if (!token.ok()) return member_.board.Fail(call, token.status());
@@ -43,7 +53,28 @@ void CommitHandler::Start(uint64_t call, const std::shared_ptr<const internal::v
   } else if (!request->transactional_id().empty()) {
     attempt.sequence = transactions::CommitSequence{.transactional_id = request->transactional_id(),
                                                     .sequence = static_cast<uint64_t>(request->sequence())};
+  } else if (!request->queue().empty()) {
+    Result<std::vector<queues::Receipt>> receipts = ReceiptsOf(*request);
+    if (!receipts.ok()) return member_.board.Fail(call, receipts.status());
+    JobCommit::Jobs jobs{.queue = request->queue(), .receipts = *std::move(receipts), .principal = client.principal};
+    attempt.effect = std::make_shared<JobCommit>(std::move(jobs), member_.authorizer, queue_listener_);
   }
+  Prepare(std::move(attempt), request);
+}
+
+void CommitHandler::CommitAsNode(Coordinator& coordinator, const std::shared_ptr<const internal::v1::RawCommitRequest>& request,
+                                 std::shared_ptr<CommitEffect> effect, Duration timeout, Done done) {
+  driver_.Attach(coordinator);
+  Prepare({.caller = {.principal = "", .address = "", .deadline = driver_.now().monotonic + timeout},
+           .done = std::move(done),
+           .coordinator = &coordinator,
+           .generation = coordinator.generation(),
+           .client = {},
+           .effect = std::move(effect)},
+          request);
+}
+
+void CommitHandler::Prepare(Attempt attempt, const std::shared_ptr<const internal::v1::RawCommitRequest>& request) {
   if (EndIfSettled(attempt)) return;
   if (request->writes().empty()) return Decide(attempt, {});
   writer_.Prepare(request, std::bind_front(&CommitHandler::OnPrepared, this, std::move(attempt)));
@@ -55,11 +86,11 @@ void CommitHandler::OnPrepared(Attempt attempt, Result<PreparedWrites> writes) {
     if (!EndIfSettled(attempt)) AbortAndFail(attempt, v1::ABORT_REASON_WRITE_FAILED, writes.status());
     return;
   }
-  const Caller* client = member_.board.CallerOf(attempt.call);
-  if (client == nullptr) return;
+  if (IsAbandoned(attempt)) return attempt.done(CommitInterrupted("the deadline passed"));
   const transactions::Now now = driver_.now();
-  const Duration timeout = std::clamp<Duration>(client->deadline - now.monotonic, Duration::zero(), transactions::limits::kTimeoutDefault);
-  const Caller caller{.principal = client->principal, .address = client->address, .deadline = now.monotonic + timeout};
+  Caller caller = attempt.caller;
+  const Duration timeout = std::clamp<Duration>(caller.deadline - now.monotonic, Duration::zero(), transactions::limits::kTimeoutDefault);
+  caller.deadline = now.monotonic + timeout;
 
   transactions::Transaction transaction;
   transaction.row.set_timeout_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(timeout).count()));
@@ -75,7 +106,7 @@ void CommitHandler::OnPrepared(Attempt attempt, Result<PreparedWrites> writes) {
     transaction.participants.emplace(participant, LastRecoveryOf(member_.image(), participant));
   }
   const Result<TransactionId> id = attempt.coordinator->transactions().BeginCommit(std::move(transaction), now);
-  if (!id.ok()) return member_.board.Fail(attempt.call, id.status());
+  if (!id.ok()) return attempt.done(id.status());
   attempt.id = *id;
   writer_.Append(*std::move(writes), *id, caller, std::bind_front(&CommitHandler::OnAppended, this, std::move(attempt)));
 }
@@ -88,7 +119,7 @@ void CommitHandler::OnAppended(const Attempt& attempt, Result<std::vector<v1::Pr
     const bool transient = MayRetry(error, Idempotence::kIdempotent) || IsUnanswered(error);
     return AbortAndFail(attempt, v1::ABORT_REASON_WRITE_FAILED, transient ? CommitInterrupted(error.message()) : error);
   }
-  if (member_.board.CallerOf(attempt.call) == nullptr) {
+  if (IsAbandoned(attempt)) {
     return AbortAndFail(attempt, v1::ABORT_REASON_TIMEOUT, CommitInterrupted("the deadline passed"));
   }
   driver_.AbortIfRecovered(*attempt.coordinator, attempt.id);
@@ -96,7 +127,7 @@ void CommitHandler::OnAppended(const Attempt& attempt, Result<std::vector<v1::Pr
   if (transaction == nullptr || !transaction->open()) {
     const Status ended = transaction == nullptr ? transactions::TransactionEnded(attempt.id) : transactions::TransactionEnded(*transaction);
     const bool by_operator = transaction != nullptr && transaction->row.abort_reason() == v1::ABORT_REASON_OPERATOR;
-    return driver_.Refuse(attempt.call, *attempt.coordinator, by_operator ? ended : CommitInterrupted(ended.message()));
+    return Respond(attempt, by_operator ? ended : CommitInterrupted(ended.message()));
   }
   Decide(attempt, *std::move(results));
 }
@@ -108,14 +139,16 @@ void CommitHandler::Decide(const Attempt& attempt, std::vector<v1::ProduceRespon
   const auto decide = [&] {
     coordinator.transactions().DecideCommit(attempt.id, attempt.sequence, attempt.client, driver_.now());
     if (attempt.token) groups_.CommitToken(coordinator, *attempt.token, attempt.id);
+    if (attempt.effect) attempt.effect->Apply(coordinator, response);
   };
-  driver_.CommitAtomically(coordinator, decide, [this, call = attempt.call, committed = std::move(response)](const Status& written) {
-    written.ok() ? member_.board.Answer(call, committed) : member_.board.Fail(call, written);
+  driver_.CommitAtomically(coordinator, decide, [done = attempt.done, response](const Status& written) {
+    written.ok() ? done(response) : done(written);
   });
 }
 
 Result<std::optional<v1::CommitResponse>> CommitHandler::FindEarlyResponse(const Attempt& attempt) {
   using Early = std::optional<v1::CommitResponse>;
+  if (attempt.effect) return attempt.effect->Check(*attempt.coordinator);
   if (attempt.sequence) {
     const Result<std::optional<TransactionId>> committed = attempt.coordinator->transactions().CheckSequence(*attempt.sequence);
     if (!committed.ok()) return committed.status();
@@ -136,24 +169,32 @@ bool CommitHandler::EndIfSettled(const Attempt& attempt) {
   // The check may expire members, and their pending calls may find that the leadership is lost.
   if (EndIfDropped(attempt)) return true;
   if (early.ok() && !early->has_value()) return false;
-  Coordinator& coordinator = *attempt.coordinator;
-  coordinator.transactions().Abort(attempt.id, v1::ABORT_REASON_FENCED, driver_.now());
-  early.ok() ? driver_.Respond(attempt.call, coordinator, **early) : driver_.Refuse(attempt.call, coordinator, early.status());
+  attempt.coordinator->transactions().Abort(attempt.id, v1::ABORT_REASON_FENCED, driver_.now());
+  early.ok() ? Respond(attempt, **early) : Respond(attempt, early.status());
   return true;
 }
 
 // The partitions report the batches that were appended, and the next coordinator aborts them.
 bool CommitHandler::EndIfDropped(const Attempt& attempt) {
   if (attempt.coordinator->generation() == attempt.generation) return false;
-  member_.board.Fail(attempt.call, CommitInterrupted("the coordinator moved"));
+  attempt.done(CommitInterrupted("the coordinator moved"));
   return true;
 }
 
 void CommitHandler::AbortAndFail(const Attempt& attempt, v1::AbortReason reason, const Status& error) {
   attempt.coordinator->transactions().Abort(attempt.id, reason, driver_.now());
   // The error tells the client that nothing was committed. A deposed coordinator cannot know that of an earlier attempt.
-  if (attempt.token || attempt.sequence) return driver_.Refuse(attempt.call, *attempt.coordinator, error);
-  driver_.WhenDurable(*attempt.coordinator, [this, call = attempt.call, error](const Status&) { member_.board.Fail(call, error); });
+  if (attempt.token || attempt.sequence || attempt.effect) return Respond(attempt, error);
+  driver_.WhenDurable(*attempt.coordinator, [done = attempt.done, error](const Status&) { done(error); });
+}
+
+void CommitHandler::Respond(const Attempt& attempt, Result<v1::CommitResponse> response) {
+  driver_.WhenSafe(*attempt.coordinator,
+                   [done = attempt.done, result = std::move(response)](const Status& safe) { safe.ok() ? done(result) : done(safe); });
+}
+
+bool CommitHandler::IsAbandoned(const Attempt& attempt) const {
+  return attempt.call != 0 ? member_.board.CallerOf(attempt.call) == nullptr : attempt.caller.deadline <= driver_.now().monotonic;
 }
 
 }  // namespace flotilla::broker

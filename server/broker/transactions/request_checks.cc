@@ -5,6 +5,8 @@
 
 #include "server/broker/groups/group_rules.h"
 #include "server/coordinator/groups/poll_token.h"
+#include "server/coordinator/queues/limits.h"
+#include "server/coordinator/queues/settings.h"
 #include "server/coordinator/transactions/limits.h"
 #include "server/coordinator/transactions/transaction.h"
 #include "server/errors/refusal.h"
@@ -69,7 +71,39 @@ Status CheckCommitWithoutGroup(const internal::v1::RawCommitRequest& request) {
   return CheckFieldAtLeast("sequence", request.sequence(), 1);
 }
 
+Status CheckCommitWithQueue(const internal::v1::RawCommitRequest& request) {
+  if (request.queue().empty()) return InvalidField("queue", "is missing; receipts require it");
+  FLOTILLA_RETURN_IF_ERROR(queues::CheckQueueName(request.queue()));
+  if (!request.group().empty() || !request.member().empty() || !request.done().empty()) {
+    return InvalidField("queue", "cannot be used with group, member or done; commit either jobs or offsets");
+  }
+  if (!request.transactional_id().empty() || request.sequence() != 0) {
+    return InvalidField(request.transactional_id().empty() ? "sequence" : "transactional_id",
+                        "cannot be used with queue; leave it out, because the receipts make a retry safe");
+  }
+  return ReceiptsOf(request).status();
+}
+
 }  // namespace
+
+Result<std::vector<queues::Receipt>> ReceiptsOf(const internal::v1::RawCommitRequest& request) {
+  if (request.receipts().empty()) return InvalidField("receipts", "is empty; give the receipts of the jobs that the transaction finishes");
+  const auto count = static_cast<size_t>(request.receipts_size());
+  FLOTILLA_RETURN_IF_ERROR(CheckFieldSize("receipts", count, queues::limits::kCallJobsMax, "receipts"));
+  std::vector<queues::Receipt> receipts;
+  receipts.reserve(count);
+  for (const std::string& bytes : request.receipts()) {
+    const Result<queues::Receipt> receipt = queues::DecodeReceipt(bytes);
+    if (!receipt.ok()) return receipt.status();
+    receipts.push_back(*receipt);
+  }
+  std::sort(receipts.begin(), receipts.end());
+  const auto same_job = [](const queues::Receipt& a, const queues::Receipt& b) { return a.incarnation == b.incarnation && a.job == b.job; };
+  if (std::adjacent_find(receipts.begin(), receipts.end(), same_job) != receipts.end()) {
+    return InvalidField("receipts", "names a job twice; give one receipt for each job");
+  }
+  return receipts;
+}
 
 Status CheckCommitRequest(const internal::v1::RawCommitRequest& request) {
   size_t items = 0;
@@ -77,6 +111,7 @@ Status CheckCommitRequest(const internal::v1::RawCommitRequest& request) {
   constexpr size_t kLimit = transactions::limits::kCommitItemsMax;
   FLOTILLA_RETURN_IF_ERROR(CheckFieldSize("writes", static_cast<size_t>(request.writes_size()), kLimit, "requests"));
   FLOTILLA_RETURN_IF_ERROR(CheckFieldSize("writes", items, kLimit, "items"));
+  if (!request.queue().empty() || !request.receipts().empty()) return CheckCommitWithQueue(request);
   return request.group().empty() ? CheckCommitWithoutGroup(request) : CheckCommitWithGroup(request);
 }
 

@@ -2,9 +2,11 @@
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 #include "flotilla/internal/v1/raw.pb.h"
 #include "flotilla/v1/transaction.pb.h"
+#include "server/coordinator/queues/receipt.h"
 #include "server/transaction_types.h"
 #include "storage/base/status.h"
 
@@ -20,6 +22,8 @@ Status CheckGetRequest(const v1::GetTransactionRequest& request);
 Status CheckAbortRequest(const v1::AbortTransactionRequest& request);
 Status CheckListRequest(const v1::ListTransactionsRequest& request);
 
+// Returns the receipts of a Commit with `queue`, sorted. They are of different jobs.
+Result<std::vector<queues::Receipt>> ReceiptsOf(const internal::v1::RawCommitRequest& request);
 // Returns the transaction timeout of a validated request. LIMIT_EXCEEDED: it is above `timeout_ms_max`.
 Result<int32_t> TransactionTimeoutOf(const v1::InitTransactionsRequest& request, int64_t timeout_ms_max);
 

@@ -27,7 +27,11 @@ constexpr CoordinatorService kTransactionService{.client_prefix = "/flotilla.v1.
                                                  .resends_within_attempt = false};
 
 bool IsRepeatableCommit(const internal::v1::RawCommitRequest& request) {
-  return !request.group().empty() || !request.transactional_id().empty();
+  return !request.group().empty() || !request.queue().empty() || !request.transactional_id().empty();
+}
+
+uint32_t LevelOfTransactionCommit(const internal::v1::RawCommitRequest& request) {
+  return request.queue().empty() ? 0 : feature::kQueues.level;
 }
 
 // An attempt gets two more seconds for each MiB.
@@ -69,6 +73,7 @@ Result<GroupId> TransactionCalls::GroupFor(const Request& request) const {
 
 Result<GroupId> TransactionCalls::GroupForCommit(const internal::v1::RawCommitRequest& request) const {
   if (!request.group().empty()) return registry_.GroupFor(request.group());
+  if (!request.queue().empty()) return registry_.GroupFor(request.queue());
   if (!request.transactional_id().empty()) return registry_.GroupFor(request.transactional_id());
   // Any coordinator will do. One on this node saves a hop, and is also what a node chooses when the call is forwarded to it.
   uint32_t chosen = 0;
@@ -104,7 +109,8 @@ TransactionCalls::TransactionCalls(const MemberContext& member, const Surroundin
                  .serve = [this](uint64_t call, const CommitRequest& request) { commits_.Commit(call, GroupForCommit(request), request); },
                  .check = CheckCommitRequest,
                  .repeatable = IsRepeatableCommit,
-                 .wait = ExtraTimeOfCommit});
+                 .wait = ExtraTimeOfCommit,
+ .level = LevelOfTransactionCommit});
   router_.Register("InitTransactions", RouteTo<v1::InitTransactionsRequest>(&TransactionCalls::Init,
                                                                             {.check = CheckInitRequest, .repeatable = IsRepeatableInit}));
   router_.Register("Begin", RouteTo<v1::BeginRequest>(&TransactionCalls::Begin, {.check = CheckBeginRequest}));

@@ -65,14 +65,17 @@ void TransactionDriver::Respond(uint64_t call, Coordinator& coordinator, const g
 
 void TransactionDriver::Refuse(uint64_t call, Coordinator& coordinator, const Status& error) { Finish(call, coordinator, error); }
 
-// An append that starts after this call also proves the leadership, whichever call made the change.
 void TransactionDriver::Finish(uint64_t call, Coordinator& coordinator, Result<std::string> result) {
-  Then respond = [this, call, response = std::move(result)](const Status& safe) {
+  WhenSafe(coordinator, [this, call, response = std::move(result)](const Status& safe) {
     if (!safe.ok()) return member_.board.Fail(call, safe);
     response.ok() ? member_.board.AnswerBytes(call, *response) : member_.board.Fail(call, response.status());
-  };
-  if (coordinator.transactions().store().changed()) return WhenDurable(coordinator, std::move(respond));
-  coordinator.WhenConfirmed(std::move(respond));
+  });
+}
+
+// An append that starts after this call also proves the leadership, whichever call made the change.
+void TransactionDriver::WhenSafe(Coordinator& coordinator, Then then) {
+  if (coordinator.transactions().store().changed()) return WhenDurable(coordinator, std::move(then));
+  coordinator.WhenConfirmed(std::move(then));
 }
 
 transactions::Client TransactionDriver::ClientOf(uint64_t call) const {

@@ -30,12 +30,16 @@ class TransactionDriver {
 
   // Calls `then` when the coordinator is loaded, perhaps at once, unless the call has ended. Fails the call if this node does not lead.
   void WhenReady(uint64_t call, const Result<GroupId>& group, std::function<void(Coordinator&)> then);
+  // Takes the place of WhenReady for work without a call. The coordinator is ready.
+  void Attach(Coordinator& coordinator) { Resume(coordinator); }
 
   // As Runtime::WhenWritten. After `then`, sends the markers of the transactions that were decided until now.
   void WhenDurable(Coordinator& coordinator, Then then);
   // The same for Runtime::WriteAtomically.
   void CommitAtomically(Coordinator& coordinator, const std::function<void()>& change, Then then);
-  // Responds once the table's changes are durable. If there are none, it confirms the leadership, so that no response is stale.
+  // Calls `then` once the table's changes are durable. If there are none, it confirms the leadership, so that no response is stale.
+  void WhenSafe(Coordinator& coordinator, Then then);
+  // These respond to the call WhenSafe.
   void Respond(uint64_t call, Coordinator& coordinator, const google::protobuf::MessageLite& response);
   void Refuse(uint64_t call, Coordinator& coordinator, const Status& error);
 

@@ -1,0 +1,305 @@
+#include "server/broker/queues/queue_admin.h"
+
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <string_view>
+#include <utility>
+
+#include "server/broker/groups/group_rules.h"
+#include "server/broker/queues/dead_letter_writer.h"
+#include "server/broker/queues/queue_counts.h"
+#include "server/broker/transactions/participants.h"
+#include "server/coordinator/queues/queue_export.h"
+#include "server/coordinator/queues/settings.h"
+#include "server/metadata/dead_letter_topics.h"
+#include "server/metadata/topic_rules.h"
+#include "server/security/permission.h"
+
+namespace flotilla::broker {
+namespace {
+
+// An import is one batch. These bound its rows; a source is written twice if the change has several records.
+constexpr size_t kImportedJobRowBytesMax = 56;
+constexpr size_t kImportedErrorBytesMax = 56;
+constexpr size_t kImportedSourceRowsBytesMax = 2 * 96 + 96;
+static_assert(queues::limits::kExportedJobsMax * kImportedJobRowBytesMax +
+                      queues::limits::kUnwrittenDeadLettersMax * kImportedErrorBytesMax +
+                      queues::limits::kSourcesMax * kImportedSourceRowsBytesMax +
+                      queues::limits::kSubscriptionMax * queues::limits::kTopicTextBytesMax + 3 * coordinator::kRewriteBytes <
+                  partition::kBatchRecordsBytesMax,
+              "with the batch that it may join");
+
+bool IsTopicPrefix(std::string_view text) { return text.ends_with('*'); }
+
+// `text` is a name or a prefix of a subscription.
+bool CoversTopic(std::string_view text, const metadata::Topic& topic) {
+  const std::string& name = topic.shelved ? topic.shelved->name : topic.name;
+  if (!IsTopicPrefix(text)) return text == name;
+  return name.starts_with(text.substr(0, text.size() - 1)) && !metadata::IsDeadLetterTopic(topic);
+}
+
+Status OwnTopicForDeadLetters(const std::string& topic) {
+  return Status(Reason::kInvalidArgument, "the dead-letter topic " + Quoted(topic) + " is one of the queue's topics; choose another")
+      .With("field", "dead_letter_topic");
+}
+
+Status CheckRemovedTopics(const v1::AlterQueueRequest& request) {
+  if (static_cast<size_t>(request.remove_topics_size()) > queues::limits::kSubscriptionMax) {
+    return Status(Reason::kInvalidArgument, "remove_topics has more than " + std::to_string(queues::limits::kSubscriptionMax) + " entries")
+        .With("field", "remove_topics");
+  }
+  for (const std::string& text : request.remove_topics()) {
+    if (!IsTopicPrefix(text)) FLOTILLA_RETURN_IF_ERROR(metadata::CheckTopicName(text));
+  }
+  return {};
+}
+
+// Returns the topics that the queue forgets. A topic stays while a remaining name or prefix covers it.
+Result<std::set<Uuid>> TopicsToRemove(const queues::Queue& queue, const std::set<std::string>& removed, const std::string& principal,
+                                      const metadata::Image& image) {
+  std::set<Uuid> topics;
+  for (const auto& [id, counters] : queue.counters()) {
+    const metadata::Topic* topic = image.FindTopic(id);
+    if (topic == nullptr || !security::Sees(image, principal, *topic)) continue;
+    const auto covers = [topic](const std::string& text) { return CoversTopic(text, *topic); };
+    if (std::ranges::none_of(removed, covers)) continue;
+    const auto keeps = [&](const std::string& text) { return covers(text) && !removed.contains(text); };
+    const auto kept_by = std::find_if(queue.subscription().begin(), queue.subscription().end(), keeps);
+    if (topic->shelved || kept_by == queue.subscription().end()) {
+      topics.insert(id);
+    } else if (removed.contains(topic->name)) {
+      return Status(Reason::kInvalidArgument, "the queue would read topic " + Quoted(topic->name) + " again, because it subscribes to " +
+                                                  Quoted(*kept_by) + "; remove that prefix")
+          .With("field", "remove_topics");
+    }
+  }
+  return topics;
+}
+
+// The dead-letter topic gets the records of all the queue's topics, so whoever chooses it must be able to read them.
+Status CheckNewDeadLetterTopic(const queues::Queue& queue, const v1::AlterQueueRequest& request, const std::set<Uuid>& removed_topics,
+                               const std::string& principal, const MemberContext& member) {
+  const std::string& name = request.settings().dead_letter_topic();
+  for (const auto& [id, counters] : queue.counters()) {
+    if (removed_topics.contains(id)) continue;
+    const metadata::Topic* topic = member.image().FindTopic(id);
+    if (topic == nullptr) continue;
+    // The id keeps the name out of a denial.
+    const security::Need need{.action = security::Action::kRead,
+                              .kind = security::Kind::kTopic,
+                              .name = topic->shelved ? topic->shelved->name : topic->name,
+                              .topic_id = id.ToText()};
+    FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
+    if (topic->name == name) return OwnTopicForDeadLetters(name);
+  }
+  const bool stays_subscribed = queue.IsSubscribed(name) && std::ranges::count(request.remove_topics(), name) == 0;
+  return stays_subscribed ? OwnTopicForDeadLetters(name) : Status();
+}
+
+bool SeesSubscription(const MemberContext& member, const std::string& principal, const std::string& text) {
+  if (!member.authorizer.Enforces(principal)) return true;
+  if (!IsTopicPrefix(text)) return security::Sees(member.image(), principal, security::Kind::kTopic, text);
+  const security::Need need{.action = security::Action::kDescribe,
+                            .kind = security::Kind::kTopic,
+                            .name = text.substr(0, text.size() - 1),
+                            .extent = security::Extent::kSome};
+  return security::Judge(member.image(), principal, need).allowed;
+}
+
+Result<queues::ImportedPartition> ResolveImported(const metadata::Image& image, const std::string& topic, uint32_t partition) {
+  const Result<const metadata::Topic*> found = metadata::SelectTopic({.topic_namespace = "", .name = topic, .id = {}}, image);
+  if (!found.ok()) return found.status();
+  const Result<metadata::PartitionChoice> choice =
+      metadata::SelectPartition({.topic_namespace = "", .name = topic, .id = (*found)->id}, partition, image);
+  if (!choice.ok()) return choice.status();
+  const transactions::TopicPartition key{.topic = (*found)->id, .partition = partition};
+  return queues::ImportedPartition{.topic = key.topic, .recovery = LastRecoveryOf(image, key)};
+}
+
+// What queues::Import does not check. `existing` may be null.
+Status CheckImportedState(const v1::QueueState& state, const queues::Queue* existing, const queues::QueueTable& table,
+                          const metadata::Image& image) {
+  const std::string& named = state.settings().dead_letter_topic();
+  const std::string dead_letters = named.empty() ? state.queue() + std::string(queues::limits::kDeadLetterSuffix) : named;
+  const metadata::Topic* topic = image.FindTopic(metadata::kDefaultNamespace, dead_letters);
+  const bool read_already = existing != nullptr && topic != nullptr && existing->FindSource({.topic = topic->id});
+  const auto is_dead_letter_topic = [&dead_letters](const v1::QueueSourceState& source) { return source.topic() == dead_letters; };
+  if (read_already || std::ranges::any_of(state.sources(), is_dead_letter_topic) ||
+      std::ranges::count(state.subscription(), dead_letters) != 0) {
+    return OwnTopicForDeadLetters(dead_letters);
+  }
+  auto jobs = static_cast<size_t>(state.jobs_size());
+  for (const auto& [name, queue] : table.all()) jobs += queue.get() == existing ? 0 : queue->jobs().all().size();
+  if (jobs <= queues::limits::kCoordinatorJobsMax) return {};
+  return Status(Reason::kLimitExceeded, "the queues of the coordinator would track more than " +
+                                            std::to_string(queues::limits::kCoordinatorJobsMax) + " jobs; finish some, and import again")
+      .With("limit", queues::limits::kCoordinatorJobsMax);
+}
+
+// The state may keep topics of the existing queue. Their dead letters must not go to a topic that their readers did not choose.
+Status AuthorizeKeptTopics(const v1::QueueState& state, const queues::Queue& existing, const std::string& principal,
+                           const MemberContext& member) {
+  if (state.settings().dead_letter_topic().empty() || state.settings().dead_letter_topic() == existing.dead_letter_topic()) return {};
+  v1::AlterQueueRequest change;
+  *change.mutable_settings() = state.settings();
+  return CheckNewDeadLetterTopic(existing, change, {}, principal, member);
+}
+
+}  // namespace
+
+QueueAdmin::QueueAdmin(const QueueContext& context, CoordinatorRouter& router, DeadLetterWriter& dead_letters)
+    : context_(context), router_(router), dead_letters_(dead_letters), watch_(context, dead_letters) {
+  const auto group_of = [this](const ListOwnRequest& request) { return context_.coordinators.GroupFor(request.partition()); };
+  router_.RegisterInternal<ListOwnRequest>("ListOwnQueues", {.group = group_of, .serve = std::bind_front(&QueueAdmin::ListOwn, this)});
+}
+
+// --- Shared steps
+
+queues::Queue* QueueAdmin::FindOrRefuse(uint64_t call, Coordinator& coordinator, const std::string& name) {
+  queues::Queue* queue = coordinator.queues().Find(name);
+  if (queue != nullptr) return queue;
+  const Status valid = queues::CheckQueueName(name);
+  Refuse(call, coordinator, valid.ok() ? queues::QueueNotFound(name) : valid);
+  return nullptr;
+}
+
+void QueueAdmin::Respond(uint64_t call, Coordinator& coordinator, const google::protobuf::MessageLite& response) {
+  // An append that starts after this call also proves the leadership.
+  const auto when_safe = coordinator.queues().has_changes() ? &Coordinator::WhenWritten : &Coordinator::WhenConfirmed;
+  (coordinator.*when_safe)([this, call, bytes = response.SerializeAsString()](const Status& safe) {
+    safe.ok() ? member_.board.AnswerBytes(call, bytes) : member_.board.Fail(call, safe);
+  });
+}
+
+void QueueAdmin::Refuse(uint64_t call, Coordinator& coordinator, const Status& error) {
+  coordinator.WhenConfirmed([this, call, error](const Status& confirmed) { member_.board.Fail(call, confirmed.ok() ? error : confirmed); });
+}
+
+void QueueAdmin::WhenReady(uint64_t call, Coordinator& coordinator, std::function<void()> then) {
+  coordinator.WhenReady([this, call, serve = std::move(then)](const Status& status) {
+    if (!status.ok()) return member_.board.Fail(call, status);
+    if (member_.board.CallerOf(call) != nullptr) serve();
+  });
+}
+
+const metadata::Topic* QueueAdmin::VisibleTopic(const std::string& principal, const Uuid& id) const {
+  const metadata::Topic* topic = TopicInUse(member_.image(), id);
+  return topic != nullptr && security::Sees(member_.image(), principal, *topic) ? topic : nullptr;
+}
+
+Status QueueAdmin::CheckInactive(Coordinator& coordinator, const queues::Queue& queue) const {
+  const size_t in_flight = queue.jobs().count(queues::JobState::kInFlight);
+  const size_t waiting = context_.delivery.WaitingTakes(coordinator.group(), queue.name());
+  if (in_flight == 0 && waiting == 0) return {};
+  return flotilla::Refuse(Refusal::kQueueActive, "queue " + Quoted(queue.name()) + " is active (jobs in flight: " +
+                                                     std::to_string(in_flight) + ", waiting workers: " + std::to_string(waiting) +
+                                                     "); stop its workers first, or set force")
+      .With("queue", queue.name());
+}
+
+// --- Changes
+
+void QueueAdmin::Alter(uint64_t call, const v1::AlterQueueRequest& request, Coordinator& coordinator) {
+  if (const Status valid = queues::CheckSettings(request.settings()); !valid.ok()) return member_.board.Fail(call, valid);
+  if (const Status valid = CheckRemovedTopics(request); !valid.ok()) return member_.board.Fail(call, valid);
+  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+  if (queue == nullptr) return;
+  context_.delivery.FollowTopics(coordinator, *queue);
+  const std::string principal = member_.board.PrincipalOf(call);
+  const std::set<std::string> removed(request.remove_topics().begin(), request.remove_topics().end());
+  const Result<std::set<Uuid>> topics = TopicsToRemove(*queue, removed, principal, member_.image());
+  if (!topics.ok()) return Refuse(call, coordinator, topics.status());
+  if (!request.settings().dead_letter_topic().empty()) {
+    const Status allowed = CheckNewDeadLetterTopic(*queue, request, *topics, principal, member_);
+    if (!allowed.ok()) return Refuse(call, coordinator, allowed);
+  }
+
+  for (const std::string& text : removed) queue->Unsubscribe(text);
+  for (const Uuid& topic : *topics) queue->RemoveTopic(topic);
+  queue->Alter(request.settings());
+  v1::AlterQueueResponse response;
+  *response.mutable_settings() = EffectiveSettingsOf(*queue);
+  Respond(call, coordinator, response);
+  dead_letters_.OnAltered(*queue);
+  if (!removed.empty()) context_.delivery.EndTakes(coordinator.group(), request.queue());
+  context_.delivery.Wake(coordinator.group(), request.queue());
+}
+
+void QueueAdmin::Redrive(uint64_t call, const v1::RedriveQueueRequest& request, Coordinator& coordinator) {
+  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+  if (queue == nullptr) return;
+  context_.delivery.FollowTopics(coordinator, *queue);
+  const std::string principal = member_.board.PrincipalOf(call);
+  uint64_t redriven = 0;
+  for (const auto& [topic, counters] : queue->counters()) {
+    if (counters.redrivable == 0 || VisibleTopic(principal, topic) == nullptr) continue;
+    redriven += request.dry_run() ? counters.redrivable : queue->Redrive(topic);
+  }
+  v1::RedriveQueueResponse response;
+  response.set_redriven(static_cast<int64_t>(redriven));
+  Respond(call, coordinator, response);
+  context_.delivery.Wake(coordinator.group(), request.queue());
+}
+
+void QueueAdmin::Delete(uint64_t call, const v1::DeleteQueueRequest& request, Coordinator& coordinator) {
+  const queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+  if (queue == nullptr) return;
+  const Status inactive = request.force() ? Status() : CheckInactive(coordinator, *queue);
+  if (!inactive.ok()) return Refuse(call, coordinator, inactive);
+  coordinator.queues().Delete(request.queue());
+  Respond(call, coordinator, v1::DeleteQueueResponse());
+  context_.delivery.EndTakes(coordinator.group(), request.queue());
+}
+
+// --- Export and import
+
+void QueueAdmin::Export(uint64_t call, const v1::ExportQueueRequest& request, Coordinator& coordinator) {
+  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+  if (queue == nullptr) return;
+  context_.delivery.FollowTopics(coordinator, *queue);
+  const std::string principal = member_.board.PrincipalOf(call);
+  v1::ExportQueueResponse response;
+  v1::QueueState& state = *response.mutable_state();
+  state = queues::Export(*queue, [&](const Uuid& id) {
+    const metadata::Topic* topic = VisibleTopic(principal, id);
+    return topic == nullptr ? std::nullopt : std::optional(topic->name);
+  });
+  state.clear_subscription();
+  for (const std::string& text : queue->subscription()) {
+    if (SeesSubscription(member_, principal, text)) state.add_subscription(text);
+  }
+  Respond(call, coordinator, response);
+}
+
+// The state's topics may have been created, or created again, through another node a moment ago.
+void QueueAdmin::Import(uint64_t call, const v1::ImportQueueRequest& request, Coordinator& coordinator) {
+  if (const Status valid = queues::CheckQueueName(request.state().queue()); !valid.ok()) return member_.board.Fail(call, valid);
+  const auto kept = std::make_shared<const v1::ImportQueueRequest>(request);
+  member_.board.SyncMetadata([this, call, kept, &coordinator](const Status& synced) {
+    if (!synced.ok()) return member_.board.Fail(call, synced);
+    WhenReady(call, coordinator, std::bind_front(&QueueAdmin::ImportSynced, this, call, kept, std::ref(coordinator)));
+  });
+}
+
+void QueueAdmin::ImportSynced(uint64_t call, const std::shared_ptr<const v1::ImportQueueRequest>& request, Coordinator& coordinator) {
+  const v1::QueueState& state = request->state();
+  const queues::Queue* existing = coordinator.queues().Find(state.queue());
+  if (existing != nullptr && !request->replace()) {
+    const std::string message = "queue " + Quoted(state.queue()) + " exists; set replace to replace its state";
+    return Refuse(call, coordinator, flotilla::Refuse(Refusal::kQueueExists, message).With("queue", state.queue()));
+  }
+  Status status = CheckImportedState(state, existing, coordinator.queues(), member_.image());
+  if (status.ok() && existing != nullptr) status = AuthorizeKeptTopics(state, *existing, member_.board.PrincipalOf(call), member_);
+  if (status.ok() && existing != nullptr && !request->force()) status = CheckInactive(coordinator, *existing);
+  if (!status.ok()) return Refuse(call, coordinator, status);
+
+  const queues::PartitionResolver resolve = std::bind_front(ResolveImported, std::cref(member_.image()));
+  coordinator.WriteAtomically([&] { status = queues::Import(state, resolve, coordinator.queues()); }, [](const Status&) {});
+  if (!status.ok()) return Refuse(call, coordinator, status);
+  Respond(call, coordinator, v1::ImportQueueResponse());
+  dead_letters_.OnAltered(*coordinator.queues().Find(state.queue()));
+  context_.delivery.EndTakes(coordinator.group(), state.queue());
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,34 @@
+// Counts a queue's jobs: those in its table, and the records that a LagScan has found after its positions.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "flotilla/v1/queue.pb.h"
+#include "server/broker/groups/lag_scan.h"
+#include "server/broker/queues/queue_metrics.h"
+#include "server/coordinator/queues/queue.h"
+
+namespace flotilla::broker {
+
+struct TopicJobs {
+  JobCounts counts;
+  // A partition did not respond in the scan.
+  bool incomplete = false;
+};
+
+// Adds the positions that a scan for the queue needs.
+void AddScanPositions(const queues::Queue& queue, const metadata::Image& image, std::vector<LagScan::Position>* positions);
+// Loses the jobs and records before the log start offsets that a completed scan has found. The caller starts the write.
+void FollowLogStarts(const LagScan& scan, queues::Queue& queue);
+
+// By topic, without deleted topics. The scan may be older than the queue's state. In the worst case this visits each job.
+std::map<Uuid, TopicJobs> CountJobs(const queues::Queue& queue, const LagScan& scan, const metadata::Image& image, int64_t wall_ms);
+// The sum has the larger age.
+void AddJobCounts(const JobCounts& counts, JobCounts* sum);
+v1::QueueCounts DescribeJobCounts(const JobCounts& counts);
+// With the name of the dead-letter topic, even if it is the default.
+v1::QueueSettings EffectiveSettingsOf(const queues::Queue& queue);
+
+}  // namespace flotilla::broker

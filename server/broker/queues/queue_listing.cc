@@ -1,0 +1,180 @@
+// The calls of QueueAdmin that count jobs: GetQueue and ListQueues.
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "server/broker/messages/paging.h"
+#include "server/broker/queues/queue_admin.h"
+#include "server/broker/queues/queue_counts.h"
+#include "server/broker/queues/queue_notices.h"
+#include "server/security/permission.h"
+
+namespace flotilla::broker {
+namespace {
+
+constexpr size_t kQueueSummaryTopicsMax = 100;
+// A coordinator scans a page of up to this many partitions for the call. For a larger page it uses the periodic scan.
+constexpr size_t kListedPositionsMax = 64;
+// A page ends at this size, so that any stub can receive it.
+constexpr size_t kQueuePageBytes = 2 * flotilla::limits::kMiB;
+
+}  // namespace
+
+void QueueAdmin::Scan(uint64_t call, Coordinator& coordinator, std::vector<LagScan::Position> positions,
+                      std::function<void(const LagScan&)> then) {
+  const auto scan = std::make_shared<LagScan>(member_);
+  scans_.emplace(call, scan);
+  scan->Run(std::move(positions), [this, call, &coordinator, use = std::move(then)] {
+    WhenReady(call, coordinator, [complete = std::move(scans_.extract(call).mapped()), use] { use(*complete); });
+  });
+}
+
+// --- GetQueue
+
+void QueueAdmin::Get(uint64_t call, const v1::GetQueueRequest& request, Coordinator& coordinator) {
+  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+  if (queue == nullptr) return;
+  context_.delivery.FollowTopics(coordinator, *queue);
+  std::vector<LagScan::Position> positions;
+  AddScanPositions(*queue, member_.image(), &positions);
+  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Describe, this, call, request.queue(), std::ref(coordinator)));
+}
+
+void QueueAdmin::Describe(uint64_t call, const std::string& name, Coordinator& coordinator, const LagScan& scan) {
+  queues::Queue* queue = FindOrRefuse(call, coordinator, name);
+  if (queue == nullptr) return;
+  watch_.Refresh(scan, coordinator, *queue);
+  v1::GetQueueResponse response;
+  response.set_queue(name);
+  *response.mutable_settings() = EffectiveSettingsOf(*queue);
+  const std::string principal = member_.board.PrincipalOf(call);
+  std::map<std::string, JobCounts> topics;
+  JobCounts sum;
+  for (const auto& [id, jobs] : CountJobs(*queue, scan, member_.image(), coordinator.queue_time().wall_ms)) {
+    const metadata::Topic* topic = VisibleTopic(principal, id);
+    if (topic == nullptr) continue;
+    topics.emplace(topic->name, jobs.counts);
+    AddJobCounts(jobs.counts, &sum);
+    if (jobs.incomplete) response.set_incomplete(true);
+  }
+  for (const auto& [topic, counts] : topics) {
+    v1::QueueTopic& row = *response.add_topics();
+    row.set_topic(topic);
+    *row.mutable_counts() = DescribeJobCounts(counts);
+  }
+  *response.mutable_counts() = DescribeJobCounts(sum);
+  AddQueueConditions(*queue, dead_letters_, response.mutable_notices());
+  response.set_waiting_takes(static_cast<int32_t>(context_.delivery.WaitingTakes(coordinator.group(), name)));
+  response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
+  Respond(call, coordinator, response);
+}
+
+// --- ListQueues, on the node that the client called
+
+void QueueAdmin::List(uint64_t call, const v1::ListQueuesRequest& request) {
+  // system/coordinators may have been created through another node a moment ago.
+  if (context_.coordinators.topic() != nullptr) return ListAll(call, request, {});
+  member_.board.SyncMetadata(std::bind_front(&QueueAdmin::ListAll, this, call, request));
+}
+
+void QueueAdmin::ListAll(uint64_t call, const v1::ListQueuesRequest& request, const Status& synced) {
+  const Result<Page> page = PageOf(std::min<int32_t>(request.page_size(), limits::kPageSizeMax), request.page_token());
+  if (!page.ok()) return member_.board.Fail(call, page.status());
+  if (!synced.ok()) return member_.board.Fail(call, synced);
+  // A list does not create system/coordinators. Below the feature level the router refuses it.
+  if (context_.coordinators.topic() == nullptr && member_.image().feature_level() >= feature::kQueues.level) {
+    return member_.board.Answer(call, v1::ListQueuesResponse());
+  }
+  ListOwnRequest own;
+  own.set_name_prefix(request.name_prefix());
+  own.set_after(page->after);
+  own.set_count(static_cast<uint32_t>(page->size) + 1);
+  listings_.emplace(call, Listing{.page_size = page->size, .missing = metadata::kCoordinatorPartitions});
+  for (uint32_t partition = 0; partition < metadata::kCoordinatorPartitions; ++partition) {
+    own.set_partition(partition);
+    router_.Send(call, own, std::bind_front(&QueueAdmin::OnListed, this, call));
+  }
+}
+
+// Each coordinator has returned more than a page if it has that much, by number or by size.
+void QueueAdmin::OnListed(uint64_t call, const Result<std::string>& bytes) {
+  Listing& listing = listings_.at(call);
+  if (const Result<v1::ListQueuesResponse> part = Decoded<v1::ListQueuesResponse>(bytes); part.ok()) {
+    for (const v1::QueueSummary& summary : part->queues()) listing.queues.emplace(summary.queue(), summary);
+  } else {
+    listing.failure = part.status();
+  }
+  if (--listing.missing != 0) return;
+  const Listing complete = std::move(listings_.extract(call).mapped());
+  if (!complete.failure.ok()) return member_.board.Fail(call, complete.failure);
+  v1::ListQueuesResponse response;
+  size_t page_bytes = 0;
+  for (const auto& [name, summary] : complete.queues) {
+    page_bytes += summary.ByteSizeLong();
+    if (static_cast<size_t>(response.queues_size()) == complete.page_size || page_bytes > kQueuePageBytes) {
+      response.set_next_page_token(TokenAfter(response.queues().rbegin()->queue()));
+      break;
+    }
+    *response.add_queues() = summary;
+  }
+  member_.board.Answer(call, response);
+}
+
+// --- ListQueues, on each coordinator
+
+void QueueAdmin::ListOwn(uint64_t call, const ListOwnRequest& request) {
+  const Result<GroupId> group = context_.coordinators.GroupFor(request.partition());
+  if (!group.ok()) return member_.board.Fail(call, group.status());
+  Coordinator& coordinator = context_.coordinators.CoordinatorOf(*group);
+  WhenReady(call, coordinator, std::bind_front(&QueueAdmin::ScanPage, this, call, request, std::ref(coordinator)));
+}
+
+std::vector<queues::Queue*> QueueAdmin::PageOfQueues(uint64_t call, const ListOwnRequest& request, Coordinator& coordinator) const {
+  const std::string principal = member_.board.PrincipalOf(call);
+  const queues::QueueTable::Queues& all = coordinator.queues().all();
+  std::vector<queues::Queue*> page;
+  for (auto at = all.lower_bound(std::max(request.name_prefix(), request.after())); at != all.end(); ++at) {
+    const auto& [name, queue] = *at;
+    if (!name.starts_with(request.name_prefix()) || page.size() == request.count()) break;
+    if (name != request.after() && security::Sees(member_.image(), principal, security::Kind::kQueue, name)) page.push_back(queue.get());
+  }
+  return page;
+}
+
+void QueueAdmin::ScanPage(uint64_t call, const ListOwnRequest& request, Coordinator& coordinator) {
+  std::vector<LagScan::Position> positions;
+  for (queues::Queue* queue : PageOfQueues(call, request, coordinator)) {
+    context_.delivery.FollowTopics(coordinator, *queue);
+    AddScanPositions(*queue, member_.image(), &positions);
+    if (positions.size() > kListedPositionsMax) return Summarize(call, request, coordinator, watch_.scan());
+  }
+  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Summarize, this, call, request, std::ref(coordinator)));
+}
+
+void QueueAdmin::Summarize(uint64_t call, const ListOwnRequest& request, Coordinator& coordinator, const LagScan& scan) {
+  const std::string principal = member_.board.PrincipalOf(call);
+  v1::ListQueuesResponse response;
+  size_t page_bytes = 0;
+  for (queues::Queue* queue : PageOfQueues(call, request, coordinator)) {
+    if (page_bytes > kQueuePageBytes) break;
+    watch_.Refresh(scan, coordinator, *queue);
+    std::set<std::string> names;
+    JobCounts sum;
+    for (const auto& [id, jobs] : CountJobs(*queue, scan, member_.image(), coordinator.queue_time().wall_ms)) {
+      const metadata::Topic* topic = VisibleTopic(principal, id);
+      if (topic == nullptr) continue;
+      names.insert(topic->name);
+      if (names.size() > kQueueSummaryTopicsMax) names.erase(std::prev(names.end()));
+      AddJobCounts(jobs.counts, &sum);
+    }
+    v1::QueueSummary& summary = *response.add_queues();
+    summary.set_queue(queue->name());
+    summary.set_order(queue->settings().order());
+    summary.mutable_topics()->Add(names.begin(), names.end());
+    *summary.mutable_counts() = DescribeJobCounts(sum);
+    page_bytes += summary.ByteSizeLong();
+  }
+  Respond(call, coordinator, response);
+}
+
+}  // namespace flotilla::broker
