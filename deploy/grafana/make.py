@@ -38,6 +38,11 @@ PANELS = [
         ("max by (group) (flotilla_consumer_group_lag_seconds)", "{{group}}")]),
     ("Consumer groups", "For how long nothing was dealt with, although records wait", "s", [
         ("max by (group, topic) (flotilla_consumer_group_standstill_seconds)", "{{group}} {{topic}}")]),
+    ("Queues", "Jobs by state", "short", [("sum by (queue, state) (flotilla_queue_jobs)", "{{queue}} {{state}}")]),
+    ("Queues", "Age of the oldest unfinished job", "s", [("max by (queue) (flotilla_queue_oldest_job_seconds)", "{{queue}}")]),
+    ("Queues", "Jobs done and attempts failed", "ops", [
+        (f"max by (queue) (rate(flotilla_queue_done_jobs_total{RATE}))", "{{queue}} done"),
+        (f"max by (queue) (rate(flotilla_queue_failed_attempts_total{RATE}))", "{{queue}} failed")]),
     ("Locks", "Locks and watches", "short", [
         ("sum(flotilla_locks_held)", "held"), ("sum(flotilla_lock_waiters)", "waiters"), ("sum(flotilla_kv_watches)", "watches")]),
     ("Locks", "Longest wait", "s", [("max(flotilla_lock_longest_wait_seconds)", "longest")]),

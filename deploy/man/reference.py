@@ -265,6 +265,7 @@ def node_metrics(node: Node) -> dict[str, Metric]:
     for topic in ("events", "prices"):
         node.run(f"produce {topic} -K =", stdin="apple=3\n")
     node.run("consume events --group readers --until-end")
+    node.run("queue create workers --topics events")
     return wait_for_metrics(node.metrics_url, "server")
 
 
@@ -302,7 +303,8 @@ def metrics_page(node: Node, gateway: str) -> str:
         paragraph("Each node serves `/metrics` for Prometheus, `/healthz` and `/readyz` at `listen.http`. `/usr/share/flotilla` has a "
                   "scrape configuration, [alerts](runbook.md) and a Grafana dashboard."),
         paragraph("A partition is reported by its leader. A consumer group is reported by its coordinator, which measures the lag every "
-                  "10 seconds. A node reports its first 100 users. The standby of an election counts as a lock waiter."),
+                  "10 seconds. So is a queue; a node reports at most 250 queues, first those that are full or blocked, and then those "
+                  "with unfinished jobs. A node reports its first 100 users. The standby of an election counts as a lock waiter."),
         metrics_table(node_metrics(node)),
         "## Gateway",
         "A [Kafka gateway](gateway.md) serves the same three pages at `metrics.listen`.",

@@ -149,6 +149,20 @@ groups:
         annotations:
           summary: "consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}, and the lag is growing"
           runbook: deploy/docs/runbook.md#flotillagroupfallsbehind
+      - alert: FlotillaDeadLettersBlocked
+        expr: max by (queue) (flotilla_queue_dead_letters_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "queue {{ $labels.queue }} cannot write its dead letters"
+          runbook: deploy/docs/runbook.md#flotilladeadlettersblocked
+      - alert: FlotillaQueueFull
+        expr: max by (queue) (flotilla_queue_full) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "queue {{ $labels.queue }} has as many unfinished jobs as it can track, and reads no further records"
+          runbook: deploy/docs/runbook.md#flotillaqueuefull
       - alert: FlotillaTransactionOpenLong
         expr: max by (topic) (flotilla_partition_oldest_open_transaction_seconds) > 900
         for: 1m

@@ -201,6 +201,29 @@ tests:
               summary: "consumer group slow is 15m 0s behind in orders, and the lag is growing"
               runbook: "deploy/docs/runbook.md#flotillagroupfallsbehind"
 
+  - name: a queue whose dead letters are blocked, a full queue, and one that is both for a moment
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_queue_dead_letters_blocked{instance="a", queue="mailer"}', values: "1x10"}
+      - {series: 'flotilla_queue_full{instance="a", queue="reminders"}', values: "1x10"}
+      - {series: 'flotilla_queue_dead_letters_blocked{instance="a", queue="brief"}', values: "0x5 1 1 0 0 0"}
+      - {series: 'flotilla_queue_full{instance="a", queue="brief"}', values: "0x5 1 1 0 0 0"}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: FlotillaDeadLettersBlocked
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: mailer}
+            exp_annotations:
+              summary: queue mailer cannot write its dead letters
+              runbook: "deploy/docs/runbook.md#flotilladeadlettersblocked"
+      - eval_time: 7m
+        alertname: FlotillaQueueFull
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: reminders}
+            exp_annotations:
+              summary: queue reminders has as many unfinished jobs as it can track, and reads no further records
+              runbook: "deploy/docs/runbook.md#flotillaqueuefull"
+
   - name: a transaction that stays open, and a topic whose transactions are short
     interval: 1m
     input_series:

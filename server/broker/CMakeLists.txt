@@ -94,6 +94,14 @@ flotilla_library(
     messages/copy_info.cc
     messages/describe.cc
     messages/paging.cc
+    queues/dead_letter_batches.cc
+    queues/dead_letter_topic.cc
+    queues/dead_letter_writer.cc
+    queues/queue_admin.cc
+    queues/queue_counts.cc
+    queues/queue_listing.cc
+    queues/queue_notices.cc
+    queues/queue_watch.cc
     replicas/leader_table.cc
     replicas/leader_waits.cc
     replicas/log_sizes.cc

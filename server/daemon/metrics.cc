@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "server/broker/calls/health.h"
+#include "server/broker/queues/queue_metrics.h"
 #include "server/security/gate.h"
 
 namespace flotilla {
@@ -43,6 +44,45 @@ void CollectCleaning(const partition::CompactionCounters& cleaning, const http::
                  Number(cleaning.written_bytes));
   writer.Counter("flotilla_cleaning_failures_total", "Number of compaction steps of the partition that failed.", labels,
                  Number(cleaning.failures));
+}
+
+void CollectQueue(const broker::QueueMetrics::Queue& queue, http::MetricWriter& writer) {
+  const broker::JobCounts& jobs = queue.counts;
+  const std::array<std::pair<const char*, uint64_t>, 5> states = {{{"ready", jobs.ready},
+                                                                   {"in_flight", jobs.in_flight},
+                                                                   {"waiting_for_time", jobs.waiting_for_time},
+                                                                   {"waiting_for_key", jobs.waiting_for_key},
+                                                                   {"dead", jobs.dead}}};
+  for (const auto& [state, count] : states) {
+    writer.Gauge("flotilla_queue_jobs",
+                 "Number of the queue's jobs in a state: ready (including unread records), in_flight, waiting_for_time, waiting_for_key, "
+                 "or dead (and not redriven).",
+                 {{"queue", queue.name}, {"state", state}}, Number(count));
+  }
+  const http::Labels labels = {{"queue", queue.name}};
+  writer.Gauge("flotilla_queue_oldest_job_seconds",
+               "Time since the queue's oldest unfinished job was appended, in seconds, or 0 if there is none.", labels,
+               static_cast<double>(jobs.oldest_age_ms) / 1e3);
+  writer.Gauge("flotilla_queue_unwritten_dead_letters", "Number of the queue's dead jobs that are not yet in its dead-letter topic.",
+               labels, Number(jobs.dead_unwritten));
+  writer.Gauge("flotilla_queue_dead_letters_blocked", "1 if the queue cannot write its dead letters, and otherwise 0.", labels,
+               queue.dead_letters_blocked ? 1 : 0);
+  writer.Gauge("flotilla_queue_full", "1 if the queue has as many unfinished jobs as it can track, and otherwise 0.", labels,
+               queue.full ? 1 : 0);
+  writer.Counter("flotilla_queue_done_jobs_total", "Number of the queue's jobs that are done.", labels, Number(jobs.done_total));
+  writer.Counter("flotilla_queue_failed_attempts_total", "Number of failed attempts at the queue's jobs.", labels,
+                 Number(jobs.failed_total));
+  writer.Counter("flotilla_queue_dead_letters_total", "Number of dead letters that the queue has written.", labels,
+                 Number(jobs.dead_total));
+  writer.Counter("flotilla_queue_lost_jobs_total", "Number of the queue's jobs whose records were deleted before they were done.", labels,
+                 Number(jobs.lost_total));
+}
+
+// Each queue is reported by its coordinator.
+void CollectQueues(const broker::QueueMetrics& metrics, http::MetricWriter& writer) {
+  for (const broker::QueueMetrics::Queue& queue : metrics.queues) CollectQueue(queue, writer);
+  writer.Gauge("flotilla_queues_omitted", "Number of queues whose metrics this coordinator omits because it reports at most 250.", {},
+               Number(metrics.omitted));
 }
 
 // Each partition is told of by its leader.
@@ -244,6 +284,7 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
   writer.Counter("flotilla_raft_messages_received_total", "Number of Raft messages received from other nodes.", {},
                  Number(counters->host.messages_received));
   CollectGroups(*counters->group_lags, writer);
+  CollectQueues(*counters->queues, writer);
   CollectLocks(counters->locks, writer);
   CollectTransactions(counters->transactions, writer);
   CollectHeldBack(*counters->logs, writer);

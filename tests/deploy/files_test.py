@@ -113,9 +113,11 @@ class MonitoringTest(unittest.TestCase):
             daemon.use()
             # How far groups are is looked at every few seconds.
             daemon.flotilla("consume", "used", "--group", "users", "--until-end")
+            daemon.flotilla("queue", "create", "workers", "--topics", "used")
             deadline = time.monotonic() + PATIENCE_S
-            while "flotilla_consumer_group_lag_seconds{" not in daemon.metrics() and time.monotonic() < deadline:
-                time.sleep(0.1)
+            for family in ("flotilla_consumer_group_lag_seconds{", "flotilla_queue_jobs{"):
+                while family not in daemon.metrics() and time.monotonic() < deadline:
+                    time.sleep(0.1)
             cls.families = set(re.findall(r"^# TYPE (\w+) ", daemon.metrics(), re.M))
         # reference_test.py compares this page with a running gateway.
         cls.families |= set(re.findall(r"`(flotilla_gateway_\w+)`", (DEPLOY / "docs/metrics.md").read_text()))

@@ -36,7 +36,7 @@ DeadLetterBatches EncodeDeadLetterBatches(const std::vector<DeadJob>& jobs, cons
       batches.refused.push_back(job.id);
       continue;
     }
-    if (records == nullptr) batches.request.add_writes()->mutable_topic()->set_topic_id(target.topic.ToText());
+    if (records == nullptr) batches.request.add_writes()->mutable_topic()->set_topic_id(target.topic.ToString());
     if (records == nullptr || records->size() + framed->size() > std::min(target.batch_bytes_max, kDeadLetterBatchBytes)) {
       internal::v1::RawProduceItem& item = *batches.request.mutable_writes(0)->add_items();
       item.set_partition(0);

@@ -54,7 +54,8 @@ LetterSettings SettingsFor(const DeadLetterNeeds& needs, const metadata::Image& 
     const metadata::Topic& source = *image.FindTopic(id);
     least.sources.insert(source.name);
     least.retention_ms = std::max(least.retention_ms, RetentionMillisOf(image, source));
-    least.record_bytes = std::max(least.record_bytes, LetterBytesFor(static_cast<size_t>(IntegerSetting(image, source, "record_bytes_max"))));
+    least.record_bytes =
+        std::max(least.record_bytes, LetterBytesFor(static_cast<size_t>(IntegerSetting(image, source, "record_bytes_max"))));
   }
   return least;
 }
@@ -91,22 +92,25 @@ std::map<std::string, std::string> DeadLetterTopicChanges(const metadata::Topic&
   if (has_new_source) changes[std::string(metadata::kDeadLettersOfSetting)] = metadata::DeadLettersOfValue(least.sources);
   if (has_new_source && RetentionMillisOf(image, topic) < least.retention_ms) changes["retention_ms"] = RetentionText(least.retention_ms);
   const int64_t record_bytes_wanted = has_new_source ? least.record_bytes : LetterBytesFor(needs.record_bytes);
-  if (IntegerSetting(image, topic, "record_bytes_max") < record_bytes_wanted) changes["record_bytes_max"] = std::to_string(least.record_bytes);
+  if (IntegerSetting(image, topic, "record_bytes_max") < record_bytes_wanted)
+    changes["record_bytes_max"] = std::to_string(least.record_bytes);
   return changes;
 }
 
 Status CheckDeadLetterTopic(const queues::Queue& queue, const metadata::Topic& topic, const metadata::Image& image) {
   const auto unusable = [&](const std::string& problem) {
-    return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) + " " + problem + " choose another topic with: flotilla queue alter " +
-                                                queue.name() + " --dead-letter-topic TOPIC");
+    return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) + " " + problem +
+                                                " choose another topic with: flotilla queue alter " + queue.name() +
+                                                " --dead-letter-topic TOPIC");
   };
   if (metadata::IsCompacted(topic)) return unusable("is compacted, so it would lose letters;");
   if (queue.FindSource({.topic = topic.id})) return unusable("is one of the queue's own topics;");
   if (metadata::ModeStateOf(topic).mode != metadata::TopicMode::kWritable) return unusable("is read-only or a copy;");
-  const bool trusted = metadata::IsDeadLetterTopic(topic) || !queue.settings().dead_letter_topic().empty() ||
-                       security::ModeOf(image) != security::Mode::kOn;
+  const bool trusted =
+      metadata::IsDeadLetterTopic(topic) || !queue.settings().dead_letter_topic().empty() || security::ModeOf(image) != security::Mode::kOn;
   if (trusted) return {};
-  return unusable("lacks the setting dead_letters_of, so users who may not read the jobs might read it; set that to the queue's topics, or");
+  return unusable(
+      "lacks the setting dead_letters_of, so users who may not read the jobs might read it; set that to the queue's topics, or");
 }
 
 }  // namespace
@@ -117,13 +121,14 @@ Result<DeadLetterTopicPlan> PlanDeadLetterTopic(const queues::Queue& queue, cons
   FLOTILLA_RETURN_IF_ERROR(CheckDeadLetterTopic(queue, *topic, image));
   if (const std::map<std::string, std::string> changes = DeadLetterTopicChanges(*topic, needs, image); !changes.empty()) {
     v1::UpdateConfigRequest request;
-    request.mutable_resource()->mutable_topic()->set_topic_id(topic->id.ToText());
+    request.mutable_resource()->mutable_topic()->set_topic_id(topic->id.ToString());
     request.mutable_set_values()->insert(changes.begin(), changes.end());
     // Another queue may add its sources at the same time.
     request.set_expected_version(static_cast<int64_t>(topic->config_version));
     return DeadLetterTopicPlan(std::move(request));
   }
-  const size_t batch_bytes = std::min(static_cast<size_t>(IntegerSetting(image, *topic, "batch_bytes_max")), partition::kTransactionalRecordsBytesMax);
+  const size_t batch_bytes =
+      std::min(static_cast<size_t>(IntegerSetting(image, *topic, "batch_bytes_max")), partition::kTransactionalRecordsBytesMax);
   const size_t record_bytes = std::min(static_cast<size_t>(IntegerSetting(image, *topic, "record_bytes_max")),
                                        batch_bytes - std::min(batch_bytes, kRecordFrameBytesMax));
   return DeadLetterTopicPlan(DeadLetterTarget{.topic = topic->id, .record_bytes_max = record_bytes, .batch_bytes_max = batch_bytes});

@@ -307,7 +307,8 @@ void DeadLetterWriter::PrepareTopic(const RoundPtr& round) {
 
 // The response comes when this node's metadata has the change.
 void DeadLetterWriter::ChangeTopic(const RoundPtr& round, std::string_view method, const google::protobuf::MessageLite& request) {
-  if (++round->topic_changes > kRoundTopicChangesMax) return Finish(round, Status(Reason::kOverloaded, "the topic's settings keep changing"));
+  if (++round->topic_changes > kRoundTopicChangesMax)
+    return Finish(round, Status(Reason::kOverloaded, "the topic's settings keep changing"));
   const Caller node{.principal = "", .address = "", .deadline = context_.member.time.clock().Now() + kLetterStepTimeout};
   const auto on_changed = [this, round](const Result<std::string>& changed) {
     if (changed.ok()) return PrepareTopic(round);
@@ -331,7 +332,8 @@ void DeadLetterWriter::Commit(const RoundPtr& round, const DeadLetterTarget& tar
   Progress& progress = *round->progress;
   if (progress.FindQueue() == nullptr) return Finish(round, {});
   if (!batches.refused.empty()) {
-    NoteSkipped(progress, std::string(batches.refusal.message()) + "; raise record_bytes_max and batch_bytes_max of the dead-letter topic");
+    NoteSkipped(progress, std::string(batches.refusal.message()) +
+                              "; raise record_bytes_max and batch_bytes_max of the dead-letter topic, up to 8 MiB");
     progress.skipped_jobs.insert(batches.refused.begin(), batches.refused.end());
   }
   if (batches.encoded.empty()) return Finish(round, {});

@@ -12,6 +12,7 @@
 #include "server/broker/transactions/participants.h"
 #include "server/coordinator/queues/queue_export.h"
 #include "server/coordinator/queues/settings.h"
+#include "server/coordinator/runtime/live_rows.h"
 #include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/topic_rules.h"
 #include "server/security/permission.h"
@@ -89,7 +90,7 @@ Status CheckNewDeadLetterTopic(const queues::Queue& queue, const v1::AlterQueueR
     const security::Need need{.action = security::Action::kRead,
                               .kind = security::Kind::kTopic,
                               .name = topic->shelved ? topic->shelved->name : topic->name,
-                              .topic_id = id.ToText()};
+                              .topic_id = id.ToString()};
     FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
     if (topic->name == name) return OwnTopicForDeadLetters(name);
   }
@@ -192,9 +193,9 @@ Status QueueAdmin::CheckInactive(Coordinator& coordinator, const queues::Queue& 
   const size_t in_flight = queue.jobs().count(queues::JobState::kInFlight);
   const size_t waiting = context_.delivery.WaitingTakes(coordinator.group(), queue.name());
   if (in_flight == 0 && waiting == 0) return {};
-  return flotilla::Refuse(Refusal::kQueueActive, "queue " + Quoted(queue.name()) + " is active (jobs in flight: " +
-                                                     std::to_string(in_flight) + ", waiting workers: " + std::to_string(waiting) +
-                                                     "); stop its workers first, or set force")
+  return flotilla::Refuse(Refusal::kQueueActive,
+                          "queue " + Quoted(queue.name()) + " is active (jobs in flight: " + std::to_string(in_flight) +
+                              ", waiting workers: " + std::to_string(waiting) + "); stop its workers first, or set force")
       .With("queue", queue.name());
 }
 
@@ -295,9 +296,13 @@ void QueueAdmin::ImportSynced(uint64_t call, const std::shared_ptr<const v1::Imp
   if (!status.ok()) return Refuse(call, coordinator, status);
 
   const queues::PartitionResolver resolve = std::bind_front(ResolveImported, std::cref(member_.image()));
-  coordinator.WriteAtomically([&] { status = queues::Import(state, resolve, coordinator.queues()); }, [](const Status&) {});
+  const auto imported = std::make_shared<bool>(false);
+  const auto respond = [this, call, imported](const Status& written) {
+    if (*imported) written.ok() ? member_.board.Answer(call, v1::ImportQueueResponse()) : member_.board.Fail(call, written);
+  };
+  coordinator.WriteAtomically([&] { status = queues::Import(state, resolve, coordinator.queues()); }, respond);
   if (!status.ok()) return Refuse(call, coordinator, status);
-  Respond(call, coordinator, v1::ImportQueueResponse());
+  *imported = true;
   dead_letters_.OnAltered(*coordinator.queues().Find(state.queue()));
   context_.delivery.EndTakes(coordinator.group(), state.queue());
 }

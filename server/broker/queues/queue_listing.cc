@@ -157,7 +157,7 @@ void QueueAdmin::Summarize(uint64_t call, const ListOwnRequest& request, Coordin
   size_t page_bytes = 0;
   for (queues::Queue* queue : PageOfQueues(call, request, coordinator)) {
     if (page_bytes > kQueuePageBytes) break;
-    watch_.Refresh(scan, coordinator, *queue);
+    if (&scan != &watch_.scan()) watch_.Refresh(scan, coordinator, *queue);  // the watch has applied its own
     std::set<std::string> names;
     JobCounts sum;
     for (const auto& [id, jobs] : CountJobs(*queue, scan, member_.image(), coordinator.queue_time().wall_ms)) {

@@ -19,7 +19,8 @@ std::string FullQueueMessage(const queues::Queue& queue) {
   const std::string cause = queue.jobs().all().size() >= queues::limits::kJobsMax
                                 ? " tracks " + std::to_string(queues::limits::kJobsMax)
                                 : " and the other queues of its coordinator track " + std::to_string(queues::limits::kCoordinatorJobsMax);
-  return "queue " + Quoted(queue.name()) + cause + " unfinished jobs, which is the limit; it reads no further records until some are finished";
+  return "queue " + Quoted(queue.name()) + cause +
+         " unfinished jobs, which is the limit; it reads no further records until some are finished";
 }
 
 }  // namespace

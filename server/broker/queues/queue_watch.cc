@@ -63,7 +63,8 @@ void QueueWatch::Publish() {
   for (Coordinator* coordinator : context_.coordinators.Ready()) {
     for (const auto& [name, queue] : coordinator->queues().all()) {
       Refresh(scan_, *coordinator, *queue);
-      rows.push_back({.name = name, .counts = {}, .full = queue->full(), .dead_letters_blocked = !dead_letters_.BlockedReason(*queue).empty()});
+      rows.push_back(
+          {.name = name, .counts = {}, .full = queue->full(), .dead_letters_blocked = !dead_letters_.BlockedReason(*queue).empty()});
       for (const auto& [topic, jobs] : CountJobs(*queue, scan_, context_.member.image(), wall_ms)) {
         AddJobCounts(jobs.counts, &rows.back().counts);
       }

@@ -141,9 +141,8 @@ void CommitHandler::Decide(const Attempt& attempt, std::vector<v1::ProduceRespon
     if (attempt.token) groups_.CommitToken(coordinator, *attempt.token, attempt.id);
     if (attempt.effect) attempt.effect->Apply(coordinator, response);
   };
-  driver_.CommitAtomically(coordinator, decide, [done = attempt.done, response](const Status& written) {
-    written.ok() ? done(response) : done(written);
-  });
+  driver_.CommitAtomically(coordinator, decide,
+                           [done = attempt.done, response](const Status& written) { written.ok() ? done(response) : done(written); });
 }
 
 Result<std::optional<v1::CommitResponse>> CommitHandler::FindEarlyResponse(const Attempt& attempt) {

@@ -110,7 +110,7 @@ TransactionCalls::TransactionCalls(const MemberContext& member, const Surroundin
                  .check = CheckCommitRequest,
                  .repeatable = IsRepeatableCommit,
                  .wait = ExtraTimeOfCommit,
- .level = LevelOfTransactionCommit});
+                 .level = LevelOfTransactionCommit});
   router_.Register("InitTransactions", RouteTo<v1::InitTransactionsRequest>(&TransactionCalls::Init,
                                                                             {.check = CheckInitRequest, .repeatable = IsRepeatableInit}));
   router_.Register("Begin", RouteTo<v1::BeginRequest>(&TransactionCalls::Begin, {.check = CheckBeginRequest}));

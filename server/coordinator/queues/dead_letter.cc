@@ -104,9 +104,8 @@ Result<v1::Record> EncodeDeadLetter(const DeadLetter& letter, size_t bytes_max) 
   v1::Record smallest = WrappedLetter(letter, frame.value_or(""), false);
   const size_t bytes = smallest.ByteSizeLong();
   if (bytes <= bytes_max) return smallest;
-  return Refuse(Refusal::kRecordTooLarge, "the dead letter of offset " + std::to_string(letter.offset.value()) + " of " + letter.topic +
-                                              "/" + std::to_string(letter.partition) + " takes " + std::to_string(bytes) +
-                                              " bytes compressed, and the limit is " + std::to_string(bytes_max))
+  return Refuse(Refusal::kRecordTooLarge,
+                "a dead letter takes " + std::to_string(bytes) + " bytes compressed, and the limit is " + std::to_string(bytes_max))
       .With("value", bytes)
       .With("limit", bytes_max);
 }
