@@ -41,6 +41,16 @@ LIMITS = {
         "Shortest session timeout": "kSessionTimeoutMin",
         "Longest session timeout": "kSessionTimeoutMax",
     },
+    "server/coordinator/queues": {
+        "Queues at a coordinator": "kQueuesMax",
+        "Partitions of a queue": "kSourcesMax",
+        "Topic names and prefixes of a queue": "kSubscriptionMax",
+        "Dead letters of a queue that wait to be written": "kUnwrittenDeadLettersMax",
+        "Jobs, or outcomes, of a call": "kCallJobsMax",
+        "Attempts of a job": "kDeliveriesMax",
+        "Error of a job": "kErrorBytesMax",
+        "Unfinished jobs of a queue that a mirror or backup carries": "kExportedJobsMax",
+    },
     "server/coordinator/transactions": {
         "Transactional id": "kTransactionalIdBytesMax",
         "Partitions and groups of a transaction": "kParticipantsMax",

@@ -9,6 +9,7 @@ flotilla_test(
           inputs_test.cc
           nodes_test.cc
           option_rules_test.cc
+          queues_test.cc
           streams_test.cc
           text_test.cc
           usage_errors_test.cc

@@ -1,0 +1,172 @@
+"""The `flotilla queue` commands on a real node, and the examples of client/docs/queues.md as they stand there."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+
+from flotilla.v1 import queue_pb2
+from gateway_scene import GatewayScene
+from http_api_test import HTTP, port_of
+from nodes import PATIENCE_S, cli, spawn, wait_until
+from scene import main
+
+MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "client/docs/queues.md").read_text()
+# Writes its pid to the file `started`, and waits for the file `go`.
+HELD = "echo $$ > started; until [ -e go ]; do sleep 0.05; done"
+
+
+def is_running(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+class QueueCommandsTest(GatewayScene):
+    NODES = 1
+    GATEWAY_SETTINGS = HTTP
+
+    def setUp(self):
+        super().setUp()
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="flotilla_queue_")))
+        variables = {"FLOTILLA_BROKERS": self.cluster.addresses(), "XDG_CONFIG_HOME": str(self.folder), "no_proxy": "*"}
+        self.options = {"cwd": self.folder, "env": os.environ | variables, "text": True}
+        self.queue = self.topic
+
+    def execute(self, command, code=0, typed=""):
+        done = subprocess.run(command, input=typed, capture_output=True, timeout=PATIENCE_S, check=False, **self.options)
+        self.assertEqual(done.returncode, code, f"{command}: {done.stderr}")
+        return done
+
+    def flotilla(self, *arguments, **options):
+        return self.execute([cli(), *arguments], **options)
+
+    def start(self, command, **options):
+        process = self.enterContext(spawn(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **options, **self.options))
+        self.addCleanup(process.kill)
+        return process
+
+    def fill(self, lines, *options):
+        self.create_topic(replication_factor=1)
+        self.flotilla("produce", self.topic, *options, typed=lines)
+
+    def worker(self, *arguments):
+        return [cli(), "queue", "run", self.queue, "--topics", self.topic, *arguments]
+
+    def counts(self, *names, queue=None):
+        counts = json.loads(self.flotilla("queue", "describe", queue or self.queue, "--json").stdout)["counts"]
+        return [int(counts[name]) for name in names]
+
+    def start_held(self, *arguments, script=HELD):
+        worker = self.start(self.worker(*arguments, "--", "sh", "-c", script), start_new_session=True)
+        started = self.folder / "started"
+        return worker, int(wait_until("the command has started", lambda: started.exists() and started.read_text()))
+
+    def follow_the_shell_examples(self):
+        printed = ""
+        for line in re.findall(r"^    ((?:flotilla|printf|echo) .*)$", re.sub(r"```.*?```", "", MANUAL, flags=re.S), re.M):
+            if "redrive" in line:
+                wait_until("the dead letters are written", lambda: self.counts("dead_total", queue="strict") == [2])
+            done = self.execute(["sh", "-c", f'flotilla() {{ "$0" "$@"; }}\n{line}', cli()])
+            printed += done.stdout + done.stderr
+        return printed
+
+    def assert_takes_both_mails(self, command, queue):
+        worker = self.start(command)
+        self.assertEqual([worker.stdout.readline(), worker.stdout.readline()], ["alice\n", "bob\n"])
+        wait_until("both are done", lambda: self.counts("done_total", "waiting_for_time", queue=queue) == [2, 2])
+
+    def test_the_examples_of_the_manual(self):
+        printed = self.follow_the_shell_examples()
+        for text in ("mail to alice\nmail to bob\n", "would redrive 2 dead letters", "redrove 2 dead letters"):
+            self.assertIn(text, printed)
+        self.assertRegex(printed, r"mails +0 +0 +0 +0 +- +2 +0 +0\n")
+        self.assertRegex(printed, r"deliveries-max +21\n")
+        letters = self.flotilla("consume", "strict.dead", "-n", "2", "-f", "%v %h\\n").stdout
+        self.assertRegex(letters, "alice .*flotilla-error=exit status 1: no such mailbox")
+        self.assertEqual(self.flotilla("queue", "run", "strict", "--topics", "mails", "-n", "2", "--", "cat").stdout, "alicebob")
+        self.assertRegex(self.flotilla("queue", "list", "--prefix", "led").stdout, r"\nledger +key .* mails\n$")
+
+        section = MANUAL.partition("## Without a package")[2]
+        python = re.search(r"```python\n(.*?)```", section, re.S)[1].replace("127.0.0.1:9650", self.nodes[0].address)
+        stubs = pathlib.Path(queue_pb2.__file__).parents[2]
+        self.assert_takes_both_mails(["env", f"PYTHONPATH={stubs}", sys.executable, "-c", python], "printer")
+        with self.subTest("over HTTP"):
+            if not shutil.which("jq"):
+                raise unittest.SkipTest("jq is not installed")
+            bash = re.search(r"```bash\n(.*?)```", section, re.S)[1].replace("localhost:9653", f"127.0.0.1:{port_of(self.gateway)}")
+            self.assert_takes_both_mails(["bash", "-c", bash], "notifier")
+
+    def test_a_command_gets_its_job_and_until_empty_waits_for_retries(self):
+        self.fill("$(k) *:value\n", "-K", ":")
+        names = " ".join(f"$FLOTILLA_JOB_{name}" for name in ("QUEUE", "TOPIC", "PARTITION", "OFFSET", "KEY", "DELIVERY", "ATTEMPT"))
+        script = f'echo "{names} $(cat)"; [ $FLOTILLA_JOB_ATTEMPT = 2 ]'
+        done = self.execute(self.worker("--retry-delay", "50ms", "--until-empty", "--", "sh", "-c", script))
+        self.assertEqual(done.stdout.splitlines(), [f"{self.queue} {self.topic} 0 0 $(k) * {n} {n} value" for n in (1, 2)])
+        self.assertIn("1 jobs done, 1 attempts failed", done.stderr)
+
+    def test_a_key_that_no_variable_can_hold_does_not_stop_the_worker(self):
+        keys = [{"base64": "YQBi"}, "k" * 200_000]
+        self.fill("".join(json.dumps({"key": key, "value": "v"}) + "\n" for key in keys), "--jsonl")
+        done = self.execute(self.worker("-n", "2", "--", "sh", "-c", "echo ${FLOTILLA_JOB_KEY--} ${FLOTILLA_JOB_KEY_BASE64--}"))
+        self.assertEqual(done.stdout, "- YQBi\n- -\n")
+
+    def test_commands_run_in_parallel(self):
+        self.fill("a\nb\nc\n")
+        self.execute(self.worker("--parallel", "3", "-n", "3", "--", "sh", "-c", "touch $(cat); until ls a b c; do sleep 0.05; done"))
+        self.assertEqual(self.counts("done_total"), [3])
+
+    def test_a_command_that_cannot_start_uses_no_attempt(self):
+        self.fill("a\nb\n")
+        self.assertIn("cannot run './missing'", self.execute(self.worker("--parallel", "2", "--", "./missing"), code=127).stderr)
+        self.execute(self.worker("--", str(self.folder)), code=126)
+        self.assertEqual(self.counts("ready", "in_flight", "failed_total"), [2, 0, 0])
+
+    def test_ctrl_c_lets_the_running_command_finish_and_starts_no_other(self):
+        self.fill("a\nb\n")
+        worker, _ = self.start_held()
+        os.killpg(worker.pid, signal.SIGINT)
+        self.assertIn("stopping", worker.stderr.readline())
+        (self.folder / "go").touch()
+        self.assertEqual(worker.wait(PATIENCE_S), -signal.SIGINT)
+        self.assertEqual(self.counts("done_total", "ready", "failed_total"), [1, 1, 0])
+
+    def test_a_command_that_is_terminated_with_its_worker_uses_no_attempt(self):
+        self.fill("a\n")
+        worker, command = self.start_held()
+        worker.terminate()
+        self.assertIn("stopping", worker.stderr.readline())
+        os.kill(command, signal.SIGTERM)
+        self.assertEqual(worker.wait(PATIENCE_S), 130)
+        self.assertEqual(self.counts("ready", "failed_total"), [1, 0])
+
+    def test_a_killed_worker_takes_the_processes_of_its_command_along(self):
+        self.fill("a\n")
+        worker, grandchild = self.start_held(script=f"sh -c '{HELD}'; true")
+        worker.kill()
+        wait_until("the command's child has ended", lambda: not is_running(grandchild))
+
+    def test_create_alter_and_delete(self):
+        self.fill("a\n")
+        create = ("queue", "create", self.queue, "--topics", self.topic)
+        self.flotilla(*create, "--retry-delay", "90s")
+        self.flotilla(*create, code=5)
+        self.flotilla(*create, "--if-not-exists")
+        self.execute(self.worker("--order", "key", "--", "true"), code=5)
+        self.assertRegex(self.flotilla("queue", "alter", self.queue, "--retry-delay", "2m", "--dry-run").stdout, r"retry-delay +2m\n")
+        self.assertIn("with 1 unfinished jobs", self.flotilla("queue", "delete", self.queue, "--dry-run").stderr)
+        self.assertIn("keeps retry-delay 90s", self.execute(self.worker("--retry-delay", "1s", "-n", "1", "--", "true")).stderr)
+        self.flotilla("queue", "alter", self.queue, "--remove-topics", self.topic, "--yes")
+        self.assertEqual(json.loads(self.flotilla("queue", "describe", self.queue, "--json").stdout)["topics"], [])
+        self.flotilla("queue", "delete", self.queue, "--yes", "--force")
+        self.flotilla("queue", "describe", self.queue, code=4)
+
+
+if __name__ == "__main__":
+    main()
