@@ -97,11 +97,21 @@ flotilla_library(
     queues/dead_letter_batches.cc
     queues/dead_letter_topic.cc
     queues/dead_letter_writer.cc
+    queues/pending_takes.cc
     queues/queue_admin.cc
+    queues/queue_calls.cc
     queues/queue_counts.cc
     queues/queue_listing.cc
     queues/queue_notices.cc
+    queues/queue_reader.cc
     queues/queue_watch.cc
+    queues/record_cache.cc
+    queues/record_loader.cc
+    queues/record_range.cc
+    queues/taken_jobs.cc
+    queues/topic_follower.cc
+    queues/worker_calls.cc
+    queues/worker_checks.cc
     replicas/leader_table.cc
     replicas/leader_waits.cc
     replicas/log_sizes.cc

@@ -19,33 +19,11 @@ Status TooMuch(const char* field, int64_t value, int64_t limit) {
       .With("value", std::to_string(value));
 }
 
-Status CheckAtMost(const char* field, size_t value, size_t limit) {
-  return value <= limit ? Status() : TooMuch(field, static_cast<int64_t>(value), static_cast<int64_t>(limit));
-}
-
-Status CheckNotNegative(const char* field, int32_t value) {
-  return value >= 0 ? Status() : Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
-}
-
 // Applies the rules of topic names, with a different message.
 Status CheckSubscribedName(std::string_view name) {
   if (metadata::CheckTopicName(name).ok()) return {};
   FLOTILLA_RETURN_IF_ERROR(CheckAtMost("topics", name.size(), flotilla::limits::kTopicNameBytesMax));
   return Wrong("topics", "topic name " + Quoted(name) + " is invalid; use 1 to 249 letters, digits, '.', '_', '-'");
-}
-
-template <typename Request>
-Status CheckTopics(const Request& request) {
-  if (request.topics().empty()) return Wrong("topics", "topics is empty; give a topic name, or a prefix followed by *");
-  if (static_cast<size_t>(request.topics_size()) > groups::limits::kTopicsPerMemberMax) {
-    return TooMuch("topics", request.topics_size(), groups::limits::kTopicsPerMemberMax);
-  }
-  for (const std::string& topic : request.topics()) {
-    if (topic == "*") continue;
-    const bool beginning = !topic.empty() && topic.back() == '*';
-    FLOTILLA_RETURN_IF_ERROR(CheckSubscribedName(std::string_view(topic).substr(0, topic.size() - (beginning ? 1 : 0))));
-  }
-  return {};
 }
 
 bool IsWord(std::string_view text) {
@@ -65,7 +43,7 @@ Status CheckMemberCall(const Request& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckGroupName(request.group()));
   FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
   FLOTILLA_RETURN_IF_ERROR(CheckInstanceId(request.instance()));
-  FLOTILLA_RETURN_IF_ERROR(CheckTopics(request));
+  FLOTILLA_RETURN_IF_ERROR(CheckTopicList(request.topics()));
   FLOTILLA_RETURN_IF_ERROR(CheckRack(request.rack()));
   FLOTILLA_RETURN_IF_ERROR(CheckGroupStart(request.start(), "start"));
   FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("max_wait_ms", request.max_wait_ms()));
@@ -83,6 +61,27 @@ Status GroupIsActive(const groups::Group& group, const std::string& alternative)
 }
 
 }  // namespace
+
+Status CheckAtMost(const char* field, size_t value, size_t limit) {
+  return value <= limit ? Status() : TooMuch(field, static_cast<int64_t>(value), static_cast<int64_t>(limit));
+}
+
+Status CheckNotNegative(const char* field, int32_t value) {
+  return value >= 0 ? Status() : Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
+}
+
+Status CheckTopicList(const google::protobuf::RepeatedPtrField<std::string>& topics) {
+  if (topics.empty()) return Wrong("topics", "topics is empty; give a topic name, or a prefix followed by *");
+  if (static_cast<size_t>(topics.size()) > groups::limits::kTopicsPerMemberMax) {
+    return TooMuch("topics", topics.size(), groups::limits::kTopicsPerMemberMax);
+  }
+  for (const std::string& topic : topics) {
+    if (topic == "*") continue;
+    const bool beginning = !topic.empty() && topic.back() == '*';
+    FLOTILLA_RETURN_IF_ERROR(CheckSubscribedName(std::string_view(topic).substr(0, topic.size() - (beginning ? 1 : 0))));
+  }
+  return {};
+}
 
 // Protobuf has checked that the name is UTF-8.
 Status CheckGroupName(std::string_view name) {

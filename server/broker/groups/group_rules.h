@@ -18,6 +18,10 @@
 namespace flotilla::broker {
 
 // INVALID_ARGUMENT, LIMIT_EXCEEDED.
+Status CheckAtMost(const char* field, size_t value, size_t limit);
+Status CheckNotNegative(const char* field, int32_t value);
+// Topic names, or prefixes followed by "*".
+Status CheckTopicList(const google::protobuf::RepeatedPtrField<std::string>& topics);
 Status CheckGroupName(std::string_view name);
 Status CheckMemberId(std::string_view id, const char* field);
 // An empty id is valid: the member is not static.

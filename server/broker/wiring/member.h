@@ -36,6 +36,7 @@
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_stream.h"
 #include "server/broker/locks/lock_calls.h"
+#include "server/broker/queues/queue_calls.h"
 #include "server/broker/replicas/log_sizes.h"
 #include "server/broker/routing/call_board.h"
 #include "server/broker/service/decisions.h"
@@ -219,6 +220,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   CommitWriter commit_writer_;
   MarkerWriter marker_writer_;
   TransactionCalls transaction_calls_;
+  QueueCalls queue_calls_;
   MembershipCalls membership_calls_;
   ClockWatch clock_watch_;
   DiskSpaceGate disk_space_gate_;

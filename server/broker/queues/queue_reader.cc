@@ -1,0 +1,290 @@
+#include "server/broker/queues/queue_reader.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "server/broker/groups/group_rules.h"
+#include "server/broker/limits.h"
+#include "server/metadata/compacted_topics.h"
+
+namespace flotilla::broker {
+namespace {
+
+using queues::JobState;
+using queues::SourceId;
+
+// The cached unread records and the fetches in flight of one queue, and of each of its partitions. Long polls are exempt from the first.
+constexpr size_t kQueueReadAheadBytes = 16 * limits::kMiB;
+constexpr size_t kSourceReadAheadBytes = 2 * limits::kMiB;
+// Bounds the work of counting records that were fetched one by one.
+constexpr size_t kReadAheadRangesMax = 16;
+constexpr size_t kSourceFetchBytesMin = 64 * limits::kKiB;
+
+constexpr Duration kSourceLongPoll = std::chrono::seconds(5);
+constexpr Duration kSourceBackoff = std::chrono::milliseconds(250);
+// A partition that was not read for this long may have a backlog.
+constexpr Duration kSourceEndFresh = std::chrono::seconds(1);
+// A slower fetch may be waiting for a leader, so it no longer holds back other partitions.
+constexpr Duration kSourceFetchRecent = std::chrono::milliseconds(100);
+
+// The sources of a queue share half of the read-ahead in each round of fetches.
+size_t SourceFetchBytes(const queues::Queue& queue) {
+  return std::clamp(kQueueReadAheadBytes / 2 / std::max<size_t>(queue.sources().size(), 1), kSourceFetchBytesMin,
+                    limits::kFetchBytesDefault);
+}
+
+// Returns the sources of the topics that may have unread records, from `first` on and then those before it.
+std::vector<SourceId> SourcesInTurn(const queues::Queue& queue, const QueueReader::Topics& topics, SourceId first) {
+  std::vector<SourceId> turns;
+  for (const auto& [id, source] : queue.sources()) {
+    if (source.may_have_unread() && topics.contains(source.key.topic)) turns.push_back(id);
+  }
+  std::rotate(turns.begin(), std::lower_bound(turns.begin(), turns.end(), first), turns.end());
+  return turns;
+}
+
+queues::RecordFacts FactsInRange(const RecordRange& range, size_t index) {
+  const IndexedRecord& record = range.records[index];
+  const auto error = range.errors.find(record.offset);
+  return {.offset = record.offset,
+          .append_timestamp_ms = record.append_timestamp_ms,
+          .key_hash = record.key_hash,
+          .not_before_ms = record.not_before_ms,
+          .error = error == range.errors.end() ? std::string() : error->second};
+}
+
+}  // namespace
+
+// --- Partitions
+
+QueueReader::Partition& QueueReader::PartitionOf(const queues::Source& source) {
+  const SourceLog log = LogOfSource(source);
+  Partition& partition = partitions_[source.key];
+  if (partition.log != log) {
+    CancelFetches(partition);
+    partition = {.log = log};
+  }
+  return partition;
+}
+
+void QueueReader::CancelFetches(const Partition& partition) {
+  loader_.Cancel(partition.ahead.ticket);
+  loader_.Cancel(partition.reload.ticket);
+}
+
+void QueueReader::ForgetRemovedSources(const queues::Queue& queue) {
+  for (auto each = partitions_.begin(); each != partitions_.end();) {
+    const bool removed = !queue.FindSource(each->first);
+    if (removed) CancelFetches(each->second);
+    each = removed ? partitions_.erase(each) : std::next(each);
+  }
+}
+
+void QueueReader::Reset() {
+  for (const auto& [key, partition] : partitions_) CancelFetches(partition);
+  partitions_.clear();
+  trimmed_.clear();
+}
+
+// --- Trims
+
+// The queue is told again if it has been rewound to an offset that it knows to be trimmed.
+void QueueReader::NoteLogStart(const queues::SourceKey& key, Partition& partition, Offset log_start) {
+  if (log_start == Offset{}) return;
+  partition.log_start = std::max(partition.log_start, log_start);
+  trimmed_.insert(key);
+}
+
+void QueueReader::FollowTrims(queues::Queue& queue) {
+  // No fetch shows a trim while the records come from the cache.
+  if (std::exchange(replicas_checked_at_, member_.time.now()) != member_.time.now()) {
+    for (auto& [key, partition] : partitions_) {
+      const Result<GroupId> group = GroupOf(member_.image(), {.topic = key.log_topic(), .partition = key.partition});
+      const auto* replica = group.ok() ? member_.replicas.Find(*group) : nullptr;
+      if (replica != nullptr && replica->log_start() > partition.log_start) NoteLogStart(key, partition, replica->log_start());
+    }
+  }
+  for (const queues::SourceKey& key : std::exchange(trimmed_, {})) {
+    const std::optional<SourceId> id = queue.FindSource(key);
+    if (!id) continue;
+    const Offset log_start = PartitionOf(queue.sources().at(*id)).log_start;
+    queue.FollowTrim(*id, log_start);
+    queue.SkipTo(*id, log_start, true);
+  }
+}
+
+// --- Jobs
+
+QueueReader::Found QueueReader::FindRecord(const queues::Source& source, Offset offset) {
+  Partition& partition = PartitionOf(source);
+  if (offset < partition.log_start) return {.offer = queues::Offer::kDeleted};
+  if (RecordCache::Range range = loader_.cache().Find(partition.log, offset)) {
+    const std::optional<size_t> index = range->IndexOf(offset);
+    return index ? Found{.range = std::move(range), .index = *index} : Found{.offer = queues::Offer::kDeleted};
+  }
+  if (partition.reload.retry_at > member_.time.now()) {
+    RetryAt(partition.reload.retry_at);
+  } else if (partition.reload.ticket == 0) {
+    Send(source.key, &Partition::reload, FetchKind::kBacklog, offset, limits::kFetchBytesDefault / 4);
+  }
+  return {.offer = queues::Offer::kNotLoaded};
+}
+
+bool QueueReader::Admit(queues::Queue& queue, const Topics& topics, size_t wanted, queues::Now now) {
+  size_t deliverable = 0;
+  std::set<SourceId> not_loaded;  // their new jobs would wait behind the first one
+  for (const auto& [id, ready] : queue.jobs().ready()) {
+    const queues::Source& source = queue.sources().at(id);
+    if (!topics.contains(source.key.topic)) continue;
+    if (FindRecord(source, queue.jobs().Find(*ready.begin())->offset).offer == queues::Offer::kNotLoaded) {
+      not_loaded.insert(id);
+    } else {
+      deliverable += ready.size();
+    }
+  }
+  if (deliverable >= wanted) return true;
+  const size_t ready_max = queue.jobs().count(JobState::kReady) + wanted - deliverable;
+  for (const SourceId id : SourcesInTurn(queue, topics, next_to_admit_)) {
+    if (not_loaded.contains(id)) continue;
+    AdmitFrom(queue, id, ready_max, now);
+    const bool enough = queue.jobs().count(JobState::kReady) >= ready_max;
+    if (!enough && queue.ReadAllowance() > 0) continue;
+    next_to_admit_ = static_cast<SourceId>(id + 1);
+    return enough;
+  }
+  return false;
+}
+
+void QueueReader::AdmitFrom(queues::Queue& queue, SourceId id, size_t ready_max, queues::Now now) {
+  const queues::Source& source = queue.sources().at(id);
+  const SourceLog log = LogOfSource(source);
+  while (source.may_have_unread()) {
+    const RecordCache::Range range = loader_.cache().Find(log, source.next);
+    const metadata::Topic* topic = range == nullptr ? nullptr : TopicInUse(member_.image(), source.key.topic);
+    if (topic == nullptr) return;
+    const bool gaps_are_lost = metadata::IsCompacted(*topic);
+    const Offset end = log.dead_letters ? std::min(range->end, source.redriven_end) : range->end;
+    for (size_t index = range->LowerBound(source.next); index < range->records.size() && range->records[index].offset < end; ++index) {
+      if (log.dead_letters && (range->origins[index].queue != queue.name() || range->origins[index].topic != topic->name)) continue;
+      if (queue.jobs().count(JobState::kReady) >= ready_max || queue.ReadAllowance() == 0) return;
+      queue.SkipTo(id, range->records[index].offset, gaps_are_lost);
+      queue.Admit(id, FactsInRange(*range, index), now);
+    }
+    queue.SkipTo(id, end, gaps_are_lost);
+  }
+}
+
+// --- Fetching
+
+QueueReader::Buffered QueueReader::BufferedOf(const queues::Source& source, size_t records) {
+  Buffered buffered{.end = source.next};
+  size_t count = 0;
+  for (size_t ranges = 1; !buffered.enough; ++ranges) {
+    const RecordCache::Range range = loader_.cache().Find(LogOfSource(source), buffered.end);
+    if (range == nullptr) break;
+    count += range->records.size() - range->LowerBound(buffered.end);
+    buffered.end = range->end;
+    buffered.bytes += range->memory_bytes;
+    buffered.enough = count >= records || buffered.bytes >= kSourceReadAheadBytes || ranges == kReadAheadRangesMax ||
+                      (source.key.redriven() && buffered.end >= source.redriven_end);
+  }
+  return buffered;
+}
+
+QueueReader::FetchKind QueueReader::NextFetchKind(const Partition& partition, Offset offset) const {
+  if (partition.ahead.ticket == 0 && partition.fresh_until <= member_.time.now()) return FetchKind::kProbe;
+  if (partition.end != offset) return FetchKind::kBacklog;
+  return partition.end_check < end_check_ ? FetchKind::kProbe : FetchKind::kLongPoll;
+}
+
+bool QueueReader::IsRecent(const Fetch& fetch) const {
+  return fetch.ticket != 0 && member_.time.now() < fetch.sent_at + member_.time.Ticks(kSourceFetchRecent);
+}
+
+void QueueReader::ReadAhead(const queues::Queue& queue, const Topics& topics, size_t records) {
+  struct Needed {
+    SourceId id = 0;
+    FetchKind kind = FetchKind::kProbe;
+    Offset offset;
+  };
+  const size_t fetch_bytes = SourceFetchBytes(queue);
+  std::vector<Needed> needed;
+  size_t used_bytes = 0;
+  for (const SourceId id : SourcesInTurn(queue, topics, next_to_fetch_)) {
+    const queues::Source& source = queue.sources().at(id);
+    const Partition& partition = PartitionOf(source);
+    const Fetch& ahead = partition.ahead;
+    const Buffered buffered = BufferedOf(source, records);
+    // A partition whose ready job cannot be loaded does not drain its records.
+    if (partition.reload.ticket == 0 && partition.reload.retry_at <= member_.time.now()) used_bytes += buffered.bytes;
+    if (ahead.ticket != 0 && ahead.kind != FetchKind::kLongPoll) {
+      used_bytes += IsRecent(ahead) ? fetch_bytes : 0;
+    } else if (ahead.retry_at > member_.time.now()) {
+      RetryAt(ahead.retry_at);
+    } else if (!buffered.enough) {
+      const FetchKind kind = NextFetchKind(partition, buffered.end);
+      if (ahead.ticket == 0 || kind != FetchKind::kLongPoll) needed.push_back({.id = id, .kind = kind, .offset = buffered.end});
+    }
+  }
+  for (const Needed& fetch : needed) {
+    if (fetch.kind != FetchKind::kLongPoll) {
+      if (used_bytes >= kQueueReadAheadBytes) {
+        RetryAt(member_.time.now() + 1);
+        continue;
+      }
+      used_bytes += fetch_bytes;
+      next_to_fetch_ = static_cast<SourceId>(fetch.id + 1);
+    }
+    Send(queue.sources().at(fetch.id).key, &Partition::ahead, fetch.kind, fetch.offset, fetch_bytes);
+  }
+}
+
+void QueueReader::Send(const queues::SourceKey& key, Fetch Partition::* slot, FetchKind kind, Offset offset, size_t bytes_max) {
+  Partition& partition = partitions_.at(key);
+  loader_.Cancel((partition.*slot).ticket);
+  const bool outdated = partition.end != offset || (partition.ahead.ticket == 0 && partition.fresh_until <= member_.time.now());
+  if (slot == &Partition::ahead && outdated) partition.end.reset();
+  const Duration wait = kind == FetchKind::kLongPoll ? kSourceLongPoll : Duration::zero();
+  const uint64_t ticket = loader_.Load({.log = partition.log, .offset = offset, .bytes_max = bytes_max, .wait = wait},
+                                       std::bind_front(&QueueReader::OnLoaded, this, key, slot));
+  partition.*slot = {.ticket = ticket, .kind = kind, .offset = offset, .sent_at = member_.time.now(), .end_check = end_check_};
+}
+
+void QueueReader::OnLoaded(const queues::SourceKey& key, Fetch Partition::* slot, const RecordLoader::Loaded& loaded) {
+  Partition& partition = partitions_.at(key);
+  Fetch& fetch = partition.*slot;
+  fetch.ticket = 0;
+  NoteLogStart(key, partition, loaded.log_start);
+  const bool is_ahead = slot == &Partition::ahead;
+  if (is_ahead) {
+    partition.end = loaded.at_end ? std::optional(loaded.next) : std::nullopt;
+    partition.end_check = fetch.end_check;
+    partition.fresh_until = member_.time.In(kSourceEndFresh);
+  }
+  const bool progressed = loaded.next > fetch.offset || loaded.log_start > fetch.offset || (is_ahead && loaded.at_end);
+  if (!progressed) fetch.retry_at = member_.time.In(kSourceBackoff);
+  on_loaded_();
+}
+
+bool QueueReader::IsLoading(const Topics& topics, uint64_t end_check) const {
+  return std::any_of(partitions_.begin(), partitions_.end(), [&topics, end_check](const auto& each) {
+    const Partition& partition = each.second;
+    const bool end_is_known = partition.end && partition.end_check >= end_check;
+    const bool ahead = partition.ahead.ticket != 0 && partition.ahead.kind != FetchKind::kLongPoll && !end_is_known;
+    return (ahead || partition.reload.ticket != 0) && topics.contains(each.first.topic);
+  });
+}
+
+bool QueueReader::IsProbing(const Topics& topics) const {
+  return std::any_of(partitions_.begin(), partitions_.end(), [this, &topics](const auto& each) {
+    return each.second.ahead.kind == FetchKind::kProbe && IsRecent(each.second.ahead) && topics.contains(each.first.topic);
+  });
+}
+
+bool QueueReader::TakeRetryDue() {
+  if (retry_at_ > member_.time.now()) return false;
+  retry_at_ = raft::kNever;
+  return true;
+}
+
+}  // namespace flotilla::broker
