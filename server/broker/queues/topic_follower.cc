@@ -51,9 +51,7 @@ MatchedTopics MatchQueueTopics(const metadata::Image& image, const std::vector<s
   for (const std::string& text : texts) {
     bool found = false;
     for (const auto& [name, shape] : ShapesOf(image, std::array{text})) {
-      const metadata::Configs& configs = image.FindTopic(shape.id)->configs;
-      const auto sources = configs.find("dead_letters_of");
-      if (name == dead_letter_topic || (name != text && sources != configs.end() && !sources->second.empty())) continue;
+      if (name == dead_letter_topic) continue;
       matched.ids.insert(shape.id);
       found = true;
     }
