@@ -2,6 +2,7 @@
 flotilla_test(
   broker_test
   SOURCES backlogs_test.cc
+          broker_pair.cc
           broker_test.cc
           cluster_clock_test.cc
           cluster_life_test.cc
@@ -22,6 +23,7 @@ flotilla_test(
           routing_test.cc
           transaction_calls_test.cc
           transaction_gate_test.cc
+          worker_calls_test.cc
   HEADERS message_tests
-  LIBRARIES flotilla_broker flotilla_metadata_scene flotilla_host_cluster flotilla_memory_store flotilla_produce_split flotilla_security)
+  LIBRARIES flotilla_broker flotilla_metadata_scene flotilla_host_cluster flotilla_memory_store flotilla_partitioner flotilla_produce_split flotilla_security)
 flotilla_python_test(broker_layers_test SCRIPT layers_test.py)
