@@ -653,6 +653,7 @@ MemberCounters Member::counters() const {
                           .forecasts = forecasts_,
                           .stages = dispatcher_.stage_times(),
                           .group_lags = group_calls_.lags(),
+                          .queues = queue_calls_.metrics(),
                           .locks = lock_calls_.counters(),
                           .transactions = transaction_calls_.counters()};
   image().groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {

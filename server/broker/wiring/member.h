@@ -85,6 +85,7 @@ struct MemberCounters {
   StageTimes stages;
   // How far the consumer groups are that this node keeps. Never null.
   std::shared_ptr<const GroupLags> group_lags;
+  std::shared_ptr<const QueueMetrics> queues;  // never null
   LockCounters locks;
   TransactionCounters transactions;
 };

@@ -7,6 +7,7 @@ flotilla_test(
           cluster_clock_test.cc
           cluster_life_test.cc
           commit_split_test.cc
+          dead_letter_test.cc
           disk_fitness_test.cc
           disk_forecast_test.cc
           fence_gate_test.cc
@@ -18,6 +19,7 @@ flotilla_test(
           node_view_test.cc
           open_transaction_reporter_test.cc
           pace_test.cc
+          queue_admin_test.cc
           read_end_test.cc
           replicas_test.cc
           routing_test.cc

@@ -2,47 +2,18 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <memory>
-#include <optional>
 #include <string>
 
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/transaction.pb.h"
-#include "server/broker/wiring/broker.h"
-#include "storage/memory/memory_store.h"
-#include "tests/raft_node/host_cluster.h"
-#include "tests/unit/broker/scripted_node.h"
-#include "tests/unit/metadata/scene.h"
+#include "tests/unit/broker/single_node.h"
 
 namespace flotilla::broker {
 namespace {
 
-class TransactionCallsTest : public testing::Test {
+class TransactionCallsTest : public SingleNodeTest {
  protected:
-  using Pending = std::shared_ptr<std::optional<Result<std::string>>>;
-
-  ~TransactionCallsTest() override {
-    broker_.reset();
-    Settle();
-    store_.reset();
-  }
-
-  void StartAtLevel(uint32_t level) {
-    BrokerOptions options;
-    options.description = metadata::NodeCalled(1);
-    options.description.features = {.min = 1, .max = level};
-    options.cluster_name = "test";
-    options.bootstrap_single = true;
-    broker_ = std::make_unique<Broker>(
-        options,
-        BrokerSurroundings{
-            .executor = executor_, .readers = readers_, .store = *store_, .file = file_, .network = network_, .clock = clock_},
-        Random(1));
-    ASSERT_TRUE(broker_->Start().ok());
-    Ticks(5);
-    ASSERT_EQ(broker_->metadata()->feature_level(), level);
-  }
   void StartWithTopic() {
     StartAtLevel(6);
     v1::CreateTopicRequest request;
@@ -55,39 +26,6 @@ class TransactionCallsTest : public testing::Test {
     Ticks(2);
   }
 
-  void RunWithoutDisk() {
-    while (executor_.RunOne() || readers_.RunOne()) {
-    }
-  }
-  void Settle() {
-    for (RunWithoutDisk(); store_->SyncOnce(); RunWithoutDisk()) {
-    }
-  }
-  void Ticks(int count) {
-    for (; count > 0; --count) {
-      clock_.now += std::chrono::milliseconds(50);
-      broker_->Tick();
-      Settle();
-    }
-  }
-  void OneDiskRound() {
-    RunWithoutDisk();
-    store_->SyncOnce();
-    RunWithoutDisk();
-  }
-
-  Pending Call(const std::string& method, const google::protobuf::MessageLite& request) {
-    Pending pending = std::make_shared<std::optional<Result<std::string>>>();
-    broker_->Call("/flotilla.v1." + method, request.SerializeAsString(),
-                  {.principal = "", .address = "", .deadline = clock_.now + std::chrono::seconds(30)},
-                  [pending](Result<std::string> result) { pending->emplace(std::move(result)); });
-    return pending;
-  }
-  Result<std::string> Await(const Pending& pending) {
-    for (Settle(); !pending->has_value(); Ticks(1)) {
-    }
-    return **pending;
-  }
   static v1::CommitRequest CommitOf(int64_t sequence) {
     v1::CommitRequest request;
     request.set_transactional_id("a");
@@ -106,15 +44,6 @@ class TransactionCallsTest : public testing::Test {
     RunWithoutDisk();
     return Decoded<v1::ListOffsetsResponse>(listed->value())->results(0).offsets().offset();
   }
-
-  SteppedClock clock_;
-  RememberedFile file_;
-  ScriptedNetwork network_;
-  raft::ManualExecutor executor_;
-  raft::ManualExecutor readers_;
-  storage::MemoryDisk disk_;
-  std::unique_ptr<storage::MemoryStore> store_ = *storage::MemoryStore::Open(disk_);
-  std::unique_ptr<Broker> broker_;
 };
 
 TEST_F(TransactionCallsTest, ACommitIsAnsweredAfterTwoDiskRoundsAndVisibleAfterThree) {
