@@ -52,7 +52,7 @@ void Queue::MarkChanged() {
 Source& Queue::ChangeSource(SourceId source) {
   MarkChanged();
   Source& changed = sources_.at(source);
-  unwritten_.sources.try_emplace(source, changed.next);
+  unwritten_.sources.try_emplace(source, changed);
   return changed;
 }
 
@@ -256,8 +256,7 @@ void Queue::FollowRecovery(SourceId source, Offset end, uint64_t recovery) {
   for (const JobId id : JobsOf(source, end, kEndOfAnyLog)) Lose(id);
   Source& read = ChangeSource(source);
   read.recovery = recovery;
-  for (Offset* offset : {&read.next, &read.redriven_end, &read.written_end, &unwritten_.sources.at(source)})
-    *offset = std::min(*offset, end);
+  for (Offset* offset : {&read.next, &read.redriven_end, &read.written_end}) *offset = std::min(*offset, end);
   log_starts_.erase(source);
 }
 

@@ -15,6 +15,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/coordinator/queues/job_table.h"
@@ -184,12 +185,12 @@ class Queue {
 
   using Changes = std::vector<internal::v1::QueueChange>;
   void Create(uint64_t incarnation, const v1::QueueSettings& settings, const std::string& request_id);
-  // Each prefix of the result leaves a valid state.
-  Changes TakeChanges();
+  // Each prefix of the result leaves a valid state. A record takes no further job beyond `record_bytes`.
+  Changes TakeChanges(size_t record_bytes);
   // Returns all rows but the jobs.
   internal::v1::QueueChange WholeHead() const;
   // Returns the rows of some jobs from `*from` on, and advances it. Nothing: there are no more.
-  std::optional<internal::v1::QueueChange> JobRows(JobId* from) const;
+  std::optional<internal::v1::QueueChange> JobRows(JobId* from, size_t record_bytes) const;
   // DATA_LOSS: a row is not valid.
   Status Replay(const internal::v1::QueueChange& change);
   // After the replay: restarts each lease with the time that it had left.
@@ -202,8 +203,8 @@ class Queue {
     std::set<Uuid> removed_topics;
     std::set<SourceId> removed_sources;
     std::set<Uuid> counters;
-    // With the `next` that the log has.
-    std::map<SourceId, Offset> sources;
+    // As they were before the changes.
+    std::map<SourceId, Source> sources;
     absl::btree_set<JobId> jobs;
     std::vector<internal::v1::QueueFinishedJob> finished;
   };

@@ -11,8 +11,7 @@ namespace {
 
 using internal::v1::QueueChange;
 
-// A record takes no further job beyond this size. A row takes about kJobRowBytes, or a dead job's error more.
-constexpr size_t kJobRecordBytes = size_t{128} << 10;
+// About the size of a job's row, without a dead job's error.
 constexpr size_t kJobRowBytes = 40;
 
 void FillSourceRow(SourceId id, const Source& source, internal::v1::QueueSourceRow* row) {
@@ -62,14 +61,15 @@ void Queue::FillJobRow(JobId id, const Job& job, internal::v1::QueueJobRow* row)
 }
 
 // Finished jobs come before the jobs that follow them in their keys, and new jobs in the order of their offsets. A source's new position
-// comes last, or a failover between two records would skip the jobs of the second.
-Queue::Changes Queue::TakeChanges() {
+// comes last, or a failover between two records would skip the jobs of the second. So does its new recovery, or the jobs that the recovery
+// has lost would stay.
+Queue::Changes Queue::TakeChanges(size_t record_bytes) {
   Unwritten unwritten = std::exchange(unwritten_, {});
   changed_ = false;
   Changes changes(1);
   size_t bytes = 0;
   const auto record_for_job = [&]() -> QueueChange& {
-    if (bytes >= kJobRecordBytes) {
+    if (bytes >= record_bytes) {
       changes.emplace_back();
       bytes = 0;
     }
@@ -89,11 +89,13 @@ Queue::Changes Queue::TakeChanges() {
   for (const Uuid& topic : unwritten.removed_topics) head.add_removed_topics(std::string(topic.bytes()));
   for (const SourceId source : unwritten.removed_sources) head.add_removed_sources(source);
   for (const Uuid& topic : unwritten.counters) FillTopicRow(topic, counters_.at(topic), head.add_topics());
-  for (const auto& [source, written_next] : unwritten.sources) {
+  for (const auto& [source, before] : unwritten.sources) {
     FillSourceRow(source, sources_.at(source), changes.back().add_sources());
     if (changes.size() == 1) continue;
-    FillSourceRow(source, sources_.at(source), head.add_sources());
-    head.mutable_sources()->rbegin()->set_next(written_next.value());
+    Source meanwhile = sources_.at(source);
+    meanwhile.next = before.next;
+    meanwhile.recovery = before.recovery;
+    FillSourceRow(source, meanwhile, head.add_sources());
   }
   for (QueueChange& change : changes) change.set_queue(name_);
   return changes;
@@ -109,12 +111,12 @@ QueueChange Queue::WholeHead() const {
   return head;
 }
 
-std::optional<QueueChange> Queue::JobRows(JobId* from) const {
+std::optional<QueueChange> Queue::JobRows(JobId* from, size_t record_bytes) const {
   auto each = jobs_.all().lower_bound(*from);
   if (each == jobs_.all().end()) return std::nullopt;
   QueueChange change;
   change.set_queue(name_);
-  for (size_t bytes = 0; each != jobs_.all().end() && bytes < kJobRecordBytes; ++each) {
+  for (size_t bytes = 0; each != jobs_.all().end() && bytes < record_bytes; ++each) {
     internal::v1::QueueJobRow* row = change.add_jobs();
     FillJobRow(each->first, each->second, row);
     bytes += kJobRowBytes + row->dead_error().size();

@@ -2,6 +2,7 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "server/coordinator/queues/queue.h"
@@ -16,7 +17,8 @@ constexpr size_t kBytesPerJob = 40;
 
 }  // namespace
 
-QueueTable::QueueTable(Random random, const coordinator::Slack& slack) : random_(random), slack_(slack) {}
+QueueTable::QueueTable(Random random, const coordinator::Slack& slack, const WriteSizes& sizes)
+    : random_(random), slack_(slack), sizes_(sizes) {}
 QueueTable::~QueueTable() = default;
 
 void QueueTable::Resume(Now now) {
@@ -93,7 +95,7 @@ void QueueTable::TakeRecords(coordinator::RecordWriter& out) {
     Write(change, out);
   }
   for (const std::string& name : shared_.changed) {
-    for (const internal::v1::QueueChange& change : queues_.at(name)->TakeChanges()) Write(change, out);
+    for (const internal::v1::QueueChange& change : queues_.at(name)->TakeChanges(sizes_.record_bytes)) Write(change, out);
   }
   maybe_busy_.merge(shared_.changed);
   shared_.changed.clear();
@@ -104,12 +106,15 @@ void QueueTable::ForgetLogIfEmpty() {
   if (!queues_.empty()) return;
   needed_from_.reset();
   sweep_.reset();
+  unestimated_bytes_ = 0;
+}
+
+size_t QueueTable::EstimatedBytes() const {
+  return queues_.size() * kBytesPerQueue + shared_.sources * kBytesPerSource + shared_.jobs * kBytesPerJob;
 }
 
 bool QueueTable::IsOverdue(coordinator::Position end) const {
-  const coordinator::LiveSize live{
-      .rows = queues_.size() + shared_.sources + shared_.jobs,
-      .bytes = queues_.size() * kBytesPerQueue + shared_.sources * kBytesPerSource + shared_.jobs * kBytesPerJob};
+  const coordinator::LiveSize live{.rows = queues_.size() + shared_.sources + shared_.jobs, .bytes = EstimatedBytes() + unestimated_bytes_};
   return needed_from_ && coordinator::IsOverdue(*needed_from_, end, live, slack_);
 }
 
@@ -121,29 +126,34 @@ void QueueTable::RewriteOverdue(coordinator::RecordWriter& out) {
     begins.set_sweep_begins(true);
     sweep_ = Sweep{.began = Write(begins, out)};
   }
-  while (sweep_ && out.end().bytes - began_bytes < coordinator::kRewriteBytes) ContinueSweep(out);
+  while (sweep_ && out.end().bytes - began_bytes < sizes_.sweep_step_bytes) ContinueSweep(out);
 }
 
 // A queue that is created during the sweep has all its rows after the sweep's beginning anyway.
 void QueueTable::ContinueSweep(coordinator::RecordWriter& out) {
   Sweep& sweep = sweep_.value();
+  const uint64_t began_bytes = out.end().bytes;
   const auto next = queues_.lower_bound(sweep.queue);
   if (next == queues_.end()) {
     internal::v1::QueueChange ends;
     ends.set_sweep_ends(true);
     Write(ends, out);
     needed_from_ = sweep.began;
+    unestimated_bytes_ = sweep.bytes - std::min(sweep.bytes, EstimatedBytes());
     sweep_.reset();
-  } else if (next->first != sweep.queue || !sweep.job) {
+    return;
+  }
+  if (next->first != sweep.queue || !sweep.job) {
     Write(next->second->WholeHead(), out);
     sweep.queue = next->first;
     sweep.job = JobId{};
-  } else if (const std::optional<internal::v1::QueueChange> rows = next->second->JobRows(&*sweep.job)) {
+  } else if (const std::optional<internal::v1::QueueChange> rows = next->second->JobRows(&*sweep.job, sizes_.record_bytes)) {
     Write(*rows, out);
   } else {
     sweep.queue.push_back('\0');  // the smallest later name
     sweep.job.reset();
   }
+  sweep.bytes += out.end().bytes - began_bytes;
 }
 
 std::optional<Offset> QueueTable::OldestNeeded() const { return needed_from_ ? std::optional(needed_from_->offset) : std::nullopt; }

@@ -19,11 +19,17 @@ namespace flotilla::queues {
 
 class Queue;
 
+// Tests make these small.
+struct WriteSizes {
+  size_t record_bytes = size_t{128} << 10;
+  size_t sweep_step_bytes = coordinator::kRewriteBytes;
+};
+
 class QueueTable final : public coordinator::Kind {
  public:
   using Queues = std::map<std::string, std::unique_ptr<Queue>, std::less<>>;
 
-  QueueTable(Random random, const coordinator::Slack& slack);
+  QueueTable(Random random, const coordinator::Slack& slack, const WriteSizes& sizes = {});
   ~QueueTable() override;
 
   // Call once after the replay.
@@ -53,21 +59,26 @@ class QueueTable final : public coordinator::Kind {
     // The queues before this one are rewritten, and so are its jobs before `job`. Without `job` its other rows are next.
     std::string queue = {};
     std::optional<JobId> job = {};
+    size_t bytes = 0;
   };
 
   coordinator::Position Write(const internal::v1::QueueChange& change, coordinator::RecordWriter& out);
+  size_t EstimatedBytes() const;
   bool IsOverdue(coordinator::Position end) const;
   void ContinueSweep(coordinator::RecordWriter& out);
   void ForgetLogIfEmpty();
 
   Random random_;
   const coordinator::Slack slack_;
+  const WriteSizes sizes_;
   SharedState shared_;
   Queues queues_;
   std::set<std::string> deleted_;
   std::set<std::string> maybe_busy_;
   std::optional<coordinator::Position> needed_from_;
   std::optional<Sweep> sweep_;
+  // What the last sweep wrote beyond EstimatedBytes: errors and subscriptions. Without it, their log would always be overdue.
+  size_t unestimated_bytes_ = 0;
 };
 
 }  // namespace flotilla::queues
