@@ -2,7 +2,21 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
+
 namespace flotilla::queues {
+namespace {
+
+// In the year 2527. A job that waits for a later time is due then.
+constexpr int64_t kTimerMsMax = (int64_t{1} << (96 - kJobIdBits)) - 1;
+
+}  // namespace
+
+JobTable::Timer JobTable::TimerOf(JobId id, const Job& job) {
+  const auto time_ms = static_cast<uint64_t>(std::clamp<int64_t>(job.time_ms, 0, kTimerMsMax));
+  const uint64_t high = (time_ms << (kJobIdBits - 32)) | (id.value() >> 32);
+  return {static_cast<uint32_t>(high >> 32), static_cast<uint32_t>(high), static_cast<uint32_t>(id.value())};
+}
 
 void JobTable::Put(JobId id, Job job) {
   const auto [stored, added] = jobs_.try_emplace(id);
@@ -46,7 +60,10 @@ JobTable::Counts JobTable::CountsOf(SourceId source) const {
 std::optional<std::pair<int64_t, JobId>> JobTable::Earliest(JobState state) const {
   const auto& index = state == JobState::kInFlight ? leases_ : timers_;
   if (index.empty()) return std::nullopt;
-  return *index.begin();
+  const Timer& timer = *index.begin();
+  const uint64_t high = (uint64_t{timer[0]} << 32) | timer[1];
+  const uint64_t low = (uint64_t{timer[1]} << 32) | timer[2];
+  return std::pair(static_cast<int64_t>(high >> (kJobIdBits - 32)), JobId{low & ((uint64_t{1} << kJobIdBits) - 1)});
 }
 
 JobState JobTable::StateOf(JobId id, const Job& job) const {
@@ -59,15 +76,15 @@ void JobTable::Index(JobId id, const Job& job) {
   ++counts_[static_cast<size_t>(job.state)];
   ++source_counts_[job.source][static_cast<size_t>(job.state)];
   if (job.state == JobState::kReady) ready_[job.source].insert(id);
-  if (job.state == JobState::kInFlight) leases_.emplace(job.time_ms, id);
-  if (job.state == JobState::kWaitingForTime) timers_.emplace(job.time_ms, id);
+  if (job.state == JobState::kInFlight) leases_.insert(TimerOf(id, job));
+  if (job.state == JobState::kWaitingForTime) timers_.insert(TimerOf(id, job));
 }
 
 void JobTable::Unindex(JobId id, const Job& job) {
   --counts_[static_cast<size_t>(job.state)];
   --source_counts_[job.source][static_cast<size_t>(job.state)];
-  if (job.state == JobState::kInFlight) leases_.erase({job.time_ms, id});
-  if (job.state == JobState::kWaitingForTime) timers_.erase({job.time_ms, id});
+  if (job.state == JobState::kInFlight) leases_.erase(TimerOf(id, job));
+  if (job.state == JobState::kWaitingForTime) timers_.erase(TimerOf(id, job));
   if (job.state != JobState::kReady) return;
   const auto source = ready_.find(job.source);
   source->second.erase(id);

@@ -45,6 +45,9 @@ struct Job {
 };
 static_assert(sizeof(Job) == 40);
 
+// A queue that reads a million jobs a second uses up these in 140 years.
+inline constexpr int kJobIdBits = 52;
+
 class JobTable {
  public:
   using Jobs = absl::btree_map<JobId, Job>;
@@ -68,6 +71,10 @@ class JobTable {
   std::optional<std::pair<int64_t, JobId>> Earliest(JobState state) const;
 
  private:
+  // A time of 44 bits and a job's number. A pair of 16 bytes would take a million jobs beyond 100 MB.
+  using Timer = std::array<uint32_t, 3>;
+  static Timer TimerOf(JobId id, const Job& job);
+
   bool IsOrdered(const Job& job) const { return by_key_ && job.key_hash != 0 && job.state != JobState::kDead; }
   JobState StateOf(JobId id, const Job& job) const;
   // Index and Unindex cover all indexes but `keys_`.
@@ -79,8 +86,8 @@ class JobTable {
   Jobs jobs_;
   bool by_key_ = false;
   std::map<SourceId, absl::btree_set<JobId>> ready_;
-  absl::btree_set<std::pair<int64_t, JobId>> leases_;
-  absl::btree_set<std::pair<int64_t, JobId>> timers_;
+  absl::btree_set<Timer> leases_;
+  absl::btree_set<Timer> timers_;
   absl::btree_set<std::pair<uint64_t, JobId>> keys_;  // of the ordered jobs
   Counts counts_{};
   std::map<SourceId, Counts> source_counts_;

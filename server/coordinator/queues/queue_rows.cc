@@ -165,7 +165,7 @@ Status Queue::ReplaySource(const internal::v1::QueueSourceRow& row) {
 
 // Until Resume, `time_ms` of a job in flight is the rest of its lease, and the jobs have no order.
 Status Queue::ReplayJob(const internal::v1::QueueJobRow& row) {
-  if (row.source() > std::numeric_limits<SourceId>::max()) return DamagedQueueRow(name_);
+  if (row.source() > std::numeric_limits<SourceId>::max() || row.job() >> kJobIdBits != 0) return DamagedQueueRow(name_);
   const JobId id{row.job()};
   Job job{.offset = Offset{row.offset()},
           .key_hash = row.key_hash(),

@@ -20,7 +20,7 @@ class QueueExportTest : public QueueScene {
   }
   Status Imported(const v1::QueueState& state) {
     const auto resolve = [](const std::string& topic, uint32_t partition) -> Result<ImportedPartition> {
-      if (topic.size() != 1 || partition > 1) return Status(Reason::kNotFound, "no such partition");
+      if (topic.size() != 1 || partition > 1) return Status(Reason::kInvalidArgument, "no such partition");
       return ImportedPartition{.topic = TopicId(topic[0])};
     };
     return Import(state, resolve, table());

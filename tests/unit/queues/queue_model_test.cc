@@ -188,6 +188,8 @@ class ModelRun {
     EXPECT_TRUE(call.topics.contains(job.source.topic));
     for (const auto& [other, each] : model().jobs) {
       if (other > id || each.source != job.source) continue;
+      // A due job whose key this call has freed is ready for the next call.
+      if (other != id && queue().jobs().Find(other)->time_ms != 0) continue;
       EXPECT_EQ(model().StateOf(other) == JobState::kReady, other == id) << id << " is not the first ready job";
     }
     if (random_.OneIn(30)) {

@@ -1,4 +1,6 @@
-// Receipts, headers and settings.
+// Receipts, timers, headers and settings.
+#include <limits>
+
 #include "tests/unit/queues/scene.h"
 
 namespace flotilla::queues {
@@ -15,6 +17,18 @@ TEST(QueueReceiptTest, OnlyAnUnchangedReceiptDecodes) {
        {std::string(), bytes.substr(0, bytes.size() - 1), bytes + "x", "\x02" + bytes.substr(1), Encode(Receipt{})}) {
     EXPECT_EQ(DecodeReceipt(bad).status().reason(), Reason::kInvalidArgument);
   }
+}
+
+TEST(QueueJobTableTest, TheEarliestTimerKeepsALargeNumberAndTime) {
+  JobTable table;
+  const JobId last{(uint64_t{1} << kJobIdBits) - 1};
+  table.Put(JobId{1}, {.time_ms = std::numeric_limits<int64_t>::max()});
+  table.Put(JobId{2}, {.time_ms = 4'000'000'000'001});
+  table.Put(last, {.time_ms = 4'000'000'000'000});
+  EXPECT_EQ(table.Earliest(JobState::kWaitingForTime), std::pair(int64_t{4'000'000'000'000}, last));
+  table.Erase(last);
+  table.Erase(JobId{2});
+  EXPECT_GT(table.Earliest(JobState::kWaitingForTime)->first, 17'000'000'000'000);
 }
 
 TEST(QueueRecordFactsTest, NotBeforeIsMillisecondsOrRfc3339RoundedUp) {
