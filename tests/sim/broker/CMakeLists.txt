@@ -21,6 +21,8 @@ flotilla_library(flotilla_broker_sim
     operators.cc
     peer_ports.cc
     producers.cc
+    queue_clients.cc
+    queue_ledger.cc
     readers.cc
     refusals.cc
     rescuers.cc
@@ -37,7 +39,7 @@ flotilla_library(flotilla_broker_sim
     world.cc
   HEADERS messages
   PUBLIC flotilla_sim_campaign flotilla_sim_computer flotilla_broker
-  PRIVATE flotilla_client_codec flotilla_partitioner lz4 zstd)
+  PRIVATE flotilla_client_codec flotilla_partitioner flotilla_queues lz4 zstd)
 
 flotilla_binary(flotilla-broker-sim SOURCES flotilla_broker_sim.cc LIBRARIES flotilla_broker_sim)
 
@@ -45,6 +47,7 @@ flotilla_test(
   sim_broker_test
   SOURCES copy_ledger_test.cc
           ledger_test.cc
+          queue_ledger_test.cc
           simulation_test.cc
           transaction_ledger_test.cc
   HEADERS message_tests
@@ -64,6 +67,9 @@ flotilla_background_test(sim.BrokerPermissions flotilla-broker-sim --seeds 50000
 flotilla_background_test(sim.BrokerClassicGroups flotilla-broker-sim --seeds 60000001..60000050 --jobs 1)
 flotilla_background_test(sim.BrokerTransactions flotilla-broker-sim --seeds 70000001..70000040 --jobs 1)
 flotilla_background_test(sim.BrokerCopies flotilla-broker-sim --seeds 80000001..80000040 --jobs 1)
+flotilla_background_test(sim.BrokerQueues flotilla-broker-sim --seeds 90000001..90000040 --jobs 1)
+add_test(NAME sim.BrokerQueuesLong COMMAND flotilla-broker-sim --seeds 90000041..90001000 --jobs 2)
+set_tests_properties(sim.BrokerQueuesLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerCopiesLong COMMAND flotilla-broker-sim --seeds 80000041..80001000 --jobs 2)
 set_tests_properties(sim.BrokerCopiesLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
 add_test(NAME sim.BrokerTransactionsLong COMMAND flotilla-broker-sim --seeds 70000041..70001000 --jobs 2)

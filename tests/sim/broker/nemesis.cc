@@ -45,7 +45,8 @@ void Nemesis::Start() {
   recurring_.Every("clock-jump", faults.clock_jump, [this, &tally] {
     tally.Add("clock jumped");
     Machine& machine = world_.swarm().retention == 0 ? Any() : *world_.machines().front();
-    machine.clock().Jump(static_cast<int64_t>(random_.Below(1'200'000)) - 600'000);
+    const int64_t most = world_.swarm().clock_jump_ms_max;
+    machine.clock().Jump(static_cast<int64_t>(random_.Below(static_cast<uint64_t>(2 * most))) - most);
   });
   recurring_.Every("slow-disk", faults.disk_slow, [this, &tally] {
     Machine& machine = Any();

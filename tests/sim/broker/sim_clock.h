@@ -1,6 +1,8 @@
 // A machine's clocks: the monotonic one goes at a rate of its own, the one on the wall can also jump.
 #pragma once
 
+#include <algorithm>
+
 #include "storage/base/clock.h"
 #include "tests/sim/event_queue.h"
 
@@ -20,7 +22,11 @@ class SimClock final : public Clock {
     since_ = events_.now();
     rate_ = rate;
   }
-  void Jump(int64_t milliseconds) { jumped_ms_ += milliseconds; }
+  void Jump(int64_t milliseconds) {
+    highest_ms_ = HighestWallMillis();
+    jumped_ms_ += milliseconds;
+  }
+  int64_t HighestWallMillis() const { return std::max(highest_ms_, WallMillis()); }
 
  private:
   // A day of the year 2026; any will do.
@@ -35,6 +41,7 @@ class SimClock final : public Clock {
   Time since_ = 0;
   double rate_ = 1;
   int64_t jumped_ms_ = 0;
+  int64_t highest_ms_ = 0;  // before the last jump
 };
 
 }  // namespace flotilla::sim::broker

@@ -21,6 +21,7 @@
 #include "tests/sim/broker/nemesis.h"
 #include "tests/sim/broker/onlookers.h"
 #include "tests/sim/broker/operators.h"
+#include "tests/sim/broker/queue_clients.h"
 #include "tests/sim/broker/readers.h"
 #include "tests/sim/broker/rescuers.h"
 #include "tests/sim/broker/transaction_auditor.h"
@@ -84,6 +85,7 @@ class Simulation {
     add(path_clients, [this] { return std::make_unique<KeyWatcher>(world_, keys_); });
     if (swarm.transaction_clients != 0) AddTransactionClients(swarm.transaction_clients);
     if (swarm.copiers != 0) AddCopyClients(swarm.copiers);
+    if (swarm.queue_workers != 0) AddQueueClients(swarm.queue_workers);
   }
 
   void Run() {
@@ -122,6 +124,12 @@ class Simulation {
       clients_.push_back(std::make_unique<Copier>(world_, copies_));
       clients_.push_back(std::make_unique<CopyWriter>(world_, copies_));
     }
+  }
+
+  void AddQueueClients(uint32_t workers) {
+    clients_.push_back(std::make_unique<QueueAuditor>(world_, transactions_, jobs_));
+    for (int i = 0; i < 2; ++i) clients_.push_back(std::make_unique<JobProducer>(world_, transactions_, jobs_));
+    for (uint32_t i = 0; i < workers; ++i) clients_.push_back(std::make_unique<QueueWorker>(world_, transactions_, jobs_));
   }
 
   void Phase(const char* what) {
@@ -330,6 +338,7 @@ class Simulation {
   KeyFacts keys_;
   TransactionFacts transactions_{world_.verdict()};
   CopyFacts copies_{world_.verdict(), world_.swarm().compacted_copy};
+  QueueLedger jobs_{world_.verdict(), world_.swarm().queue_order_by_key};
   Nemesis nemesis_;
   std::vector<std::unique_ptr<Client>> clients_;
 };

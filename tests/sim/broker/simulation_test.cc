@@ -50,6 +50,7 @@ TEST_P(SameSeedTest, IsTheSameRun) {
   EXPECT_EQ(first.trace_hash, HashInAnotherProcess(GetParam()));
 }
 INSTANTIATE_TEST_SUITE_P(BrokerSimulation, SameSeedTest, testing::Range<uint64_t>(1, 9), NameOf);
+INSTANTIATE_TEST_SUITE_P(WorkQueue, SameSeedTest, testing::Values<uint64_t>(90'000'001), NameOf);
 
 TEST(BrokerSimulationTest, WritingTheTraceChangesNothing) {
   std::ostringstream text;

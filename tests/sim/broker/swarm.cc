@@ -152,6 +152,15 @@ void MakeCopies(Random& random, Swarm* swarm) {
   MakeCompaction(swarm->seed, swarm);
 }
 
+void MakeQueue(Random& random, Swarm* swarm) {
+  swarm->queue_workers = static_cast<uint32_t>(random.Between(2, 6));
+  swarm->queue_order_by_key = !random.OneIn(3);
+  swarm->clock_jump_ms_max = 6000;  // a delayed job waits for a clock that is behind
+  swarm->lock_log.bytes = OneOf<size_t>(random, {500, 5000, swarm->lock_log.bytes});
+  swarm->group_workers = swarm->partition_producers = swarm->topic_producers = swarm->subscribers = 0;
+  swarm->plain_producers = swarm->fetchers = 1;
+}
+
 // Clocks jump on one machine alone then (Nemesis): the majority is right.
 void MakeRetention(Random& random, Swarm* swarm) {
   swarm->retention = static_cast<Time>(random.Between(3, 20)) * kSecond;
@@ -208,7 +217,8 @@ Swarm MakeSwarm(uint64_t seed) {
   if (random.OneIn(4)) MakeUpgrades(random, &swarm);
   const bool transactions = seed >= Swarm::kSeedsWithTransactions && seed < Swarm::kSeedsWithTransactionsEnd;
   const bool copies = seed >= Swarm::kSeedsWithCopies && seed < Swarm::kSeedsWithCopiesEnd;
-  if (!transactions && !copies && random.OneIn(swarm.moves ? 8 : 4)) MakeDisaster(random, &swarm);
+  const bool queue = seed >= Swarm::kSeedsWithQueues && seed < Swarm::kSeedsWithQueuesEnd;
+  if (!transactions && !copies && !queue && random.OneIn(swarm.moves ? 8 : 4)) MakeDisaster(random, &swarm);
   if (random.OneIn(3)) swarm.operations.look_often = OneOf<Time>(random, {100 * kMillisecond, kSecond});
   // Whatever has one copy for a while must not lose it.
   if (seed >= Swarm::kSeedsWithGroups && swarm.moves && !loses && swarm.lost_disks == 0) {
@@ -230,6 +240,10 @@ Swarm MakeSwarm(uint64_t seed) {
   }
   if (copies) {
     MakeCopies(random, &swarm);
+    return swarm;
+  }
+  if (queue) {
+    MakeQueue(random, &swarm);
     return swarm;
   }
   if (seed >= Swarm::kSeedsWithRetention) MakeRetention(random, &swarm);

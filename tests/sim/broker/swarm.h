@@ -129,6 +129,12 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithCopiesEnd = 90'000'000;
   uint32_t copiers = 0;
   bool compacted_copy = false;
+  // These seeds have a work queue, and never lose a majority.
+  static constexpr uint64_t kSeedsWithQueues = 90'000'000;
+  static constexpr uint64_t kSeedsWithQueuesEnd = 100'000'000;
+  uint32_t queue_workers = 0;
+  bool queue_order_by_key = false;
+  int64_t clock_jump_ms_max = 600'000;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
   bool single_replicas = true;  // topics without redundancy, too
