@@ -65,6 +65,7 @@ type Client struct {
 	Groups       flotillav1.GroupServiceClient
 	Coordination flotillav1.CoordinationServiceClient
 	Transactions flotillav1.TransactionServiceClient
+	Queues       flotillav1.QueueServiceClient
 
 	produce flotillav1.ProduceServiceClient
 	consume flotillav1.ConsumeServiceClient
@@ -121,6 +122,7 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	client.Groups = flotillav1.NewGroupServiceClient(client.Conn())
 	client.Coordination = flotillav1.NewCoordinationServiceClient(client.Conn())
 	client.Transactions = flotillav1.NewTransactionServiceClient(client.Conn())
+	client.Queues = flotillav1.NewQueueServiceClient(client.Conn())
 	client.produce = flotillav1.NewProduceServiceClient(client.Conn())
 	client.consume = flotillav1.NewConsumeServiceClient(client.Conn())
 	return client, nil

@@ -127,8 +127,8 @@ func mayRepeat(failure *Error, repeatable bool) bool {
 // Calls of CoordinationService and TransactionService that are safe to repeat, whatever their fields say.
 var safeCalls = []string{"OpenSession", "KeepAlive", "CloseSession", "Lock", "Campaign", "RaiseFence", "Begin", "End"}
 
-// Whether the call is idempotent: it only reads, its comment says so (all of GroupService), or it has a request_id. A
-// request that can have one and has none gets one.
+// Whether the call is idempotent: it only reads, its comment says so (all of GroupService and QueueService), or it has a
+// request_id. A request that can have one and has none gets one.
 func withRequestID(method string, request any) (any, bool) {
 	name := path.Base(method)
 	for _, reads := range []string{"Get", "List", "Check", "Fetch", "Lookup", "Scan", "Describe", "Range"} {
@@ -138,7 +138,9 @@ func withRequestID(method string, request any) (any, bool) {
 	}
 	switch typed := request.(type) {
 	case *flotillav1.CommitRequest:
-		return request, typed.GetGroup() != "" || typed.GetTransactionalId() != ""
+		return request, typed.GetGroup() != "" || typed.GetQueue() != "" || typed.GetTransactionalId() != ""
+	case *flotillav1.ImportQueueRequest:
+		return request, typed.GetReplace()
 	case *flotillav1.AbortTransactionRequest:
 		return request, typed.GetTransactionId() != 0
 	}
@@ -148,7 +150,7 @@ func withRequestID(method string, request any) (any, bool) {
 	}
 	field := message.ProtoReflect().Descriptor().Fields().ByName("request_id")
 	if field == nil {
-		return request, strings.Contains(method, ".GroupService/") || slices.Contains(safeCalls, name)
+		return request, strings.Contains(method, ".GroupService/") || strings.Contains(method, ".QueueService/") || slices.Contains(safeCalls, name)
 	}
 	if !message.ProtoReflect().Has(field) {
 		message = proto.Clone(message)

@@ -12,15 +12,18 @@ import (
 // How long closing waits for running handlers.
 const handlerGracePeriod = 30 * time.Second
 
-// Close shuts down in this order: it stops the loops of consumers and readers, waits up to 30 seconds for running
-// handlers, closes consumers and readers, flushes and closes producers, releases locks, and ends the connections. A
-// running handler can still produce, and may itself call Close. The error includes records that were not stored.
+// Close shuts down in this order: it stops workers and the loops of consumers and readers, waits up to 30 seconds for
+// running handlers, closes consumers and readers, flushes and closes producers, releases locks, and ends the connections.
+// A running handler can still produce, and may itself call Close. The error includes records that were not stored.
 func (c *Client) Close() error {
 	c.beginClose()
 	grace, cancel := context.WithTimeout(context.Background(), handlerGracePeriod)
 	defer cancel()
 	for _, p := range resourcesOf[*poller](&c.open) {
 		p.awaitLoop(grace)
+	}
+	for _, w := range resourcesOf[*worker](&c.open) {
+		w.awaitEnd(grace)
 	}
 	consumers := closeAll(&c.open, (*poller).close)
 	producers := closeAll(&c.open, (*Producer).shutDown)
@@ -29,7 +32,7 @@ func (c *Client) Close() error {
 	return errors.Join(consumers, producers, locks)
 }
 
-// The pollers, producers and locks that Client.Close has to close.
+// The pollers, workers, producers and locks that Client.Close has to close.
 type resources struct{ set sync.Map }
 
 func (r *resources) add(resource any)    { r.set.Store(resource, nil) }

@@ -195,9 +195,9 @@ class QueuesTest(WithQueues):
         self.queues.DeleteQueue(queue_pb2.DeleteQueueRequest(queue=self.topic, force=True), TIMEOUT_S)
         worker.say("stop")
         worker.say("go a")
-        worker.finish()
+        self.assertEqual(worker.finish(), ["a:send:hold 1", "stopped"])
         self.assertIn("stale", worker.errors())
-        self.assertEqual(len(self.outputs()), worker.lines.count("a:send:hold 1") - 1)  # a new queue may have delivered it before the stop
+        self.assertEqual(self.outputs(), [])
 
     @in_each_language()
     def test_a_commit_that_fails_is_a_failed_attempt(self):

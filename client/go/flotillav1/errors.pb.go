@@ -308,7 +308,7 @@ const (
 	// UNAUTHENTICATED. No credentials, or none that this broker accepts.
 	ErrorReason_ERROR_REASON_UNAUTHENTICATED ErrorReason = 143
 	// PERMISSION_DENIED. This principal may not do that. Metadata: principal, action, resource, and from feature
-	// level 6 on resource_kind ("topic", "group", "cluster", "user", "path" or "transactional_id").
+	// level 6 on resource_kind ("topic", "group", "cluster", "user", "path", "transactional_id" or "queue").
 	ErrorReason_ERROR_REASON_PERMISSION_DENIED ErrorReason = 144
 	// ALREADY_EXISTS. There is a user of that name. Metadata: user.
 	ErrorReason_ERROR_REASON_USER_EXISTS ErrorReason = 150
@@ -342,6 +342,13 @@ const (
 	// FAILED_PRECONDITION. The request is for a copy, and the topic is none, or has a newer mode epoch. Nothing was changed.
 	// Describe the topic again.
 	ErrorReason_ERROR_REASON_MODE_CHANGED ErrorReason = 202
+	// --- Work queues
+	// NOT_FOUND. No queue of this name. Metadata: queue.
+	ErrorReason_ERROR_REASON_QUEUE_NOT_FOUND ErrorReason = 210
+	// ALREADY_EXISTS. A queue of this name exists, or exists with another order. Metadata: queue.
+	ErrorReason_ERROR_REASON_QUEUE_EXISTS ErrorReason = 211
+	// FAILED_PRECONDITION. The queue has jobs in flight or waiting workers: stop them, or set `force`. Metadata: queue.
+	ErrorReason_ERROR_REASON_QUEUE_ACTIVE ErrorReason = 212
 )
 
 // Enum value maps for ErrorReason.
@@ -444,6 +451,9 @@ var (
 		200: "ERROR_REASON_TOPIC_IS_COPY",
 		201: "ERROR_REASON_TOPIC_READ_ONLY",
 		202: "ERROR_REASON_MODE_CHANGED",
+		210: "ERROR_REASON_QUEUE_NOT_FOUND",
+		211: "ERROR_REASON_QUEUE_EXISTS",
+		212: "ERROR_REASON_QUEUE_ACTIVE",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":                 0,
@@ -543,6 +553,9 @@ var (
 		"ERROR_REASON_TOPIC_IS_COPY":               200,
 		"ERROR_REASON_TOPIC_READ_ONLY":             201,
 		"ERROR_REASON_MODE_CHANGED":                202,
+		"ERROR_REASON_QUEUE_NOT_FOUND":             210,
+		"ERROR_REASON_QUEUE_EXISTS":                211,
+		"ERROR_REASON_QUEUE_ACTIVE":                212,
 	}
 )
 
@@ -761,7 +774,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\n" +
 	"RETRY_SAFE\x10\x01\x12\x17\n" +
 	"\x13RETRY_IF_IDEMPOTENT\x10\x02\x12\x0f\n" +
-	"\vRETRY_NEVER\x10\x03*\xf6!\n" +
+	"\vRETRY_NEVER\x10\x03*\xf7\"\n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -865,7 +878,10 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x10\x03\x12)\n" +
 	"\x1aERROR_REASON_TOPIC_IS_COPY\x10\xc8\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12+\n" +
 	"\x1cERROR_REASON_TOPIC_READ_ONLY\x10\xc9\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12(\n" +
-	"\x19ERROR_REASON_MODE_CHANGED\x10\xca\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
+	"\x19ERROR_REASON_MODE_CHANGED\x10\xca\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12+\n" +
+	"\x1cERROR_REASON_QUEUE_NOT_FOUND\x10\xd2\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12(\n" +
+	"\x19ERROR_REASON_QUEUE_EXISTS\x10\xd3\x01\x1a\b\x8a\xb5\x18\x04\b\x06\x10\x03\x12(\n" +
+	"\x19ERROR_REASON_QUEUE_ACTIVE\x10\xd4\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
 	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraitsB4\n" +
 	"\vflotilla.v1B\vErrorsProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 

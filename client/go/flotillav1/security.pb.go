@@ -175,6 +175,8 @@ const (
 	ResourceKind_RESOURCE_KIND_PATH ResourceKind = 5
 	// A transactional id. From feature level 6 on.
 	ResourceKind_RESOURCE_KIND_TRANSACTIONAL_ID ResourceKind = 6
+	// A work queue. From feature level 8 on.
+	ResourceKind_RESOURCE_KIND_QUEUE ResourceKind = 7
 )
 
 // Enum value maps for ResourceKind.
@@ -187,6 +189,7 @@ var (
 		4: "RESOURCE_KIND_USER",
 		5: "RESOURCE_KIND_PATH",
 		6: "RESOURCE_KIND_TRANSACTIONAL_ID",
+		7: "RESOURCE_KIND_QUEUE",
 	}
 	ResourceKind_value = map[string]int32{
 		"RESOURCE_KIND_UNSPECIFIED":      0,
@@ -196,6 +199,7 @@ var (
 		"RESOURCE_KIND_USER":             4,
 		"RESOURCE_KIND_PATH":             5,
 		"RESOURCE_KIND_TRANSACTIONAL_ID": 6,
+		"RESOURCE_KIND_QUEUE":            7,
 	}
 )
 
@@ -3978,7 +3982,7 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rACTION_DELETE\x10\x05\x12\x10\n" +
 	"\fACTION_ALTER\x10\x06\x12\x10\n" +
 	"\fACTION_ADMIN\x10\a\x12\x16\n" +
-	"\x12ACTION_IMPERSONATE\x10\b*\xce\x01\n" +
+	"\x12ACTION_IMPERSONATE\x10\b*\xe7\x01\n" +
 	"\fResourceKind\x12\x1d\n" +
 	"\x19RESOURCE_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13RESOURCE_KIND_TOPIC\x10\x01\x12\x17\n" +
@@ -3986,7 +3990,8 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x15RESOURCE_KIND_CLUSTER\x10\x03\x12\x16\n" +
 	"\x12RESOURCE_KIND_USER\x10\x04\x12\x16\n" +
 	"\x12RESOURCE_KIND_PATH\x10\x05\x12\"\n" +
-	"\x1eRESOURCE_KIND_TRANSACTIONAL_ID\x10\x06*\x88\x01\n" +
+	"\x1eRESOURCE_KIND_TRANSACTIONAL_ID\x10\x06\x12\x17\n" +
+	"\x13RESOURCE_KIND_QUEUE\x10\a*\x88\x01\n" +
 	"\tAuditKind\x12\x1a\n" +
 	"\x16AUDIT_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11AUDIT_KIND_CHANGE\x10\x01\x12\x16\n" +

@@ -181,7 +181,12 @@ type CommitRequest struct {
 	// and never with InitTransactions. Default: none; a retry may then write the records twice.
 	TransactionalId string `protobuf:"bytes,5,opt,name=transactional_id,json=transactionalId,proto3" json:"transactional_id,omitempty"`
 	// From 1, and larger in each new transaction of `transactional_id`; gaps are allowed. Required with `transactional_id`.
-	Sequence      int64 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Sequence int64 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// Without `group` and `transactional_id`: the queue whose jobs this transaction finishes. Level 8. Default: none.
+	Queue string `protobuf:"bytes,7,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The receipts of 1 to 10,000 different jobs. The transaction commits only if the outcome DONE would apply to each of them.
+	// Required with `queue`.
+	Receipts      [][]byte `protobuf:"bytes,8,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,16 +263,32 @@ func (x *CommitRequest) GetSequence() int64 {
 	return 0
 }
 
+func (x *CommitRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *CommitRequest) GetReceipts() [][]byte {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
 // The outcome of a Commit.
 type CommitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True: the records and the offsets are committed. False: this call committed nothing, because the member has lost a
 	// partition, or an offset has moved since the poll. Poll again. False is also the answer to a repeat that the group no
-	// longer remembers (see `deduplicated`), and a node repeats a call when the coordinator fails.
+	// longer remembers (see `deduplicated`), and a node repeats a call when the coordinator fails. With `queue`, false means
+	// that a receipt is stale; the other jobs stay in flight.
 	Committed bool `protobuf:"varint,1,opt,name=committed,proto3" json:"committed,omitempty"`
 	// The committed transaction. 0: not committed, or there were no `writes`.
 	TransactionId int64 `protobuf:"varint,2,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
-	// An earlier call with this token or sequence committed. A group remembers the last token of each current member.
+	// An earlier call with this token or sequence committed. A group remembers the last token of each current member. A
+	// coordinator remembers the receipts of about its last 10,000 jobs.
 	Deduplicated bool `protobuf:"varint,3,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
 	// Where the records are, one per write. Empty unless this call committed them.
 	Results []*ProduceResponse `protobuf:"bytes,4,rep,name=results,proto3" json:"results,omitempty"`
@@ -1611,14 +1632,16 @@ var File_flotilla_v1_transaction_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_transaction_proto_rawDesc = "" +
 	"\n" +
-	"\x1dflotilla/v1/transaction.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x17flotilla/v1/group.proto\x1a\x19flotilla/v1/produce.proto\"\xcd\x01\n" +
+	"\x1dflotilla/v1/transaction.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x17flotilla/v1/group.proto\x1a\x19flotilla/v1/produce.proto\"\xff\x01\n" +
 	"\rCommitRequest\x123\n" +
 	"\x06writes\x18\x01 \x03(\v2\x1b.flotilla.v1.ProduceRequestR\x06writes\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x03 \x01(\tR\x06member\x12\x12\n" +
 	"\x04done\x18\x04 \x01(\fR\x04done\x12)\n" +
 	"\x10transactional_id\x18\x05 \x01(\tR\x0ftransactionalId\x12\x1a\n" +
-	"\bsequence\x18\x06 \x01(\x03R\bsequence\"\xcb\x01\n" +
+	"\bsequence\x18\x06 \x01(\x03R\bsequence\x12\x14\n" +
+	"\x05queue\x18\a \x01(\tR\x05queue\x12\x1a\n" +
+	"\breceipts\x18\b \x03(\fR\breceipts\"\xcb\x01\n" +
 	"\x0eCommitResponse\x12\x1c\n" +
 	"\tcommitted\x18\x01 \x01(\bR\tcommitted\x12%\n" +
 	"\x0etransaction_id\x18\x02 \x01(\x03R\rtransactionId\x12\"\n" +

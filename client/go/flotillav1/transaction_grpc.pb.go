@@ -79,7 +79,7 @@ type TransactionServiceClient interface {
 	// (`sequence` is below the last one), TRANSACTION_ENDED (an operator aborted it), INVALID_ARGUMENT, LIMIT_EXCEEDED;
 	// nothing was committed then. OUTCOME_UNKNOWN. In all calls UNSUPPORTED, NO_LEADER, OVERLOADED, DISK_FULL,
 	// NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
-	// Retry: safe, unchanged, with `group` or `transactional_id`; the response tells the outcome.
+	// Retry: safe, unchanged, with `group`, `queue` or `transactional_id`; the response tells the outcome.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
 	// Returns the producer id of a transactional id with a new epoch. That aborts the open transaction of the transactional
 	// id, and fences its earlier producers.
@@ -253,7 +253,7 @@ type TransactionServiceServer interface {
 	// (`sequence` is below the last one), TRANSACTION_ENDED (an operator aborted it), INVALID_ARGUMENT, LIMIT_EXCEEDED;
 	// nothing was committed then. OUTCOME_UNKNOWN. In all calls UNSUPPORTED, NO_LEADER, OVERLOADED, DISK_FULL,
 	// NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED.
-	// Retry: safe, unchanged, with `group` or `transactional_id`; the response tells the outcome.
+	// Retry: safe, unchanged, with `group`, `queue` or `transactional_id`; the response tells the outcome.
 	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
 	// Returns the producer id of a transactional id with a new epoch. That aborts the open transaction of the transactional
 	// id, and fences its earlier producers.

@@ -28,9 +28,10 @@ export type Input<T> = T extends bigint
         : T;
 
 // Whether a call is safe to retry when its outcome is unknown. Produce is not: without a producer id, records would be duplicated.
-function isIdempotent(name: string, request: { group?: unknown; transactionalId?: unknown; transactionId?: unknown }): boolean {
-  if (name === "commit") return Boolean(request.group || request.transactionalId);
-  if (name === "abortTransaction") return Number(request.transactionId ?? 0) !== 0;
+function isIdempotent(name: string, request: { [field: string]: unknown }): boolean {
+  if (name === "commit") return Boolean(request["group"] || request["queue"] || request["transactionalId"]);
+  if (name === "importQueue") return Boolean(request["replace"]);
+  if (name === "abortTransaction") return Number(request["transactionId"] ?? 0) !== 0;
   return name !== "produce";
 }
 
@@ -48,7 +49,8 @@ function unary(brokers: Brokers, method: Method) {
     // With it a repeated call gets the answer of the first one.
     const sure = method.request.fields["requestId"] === undefined ? request : { requestId: randomUUID(), ...request };
     const bytes = encode(method.request, sure);
-    const how = { timeoutMs: options.timeoutMs ?? brokers.timeoutMs, repeatable: isIdempotent(method.name, sure), signal: options.signal };
+    const repeatable = isIdempotent(method.name, { ...sure });
+    const how = { timeoutMs: options.timeoutMs ?? brokers.timeoutMs, repeatable, signal: options.signal };
     return brokers.call(method, bytes, how, (answer) => decode(method.response, answer));
   };
 }

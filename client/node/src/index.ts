@@ -15,18 +15,21 @@ import { type ProcessBody, type ProcessOptions, Processor } from "./processor";
 import { Producer, type ProducerOptions } from "./producer";
 import { Reader, type ReadOptions } from "./reader";
 import { AtomicWriter, Transaction, type TransactOptions } from "./transaction";
+import { type JobHandler, work, type WorkOptions } from "./worker";
 
 export type { ConnectOptions } from "./brokers";
 export type { CallOptions, Input } from "./calls";
 export type { CompactedTopic, DeleteOptions, KeyReadOptions, PutOptions } from "./compacted";
 export type { ConsumeOptions, Consumer, RebalanceCallback } from "./consumer";
 export { FlotillaError, type Retry } from "./errors";
+export { delay, type Job, notBefore, RejectError, RetryAfterError } from "./jobs";
 export type { ElectOptions, HeldLock, LockOptions } from "./lock";
 export type { ProcessBody, ProcessOptions } from "./processor";
 export type { HeadersInput, Producer, ProducerOptions, RecordInput, RecordPlace } from "./producer";
 export type { Reader, ReadOptions } from "./reader";
 export type { ConsumedRecord, TopicPartition } from "./records";
 export { inTrace } from "./tracing";
+export type { JobHandler, WorkOptions } from "./worker";
 export type { Client, messages, Transaction, TransactOptions };
 
 export interface TopicOptions {
@@ -80,6 +83,17 @@ class Client {
   }
 
   /**
+   * A worker of a work queue. A job is done when the handler has ended, and is retried when the handler throws or its transaction fails.
+   * See also RejectError and RetryAfterError. When `signal` fires or the client is closed, the running handlers finish, jobs that have not
+   * started are released, and all are settled. An error that a retry cannot fix stops the worker in the same way, and rejects. Once the
+   * worker has reached the cluster it waits out any outage.
+   */
+  async work(options: WorkOptions, handler: JobHandler): Promise<void> {
+    warnOfUnknownOptions("work", options);
+    await work(this.brokers, options, handler);
+  }
+
+  /**
    * An atomic write: commits all records that the body sends, or none. An error of the body commits nothing. After an error whose `retry`
    * is IF_IDEMPOTENT the outcome is unknown.
    */
@@ -129,8 +143,8 @@ class Client {
   }
 
   /**
-   * Closes the consumers and readers, whose running handlers can still send; then flushes the producers; then ends the locks. A handler
-   * calls it without `await`, because it waits for that handler.
+   * Closes the consumers, readers and workers, whose running handlers can still send; then flushes the producers; then ends the locks. A
+   * handler calls it without `await`, because it waits for that handler.
    */
   close(): Promise<void> {
     return this.brokers.close();

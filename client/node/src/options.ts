@@ -9,6 +9,7 @@ import type { ReadOptions } from "./reader";
 import type { SourceOptions } from "./source";
 import type { TransactOptions } from "./transaction";
 import { warn } from "./waiting";
+import type { WorkOptions } from "./worker";
 
 // The compiler checks that each list is complete.
 type Names<T> = Record<keyof T, true>;
@@ -29,6 +30,20 @@ const KNOWN = {
   } satisfies Names<ProducerOptions>,
   consume: { ...MEMBER, autoCommit: true, onAssigned: true, onRevoked: true, onLost: true } satisfies Names<ConsumeOptions>,
   process: { topics: true, ...MEMBER } satisfies Names<ProcessOptions>,
+  work: {
+    queue: true,
+    topics: true,
+    parallel: true,
+    leaseMs: true,
+    start: true,
+    order: true,
+    deliveriesMax: true,
+    retryDelayMs: true,
+    retryDelayMsMax: true,
+    deadLetterTopic: true,
+    closeTimeoutMs: true,
+    signal: true,
+  } satisfies Names<WorkOptions>,
   transact: { transactionalId: true } satisfies Names<TransactOptions>,
   read: { start: true, partitions: true, untilEnd: true, isolationLevel: true, ...SOURCE } satisfies Names<ReadOptions>,
   createTopic: { partitions: true, replicationFactor: true, compacted: true, config: true } satisfies Names<TopicOptions>,

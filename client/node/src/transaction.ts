@@ -84,7 +84,7 @@ export class Transaction {
 }
 
 /**
- * Retries the same request until the client's timeout. `fields` name a group or a transactional id, which makes that idempotent.
+ * Retries the same request until the client's timeout. `fields` name a group, a queue or a transactional id, which makes that idempotent.
  * @internal
  */
 export function commit(brokers: Brokers, fields: object, writes: Buffer[]): Promise<CommitResponse> {

@@ -18,12 +18,14 @@ from flotilla.compacted import CompactedTopic  # noqa: E402
 from flotilla.consumer import Consumer  # noqa: E402
 from flotilla.delivery import Delivery  # noqa: E402
 from flotilla.errors import Error, Retry  # noqa: E402
+from flotilla.jobs import Job, Reject, RetryAfter, delay, not_before  # noqa: E402
 from flotilla.lock import Lock  # noqa: E402
 from flotilla.processor import Processor  # noqa: E402
 from flotilla.producer import Producer  # noqa: E402
 from flotilla.reader import Reader  # noqa: E402
 from flotilla.records import Record, RecordMetadata, TopicPartition  # noqa: E402
 from flotilla.transaction import Transaction  # noqa: E402
+from flotilla.worker import Worker  # noqa: E402
 
 __all__ = [
     "Client",
@@ -31,15 +33,21 @@ __all__ = [
     "Consumer",
     "Delivery",
     "Error",
+    "Job",
     "Lock",
     "Processor",
     "Producer",
     "Reader",
     "Record",
     "RecordMetadata",
+    "Reject",
     "Retry",
+    "RetryAfter",
     "TopicPartition",
     "Transaction",
+    "Worker",
     "aio",
     "connect",
+    "delay",
+    "not_before",
 ]

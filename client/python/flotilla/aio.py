@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import inspect
 from typing import Any, AsyncContextManager, AsyncIterator, Awaitable, Callable, Iterable
 
 from flotilla import client as blocking
@@ -19,12 +20,14 @@ from flotilla.aio_sources import AsyncConsumer, AsyncProcessor, AsyncReader, on_
 from flotilla.compacted import CompactedTopic
 from flotilla.delivery import Delivery
 from flotilla.errors import Error
+from flotilla.jobs import Job
 from flotilla.lock import Lock
 from flotilla.producer import Producer
 from flotilla.records import Record, RecordMetadata
 from flotilla.transaction import Transaction, check_transactional_id
+from flotilla.worker import Worker
 
-__all__ = ["AsyncClient", "AsyncCompactedTopic", "AsyncConsumer", "AsyncProcessor", "AsyncProducer", "AsyncReader", "connect"]
+__all__ = ["AsyncClient", "AsyncCompactedTopic", "AsyncConsumer", "AsyncProcessor", "AsyncProducer", "AsyncReader", "AsyncWorker", "connect"]
 
 
 def connect(addresses: str | Iterable[str] = f"127.0.0.1:{blocking.PORT}", **options: Any) -> AsyncClient:
@@ -52,6 +55,7 @@ class AsyncClient:
         self.groups = _Stub(client.groups)
         self.coordination = _Stub(client.coordination)
         self.transactions = _Stub(client.transactions)
+        self.queues = _Stub(client.queues)
 
     @contextlib.asynccontextmanager
     async def producer(self, topic: str, **options: Any) -> AsyncIterator[AsyncProducer]:
@@ -67,6 +71,10 @@ class AsyncClient:
     def process(self, group: str, topics: str | Iterable[str], **options: Any) -> AsyncProcessor:
         """`async for batch, transaction in client.process(...)`. Transaction.send() only buffers, and is not awaited."""
         return AsyncProcessor(self._client.process(group, topics, **options))
+
+    def worker(self, queue: str, topics: str | Iterable[str], **options: Any) -> AsyncWorker:
+        """`await client.worker("mailer", "mails").run(send_mail)`, where the handler is a coroutine function."""
+        return AsyncWorker(self._client.worker(queue, topics, **options))
 
     @contextlib.asynccontextmanager
     async def transaction(self, transactional_id: str | None = None) -> AsyncIterator[Transaction]:
@@ -141,6 +149,37 @@ class AsyncProducer:
 
     async def flush(self) -> None:
         await on_thread(self._producer.flush)
+
+
+class AsyncWorker:
+    """Made by AsyncClient.worker(). As flotilla.Worker; each handler is a task in the event loop, and a thread waits for it."""
+
+    def __init__(self, worker: Worker) -> None:
+        self._worker = worker
+
+    async def run(self, handler: Callable[[Job], object]) -> None:
+        """Cancelling it is stop(): the running handlers finish first."""
+        event_loop = asyncio.get_running_loop()
+
+        async def handle(job: Job) -> None:
+            task = asyncio.current_task()
+            self._worker.callers.add(task)
+            try:
+                if inspect.isawaitable(result := handler(job)):
+                    await result
+            finally:
+                self._worker.callers.discard(task)
+
+        running = on_thread(self._worker.run, lambda job: asyncio.run_coroutine_threadsafe(handle(job), event_loop).result())
+        try:
+            await asyncio.shield(running)
+        except asyncio.CancelledError:
+            self.stop()
+            await running
+            raise
+
+    def stop(self) -> None:
+        self._worker.stop()
 
 
 class AsyncCompactedTopic:

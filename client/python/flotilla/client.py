@@ -1,10 +1,11 @@
-"""connect(), and the client that makes producers, consumers, readers and locks."""
+"""connect(), and the client that makes producers, consumers, readers, workers and locks."""
 
 from __future__ import annotations
 
 import atexit
 import contextlib
 import datetime
+import math
 import os
 import re
 import threading
@@ -23,10 +24,12 @@ from flotilla.process import cooperate_with_gevent, in_process, log
 from flotilla.processor import Processor
 from flotilla.producer import Producer
 from flotilla.reader import Reader
+from flotilla.records import start_position
 from flotilla.source import RecordSource
 from flotilla.transaction import AtomicWriter, Transaction, check_transactional_id
-from flotilla.transport import Transport
-from flotilla.v1 import admin_pb2, admin_pb2_grpc, coordination_pb2
+from flotilla.transport import RECEIVE_BYTES_MAX, Transport
+from flotilla.v1 import admin_pb2, admin_pb2_grpc, coordination_pb2, queue_pb2
+from flotilla.worker import ORDERS, Worker, check_worker_options
 
 T = TypeVar("T")
 
@@ -118,6 +121,7 @@ class Client:
         self._transport = transport
         self._sources: weakref.WeakSet[RecordSource] = weakref.WeakSet()
         self._producers: weakref.WeakSet[Producer] = weakref.WeakSet()
+        self._workers: weakref.WeakSet[Worker] = weakref.WeakSet()
         self._locks: weakref.WeakSet[Lock] = weakref.WeakSet()
         self._atomic_writer = AtomicWriter(transport)
         #: Generated stubs, connected. Calls are repeated where that is safe, and raise flotilla.Error.
@@ -126,6 +130,7 @@ class Client:
         self.groups: Any = transport.groups
         self.coordination: Any = transport.coordination
         self.transactions: Any = transport.transactions
+        self.queues: Any = transport.queues
 
     def stub(self, kind: Callable[[Any], T]) -> T:
         """Any generated stub, connected: client.stub(ConsumeServiceStub). Streams are plain gRPC: they end with their
@@ -236,6 +241,41 @@ class Client:
         self._sources.add(consumer)
         return Processor(self._transport, consumer)
 
+    def worker(
+        self,
+        queue: str,
+        topics: str | Iterable[str],
+        *,
+        parallel: int = 1,
+        lease: float = 30.0,
+        start: str | datetime.datetime = "earliest",
+        order: str | None = None,
+        deliveries_max: int = 0,
+        retry_delay: float = 0,
+        retry_delay_max: float = 0,
+        dead_letter_topic: str = "",
+    ) -> Worker:
+        """A worker of a work queue: `client.worker("mailer", "mails").run(send_mail)`. The options are explained at Worker."""
+        check_worker_options(parallel, lease, order)
+        request = queue_pb2.TakeRequest(
+            queue=queue,
+            topics=[topics] if isinstance(topics, str) else list(topics),
+            lease_ms=round(lease * 1000),
+            start=start_position(start),
+            settings=queue_pb2.QueueSettings(
+                order=ORDERS[order],
+                deliveries_max=deliveries_max,
+                retry_delay_ms=math.ceil(retry_delay * 1000),
+                retry_delay_ms_max=math.ceil(retry_delay_max * 1000),
+                dead_letter_topic=dead_letter_topic,
+            ),
+            receive_bytes_max=RECEIVE_BYTES_MAX,
+            concurrent=parallel > 1,
+        )
+        worker = Worker(self._transport, request, parallel)
+        self._workers.add(worker)
+        return worker
+
     @contextlib.contextmanager
     def transaction(self, transactional_id: str | None = None) -> Iterator[Transaction]:
         """An atomic write: the end of the `with` block commits all records that were sent, and an exception commits none.
@@ -303,8 +343,8 @@ class Client:
         return lock
 
     def close(self) -> None:
-        """Stops all loops and waits for their handlers; then closes consumers, readers, producers and locks. Raises Error
-        if records were not written.
+        """Stops all loops and workers, and waits for their handlers; then closes consumers, readers, producers and locks. Raises
+        Error if records were not written.
 
         In a loop's own handler, or in a signal handler that interrupts it, this flushes; the rest follows at the loop's end.
         """
@@ -332,10 +372,14 @@ class Client:
         sources = list(self._sources)
         for source in sources:
             source.stop()
+        workers = list(self._workers)
+        for worker in workers:
+            worker.stop()
         loops = [loop for source in sources if (loop := source.loop) is not None]
         own = [loop for loop in loops if loop.owner is caller]
-        if defer and own:
-            own[0].then = lambda: self.shut_down(caller, defer=True)
+        own_workers = [worker for worker in workers if caller in worker.callers]
+        if defer and (own or own_workers):
+            (own[0] if own else own_workers[0]).then = lambda: self.shut_down(caller, defer=True)
             for producer in list(self._producers):
                 producer.flush()
             return
@@ -343,6 +387,9 @@ class Client:
         for loop in loops:
             if loop not in own:
                 loop.wait(deadline)
+        for worker in workers:
+            if worker not in own_workers:
+                worker.wait(deadline)
         with contextlib.ExitStack() as closing:
             if failure[0] is None:  # else producers go on with what they have
                 closing.callback(self._transport.close)

@@ -20,7 +20,8 @@ ITEM_OVERHEAD_BYTES = 40  # the framing of an item and its request, without the 
 
 
 class Transaction:
-    """Records that are committed together or not at all. Made by Client.process() and Client.transaction(). For one thread."""
+    """Records that are committed together or not at all. Made by Client.process(), Client.transaction() and for each Job. For one
+    thread."""
 
     def __init__(self) -> None:
         self._items: dict[tuple[str, int | None], records_pb2.RecordSet] = {}  # by topic and explicit partition

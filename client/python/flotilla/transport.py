@@ -23,6 +23,8 @@ from flotilla.v1 import (
     group_pb2_grpc,
     produce_pb2,
     produce_pb2_grpc,
+    queue_pb2,
+    queue_pb2_grpc,
     transaction_pb2,
     transaction_pb2_grpc,
 )
@@ -73,6 +75,7 @@ class Transport:
         self.coordination: Any = self.stub(coordination_pb2_grpc.CoordinationServiceStub)
         self.groups: Any = self.stub(group_pb2_grpc.GroupServiceStub)
         self.produce: Any = self.stub(produce_pb2_grpc.ProduceServiceStub)
+        self.queues: Any = self.stub(queue_pb2_grpc.QueueServiceStub)
         self.transactions: Any = self.stub(transaction_pb2_grpc.TransactionServiceStub)
         in_process.add(self)
 
@@ -214,7 +217,9 @@ def _is_idempotent(request: Any) -> bool:
     if isinstance(request, produce_pb2.ProduceRequest):
         return all(item.batch.producer_id for item in request.items)
     if isinstance(request, transaction_pb2.CommitRequest):
-        return bool(request.group or request.transactional_id)
+        return bool(request.group or request.queue or request.transactional_id)
+    if isinstance(request, queue_pb2.ImportQueueRequest):
+        return request.replace
     if isinstance(request, transaction_pb2.AbortTransactionRequest):
         return bool(request.transaction_id)
     return True

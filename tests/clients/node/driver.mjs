@@ -4,7 +4,7 @@ import { createInterface } from "node:readline";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { context } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
-import { connect, inTrace } from "flotilla-client";
+import { connect, delay, inTrace, RejectError, RetryAfterError } from "flotilla-client";
 
 const [command, addresses, topic, ...rest] = process.argv.slice(2);
 const { FLOTILLA_CA: ca, FLOTILLA_CERT: cert, FLOTILLA_KEY: key, DRIVER_API_KEY: apiKey } = process.env;
@@ -50,6 +50,38 @@ async function steer(source) {
     resume: (partition) => source.resume([partitionOf(partition)]),
   });
   await source.close();
+}
+
+const gates = new Map();
+
+/** The input line `go NAME` opens it. */
+function gate(name) {
+  if (!gates.has(name)) {
+    const made = {};
+    made.opened = new Promise((resolve) => (made.open = resolve));
+    gates.set(name, made);
+  }
+  return gates.get(name);
+}
+
+async function runSteps(job) {
+  say(`${job.value} ${job.delivery}`);
+  const [name, ...steps] = String(job.value).split(":");
+  for (const step of steps) {
+    if (step === "hold") await gate(name).opened;
+    if (step === "send") job.transaction.send(`${topic}.out`, { value: name });
+    if (step === "fail") throw new Error("out of paper");
+    if (step === "reject") throw new RejectError("no such address");
+    if (step === "later") throw new RetryAfterError(3_600_000);
+  }
+}
+
+async function steerWorker(stopping) {
+  for await (const line of input) {
+    if (line === "stop") stopping.abort();
+    else gate(line.split(" ")[1]).open();
+  }
+  stopping.abort();
 }
 
 const commands = {
@@ -225,6 +257,17 @@ const commands = {
       };
       say(await outcome(client.transact(send, name === "-" ? {} : { transactionalId: name })));
     }
+  },
+
+  async work(parallel, leaseMs, order) {
+    const stopping = new AbortController();
+    void steerWorker(stopping);
+    const options = { parallel: Number(parallel), leaseMs: Number(leaseMs), order, deliveriesMax: 3, retryDelayMs: 50 };
+    say(await client.work({ queue: topic, topics: topic, signal: stopping.signal, ...options }, runSteps).then(() => "stopped", reasonOf));
+  },
+
+  async delay(value, delayMs) {
+    say(await outcome(client.producer(topic).send({ value, headers: delay(Number(delayMs)) })));
   },
 
   async uncommitted() {

@@ -6,7 +6,7 @@ import time
 
 import flotilla
 from driver import CODECS, OPTIONS, condition, member_options, record_in, say, show, start_at, steering
-from driver import copy_batch, outcome_of_body, send_sizes
+from driver import copy_batch, outcome_of_body, send_sizes, steer_worker, steps_of, worker_options
 from flotilla.v1 import admin_pb2
 
 
@@ -229,6 +229,25 @@ async def uncommitted(client, topic):
 async def stale(client, topic, key):
     table = client.compacted(topic)
     show([await table.get(key, stale_ok=True)] + [record async for record in table.scan(key, stale_ok=True)])
+
+
+async def work(client, topic, *options):
+    async def handle(job):
+        for name in steps_of(job, topic):
+            await asyncio.to_thread(event_of(name).wait)
+
+    worker = client.worker(topic, topic, **worker_options(*options))
+    event_of = steer_worker(worker)
+    try:
+        await worker.run(handle)
+        say("stopped")
+    except flotilla.Error as error:
+        say(error.reason)
+
+
+async def delay(client, topic, value, delay_ms):
+    async with client.producer(topic) as producer:
+        await tell(producer.deliver(value, headers=flotilla.delay(int(delay_ms) / 1000)))
 
 
 async def main(command, addresses, *arguments):

@@ -1,9 +1,11 @@
 """The driver for Python. ../README.md has its commands."""
 
+import collections
 import contextlib
 import datetime
 import os
 import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -302,6 +304,56 @@ def uncommitted(client, topic):
 def stale(client, topic, key):
     table = client.compacted(topic)
     show([table.get(key, stale_ok=True), *table.scan(key, stale_ok=True)])
+
+
+def worker_options(parallel, lease_ms, order=None):
+    return dict(parallel=int(parallel), lease=int(lease_ms) / 1000, order=order, deliveries_max=3, retry_delay=0.05)
+
+
+def steer_worker(worker):
+    """Reads the input in the background. Returns a function that gives the event of the line `go NAME`."""
+    events, lock = collections.defaultdict(threading.Event), threading.Lock()
+
+    def event_of(name):
+        with lock:
+            return events[name]
+
+    def listen():
+        for words in map(str.split, open(0, closefd=False)):  # Python cannot exit while a thread reads sys.stdin
+            event_of(words[1]).set() if words[0] == "go" else worker.stop()
+        worker.stop()
+
+    threading.Thread(target=listen, daemon=True).start()
+    return event_of
+
+
+def steps_of(job, topic):
+    """Runs the steps of the job's value, and yields its name at `hold`."""
+    say(f"{job.value.decode()} {job.delivery}")
+    name, *steps = job.value.decode().split(":")
+    failures = {"fail": OSError("out of paper"), "reject": flotilla.Reject("no such address"), "later": flotilla.RetryAfter(3600)}
+    for step in steps:
+        if step == "hold":
+            yield name
+        elif step == "send":
+            job.transaction.send(f"{topic}.out", name)
+        else:
+            raise failures[step]
+
+
+def work(client, topic, *options):
+    worker = client.worker(topic, topic, **worker_options(*options))
+    event_of = steer_worker(worker)
+    try:
+        worker.run(lambda job: [event_of(name).wait() for name in steps_of(job, topic)])
+        say("stopped")
+    except flotilla.Error as error:
+        say(error.reason)
+
+
+def delay(client, topic, value, delay_ms):
+    with client.producer(topic) as producer:
+        tell(producer.send(value, headers=flotilla.delay(int(delay_ms) / 1000)).result)
 
 
 if __name__ == "__main__":

@@ -35,7 +35,8 @@ func main() {
 	map[string]func(){"produce": produce, "consume": consume, "send": send, "create": create, "pour": pour,
 		"relay": relay, "lock": lock, "elect": elect, "bench": bench, "write": write, "flood": flood, "retry": retry,
 		"serve": serve, "batches": batches, "read": read, "member": member, "reader": reader, "keys": keys,
-		"process": process, "transact": transact, "uncommitted": uncommitted, "stale": stale}[os.Args[1]]()
+		"process": process, "transact": transact, "uncommitted": uncommitted, "stale": stale,
+		"work": work, "delay": delay}[os.Args[1]]()
 }
 
 func check(err error) {

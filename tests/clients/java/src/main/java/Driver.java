@@ -59,6 +59,8 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
       case "transact" -> new Transactions(driver).transact();
       case "uncommitted" -> new Transactions(driver).uncommitted();
       case "stale" -> new Transactions(driver).stale();
+      case "work" -> new Queues(driver).work();
+      case "delay" -> new Queues(driver).delay();
       default -> throw new IllegalArgumentException(words[0]);
     }
   }

@@ -42,6 +42,7 @@ final class Brokers {
   /** What is open, and is closed with the client. */
   final Set<Producer> producers = ConcurrentHashMap.newKeySet();
   final Set<RecordSource> consumers = ConcurrentHashMap.newKeySet();
+  final Set<Worker> workers = ConcurrentHashMap.newKeySet();
   final Set<HeldLock> locks = ConcurrentHashMap.newKeySet();
   private final Endpoints endpoints;
   private final Discovery discovery;

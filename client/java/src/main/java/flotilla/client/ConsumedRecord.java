@@ -6,7 +6,7 @@ import java.time.Instant;
 import java.util.List;
 
 /** A record that was read, and where it is from. */
-public final class ConsumedRecord {
+public sealed class ConsumedRecord permits Job {
   private final PolledRecord polled;
   /** Of the partition that it was fetched from. Null for a record of Poll, Lookup or Scan. */
   PartitionState state;

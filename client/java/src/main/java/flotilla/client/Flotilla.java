@@ -4,6 +4,7 @@ import flotilla.v1.AdminServiceGrpc;
 import flotilla.v1.ClusterServiceGrpc;
 import flotilla.v1.CreateTopicRequest;
 import flotilla.v1.GroupServiceGrpc;
+import flotilla.v1.QueueServiceGrpc;
 import flotilla.v1.TopicRef;
 import flotilla.v1.TransactionServiceGrpc;
 import io.grpc.Channel;
@@ -101,6 +102,16 @@ public final class Flotilla implements AutoCloseable {
     }
   }
 
+  /** A worker of a work queue: {@code client.worker("mailer", "mails").run(job -> send(job.valueText()))}. */
+  public Worker worker(String queue, String topic) {
+    return worker(queue, List.of(topic), new WorkerOptions());
+  }
+
+  /** As {@link #worker(String, String)}. Topics are names, or prefixes followed by "*". */
+  public Worker worker(String queue, List<String> topics, WorkerOptions options) {
+    return new Worker(brokers, queue, topics, options);
+  }
+
   /**
    * An atomic write: commits all records that the body sends, or none. An exception of the body commits nothing. After
    * a failure with RETRY_IF_IDEMPOTENT the outcome is unknown. It uses a generated transactional id with the prefix
@@ -193,6 +204,11 @@ public final class Flotilla implements AutoCloseable {
     return TransactionServiceGrpc.newBlockingStub(channel());
   }
 
+  /** Work queues: their counts, settings and redrives. */
+  public QueueServiceGrpc.QueueServiceBlockingStub queues() {
+    return QueueServiceGrpc.newBlockingStub(channel());
+  }
+
   /** For any other generated stub. Unary calls are repeated where that is safe. */
   public Channel channel() {
     return new RetryingChannel(brokers);
@@ -202,10 +218,12 @@ public final class Flotilla implements AutoCloseable {
    * Stops all loops, and waits for the records that other threads are processing: 30 s for a handler, 5 s for the body
    * of a {@code for} loop or a batch of {@code poll}. Handlers can still send. Then it closes consumers, producers and
    * locks, in this order. Throws for records that were not written, unless their futures have reported that.
+   * Workers are stopped like loops. If a worker's own handler calls this, its running jobs are redelivered: use
+   * {@link Worker#stop} there.
    */
   @Override
   public void close() {
-    stopLoops(List.copyOf(brokers.consumers), RecordSource.HANDLER_TIMEOUT, LOOP_TIMEOUT);
+    stopLoops(List.copyOf(brokers.consumers), List.copyOf(brokers.workers), RecordSource.HANDLER_TIMEOUT, LOOP_TIMEOUT);
     List<RuntimeException> failures = new ArrayList<>();
     // What handlers have sent is written before their records are committed.
     Deadline never = Brokers.after(Brokers.FOREVER);
@@ -230,18 +248,22 @@ public final class Flotilla implements AutoCloseable {
     }
   }
 
-  private static void stopLoops(List<RecordSource> consumers, Duration handlerTimeout, Duration loopTimeout) {
+  private static void stopLoops(
+      List<RecordSource> consumers, List<Worker> workers, Duration handlerTimeout, Duration loopTimeout) {
+    workers.forEach(Worker::stop);
     consumers.forEach(RecordSource::stop);
     Deadline handlerEnd = Brokers.after(handlerTimeout);
     Deadline loopEnd = Brokers.after(loopTimeout);
     consumers.forEach(consumer -> consumer.awaitProcessed(handlerEnd, loopEnd));
+    workers.forEach(worker -> worker.awaitEnd(handlerEnd));
   }
 
   /** Locks are left to expire: the threads that work under them run until the very end. */
   private static void atExit() {
     List<RecordSource> consumers =
         OPEN.stream().flatMap(open -> open.consumers.stream()).filter(consumer -> !consumer.isExiting()).toList();
-    runAtMost(EXIT_TIMEOUT, () -> stopLoops(consumers, EXIT_TIMEOUT, Duration.ZERO));
+    List<Worker> workers = OPEN.stream().flatMap(open -> open.workers.stream()).toList();
+    runAtMost(EXIT_TIMEOUT, () -> stopLoops(consumers, workers, EXIT_TIMEOUT, Duration.ZERO));
     Deadline end = Brokers.after(EXIT_TIMEOUT);
     boolean lost = false;
     for (Brokers open : OPEN) {

@@ -9,7 +9,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.function.Supplier;
 
 /**
- * The calls of a consumer's or reader's loop. Each is a single attempt, so the loop checks its timeout between them.
+ * The calls of a consumer, a reader or a worker. Each is a single attempt, so its loop checks its timeout between them.
  * Any thread may call {@link #stop}, which cancels the call in flight.
  */
 final class LoopCalls {

@@ -3,6 +3,7 @@ package flotilla.client;
 import com.google.protobuf.ByteString;
 import flotilla.v1.Header;
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 
@@ -64,6 +65,16 @@ public final class ProducerRecord {
   /** This record with the time when it happened. Default: when it is appended. */
   public ProducerRecord timestamp(Instant time) {
     return new ProducerRecord(message.toBuilder().setTimestampMs(time.toEpochMilli()), partition);
+  }
+
+  /** This record with the header with which work queues deliver it no earlier than this time. */
+  public ProducerRecord notBefore(Instant time) {
+    return header("flotilla-not-before", Long.toString(Math.max(0, time.plusNanos(999_999).toEpochMilli())));
+  }
+
+  /** As {@link #notBefore}, counted from now. */
+  public ProducerRecord delay(Duration time) {
+    return notBefore(Instant.now().plus(time));
   }
 
   /** This record for one partition, from 0. Default: chosen by the key's hash, as by Kafka's default partitioner. */

@@ -4,6 +4,7 @@ import com.google.protobuf.Descriptors.FieldDescriptor;
 import com.google.protobuf.Message;
 import flotilla.v1.AbortTransactionRequest;
 import flotilla.v1.CommitRequest;
+import flotilla.v1.ImportQueueRequest;
 import flotilla.v1.ProduceRequest;
 import io.grpc.CallOptions;
 import io.grpc.Channel;
@@ -56,7 +57,10 @@ final class RetryingChannel extends Channel {
 
   private static boolean isRepeatable(Object request) {
     if (request instanceof CommitRequest commit) {
-      return !commit.getGroup().isEmpty() || !commit.getTransactionalId().isEmpty();
+      return !commit.getGroup().isEmpty() || !commit.getQueue().isEmpty() || !commit.getTransactionalId().isEmpty();
+    }
+    if (request instanceof ImportQueueRequest queue) {
+      return queue.getReplace();
     }
     if (request instanceof AbortTransactionRequest abort) {
       return abort.getTransactionId() != 0;
