@@ -27,7 +27,16 @@ from flotilla.records import Record, RecordMetadata
 from flotilla.transaction import Transaction, check_transactional_id
 from flotilla.worker import Worker
 
-__all__ = ["AsyncClient", "AsyncCompactedTopic", "AsyncConsumer", "AsyncProcessor", "AsyncProducer", "AsyncReader", "AsyncWorker", "connect"]
+__all__ = [
+    "AsyncClient",
+    "AsyncCompactedTopic",
+    "AsyncConsumer",
+    "AsyncProcessor",
+    "AsyncProducer",
+    "AsyncReader",
+    "AsyncWorker",
+    "connect",
+]
 
 
 def connect(addresses: str | Iterable[str] = f"127.0.0.1:{blocking.PORT}", **options: Any) -> AsyncClient:

@@ -25,7 +25,7 @@ from flotilla.processor import Processor
 from flotilla.producer import Producer
 from flotilla.reader import Reader
 from flotilla.records import start_position
-from flotilla.source import RecordSource
+from flotilla.source import Loop, RecordSource
 from flotilla.transaction import AtomicWriter, Transaction, check_transactional_id
 from flotilla.transport import RECEIVE_BYTES_MAX, Transport
 from flotilla.v1 import admin_pb2, admin_pb2_grpc, coordination_pb2, queue_pb2
@@ -379,7 +379,8 @@ class Client:
         own = [loop for loop in loops if loop.owner is caller]
         own_workers = [worker for worker in workers if caller in worker.callers]
         if defer and (own or own_workers):
-            (own[0] if own else own_workers[0]).then = lambda: self.shut_down(caller, defer=True)
+            running: Loop | Worker = own[0] if own else own_workers[0]
+            running.then = lambda: self.shut_down(caller, defer=True)
             for producer in list(self._producers):
                 producer.flush()
             return

@@ -230,13 +230,15 @@ final class Leases {
   private synchronized List<Outcome> extensionsDueAt(long now) {
     Outcome.Builder extension =
         Outcome.newBuilder().setKind(OutcomeKind.OUTCOME_KIND_EXTEND).setLeaseMs(request.getLeaseMs());
-    return extendAt - now > 0 ? List.of() : held.stream().map(receipt -> extension.setReceipt(receipt).build()).toList();
+    return extendAt - now > 0
+        ? List.of() : held.stream().map(receipt -> extension.setReceipt(receipt).build()).toList();
   }
 
   /** False: try again. */
   private boolean trySettle(List<NamedOutcome> outcomes, List<Outcome> extensions) {
     try {
-      SettleResponse response = settles.attempt(QueueServiceGrpc.getSettleMethod(), settleRequest(outcomes, extensions));
+      SettleResponse response =
+          settles.attempt(QueueServiceGrpc.getSettleMethod(), settleRequest(outcomes, extensions));
       if (response == null) {
         putBack(outcomes);
         return false;

@@ -96,7 +96,8 @@ public final class Worker {
     Runnable leaveTrace = Tracing.enter(leased.getHeadersList());
     handling.add(Thread.currentThread());
     try {
-      List<ProduceRequest> writes = Transaction.collectWrites(sent -> handler.handle(new Job(leased, sent)));
+      List<ProduceRequest> writes =
+          Transaction.<Exception>collectWrites(sent -> handler.handle(new Job(leased, sent)));
       if (writes.isEmpty()) {
         outcome.setKind(OutcomeKind.OUTCOME_KIND_DONE);
       } else {
