@@ -11,7 +11,7 @@
 namespace flotilla::broker {
 namespace {
 
-std::vector<ReplicaId> Replicas(const std::string& text) {
+std::vector<ReplicaId> ReplicasNamed(const std::string& text) {
   std::vector<ReplicaId> replicas;
   std::istringstream in(text);
   std::string one;
@@ -62,17 +62,18 @@ struct Row {
 
 std::string Next(const Row& row) {
   metadata::Partition partition;
-  partition.replicas = Replicas(row.wanted);
+  partition.replicas = ReplicasNamed(row.wanted);
   partition.preferred_leader = partition.replicas.front().node;
   partition.movement.emplace();
-  GroupSight group{
-      .self = Replicas(row.self).front(),
-      .configuration = {.voters = Replicas(row.voters), .outgoing = Replicas(row.outgoing), .learners = Replicas(row.learners)},
-      .committed = row.committed,
-      .near = {}};
+  GroupSight group{.self = ReplicasNamed(row.self).front(),
+                   .configuration = {.voters = ReplicasNamed(row.voters),
+                                     .outgoing = ReplicasNamed(row.outgoing),
+                                     .learners = ReplicasNamed(row.learners)},
+                   .committed = row.committed,
+                   .near = {}};
   group.configuration.Normalize();
   for (const ReplicaId& id : group.configuration.Replicas()) group.near.insert(id);
-  for (const ReplicaId& id : Replicas(row.silent)) group.near.erase(id);
+  for (const ReplicaId& id : ReplicasNamed(row.silent)) group.near.erase(id);
   const MoveStep step = NextMoveStep(partition, group);
   // Whatever is proposed is legal.
   if (step.kind == MoveStep::Kind::kChange) {
