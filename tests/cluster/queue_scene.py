@@ -11,11 +11,16 @@ BATCH_RECORDS = 1000
 
 
 def produce(client, topic, records):
-    """Appends records, given as dicts, to partition 0."""
+    """Appends to partition 0. A record is a dict of its fields, or its value."""
+    records = [{"value": record} if isinstance(record, bytes) else record for record in records]
     for first in range(0, len(records), BATCH_RECORDS):
         item = {"partition": 0, "batch": {"records": {"records": records[first:first + BATCH_RECORDS]}}}
         result = client.produce.Produce(produce_pb2.ProduceRequest(topic={"name": topic}, items=[item]), timeout=TIMEOUT_S).results[0]
         assert not result.HasField("error"), text_of(result.error)
+
+
+def values_of(records):
+    return [record.value for record in records]
 
 
 def headers_of(record):

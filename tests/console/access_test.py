@@ -2,6 +2,7 @@
 import re
 
 from console_scene import SecuredConsoleScene
+from queue_scene import REJECT, Queue
 from scene import main
 
 PASSWORD = "correct horse"
@@ -54,6 +55,19 @@ class AccessTest(SecuredConsoleScene):
         self.assertFalse(browser.has("Live tail"))
         self.do("user delete reader --yes")
         browser.see("Log in to Flotilla")
+
+    def test_a_worker_sees_its_queue_and_its_dead_letters(self):
+        self.do("topic create mails")
+        self.do("produce mails", typed="to nobody\n")
+        queue = Queue(self.client, "mailer", "mails")
+        queue.settle(REJECT, queue.take_exactly(1))
+        self.add_user("worker", "read queue:mailer", "read topic:mails")
+        browser = self.open("queues/mailer")
+        self.log_in("worker")
+        browser.see("Show dead letters")
+        self.assertEqual([name for name in ("Redrive", "Delete", "Edit order", "Remove mails") if browser.has(name)], [])
+        browser.click("Show dead letters")
+        browser.see("to nobody")
 
     def test_tabs_share_login_and_logout(self):
         key = self.make_user("keyholder")["FLOTILLA_API_KEY"]

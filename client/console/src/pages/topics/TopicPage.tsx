@@ -28,7 +28,8 @@ export function TopicPage({ name }: { name: string }) {
   const topic = usePolling(name, (signal) => getTopic(name, signal));
   const partitions = usePolling(name, (signal) => listPartitions({ name }, signal));
   const [chosenTab] = useParameter("tab");
-  const readable = useAccess().allows("READ", "TOPIC", name);
+  // Whoever sees a dead-letter topic may be allowed to read it through its source topics, so the nodes decide.
+  const readable = useAccess().allows("READ", "TOPIC", name) || Boolean(topic.data?.config.dead_letters_of);
 
   const tabs = [...TABS.keys()].filter((tab) => readable || tab !== "records");
   const current = tabs.find((tab) => tab === chosenTab) ?? (readable ? "records" : "partitions");
