@@ -124,20 +124,17 @@ int DescribeQueue(Session& session, const QueueCommandOptions& options) {
   return kExitOk;
 }
 
-int PreviewAlterQueue(Session& session, const v1::AlterQueueRequest& request) {
-  const client::Result<v1::GetQueueResponse> queue = GetQueue(session, request.queue());
-  if (!queue.ok()) return session.Fail(queue.error());
-  v1::AlterQueueResponse response;
-  *response.mutable_settings() = queue->settings();
-  response.mutable_settings()->MergeFrom(request.settings());
-  if (session.json()) session.PrintJson(response);
-  else PrintQueueSettings(session, response.settings());
-  for (const v1::QueueTopic& topic : queue->topics()) {
-    if (std::count(request.remove_topics().begin(), request.remove_topics().end(), topic.topic()) == 0) continue;
-    session.Say("would remove " + topic.topic() + " with " + UnfinishedJobsText(topic.counts()));
+// The broker ignores a name that the queue does not have, so that a retry is safe. A typo should not pass as success.
+void ReportRemovedTopics(Session& session, const v1::GetQueueResponse& before, const QueueCommandOptions& options) {
+  for (const std::string& text : options.topics) {
+    bool found = false;
+    for (const v1::QueueTopic& topic : before.topics()) {
+      if (!CoversQueueTopic(text, topic)) continue;
+      found = true;
+      session.Say((options.dry_run ? "would remove " : "removed ") + topic.topic() + " with " + UnfinishedJobsText(topic.counts()));
+    }
+    if (!found) session.Say("warning: the queue has no topic " + text);
   }
-  session.Say("nothing was changed");
-  return kExitOk;
 }
 
 int AlterQueue(Session& session, const QueueCommandOptions& options) {
@@ -148,14 +145,21 @@ int AlterQueue(Session& session, const QueueCommandOptions& options) {
   if (request.settings().ByteSizeLong() == 0 && options.topics.empty()) {
     return session.FailUsage("nothing to change; give a setting such as --deliveries-max, or --remove-topics");
   }
-  if (options.dry_run) return PreviewAlterQueue(session, request);
   const std::string what = "removes " + JoinText(options.topics) + " from queue " + options.queue + ", with their unfinished jobs";
-  if (!options.topics.empty() && !session.Confirm(what, options.queue)) return kExitUsage;
+  if (!options.dry_run && !options.topics.empty() && !session.Confirm(what, options.queue)) return kExitUsage;
+  const client::Result<v1::GetQueueResponse> before = GetQueue(session, options.queue);
+  if (!before.ok()) return session.Fail(before.error());
   v1::AlterQueueResponse response;
-  if (client::Error error = session.Call(QueueMethod("AlterQueue"), request, &response); !error.ok()) return session.Fail(error);
-  if (session.json()) return session.PrintJson(response), kExitOk;
-  PrintQueueSettings(session, response.settings());
-  if (!options.topics.empty()) session.Say("removed " + JoinText(options.topics));
+  if (options.dry_run) {
+    *response.mutable_settings() = before->settings();
+    response.mutable_settings()->MergeFrom(request.settings());
+  } else if (client::Error error = session.Call(QueueMethod("AlterQueue"), request, &response); !error.ok()) {
+    return session.Fail(error);
+  }
+  if (session.json()) session.PrintJson(response);
+  else PrintQueueSettings(session, response.settings());
+  ReportRemovedTopics(session, *before, options);
+  if (options.dry_run) session.Say("nothing was changed");
   return kExitOk;
 }
 
@@ -225,7 +229,7 @@ void AddQueueCommands(Command app, Session& session) {
   {
     auto [command, options] = AddQueueVerb(queue, session, "alter", "Change a queue's settings, or remove topics from it", AlterQueue);
     AddQueueSettingOptions(command, options.settings, /*altering=*/true);
-    command.AddOption("--remove-topics", options.topics, "Topics to remove with their unfinished jobs, comma-separated; default: none")
+    command.AddOption("--remove-topics", options.topics, "Topics or prefixes to remove with their unfinished jobs; default: none")
         .CommaSeparated()
         .RepeatableWithOneArgument()
         .ValueName("LIST");

@@ -43,6 +43,10 @@ client::Result<v1::GetQueueResponse> GetQueue(Session& session, const std::strin
   return response;
 }
 
+bool CoversQueueTopic(const std::string& text, const v1::QueueTopic& topic) {
+  return text.ends_with('*') ? topic.topic().starts_with(text.substr(0, text.size() - 1)) : topic.topic() == text;
+}
+
 Option AddDurationOption(Command command, const std::string& name, Duration& value, const std::string& help) {
   const auto store = [name, &value](const std::string& text) {
     const std::optional<Duration> parsed = ParseDuration(text);

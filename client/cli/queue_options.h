@@ -14,6 +14,9 @@ namespace flotilla::cli {
 std::string QueueMethod(const char* name);
 client::Result<v1::GetQueueResponse> GetQueue(Session& session, const std::string& queue);
 
+// `text` is a name, or a prefix followed by "*".
+bool CoversQueueTopic(const std::string& text, const v1::QueueTopic& topic);
+
 // A duration above zero. `value` keeps its default if the option is not given.
 Option AddDurationOption(Command command, const std::string& name, Duration& value, const std::string& help);
 // --topics, --from and --from-time.

@@ -55,12 +55,6 @@ bool EndedByStopSignal(const CommandResult& result) {
   return signal == SIGTERM || signal == SIGINT;
 }
 
-bool NamesQueueTopic(const std::vector<std::string>& patterns, const std::string& topic) {
-  return std::ranges::any_of(patterns, [&topic](std::string_view pattern) {
-    return pattern.ends_with('*') ? topic.starts_with(pattern.substr(0, pattern.size() - 1)) : topic == pattern;
-  });
-}
-
 // Dead letters count until they are written, so that a script can read them next.
 bool IsQueueEmpty(const v1::GetQueueResponse& queue, const std::vector<std::string>& topics) {
   const bool letters_blocked = std::any_of(queue.notices().begin(), queue.notices().end(), [](const v1::QueueNotice& notice) {
@@ -69,7 +63,8 @@ bool IsQueueEmpty(const v1::GetQueueResponse& queue, const std::vector<std::stri
   for (const v1::QueueTopic& topic : queue.topics()) {
     const v1::QueueCounts& counts = topic.counts();
     const int64_t unfinished = counts.ready() + counts.in_flight() + counts.waiting_for_time() + counts.waiting_for_key();
-    if (NamesQueueTopic(topics, topic.topic()) && unfinished + (letters_blocked ? 0 : counts.dead_unwritten()) != 0) return false;
+    const bool taken = std::ranges::any_of(topics, [&topic](const std::string& text) { return CoversQueueTopic(text, topic); });
+    if (taken && unfinished + (letters_blocked ? 0 : counts.dead_unwritten()) != 0) return false;
   }
   return !queue.incomplete();
 }

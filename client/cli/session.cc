@@ -69,7 +69,6 @@ std::string HintFor(const client::Error& error) {
     const bool is_number = !name.empty() && name.find_first_not_of("0123456789") == std::string::npos;
     if (is_number) return "for a number from the ID column of the list, use --id " + name;
   }
-  if (reason == "QUEUE_EXISTS") return "flotilla queue describe QUEUE shows its settings, and flotilla queue alter changes them";
   if (reason == "NOT_ENOUGH_NODES" || reason == "NODE_NOT_FOUND") return "flotilla node list";
   if (reason == "QUORUM_AT_RISK") return "flotilla cluster health; start the nodes that are dead";
   if (reason == "NODE_ALIVE") return "flotilla node decommission moves a live node's replicas first";

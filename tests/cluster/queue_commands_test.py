@@ -162,7 +162,7 @@ class QueueCommandsTest(GatewayScene):
         self.assertRegex(self.flotilla("queue", "alter", self.queue, "--retry-delay", "2m", "--dry-run").stdout, r"retry-delay +2m\n")
         self.assertIn("with 1 unfinished jobs", self.flotilla("queue", "delete", self.queue, "--dry-run").stderr)
         self.assertIn("keeps retry-delay 90s", self.execute(self.worker("--retry-delay", "1s", "-n", "1", "--", "true")).stderr)
-        self.flotilla("queue", "alter", self.queue, "--remove-topics", self.topic, "--yes")
+        self.assertIn("no topic typo", self.flotilla("queue", "alter", self.queue, "--remove-topics", f"{self.topic},typo", "--yes").stderr)
         self.assertEqual(json.loads(self.flotilla("queue", "describe", self.queue, "--json").stdout)["topics"], [])
         self.flotilla("queue", "delete", self.queue, "--yes", "--force")
         self.flotilla("queue", "describe", self.queue, code=4)
