@@ -45,6 +45,15 @@ void AddLetterHeaders(const DeadLetter& letter, std::string_view error, v1::Reco
   for (size_t i = 0; i < values.size(); ++i) AddLetterHeader(kLetterHeaders.at(i), values.at(i), record);
 }
 
+// Nothing: the letter would exceed the limits.
+std::optional<v1::Record> PlainLetter(const DeadLetter& letter, std::string_view error, size_t bytes_max) {
+  if (static_cast<size_t>(letter.record.headers_size()) + kLetterHeaders.size() > partition::limits::kRecordHeadersMax) return std::nullopt;
+  v1::Record plain = letter.record;
+  AddLetterHeaders(letter, error, &plain);
+  if (plain.ByteSizeLong() > bytes_max) return std::nullopt;
+  return plain;
+}
+
 std::optional<std::string> CompressRecord(std::string_view serialized, int level) {
   const std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> context(ZSTD_createCCtx(), ZSTD_freeCCtx);
   if (context == nullptr) return std::nullopt;
@@ -89,11 +98,7 @@ bool ParseHeaderNumber(std::string_view text, Number* number) {
 }  // namespace
 
 Result<v1::Record> EncodeDeadLetter(const DeadLetter& letter, size_t bytes_max) {
-  if (static_cast<size_t>(letter.record.headers_size()) + kLetterHeaders.size() <= partition::limits::kRecordHeadersMax) {
-    v1::Record plain = letter.record;
-    AddLetterHeaders(letter, letter.error, &plain);
-    if (plain.ByteSizeLong() <= bytes_max) return plain;
-  }
+  if (std::optional<v1::Record> plain = PlainLetter(letter, letter.error, bytes_max)) return *std::move(plain);
   const std::string serialized = letter.record.SerializeAsString();
   std::optional<std::string> frame;
   for (const int level : kWrapLevels) {
@@ -101,6 +106,8 @@ Result<v1::Record> EncodeDeadLetter(const DeadLetter& letter, size_t bytes_max) 
     if (!frame) return Status(Reason::kOverloaded, "there is not enough memory to compress a dead letter");
     if (v1::Record wrapped = WrappedLetter(letter, *frame, true); wrapped.ByteSizeLong() <= bytes_max) return wrapped;
   }
+  // A record that does not compress grows in its frame.
+  if (std::optional<v1::Record> plain = PlainLetter(letter, {}, bytes_max)) return *std::move(plain);
   v1::Record smallest = WrappedLetter(letter, frame.value_or(""), false);
   const size_t bytes = smallest.ByteSizeLong();
   if (bytes <= bytes_max) return smallest;

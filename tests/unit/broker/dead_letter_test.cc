@@ -98,9 +98,13 @@ TEST(DeadLetterTest, ARecordOfTheLargestSizeIsWrapped) {
 TEST(DeadLetterTest, ALetterLosesItsErrorBeforeItIsRefused) {
   DeadLetter letter = LetterWithValue(IncompressibleText(2000));
   letter.error = std::string(1000, 'e');
-  const v1::Record smallest = *EncodeDeadLetter(letter, 2500);
-  EXPECT_EQ(DecodeDeadLetter(smallest.SerializeAsString()).value().error, "");
-  EXPECT_EQ(OriginalRecordOf(smallest), letter.record.SerializeAsString());
+  const v1::Record plain = *EncodeDeadLetter(letter, 2500);
+  EXPECT_TRUE(HeadersText(plain).ends_with("flotilla-error= "));
+  EXPECT_EQ(OriginalRecordOf(plain), letter.record.SerializeAsString());
+  for (int i = 0; i < 1000; ++i) letter.record.add_headers()->set_key("h");
+  const v1::Record wrapped = *EncodeDeadLetter(letter, 2500);
+  EXPECT_TRUE(HeadersText(wrapped).ends_with("flotilla-error= flotilla-wrapped=zstd "));
+  EXPECT_EQ(OriginalRecordOf(wrapped), letter.record.SerializeAsString());
   EXPECT_EQ(RefusalOf(EncodeDeadLetter(letter, 2000).status()), Refusal::kRecordTooLarge);
 }
 
