@@ -328,8 +328,13 @@ class AccessTest(MirrorScene):
     """Both clusters have access control. The profiles east and west are a user with the grants of the manual."""
 
     GRANTS = {
-        "east": ["read,describe topic:* group:*"],
-        "west": ["create,alter,delete,read,write,describe topic:*", "read,alter,describe group:*", "read,write path:/flotilla.mirror*"],
+        "east": ["read,describe topic:* group:* queue:*"],
+        "west": [
+            "create,alter,delete,read,write,describe topic:*",
+            "read,alter,describe group:*",
+            "alter queue:*",
+            "read,write path:/flotilla.mirror*",
+        ],
     }
 
     @classmethod
@@ -359,7 +364,10 @@ class AccessTest(MirrorScene):
         self.source.create_topic(self.topic, 1, 1)
         self.write(self.source, b"a")
         commit(self.source, "readers", self.topic, 1)
+        worker = Worker(self.source, self.topic)
+        worker.finish(reject=worker.take(1)[0])
         self.forward("run --until-end")
+        self.assertEqual(Worker(self.sink, self.topic).counts().dead, 1)
         self.assertEqual(committed(self.sink, "readers"), {(self.topic, 0): 1})
         self.forward("run --until-end --access", status=6)
         for grant in ("alter,write topic:*", "describe cluster"):
