@@ -185,6 +185,14 @@ class GroupsTest(ClusterTest):
         request.max_wait_ms = 5000
         self.assertEqual([r.offset for r in self.groups.Poll(request, timeout=TIMEOUT_S).records], list(range(10)))
 
+    def test_a_prefix_matches_no_dead_letter_topic(self):
+        self.create_topic()
+        self.client.create_topic(self.topic + ".dead", 1, 1, config={"dead_letters_of": "other"})
+        request = group_pb2.PollRequest(group=self.group, topics=[self.topic + "*"], member="one", max_wait_ms=0)
+        self.groups.Poll(request, timeout=TIMEOUT_S)
+        offsets = self.groups.GetOffsets(group_pb2.GetOffsetsRequest(group=self.group), timeout=TIMEOUT_S).offsets
+        self.assertEqual({offset.topic.name for offset in offsets}, {self.topic})
+
     def test_answers_are_full_when_records_grow(self):
         self.create_topic()
         self.write(20)
