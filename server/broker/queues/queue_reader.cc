@@ -206,6 +206,7 @@ void QueueReader::ReadAhead(const queues::Queue& queue, const Topics& topics, si
     SourceId id = 0;
     FetchKind kind = FetchKind::kProbe;
     Offset offset;
+    size_t bytes = 0;
   };
   const size_t fetch_bytes = SourceFetchBytes(queue);
   std::vector<Needed> needed;
@@ -215,15 +216,17 @@ void QueueReader::ReadAhead(const queues::Queue& queue, const Topics& topics, si
     const Partition& partition = PartitionOf(source);
     const Fetch& ahead = partition.ahead;
     const Buffered buffered = BufferedOf(source, records);
+    const size_t expected_bytes = std::max(fetch_bytes, partition.fetched_bytes);
     // A partition whose ready job cannot be loaded does not drain its records.
     if (partition.reload.ticket == 0 && partition.reload.retry_at <= member_.time.now()) used_bytes += buffered.bytes;
     if (ahead.ticket != 0 && ahead.kind != FetchKind::kLongPoll) {
-      used_bytes += IsRecent(ahead) ? fetch_bytes : 0;
+      used_bytes += IsRecent(ahead) ? expected_bytes : 0;
     } else if (ahead.retry_at > member_.time.now()) {
       RetryAt(ahead.retry_at);
     } else if (!buffered.enough) {
       const FetchKind kind = NextFetchKind(partition, buffered.end);
-      if (ahead.ticket == 0 || kind != FetchKind::kLongPoll) needed.push_back({.id = id, .kind = kind, .offset = buffered.end});
+      if (ahead.ticket == 0 || kind != FetchKind::kLongPoll)
+        needed.push_back({.id = id, .kind = kind, .offset = buffered.end, .bytes = expected_bytes});
     }
   }
   for (const Needed& fetch : needed) {
@@ -232,7 +235,7 @@ void QueueReader::ReadAhead(const queues::Queue& queue, const Topics& topics, si
         RetryAt(member_.time.now() + 1);
         continue;
       }
-      used_bytes += fetch_bytes;
+      used_bytes += fetch.bytes;
       next_to_fetch_ = static_cast<SourceId>(fetch.id + 1);
     }
     Send(queue.sources().at(fetch.id).key, &Partition::ahead, fetch.kind, fetch.offset, fetch_bytes);
@@ -259,6 +262,7 @@ void QueueReader::OnLoaded(const queues::SourceKey& key, Fetch Partition::* slot
   if (is_ahead) {
     partition.end = loaded.at_end ? std::optional(loaded.next) : std::nullopt;
     partition.end_check = fetch.end_check;
+    partition.fetched_bytes = loaded.memory_bytes;
     partition.fresh_until = member_.time.In(kSourceEndFresh);
   }
   const bool progressed = loaded.next > fetch.offset || loaded.log_start > fetch.offset || (is_ahead && loaded.at_end);

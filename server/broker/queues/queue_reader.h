@@ -85,6 +85,7 @@ class QueueReader {
     std::optional<Offset> end = {};
     uint64_t end_check = 0;
     raft::Tick fresh_until = 0;
+    size_t fetched_bytes = 0;  // large batches exceed a fetch's limit, so this predicts the next fetch
   };
   // The unread records that the cache has in one piece.
   struct Buffered {

@@ -85,8 +85,10 @@ void RecordLoader::Finish(uint64_t ticket, Result<RecordRange> range) {
     return load.done({.status = range.status(), .log_start = load.log_start, .next = load.request.offset});
   }
   const Offset next = range->end;
+  const size_t memory_bytes = range->memory_bytes;
   if (range->first < next) cache_.Insert(load.request.log, std::make_shared<const RecordRange>(*std::move(range)));
-  load.done({.status = {}, .log_start = load.log_start, .next = next, .at_end = next >= load.last_stable_offset});
+  load.done(
+      {.status = {}, .log_start = load.log_start, .next = next, .at_end = next >= load.last_stable_offset, .memory_bytes = memory_bytes});
 }
 
 // --- Single records

@@ -29,6 +29,7 @@ class RecordLoader final : private ReadSink {
     // The cache covers the offsets from the request's up to this one.
     Offset next = {};
     bool at_end = false;  // `next` is the last stable offset
+    size_t memory_bytes = 0;
   };
   using Done = std::function<void(const Loaded&)>;
 

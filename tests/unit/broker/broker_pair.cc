@@ -35,6 +35,7 @@ class BrokerPair::Node final : public PeerNetwork, private ForwardSink {
     other->executor_.Post([this, sent = std::move(message)]() mutable { other->broker->Receive(std::move(sent)); });
   }
   void Forward(NodeId /*to*/, ForwardRequest request) override {
+    if (!forwards) return;
     other->executor_.Post([this, sent = std::move(request)]() mutable {
       if (session_ == nullptr) session_ = other->broker->OpenForward(*this);
       session_->Submit(std::move(sent));
@@ -64,6 +65,7 @@ class BrokerPair::Node final : public PeerNetwork, private ForwardSink {
 
  public:
   Node* other = nullptr;
+  bool forwards = true;
   std::unique_ptr<Broker> broker;
 };
 
@@ -84,6 +86,10 @@ BrokerPair::~BrokerPair() {
 }
 
 Broker& BrokerPair::node(NodeId id) { return *nodes_.at(id.value() - 1)->broker; }
+
+void BrokerPair::LoseForwardedParts() {
+  for (const auto& each : nodes_) each->forwards = false;
+}
 
 void BrokerPair::Run() {
   while (nodes_[0]->RunOne() || nodes_[1]->RunOne()) {
@@ -118,10 +124,13 @@ void BrokerPair::Produce(const std::string& topic, uint32_t partition, const v1:
     void OnProduced(uint64_t /*token*/, v1::ProduceResponse produced) override { response = std::move(produced); }
   };
   partition::Decompressor decompressor;
-  partition::Compressor compressor;
-  partition::PreparedBatch batch = *partition::PrepareBatch(partition::RecordBuffer::CopyOf(records.SerializeAsString()), {}, decompressor);
-  if (codec != partition::Codec::kNone) batch = partition::CompressBatch(std::move(batch), codec, compressor);
-  CHECK(batch.codec == codec);
+  std::string bytes = records.SerializeAsString();
+  partition::BatchClaims claims{.codec = codec, .record_count = static_cast<uint32_t>(records.records_size())};
+  if (codec != partition::Codec::kNone) {
+    claims.uncompressed_bytes = static_cast<uint32_t>(bytes.size());
+    bytes = partition::Compressor().Compress(codec, bytes);
+  }
+  partition::PreparedBatch batch = *partition::PrepareBatch(partition::RecordBuffer::CopyOf(bytes), claims, decompressor);
   Broker& first = node(NodeId{1});
   ProduceCommand command;
   command.topic.set_name(topic);

@@ -28,6 +28,9 @@ class BrokerPair {
   Broker& node(NodeId id);
   int64_t wall_ms() const { return clock_.WallMillis(); }
 
+  // From now on, reads and appends that a node forwards to the other one are lost.
+  void LoseForwardedParts();
+
   // Runs all tasks and disk writes. No time passes.
   void Run();
   void Ticks(int count);

@@ -148,6 +148,41 @@ TEST_F(WorkerCallsTest, ATakeWithoutAWaitGetsTheJobsOfAllPartitions) {
   EXPECT_THAT(Values(Take(TakeOf(10, 0, "wide"))), testing::UnorderedElementsAre("0", "1", "2", "3"));
 }
 
+TEST_F(WorkerCallsTest, AnUnavailablePartitionHoldsBackNoOther) {
+  CreateTopic("wide", 2);  // one on each node
+  for (uint32_t partition = 0; partition < 2; ++partition) Produce({"a", "b"}, "wide", partition);
+  pair_.LoseForwardedParts();
+  EXPECT_THAT(Values(Take(TakeOf(1, 5000, "wide"))), ElementsAre("a"));
+  const int64_t asked_ms = pair_.wall_ms();
+  EXPECT_THAT(Values(Take(TakeOf(5, 5000, "wide"))), ElementsAre("b"));
+  EXPECT_LE(pair_.wall_ms() - asked_ms, 100);
+  EXPECT_THAT(Values(Take(TakeOf(5, 0, "wide"))), IsEmpty());
+}
+
+TEST_F(WorkerCallsTest, BatchesThatExceedTheCacheTogetherAreAllDelivered) {
+  CreateTopic("wide", 3);
+  const v1::RecordSet large = RecordsWith(Strings(30, std::string(1'000'000, 'x')));
+  for (uint32_t partition = 0; partition < 3; ++partition) pair_.Produce("wide", partition, large, partition::Codec::kLz4);
+  int taken = 0;
+  for (int call = 0; call < 90 && taken < 90; ++call) taken += Take(TakeOf(3, 1000, "wide")).jobs_size();
+  EXPECT_EQ(taken, 90);
+}
+
+TEST_F(WorkerCallsTest, ATopicThatIsDeletedAndCreatedAgainIsReadFromItsBeginning) {
+  Produce({"a", "b"});
+  ASSERT_THAT(Values(Take(TakeOf(1))), ElementsAre("a"));
+  v1::DeleteTopicRequest removal;
+  removal.mutable_topic()->set_name("t");
+  removal.set_now(true);
+  ASSERT_TRUE(Call("AdminService/DeleteTopic", removal).ok());
+  const v1::TakeResponse purged = Take(TakeOf(1, 5000));
+  EXPECT_THAT(Values(purged), IsEmpty());
+  EXPECT_THAT(Notices(purged), ElementsAre(v1::QUEUE_NOTICE_KIND_JOBS_LOST, v1::QUEUE_NOTICE_KIND_TOPIC_MISSING));
+  CreateTopic("t");
+  Produce({"c"});
+  EXPECT_THAT(Values(Take(TakeOf(5))), ElementsAre("c"));
+}
+
 TEST_F(WorkerCallsTest, DelayedJobsOnAQuietTopicComeWhenTheyAreDue) {
   const int64_t due_ms = pair_.wall_ms() + 2000;
   ProduceDelayed("a", std::to_string(due_ms));
