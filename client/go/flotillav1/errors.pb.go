@@ -342,7 +342,6 @@ const (
 	// FAILED_PRECONDITION. The request is for a copy, and the topic is none, or has a newer mode epoch. Nothing was changed.
 	// Describe the topic again.
 	ErrorReason_ERROR_REASON_MODE_CHANGED ErrorReason = 202
-	// --- Work queues
 	// NOT_FOUND. No queue of this name. Metadata: queue.
 	ErrorReason_ERROR_REASON_QUEUE_NOT_FOUND ErrorReason = 210
 	// ALREADY_EXISTS. A queue of this name exists, or exists with another order. Metadata: queue.

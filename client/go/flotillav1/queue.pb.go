@@ -948,7 +948,7 @@ type CreateQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in TakeRequest. Required.
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// As in TakeRequest. At least one must exist.
+	// As in TakeRequest. Without a prefix, at least one must exist.
 	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
 	// As in TakeRequest.
 	Start *StartPosition `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`

@@ -83,9 +83,9 @@ type QueueServiceClient interface {
 	// Applies `outcomes`, and then leases jobs. The first call creates the queue, and each call adds its topics to it.
 	// The jobs of a lost response are redelivered when their leases expire.
 	//
-	// Errors: TOPIC_NOT_FOUND (the queue is new, and none of `topics` exists), QUEUE_EXISTS (it has another `order`),
-	// INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED, NO_LEADER, OUTCOME_UNKNOWN, OVERLOADED, DISK_FULL,
-	// NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
+	// Errors: TOPIC_NOT_FOUND (the queue is new, and `topics` has only names that do not exist), QUEUE_EXISTS (it has
+	// another `order`), INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED, NO_LEADER, OUTCOME_UNKNOWN,
+	// OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
 	Take(ctx context.Context, in *TakeRequest, opts ...grpc.CallOption) (*TakeResponse, error)
 	// Applies outcomes, and takes no jobs.
 	//
@@ -287,9 +287,9 @@ type QueueServiceServer interface {
 	// Applies `outcomes`, and then leases jobs. The first call creates the queue, and each call adds its topics to it.
 	// The jobs of a lost response are redelivered when their leases expire.
 	//
-	// Errors: TOPIC_NOT_FOUND (the queue is new, and none of `topics` exists), QUEUE_EXISTS (it has another `order`),
-	// INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED, NO_LEADER, OUTCOME_UNKNOWN, OVERLOADED, DISK_FULL,
-	// NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
+	// Errors: TOPIC_NOT_FOUND (the queue is new, and `topics` has only names that do not exist), QUEUE_EXISTS (it has
+	// another `order`), INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED, NO_LEADER, OUTCOME_UNKNOWN,
+	// OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
 	Take(context.Context, *TakeRequest) (*TakeResponse, error)
 	// Applies outcomes, and takes no jobs.
 	//

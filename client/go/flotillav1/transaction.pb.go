@@ -285,7 +285,7 @@ type CommitResponse struct {
 	// longer remembers (see `deduplicated`), and a node repeats a call when the coordinator fails. With `queue`, false means
 	// that a receipt is stale; the other jobs stay in flight.
 	Committed bool `protobuf:"varint,1,opt,name=committed,proto3" json:"committed,omitempty"`
-	// The committed transaction. 0: not committed, or there were no `writes`.
+	// The committed transaction. 0: not committed, there were no `writes`, or a call with `queue` was `deduplicated`.
 	TransactionId int64 `protobuf:"varint,2,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// An earlier call with this token or sequence committed. A group remembers the last token of each current member. A
 	// coordinator remembers the receipts of about its last 10,000 jobs.
