@@ -1,5 +1,6 @@
 """Workers of work queues, and delayed jobs. README.md describes the driver commands `work` and `delay`."""
 
+import signal
 import time
 
 from conformance import OnNodes, in_each_language
@@ -50,10 +51,6 @@ class WithQueues(OnNodes):
         with self.assertRaisesRegex(AssertionError, "silent"):
             worker.hear(seconds)
 
-
-class QueuesTest(WithQueues):
-    NODES = 1
-
     def worker_with_a_waiting_suspect(self):
         """It runs the job `a:hold`, and has taken the suspect `s:hold` in its third delivery."""
         self.fill("s:hold")
@@ -67,6 +64,23 @@ class QueuesTest(WithQueues):
         self.queues.Settle(queue_pb2.SettleRequest(queue=self.topic, outcomes=[release]), TIMEOUT_S)
         self.await_counts(in_flight=2)
         return worker
+
+    def assert_stops_gracefully(self, line):
+        worker = self.worker_with_a_waiting_suspect()
+        failed = self.counts("failed_total")
+        worker.say(line)
+        self.await_counts(in_flight=1, ready=1)
+        self.assert_quiet(worker)
+        worker.say("go a")
+        worker.expect("stopped")
+        self.assertEqual(self.counts("done_total", "in_flight", "failed_total"), {"done_total": 1, "in_flight": 0, **failed})
+        self.assertEqual(worker.finish(), ["a:hold 1", "stopped"])
+
+
+class QueuesTest(WithQueues):
+    """The default set has these."""
+
+    NODES = 1
 
     @in_each_language()
     def test_a_job_is_done_when_its_handler_returns(self):
@@ -83,6 +97,50 @@ class QueuesTest(WithQueues):
         self.assertEqual((value, attempts), ("a:fail", 3))
         self.assertIn("out of paper", error)
         self.assertEqual(worker.finish(), ["a:fail 1", "a:fail 2", "a:fail 3", "stopped"])
+
+    @in_each_language()
+    def test_a_suspect_runs_alone(self):
+        worker = self.worker_with_a_waiting_suspect()
+        self.write("b")
+        self.assert_quiet(worker)
+        worker.say("go a")
+        worker.expect("s:hold 3")
+        self.assert_quiet(worker)
+        self.await_counts(done_total=1, in_flight=1)
+        worker.say("go s")
+        worker.expect("b 1")
+
+    @in_each_language()
+    def test_a_transaction_commits_the_output_with_the_job_and_nothing_of_a_failed_handler(self):
+        self.fill("a:send", "b:send:reject", "c:send")
+        self.create_output()
+        worker = self.work()
+        self.await_counts(done_total=2, dead_total=1, in_flight=0)
+        wait_until("only the finished jobs have output", lambda: self.outputs() == ["a", "c"])
+        self.assertEqual(worker.finish(), ["a:send 1", "b:send:reject 1", "c:send 1", "stopped"])
+        self.assertNotIn("stale", worker.errors())
+
+
+class WorkersTest(WithQueues):
+    NODES = 1
+
+    @in_each_language()
+    def test_stop_finishes_running_handlers_and_releases_other_jobs(self):
+        self.assert_stops_gracefully("stop")
+
+    @in_each_language(but=("cpp",))  # its client does not own workers
+    def test_closing_the_client_stops_its_workers(self):
+        self.assert_stops_gracefully("close")
+
+    @in_each_language(but=("cpp", "go", "java", "node"))  # they leave signals to the program
+    def test_an_interrupt_does_not_use_an_attempt(self):
+        self.fill("a:hold")
+        worker = self.work()
+        worker.expect("a:hold 1")
+        worker.process.send_signal(signal.SIGINT)  # it interrupts a blocking handler, and cancels the task of an asyncio worker
+        worker.say("go a")
+        self.assertNotEqual(worker.end(), 0)
+        self.assertEqual(self.counts("in_flight", "failed_total"), {"in_flight": 0, "failed_total": 0})
 
     @in_each_language()
     def test_a_rejected_job_is_dead_at_once(self):
@@ -127,30 +185,6 @@ class QueuesTest(WithQueues):
         worker.expect("b 1")
 
     @in_each_language()
-    def test_a_suspect_runs_alone(self):
-        worker = self.worker_with_a_waiting_suspect()
-        self.write("b")
-        self.assert_quiet(worker)
-        worker.say("go a")
-        worker.expect("s:hold 3")
-        self.assert_quiet(worker)
-        self.await_counts(done_total=1, in_flight=1)
-        worker.say("go s")
-        worker.expect("b 1")
-
-    @in_each_language()
-    def test_stop_finishes_running_handlers_and_releases_other_jobs(self):
-        worker = self.worker_with_a_waiting_suspect()
-        failed = self.counts("failed_total")
-        worker.say("stop")
-        self.await_counts(in_flight=1, ready=1)
-        self.assert_quiet(worker)
-        worker.say("go a")
-        worker.expect("stopped")
-        self.assertEqual(self.counts("done_total", "in_flight", "failed_total"), {"done_total": 1, "in_flight": 0, **failed})
-        self.assertEqual(worker.finish(), ["a:hold 1", "stopped"])
-
-    @in_each_language()
     def test_a_stale_outcome_is_logged_and_the_worker_continues(self):
         self.fill("a:hold")
         worker = self.work()
@@ -175,16 +209,6 @@ class QueuesTest(WithQueues):
         self.assertTrue(before_ms + 700 <= due_ms <= after_ms + 701, (before_ms, due_ms, after_ms))
         self.work().expect("a 1")
         self.assertGreaterEqual(time.time() * 1000, due_ms)
-
-    @in_each_language()
-    def test_a_transaction_commits_the_output_with_the_job_and_nothing_of_a_failed_handler(self):
-        self.fill("a:send", "b:send:reject", "c:send")
-        self.create_output()
-        worker = self.work()
-        self.await_counts(done_total=2, dead_total=1, in_flight=0)
-        wait_until("only the finished jobs have output", lambda: self.outputs() == ["a", "c"])
-        self.assertEqual(worker.finish(), ["a:send 1", "b:send:reject 1", "c:send 1", "stopped"])
-        self.assertNotIn("stale", worker.errors())
 
     @in_each_language()
     def test_a_transaction_with_a_stale_receipt_commits_nothing(self):

@@ -15,7 +15,7 @@ from conformance_failover import FailoverTest, ProxyTest  # noqa: F401
 from conformance_faults import FaultsTest  # noqa: F401
 from conformance_locks import LocksTest  # noqa: F401
 from conformance_producers import KeysTest, ProducersTest  # noqa: F401
-from conformance_queues import QueueFaultsTest, QueuesTest  # noqa: F401
+from conformance_queues import QueueFaultsTest, QueuesTest, WorkersTest  # noqa: F401
 from conformance_readers import ReadersTest  # noqa: F401
 from conformance_records import RecordsTest  # noqa: F401
 from conformance_transactions import TransactionFaultsTest, TransactionsTest  # noqa: F401

@@ -79,6 +79,7 @@ async function runSteps(job) {
 async function steerWorker(stopping) {
   for await (const line of input) {
     if (line === "stop") stopping.abort();
+    else if (line === "close") void client.close();
     else gate(line.split(" ")[1]).open();
   }
   stopping.abort();

@@ -1,6 +1,7 @@
 """The driver for Python's asyncio. ../README.md has its commands."""
 
 import asyncio
+import signal
 import sys
 import time
 
@@ -237,7 +238,7 @@ async def work(client, topic, *options):
             await asyncio.to_thread(event_of(name).wait)
 
     worker = client.worker(topic, topic, **worker_options(*options))
-    event_of = steer_worker(worker)
+    event_of = steer_worker(worker, lambda: asyncio.run(client.close()))
     try:
         await worker.run(handle)
         say("stopped")
@@ -256,4 +257,5 @@ async def main(command, addresses, *arguments):
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job of a shell inherits "ignore"
     asyncio.run(main(*sys.argv[1:]))

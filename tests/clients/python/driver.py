@@ -4,6 +4,7 @@ import collections
 import contextlib
 import datetime
 import os
+import signal
 import sys
 import threading
 import time
@@ -310,7 +311,7 @@ def worker_options(parallel, lease_ms, order=None):
     return dict(parallel=int(parallel), lease=int(lease_ms) / 1000, order=order, deliveries_max=3, retry_delay=0.05)
 
 
-def steer_worker(worker):
+def steer_worker(worker, close):
     """Reads the input in the background. Returns a function that gives the event of the line `go NAME`."""
     events, lock = collections.defaultdict(threading.Event), threading.Lock()
 
@@ -320,7 +321,12 @@ def steer_worker(worker):
 
     def listen():
         for words in map(str.split, open(0, closefd=False)):  # Python cannot exit while a thread reads sys.stdin
-            event_of(words[1]).set() if words[0] == "go" else worker.stop()
+            if words[0] == "go":
+                event_of(words[1]).set()
+            elif words[0] == "close":
+                threading.Thread(target=close).start()
+            else:
+                worker.stop()
         worker.stop()
 
     threading.Thread(target=listen, daemon=True).start()
@@ -343,7 +349,7 @@ def steps_of(job, topic):
 
 def work(client, topic, *options):
     worker = client.worker(topic, topic, **worker_options(*options))
-    event_of = steer_worker(worker)
+    event_of = steer_worker(worker, client.close)
     try:
         worker.run(lambda job: [event_of(name).wait() for name in steps_of(job, topic)])
         say("stopped")
@@ -357,4 +363,5 @@ def delay(client, topic, value, delay_ms):
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job of a shell inherits "ignore"
     globals()[sys.argv[1]](flotilla.connect(sys.argv[2], **OPTIONS), *sys.argv[3:])

@@ -27,6 +27,8 @@ func work() {
 		for input.Scan() {
 			if name, ok := strings.CutPrefix(input.Text(), "go "); ok {
 				close(gate(name))
+			} else if input.Text() == "close" {
+				go client.Close()
 			} else {
 				stop()
 			}

@@ -51,11 +51,13 @@ record Queues(Flotilla client, String topic, List<String> arguments) {
     return GATES.computeIfAbsent(name, unused -> new CountDownLatch(1));
   }
 
-  private static void steer(Worker worker) {
+  private void steer(Worker worker) {
     while (Driver.INPUT.hasNextLine()) {
       String[] words = Driver.INPUT.nextLine().split(" ");
       if (words[0].equals("go")) {
         gate(words[1]).countDown();
+      } else if (words[0].equals("close")) {
+        new Thread(client::close).start();
       } else {
         worker.stop();
       }
