@@ -197,6 +197,7 @@ int DeleteQueue(Session& session, const QueueCommandOptions& options) {
   if (client::Error error = session.Call(QueueMethod("DeleteQueue"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say("deleted " + options.queue);
+  if (options.force) session.Say("warning: a running worker creates the queue again, with its own settings and start position");
   return kExitOk;
 }
 

@@ -41,6 +41,7 @@ EnvironmentChanges JobEnvironment(EnvironmentChanges environment, const std::str
   environment["FLOTILLA_JOB_OFFSET"] = std::to_string(job.offset);
   environment["FLOTILLA_JOB_DELIVERY"] = std::to_string(job.delivery);
   environment["FLOTILLA_JOB_ATTEMPT"] = std::to_string(job.attempt);
+  environment["FLOTILLA_JOB_TOMBSTONE"] = job.value ? std::nullopt : std::optional<std::string>("1");
   std::optional<std::string>& key = environment["FLOTILLA_JOB_KEY"];
   std::optional<std::string>& encoded_key = environment["FLOTILLA_JOB_KEY_BASE64"];
   if (!job.key || job.key->size() > kKeyVariableBytesMax) return environment;
@@ -67,6 +68,17 @@ bool IsQueueEmpty(const v1::GetQueueResponse& queue, const std::vector<std::stri
     if (taken && unfinished + (letters_blocked ? 0 : counts.dead_unwritten()) != 0) return false;
   }
   return !queue.incomplete();
+}
+
+// A mistyped topic must not pass for an empty one.
+client::Error CheckQueueHasTopics(const v1::GetQueueResponse& queue, const std::vector<std::string>& topics) {
+  for (const std::string& text : topics) {
+    const auto is_named = [&text](const v1::QueueTopic& topic) { return topic.topic() == text; };
+    if (text.ends_with('*') || std::any_of(queue.topics().begin(), queue.topics().end(), is_named)) continue;
+    return client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
+                         "topic \"" + Excerpt(text) + "\" does not exist");
+  }
+  return {};
 }
 
 // Only the worker that creates a queue sets its settings. Another order is refused by the broker.
@@ -145,7 +157,7 @@ class CommandWorker {
     const client::Result<v1::GetQueueResponse> queue = GetQueue(session_, options_.worker.queue);
     if (queue.ok() ? !IsQueueEmpty(*queue, options_.worker.topics) : client::WorthAnotherAttempt(queue.error(), /*idempotent=*/true))
       return;
-    describe_error_ = queue.error();
+    describe_error_ = queue.ok() ? CheckQueueHasTopics(*queue, options_.worker.topics) : queue.error();
     stop_.request_stop();
   }
 
@@ -176,6 +188,7 @@ class CommandWorker {
 int RunQueueWorker(Session& session, const QueueRunOptions& options) {
   std::vector<std::string> words = CommandAfterDashes(session, options.parsed_command);
   if (words.empty()) return session.FailUsage("write the queue's name, then --, then the command: QUEUE --topics TOPIC -- COMMAND...");
+  if (std::ranges::count(options.worker.topics, "--") != 0) return session.FailUsage("--topics has no value; give a topic's name");
   if (options.worker.jobs_max.value_or(1) < 1) return session.FailUsage("--count is below 1; leave it out for no limit");
   const JobCommand command(std::move(words), STDERR_FILENO);
   if (command.error() != 0) {
@@ -204,6 +217,7 @@ void AddQueueRunCommand(Command queue, Session& session) {
   command.SetFooter(
       "The command runs without a shell. It gets FLOTILLA_JOB_QUEUE, FLOTILLA_JOB_TOPIC, FLOTILLA_JOB_PARTITION, FLOTILLA_JOB_OFFSET,\n"
       "FLOTILLA_JOB_DELIVERY, FLOTILLA_JOB_ATTEMPT and, if the record has a key, FLOTILLA_JOB_KEY and FLOTILLA_JOB_KEY_BASE64.\n"
+      "FLOTILLA_JOB_TOMBSTONE is set if the record has no value.\n"
       "Ctrl-C or SIGTERM lets running commands finish; the second one kills them.\n"
       "A command that cannot be started releases its job, and ends the worker with exit code 126, or 127 if it does not exist.\n"
       "The options from --order on apply if this worker creates the queue. An existing queue must have the given --order.");

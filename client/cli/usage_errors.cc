@@ -112,7 +112,7 @@ std::string ExplainUsageError(const CLI::App& app, const std::vector<std::string
   if (unexpected.empty() && misses_something && !commands.empty()) {
     return "'" + whole_name + "' alone does nothing; add " + AlternativesText(commands);
   }
-  if (unexpected.empty() || !is_about_them) return error.what();
+  if (unexpected.empty() || !is_about_them || (misses_something && unexpected.front() == "--")) return error.what();
 
   const std::string& first = unexpected.front();
   if (first.starts_with('-') && first.size() > 1) return ExplainOption(app, *command, whole_name, first);

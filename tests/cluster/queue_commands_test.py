@@ -117,6 +117,32 @@ class QueueCommandsTest(GatewayScene):
         done = self.execute(self.worker("-n", "2", "--", "sh", "-c", "echo ${FLOTILLA_JOB_KEY--} ${FLOTILLA_JOB_KEY_BASE64--}"))
         self.assertEqual(done.stdout, "- YQBi\n- -\n")
 
+    def test_a_command_can_tell_a_tombstone_from_an_empty_value(self):
+        self.fill('{"key": "a", "value": null}\n{"key": "a", "value": ""}\n', "--jsonl")
+        done = self.execute(self.worker("-n", "2", "--", "sh", "-c", "echo ${FLOTILLA_JOB_TOMBSTONE--}"))
+        self.assertEqual(done.stdout, "1\n-\n")
+
+    def test_missing_and_mistyped_topics_are_errors(self):
+        self.fill("a\n")
+        self.execute(self.worker("-n", "1", "--", "true"))
+        command = self.worker()[:self.worker().index("--topics")]
+        self.assertIn("--topics is required", self.execute([*command, "--", "cat"], code=2).stderr)
+        self.assertIn("--topics has no value", self.execute([*command, "--topics", "--", "cat"], code=2).stderr)
+        self.assertIn('"typo" does not exist', self.execute([*command, "--topics", "typo", "--until-empty", "--", "cat"], code=4).stderr)
+
+    def test_a_redrive_counts_only_the_dead_letters_that_exist(self):
+        self.fill("a\nb\nc\n")
+        self.execute(self.worker("--deliveries-max", "1", "--until-empty", "--", "false"))
+        letters, redrive = f"{self.queue}.dead", ["queue", "redrive", self.queue, "--json"]
+        self.flotilla("topic", "trim", letters, "-p", "0", "--before", "2", "--yes")
+        self.assertEqual(int(json.loads(self.flotilla(*redrive, "--dry-run").stdout)["redriven"]), 1)
+        self.assertEqual(self.counts("dead"), [1])
+        self.flotilla("topic", "delete", letters, "--yes")
+        self.assertIn("undelete it", self.flotilla(*redrive, code=4).stderr)
+        self.flotilla("topic", "undelete", letters)
+        self.flotilla(*redrive)
+        self.assertEqual(self.execute(self.worker("--until-empty", "--", "cat")).stdout, "c")
+
     def test_commands_run_in_parallel(self):
         self.fill("a\nb\nc\n")
         self.execute(self.worker("--parallel", "3", "-n", "3", "--", "sh", "-c", "touch $(cat); until ls a b c; do sleep 0.05; done"))

@@ -313,7 +313,9 @@ void DeadLetterWriter::ChangeTopic(const RoundPtr& round, std::string_view metho
   const auto on_changed = [this, round](const Result<std::string>& changed) {
     if (changed.ok()) return PrepareTopic(round);
     const Status& error = changed.status();
-    Finish(round, Status(error.reason(), "the dead-letter topic cannot be created or altered: " + std::string(error.message())));
+    const bool node_down = RefusalOf(error) == Refusal::kNotEnoughNodes;
+    const std::string why(node_down ? "a node is down; the letters are written when it is back" : error.message());
+    Finish(round, Status(error.reason(), "the dead-letter topic cannot be created or altered: " + why));
   };
   context_.member.board.Begin(0, std::string("/flotilla.v1.AdminService/").append(method), request.SerializeAsString(), node, on_changed);
 }

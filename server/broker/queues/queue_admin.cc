@@ -1,6 +1,7 @@
 #include "server/broker/queues/queue_admin.h"
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string_view>
@@ -43,6 +44,12 @@ bool CoversTopic(std::string_view text, const metadata::Topic& topic) {
 Status OwnTopicForDeadLetters(const std::string& topic) {
   return Status(Reason::kInvalidArgument, "the dead-letter topic " + Quoted(topic) + " is one of the queue's topics; choose another")
       .With("field", "dead_letter_topic");
+}
+
+Status DeletedDeadLetters(const metadata::Topic& topic) {
+  return flotilla::Refuse(Refusal::kTopicNotFound, "dead letters are in the deleted topic " + Quoted(topic.shelved->name) +
+                                                       "; undelete it to redrive them, or purge it to redrive only the others")
+      .With("topic", topic.shelved->name);
 }
 
 Status CheckRemovedTopics(const v1::AlterQueueRequest& request) {
@@ -195,7 +202,7 @@ Status QueueAdmin::CheckInactive(Coordinator& coordinator, const queues::Queue& 
   if (in_flight == 0 && waiting == 0) return {};
   return flotilla::Refuse(Refusal::kQueueActive,
                           "queue " + Quoted(queue.name()) + " is active (jobs in flight: " + std::to_string(in_flight) +
-                              ", waiting workers: " + std::to_string(waiting) + "); stop its workers first, or set force")
+                              ", waiting workers: " + std::to_string(waiting) + "); stop its workers first, or set force (--force)")
       .With("queue", queue.name());
 }
 
@@ -231,7 +238,22 @@ void QueueAdmin::Redrive(uint64_t call, const v1::RedriveQueueRequest& request, 
   queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
   if (queue == nullptr) return;
   context_.delivery.FollowTopics(coordinator, *queue);
+  std::vector<LagScan::Position> positions;
+  AddScanPositions(*queue, member_.image(), &positions);
+  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::RedriveScanned, this, call, request, std::ref(coordinator)));
+}
+
+// The scan has found the letters that retention has deleted.
+void QueueAdmin::RedriveScanned(uint64_t call, const v1::RedriveQueueRequest& request, Coordinator& coordinator, const LagScan& scan) {
+  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+  if (queue == nullptr) return;
+  watch_.Refresh(scan, coordinator, *queue);
   const std::string principal = member_.board.PrincipalOf(call);
+  for (const auto& [id, source] : queue->sources()) {
+    const metadata::Topic* letters = member_.image().FindTopic(source.key.log_topic());
+    if (source.redrivable_max() == 0 || letters == nullptr || !letters->shelved) continue;
+    if (VisibleTopic(principal, source.key.topic) != nullptr) return Refuse(call, coordinator, DeletedDeadLetters(*letters));
+  }
   uint64_t redriven = 0;
   for (const auto& [topic, counters] : queue->counters()) {
     if (counters.redrivable == 0 || VisibleTopic(principal, topic) == nullptr) continue;

@@ -57,6 +57,7 @@ class QueueAdmin {
   // Null: the topic is deleted, or the caller may not describe it.
   const metadata::Topic* VisibleTopic(const std::string& principal, const Uuid& id) const;
   Status CheckInactive(Coordinator& coordinator, const queues::Queue& queue) const;
+  void RedriveScanned(uint64_t call, const v1::RedriveQueueRequest& request, Coordinator& coordinator, const LagScan& scan);
   void ImportSynced(uint64_t call, const std::shared_ptr<const v1::ImportQueueRequest>& request, Coordinator& coordinator);
 
   // In queue_listing.cc.

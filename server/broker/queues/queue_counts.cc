@@ -15,7 +15,7 @@ groups::PartitionId LogPartitionOf(const queues::Source& source) {
 }
 
 bool NeedsScan(const queues::Source& source, const metadata::Image& image) {
-  return source.may_have_unread() && TopicInUse(image, source.key.log_topic()) != nullptr;
+  return (source.may_have_unread() || source.redrivable_max() != 0) && TopicInUse(image, source.key.log_topic()) != nullptr;
 }
 
 // An age of 0 would mean that there is no job.

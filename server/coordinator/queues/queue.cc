@@ -181,8 +181,10 @@ void Queue::EraseSource(SourceId source) {
 
 void Queue::RemoveSource(SourceId source) {
   const size_t before = jobs_.all().size();
-  TopicCounters& counters = Count(sources_.at(source).key.topic);
+  const SourceKey key = sources_.at(source).key;
+  TopicCounters& counters = Count(key.topic);
   EraseSource(source);
+  if (key.redriven()) ForgetDeletedLetters(key.topic);
   counters.lost += before - jobs_.all().size();
   unreported_lost_ += before - jobs_.all().size();
   unwritten_.sources.erase(source);
@@ -250,6 +252,7 @@ void Queue::FollowTrim(SourceId source, Offset log_start) {
     if (jobs_.Find(id)->state != JobState::kInFlight) Lose(id);
   }
   SkipTo(source, log_start, true);
+  if (const SourceKey& key = sources_.at(source).key; key.redriven()) ForgetDeletedLetters(key.topic);
 }
 
 void Queue::FollowRecovery(SourceId source, Offset end, uint64_t recovery) {
@@ -257,6 +260,7 @@ void Queue::FollowRecovery(SourceId source, Offset end, uint64_t recovery) {
   Source& read = ChangeSource(source);
   read.recovery = recovery;
   for (Offset* offset : {&read.next, &read.redriven_end, &read.written_end}) *offset = std::min(*offset, end);
+  if (read.key.redriven()) ForgetDeletedLetters(read.key.topic);
   log_starts_.erase(source);
 }
 
@@ -472,6 +476,14 @@ void Queue::NoteDeadLetters(std::span<const JobId> ids, std::span<const DeadLett
     Source& letters = ChangeSource(*source);
     letters.written_end = std::max(letters.written_end, range.end);
   }
+}
+
+void Queue::ForgetDeletedLetters(const Uuid& topic) {
+  uint64_t left = 0;
+  for (auto each = source_ids_.lower_bound({.topic = topic}); each != source_ids_.end() && each->first.topic == topic; ++each) {
+    left += sources_.at(each->second).redrivable_max();
+  }
+  if (left < counters_.at(topic).redrivable) Count(topic).redrivable = left;
 }
 
 uint64_t Queue::Redrive(const Uuid& topic) {

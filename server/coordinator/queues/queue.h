@@ -7,6 +7,7 @@
 // After any change the caller has the coordinator write, and responds only when that write is committed.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -48,6 +49,8 @@ struct Source {
   uint64_t recovery = 0;
 
   bool may_have_unread() const { return !key.redriven() || next < redriven_end; }
+  // The letters of other topics and queues may lie between those of this source.
+  uint64_t redrivable_max() const { return written_end - std::min(written_end, std::max(next, redriven_end)); }
 };
 
 // As in QueueTopicRow.
@@ -219,6 +222,7 @@ class Queue {
   void Finish(JobId id, internal::v1::QueueJobEnd end);
   std::vector<JobId> JobsOf(SourceId source, Offset first, Offset end) const;
   void EraseSource(SourceId source);
+  void ForgetDeletedLetters(const Uuid& topic);
 
   // False: Take ends.
   bool TakeFrom(SourceId source, const TakeCall& call, const std::function<Offer(JobId, const Job&)>& offer, Now now,
