@@ -1787,7 +1787,7 @@ func (x *RedriveQueueRequest) GetDryRun() bool {
 // The dead letters are jobs again.
 type RedriveQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many. It includes those that the dead-letter topic's retention has deleted.
+	// How many. An upper bound if retention has deleted letters from a dead-letter topic that topics or queues share.
 	Redriven      int64 `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -110,7 +110,8 @@ type QueueServiceClient interface {
 	// Makes jobs of the queue's dead letters again, for this queue only, with all their attempts. It covers the dead
 	// letters since the last redrive. They stay in the dead-letter topic.
 	//
-	// Errors: QUEUE_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe; no dead letter is redriven twice.
+	// Errors: QUEUE_NOT_FOUND, TOPIC_NOT_FOUND (the dead-letter topic is deleted), INVALID_ARGUMENT. Retry: safe; no dead
+	// letter is redriven twice.
 	RedriveQueue(ctx context.Context, in *RedriveQueueRequest, opts ...grpc.CallOption) (*RedriveQueueResponse, error)
 	// Deletes a queue. Its topics and its dead-letter topic stay. A new queue of the same name starts empty.
 	//
@@ -314,7 +315,8 @@ type QueueServiceServer interface {
 	// Makes jobs of the queue's dead letters again, for this queue only, with all their attempts. It covers the dead
 	// letters since the last redrive. They stay in the dead-letter topic.
 	//
-	// Errors: QUEUE_NOT_FOUND, INVALID_ARGUMENT, LIMIT_EXCEEDED. Retry: safe; no dead letter is redriven twice.
+	// Errors: QUEUE_NOT_FOUND, TOPIC_NOT_FOUND (the dead-letter topic is deleted), INVALID_ARGUMENT. Retry: safe; no dead
+	// letter is redriven twice.
 	RedriveQueue(context.Context, *RedriveQueueRequest) (*RedriveQueueResponse, error)
 	// Deletes a queue. Its topics and its dead-letter topic stay. A new queue of the same name starts empty.
 	//

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <string_view>
@@ -47,8 +48,8 @@ Status OwnTopicForDeadLetters(const std::string& topic) {
 }
 
 Status DeletedDeadLetters(const metadata::Topic& topic) {
-  return flotilla::Refuse(Refusal::kTopicNotFound, "dead letters are in the deleted topic " + Quoted(topic.shelved->name) +
-                                                       "; undelete it to redrive them, or purge it to redrive only the others")
+  return flotilla::Refuse(Refusal::kTopicNotFound,
+                          "dead letters are in the deleted topic " + Quoted(topic.shelved->name) + "; undelete it to redrive them")
       .With("topic", topic.shelved->name);
 }
 
@@ -249,15 +250,18 @@ void QueueAdmin::RedriveScanned(uint64_t call, const v1::RedriveQueueRequest& re
   if (queue == nullptr) return;
   watch_.Refresh(scan, coordinator, *queue);
   const std::string principal = member_.board.PrincipalOf(call);
+  std::map<Uuid, uint64_t> readable;  // by topic; an upper bound
+  const metadata::Topic* deleted = nullptr;
   for (const auto& [id, source] : queue->sources()) {
     const metadata::Topic* letters = member_.image().FindTopic(source.key.log_topic());
-    if (source.redrivable_max() == 0 || letters == nullptr || !letters->shelved) continue;
-    if (VisibleTopic(principal, source.key.topic) != nullptr) return Refuse(call, coordinator, DeletedDeadLetters(*letters));
+    if (source.redrivable_max() == 0 || VisibleTopic(principal, source.key.topic) == nullptr) continue;
+    if (letters != nullptr && letters->shelved) deleted = letters;
+    else readable[source.key.topic] += source.redrivable_max();
   }
+  if (readable.empty() && deleted != nullptr) return Refuse(call, coordinator, DeletedDeadLetters(*deleted));
   uint64_t redriven = 0;
-  for (const auto& [topic, counters] : queue->counters()) {
-    if (counters.redrivable == 0 || VisibleTopic(principal, topic) == nullptr) continue;
-    redriven += request.dry_run() ? counters.redrivable : queue->Redrive(topic);
+  for (const auto& [topic, most] : readable) {
+    redriven += std::min(most, request.dry_run() ? queue->counters().at(topic).redrivable : queue->Redrive(topic));
   }
   v1::RedriveQueueResponse response;
   response.set_redriven(static_cast<int64_t>(redriven));

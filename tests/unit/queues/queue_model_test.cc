@@ -321,6 +321,7 @@ class ModelRun {
       queue().RemoveSource(source);
       model().Lose([&](const ModelJob& job) { return job.source == key; });
       model().sources.erase(key);
+      if (key.redriven()) model().counters.at(key.topic).redrivable = 0;
     } else if (choice == 3) {
       ChangeOrder();
     } else if (choice == 4) {
