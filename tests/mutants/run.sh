@@ -13,6 +13,7 @@ jobs=${CMAKE_BUILD_PARALLEL_LEVEL:-$(nproc)}
 sim_seeds=${MUTANT_SIM_SEEDS:-1..400}
 broker_seeds=${MUTANT_BROKER_SEEDS:-1..1000}
 transaction_seeds=${MUTANT_TRANSACTION_SEEDS:-70000001..70000300}
+queue_seeds=${MUTANT_QUEUE_SEEDS:-90000001..90000300}
 limit_seconds=${MUTANT_LIMIT_SECONDS:-240}
 
 field() { sed -n "s/^$1: *//p" "$2" | head -n 1; }
@@ -68,6 +69,7 @@ probe() {
     sim) timeout "$limit_seconds" "$work/tree/tests/sim/flotilla-sim" --seeds "$sim_seeds" --jobs "$jobs" --failures 1 --shrink 0 ;;
     brokersim) run_broker_sim "$broker_seeds" ;;
     transactionsim) run_broker_sim "$transaction_seeds" ;;
+    queuesim) run_broker_sim "$queue_seeds" ;;
     *:*)
       local suites=${1#*:}
       run_test_program "${1%:*}" "--gtest_filter=*${suites//,/.*:*}.*"
@@ -80,7 +82,7 @@ targets_of() { # probe...
     case $one in
       scenarios) echo raft_scenarios ;;
       sim) echo flotilla-sim ;;
-      brokersim | transactionsim) echo flotilla-broker-sim ;;
+      brokersim | transactionsim | queuesim) echo flotilla-broker-sim ;;
       *) echo "${one%:*}" ;;
     esac
   done
