@@ -28,8 +28,6 @@ import tempfile
 HERE = pathlib.Path(__file__).resolve().parent
 SYSTEMS = {"flotilla": "Flotilla", "nats": "NATS", "nats-durable": "NATS durable", "kafka": "Kafka"}
 BATCHES = (100, 1)
-# In multiples of --seconds, for each workload. The JVMs compile meanwhile.
-KAFKA_WARM_UP = 3
 # Members get their assignment sooner, and the limit of records in flight holds no worker back.
 KAFKA_PROPERTIES = {
     "group.share.min.heartbeat.interval.ms": 500, "group.share.heartbeat.interval.ms": 500,
@@ -57,6 +55,7 @@ parser.add_argument("--seconds", type=positive, default=2, help="of each measure
 parser.add_argument("--jobs", type=positive, default=1_000_000, help="in the backlog; a measurement ends early if it runs out")
 parser.add_argument("--workers", type=positive, default=16)
 parser.add_argument("--rate", type=positive, default=200, help="jobs per second while latency is measured")
+parser.add_argument("--warm-up", type=positive, default=15, help="seconds of each workload before Kafka is measured, for its JVMs")
 OPTIONS = parser.parse_args()
 BUILD = OPTIONS.build.resolve()
 PROGRAMS = BUILD / "tests/bench/programs"
@@ -115,8 +114,8 @@ def prepare(load):
     load.fill()
     if load.name == "kafka":
         for batch in BATCHES:
-            load.jobs_per_s(batch, seconds=KAFKA_WARM_UP * OPTIONS.seconds)
-        load.latencies_ms(KAFKA_WARM_UP * OPTIONS.seconds)
+            load.jobs_per_s(batch, seconds=OPTIONS.warm_up)
+        load.latencies_ms(OPTIONS.warm_up)
     os.sync()
 
 
