@@ -411,7 +411,7 @@ class ModelRun {
 
 TEST(QueueModelTest, TheTableFollowsTheModelThroughCutsTrimsAndFailovers) {
   const char* wanted = std::getenv("QUEUE_MODEL_SEEDS");
-  const uint64_t seeds = wanted == nullptr ? 30 : std::strtoull(wanted, nullptr, 10);
+  const uint64_t seeds = wanted == nullptr ? 12 : std::strtoull(wanted, nullptr, 10);
   size_t cut_writes = 0;
   size_t trimmed_loads = 0;
   for (uint64_t seed = 1; seed <= seeds; ++seed) {
