@@ -23,6 +23,7 @@ set(with_messages
     flotilla/v1/metadata
     flotilla/v1/records
     flotilla/internal/v1/access
+    flotilla/internal/v1/call_stream
     flotilla/internal/v1/group_state
     flotilla/internal/v1/node_state
     flotilla/internal/v1/path_state

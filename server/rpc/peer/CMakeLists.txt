@@ -11,6 +11,7 @@ set_source_files_properties(peer_server.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON
 flotilla_library(
   flotilla_peer_rpc
   SOURCES
+    call_stream.cc
     client_stream.cc
     connection.cc
     edge_timer.cc

@@ -30,6 +30,13 @@ inline constexpr char kOpenMetadata[] = "flotilla-open";
 // In the caller's metadata of a ForwardStream: a serialized HandshakeRequest.
 inline constexpr char kHandshakeMetadata[] = "flotilla-handshake-bin";
 
+inline EncodedMessage EncodedMessageOf(std::string bytes) {
+  EncodedMessage message;
+  message.bytes = bytes.size();
+  if (!bytes.empty()) message.pieces.emplace_back(std::move(bytes));
+  return message;
+}
+
 // On gRPC's threads, one call at a time but for OnWritten, which may come beside OnMessage.
 class StreamEvents {
  public:

@@ -3,11 +3,14 @@
 #include <glog/logging.h>
 #include <grpcpp/support/proto_buffer_reader.h>
 
+#include <functional>
 #include <utility>
 #include <variant>
 
+#include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
 #include "server/rpc/byte_buffer.h"
+#include "server/rpc/peer/call_stream.h"
 #include "server/rpc/peer/channel_bytes.h"
 #include "server/rpc/peer/forward_codec.h"
 #include "server/rpc/peer_codec.h"
@@ -18,13 +21,6 @@ namespace flotilla::rpc {
 namespace wire = internal::v1;
 
 namespace {
-
-EncodedMessage Encoded(std::string bytes) {
-  EncodedMessage message;
-  message.bytes = bytes.size();
-  if (!bytes.empty()) message.pieces.emplace_back(std::move(bytes));
-  return message;
-}
 
 template <typename Message>
 Status Parse(const Bytes& bytes, const char* what, Message* message) {
@@ -75,7 +71,7 @@ Status ChannelReceiver::Greet(const Bytes& hello) {
   self_node_ = NodeId{accepted->callee().node_id()};
   wire::OpenChannelResponse response;
   *response.mutable_accepted() = *std::move(accepted);
-  Write(Encoded(response.SerializeAsString()));
+  Write(EncodedMessageOf(response.SerializeAsString()));
   return {};
 }
 
@@ -103,7 +99,7 @@ void ChannelReceiver::Took(size_t bytes) {
   wire::OpenChannelResponse response;
   response.set_received_messages(taken_messages_);
   response.set_received_bytes(taken_bytes_);
-  Write(Encoded(response.SerializeAsString()));
+  Write(EncodedMessageOf(response.SerializeAsString()));
 }
 
 // --- Forwarded parts
@@ -185,6 +181,44 @@ void ForwardReceiver::OnOver() {
   api_.executor().Post([self = Self()] { self->session_ = nullptr; });
 }
 
+// --- Streamed calls
+
+void CallStreamReceiver::OnMessage(const grpc::ByteBuffer& message) {
+  const auto request = std::make_shared<wire::StreamCallsRequest>();
+  if (const Status parsed = Parse(ToBytes(message), "calls", request.get()); !parsed.ok()) return End(parsed);
+  api_.executor().Post([self = Self(), request] { self->Serve(*request); });
+}
+
+// The next message is read only now, so calls cannot pile up in front of a busy executor.
+void CallStreamReceiver::Serve(const wire::StreamCallsRequest& request) {
+  for (const wire::StreamedCall& call : request.calls()) {
+    const bool admitted = ++in_flight_ <= limits_.calls_max;
+    if (admitted) api_.PeerCall(kForwardCallMethod, call.request(), std::bind_front(&CallStreamReceiver::Respond, Self(), call.id()));
+    else Respond(call.id(), Status(Reason::kOverloaded, "too many forwarded calls are in flight").With("limit", limits_.calls_max));
+  }
+  ReadNext();
+}
+
+// One write of a coordinator completes many calls, and their responses share a message.
+void CallStreamReceiver::Respond(uint64_t id, Result<std::string> outcome) {
+  --in_flight_;
+  if (unsent_.responses().empty()) api_.executor().Post([self = Self()] { self->Flush(); });
+  wire::StreamedResponse& response = *unsent_.add_responses();
+  response.set_id(id);
+  if (outcome.ok()) response.set_response(*std::move(outcome));
+  else *response.mutable_error() = ToError(outcome.status());
+  unsent_bytes_ += response.ByteSizeLong();
+  if (unsent_bytes_ >= kCallStreamMessageBytes) Flush();
+}
+
+void CallStreamReceiver::Flush() {
+  if (unsent_.responses().empty()) return;
+  unsent_bytes_ = 0;
+  const size_t most = 4 * limits_.forward_queue_bytes;
+  if (Write(EncodedMessageOf(std::exchange(unsent_, {}).SerializeAsString())) <= most) return;
+  Break(Refuse(Refusal::kSlowConsumer, "responses to forwarded calls are not read; more than " + std::to_string(most) + " bytes wait"));
+}
+
 // --- Single calls
 
 void UnaryReceiver::OnMessage(const grpc::ByteBuffer& message) {
@@ -198,7 +232,7 @@ void UnaryReceiver::OnHalfClose() { End(Status(Reason::kCorruptMessage, method_ 
 
 void UnaryReceiver::Answer(Result<std::string> outcome) {
   if (!outcome.ok()) return End(outcome.status());
-  EndWith(Encoded(*std::move(outcome)));
+  EndWith(EncodedMessageOf(*std::move(outcome)));
 }
 
 void UnaryReceiver::Abort(const Status& why) {
@@ -210,7 +244,7 @@ void HandshakeReceiver::OnMessage(const grpc::ByteBuffer& message) {
   if (const Status parsed = Parse(ToBytes(message), "handshake", &request); !parsed.ok()) return End(parsed);
   const Result<wire::HandshakeResponse> response = api_.Greet(request);
   if (!response.ok()) return End(response.status());
-  Write(Encoded(response->SerializeAsString()));
+  Write(EncodedMessageOf(response->SerializeAsString()));
   End({});
 }
 

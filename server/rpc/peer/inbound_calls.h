@@ -1,4 +1,4 @@
-// The kinds of calls at the peer port: a stream of Raft's messages, a stream of forwarded parts, and
+// The kinds of calls at the peer port: a stream of Raft's messages, a stream of forwarded parts, a stream of calls, and
 // everything else, which is one request and one response.
 #pragma once
 
@@ -6,6 +6,7 @@
 #include <string>
 #include <unordered_set>
 
+#include "flotilla/internal/v1/call_stream.pb.h"
 #include "server/broker/peer_api.h"
 #include "server/rpc/peer/peer_limits.h"
 #include "server/rpc/peer/server_stream.h"
@@ -61,6 +62,28 @@ class ForwardReceiver final : public ServerStream, public broker::ForwardSink {
   Mutex inbox_mutex_;
   size_t inbox_bytes_ FLOTILLA_GUARDED_BY(inbox_mutex_) = 0;  // on their way to the executor
   bool paused_ FLOTILLA_GUARDED_BY(inbox_mutex_) = false;     // not reading until that is less
+};
+
+// CallStreamService.StreamCalls.
+class CallStreamReceiver final : public ServerStream {
+ public:
+  CallStreamReceiver(grpc::CallbackServerContext& context, broker::PeerApi& api, const PeerLimits& bounds)
+      : ServerStream(context), api_(api), limits_(bounds) {}
+
+ private:
+  void OnMessage(const grpc::ByteBuffer& message) override;
+  // Executor.
+  void Serve(const internal::v1::StreamCallsRequest& request);
+  void Respond(uint64_t id, Result<std::string> outcome);
+  void Flush();
+  std::shared_ptr<CallStreamReceiver> Self() { return std::static_pointer_cast<CallStreamReceiver>(shared_from_this()); }
+
+  broker::PeerApi& api_;
+  const PeerLimits limits_;
+  // Executor.
+  size_t in_flight_ = 0;
+  internal::v1::StreamCallsResponse unsent_;
+  size_t unsent_bytes_ = 0;
 };
 
 // One request, one response.

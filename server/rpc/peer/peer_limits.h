@@ -40,7 +40,7 @@ inline constexpr size_t kPeerBurstCallsMax = 4'000;
 // Calls that a connection may give up before their first message, beyond those that had one. A node that stood still finds some.
 inline constexpr size_t kPeerEmptyCallsMax = 500;
 
-// Connections at the peer port: 31 other nodes with five each, those that break and come again, and tools.
+// Connections at the peer port: 31 other nodes with six each, those that break and come again, and tools.
 inline constexpr size_t kPeerConnectionsMax = 1'000;
 
 // What gRPC may hold of messages that are not complete, and for connections. Thirty peers that send their largest at once need half

@@ -2,9 +2,11 @@
 
 #include <grpcpp/channel.h>
 
+#include <algorithm>
 #include <map>
 #include <utility>
 
+#include "server/rpc/peer/call_stream.h"
 #include "server/rpc/peer/connection.h"
 #include "server/rpc/peer/forward_client.h"
 #include "server/rpc/peer/link_context.h"
@@ -82,9 +84,17 @@ class GrpcPeerNetwork::Links {
       if (kept == next.end() || kept->second != link) link->Close();
     }
     for (const auto& link : opened) link->Open();
+    for (auto each = call_streams_.begin(); each != call_streams_.end();) {
+      const bool stays = std::ranges::count(peers, each->first, &broker::Peer::address) != 0;
+      if (!stays) each->second->Retire();
+      each = stays ? std::next(each) : call_streams_.erase(each);
+    }
   }
 
   void Call(PeerCall::Request request, broker::PeerDone done) {
+    if (CallStream* stream = MayBeStreamed(request) ? UsableCallStream(request.address) : nullptr) {
+      return stream->Call(std::move(request), std::move(done));
+    }
     auto& connection = call_connections_[request.address];
     if (connection == nullptr) connection = std::make_shared<Connection>(request.address, security_);
     const std::shared_ptr<Connection> chosen = connection;
@@ -113,6 +123,16 @@ class GrpcPeerNetwork::Links {
   }
 
  private:
+  // Null: there is none now. One is opened for later calls.
+  CallStream* UsableCallStream(const std::string& address) {
+    std::shared_ptr<CallStream>& stream = call_streams_[address];
+    if (stream != nullptr && stream->usable()) return stream.get();
+    if (stream != nullptr && !stream->needs_replacement()) return nullptr;
+    if (stream != nullptr) stream->Retire();
+    stream = CallStream::Open(address, security_, sink_, live_);
+    return nullptr;
+  }
+
   std::shared_ptr<const PeerLink> Make(const broker::Peer& peer) {
     auto context = std::shared_ptr<LinkContext>(new LinkContext{.peer = peer,
                                                                 .limits = options_.limits,
@@ -130,6 +150,7 @@ class GrpcPeerNetwork::Links {
   SinkPost sink_;
   const std::shared_ptr<LiveStreams> live_;
   std::map<std::string, std::shared_ptr<Connection>, std::less<>> call_connections_;  // executor
+  std::map<std::string, std::shared_ptr<CallStream>> call_streams_;  // executor; by address
 
   Mutex mutex_;
   bool stopped_ FLOTILLA_GUARDED_BY(mutex_) = false;

@@ -14,6 +14,7 @@
 
 #include "server/errors/refusal.h"
 #include "server/rpc/guard/intake.h"
+#include "server/rpc/peer/call_stream.h"
 #include "server/rpc/peer/client_stream.h"
 #include "server/rpc/peer/inbound_calls.h"
 #include "server/rpc/peer/sink_post.h"
@@ -24,7 +25,7 @@
 namespace flotilla::rpc {
 namespace {
 
-enum class Kind : uint8_t { kUnary, kHandshake, kChannel, kForward };
+enum class Kind : uint8_t { kUnary, kHandshake, kChannel, kForward, kCalls };
 struct Route {
   std::string_view method;
   Kind kind;
@@ -34,7 +35,8 @@ constexpr Route kRoutes[] = {
     {"/flotilla.internal.v1.PeerService/OpenChannel", Kind::kChannel},
     {"/flotilla.internal.v1.PeerService/Handshake", Kind::kHandshake},
     {"/flotilla.internal.v1.ForwardService/ForwardStream", Kind::kForward},
-    {"/flotilla.internal.v1.ForwardService/ForwardCall", Kind::kUnary},
+    {kForwardCallMethod, Kind::kUnary},
+    {kStreamCallsMethod, Kind::kCalls},
     {"/flotilla.internal.v1.MembershipService/Bootstrap", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/Join", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/Report", Kind::kUnary},
@@ -118,6 +120,7 @@ class PeerService final : public grpc::CallbackGenericService {
       case Kind::kHandshake: return std::make_shared<HandshakeReceiver>(context, api_);
       case Kind::kChannel: return std::make_shared<ChannelReceiver>(context, api_, limits_);
       case Kind::kForward: return std::make_shared<ForwardReceiver>(context, api_, limits_);
+      case Kind::kCalls: return std::make_shared<CallStreamReceiver>(context, api_, limits_);
     }
     LOG(FATAL) << "a route without a kind: " << route.method;
   }
