@@ -5,9 +5,11 @@
 #include <atomic>
 #include <cerrno>
 #include <csignal>
+#include <cstdint>
 #include <cstring>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <stop_token>
 #include <thread>
 
@@ -29,6 +31,7 @@ constexpr size_t kKeyVariableBytesMax = size_t{64} << 10;
 
 struct QueueRunOptions {
   client::WorkerOptions worker;
+  std::optional<uint64_t> count;
   bool until_empty = false;
   std::vector<std::string> parsed_command;
 };
@@ -106,6 +109,7 @@ class CommandWorker {
   // Returns the exit code.
   int Run() {
     client::WorkerOptions worker = options_.worker;
+    if (options_.count) worker.jobs_max = static_cast<int64_t>(std::min<uint64_t>(*options_.count, INT64_MAX));
     // A service outlasts any outage, and a script does not.
     worker.give_up_after = options_.until_empty || worker.jobs_max ? session_.timeout() : Duration::zero();
     worker.stop = stop_.get_token();
@@ -189,7 +193,7 @@ int RunQueueWorker(Session& session, const QueueRunOptions& options) {
   std::vector<std::string> words = CommandAfterDashes(session, options.parsed_command);
   if (words.empty()) return session.FailUsage("write the queue's name, then --, then the command: QUEUE --topics TOPIC -- COMMAND...");
   if (std::ranges::count(options.worker.topics, "--") != 0) return session.FailUsage("--topics has no value; give a topic's name");
-  if (options.worker.jobs_max.value_or(1) < 1) return session.FailUsage("--count is below 1; leave it out for no limit");
+  if (options.count == 0U) return session.FailUsage("--count is below 1; leave it out for no limit");
   const JobCommand command(std::move(words), STDERR_FILENO);
   if (command.error() != 0) {
     return session.Fail(client::Error(client::ErrorCode::kResourceExhausted, "CANNOT_START", client::Retry::kSafe,
@@ -211,7 +215,7 @@ void AddQueueRunCommand(Command queue, Session& session) {
   command.AddOption("--parallel", worker.parallel, "How many commands run at a time").InRange(1, kParallelCommandsMax);
   AddDurationOption(command, "--lease", worker.lease,
                     "Time until the jobs of a dead worker are redelivered; leases are extended while a command runs; default: 30s");
-  command.AddOption("-n,--count", worker.jobs_max, "Exit after this many deliveries, failed ones included; default: no limit");
+  command.AddOption("-n,--count", options->count, "Exit after this many deliveries, failed ones included; default: no limit");
   command.AddFlag("--until-empty", options->until_empty, "Exit once no job of these topics is ready, in flight or waiting");
   AddQueueSettingOptions(command, worker.settings, /*altering=*/false);
   command.SetFooter(

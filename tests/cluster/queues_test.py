@@ -150,6 +150,20 @@ class DeadLetterAccessTest(AccessScene):
         self.do("acl grant clerk read topic:payroll.dead")
         self.assertEqual(values_of(wait_until("the grant applies", Queue(clerk, "payroll").dead_letters)), [b"confidential"])
 
+    def test_who_may_not_read_a_topic_cannot_choose_where_its_dead_letters_go(self):
+        self.client.create_topic("wages")
+        self.client.create_topic("mine")
+        owner = self.connect(self.make_user("owner", "alter queue:pay*", "read queue:pay*", "read topic:own*", "write topic:mine"))
+        worker = self.connect(self.make_user("payer", "read queue:pay*", "read topic:wage*"))
+        to_mine = {"dead_letter_topic": "mine"}
+
+        Queue(owner, "pay1").call("CreateQueue", topics=["own*"], settings=to_mine)
+        self.assertEqual(outcome_of(lambda: Queue(worker, "pay1", "wages").take(max_wait_ms=0)), "PERMISSION_DENIED")
+
+        self.assertEqual(Queue(worker, "pay2", "wages-later*").take(max_wait_ms=0), [])
+        self.assertEqual(outcome_of(lambda: Queue(owner, "pay2").call("AlterQueue", settings=to_mine)), "PERMISSION_DENIED")
+        Queue(owner, "pay2").call("AlterQueue", settings=to_mine, remove_topics=["wages-later*"])
+
 
 if __name__ == "__main__":
     main()

@@ -1,25 +1,11 @@
 #include "client/copy/mirror/queue_sync.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 
 #include "client/copy/queue_state.h"
 
 namespace flotilla::copy {
-namespace {
-
-// The source is about to write the letters of these jobs. If the sink wrote them too, it would create the dead-letter topic, which the
-// mirror could then not copy. So a job gets its last attempt back until its letter is copied.
-void ReviveUnwrittenDeadJobs(v1::QueueState* state) {
-  for (v1::QueueJobState& job : *state->mutable_jobs()) {
-    if (!job.dead()) continue;
-    job.set_dead(false);
-    job.set_failed_attempts(std::max(job.failed_attempts() - 1, 0));
-  }
-}
-
-}  // namespace
 
 void QueueSync::TakeSnapshot(QueueStates states, CopyPositions positions) {
   states_ = std::move(states);
@@ -37,7 +23,6 @@ QueueImportResult QueueSync::ImportSnapshot(const CopyPositions& positions, cons
     std::optional<SelectedQueue> selected = SelectQueueState(state, topics);
     if (!selected) continue;
     result.warnings.insert(result.warnings.end(), selected->warnings.begin(), selected->warnings.end());
-    ReviveUnwrittenDeadJobs(&selected->state);
     const size_t fingerprint = FingerprintOf(selected->state);
     const auto known = imported_.find(state.queue());
     const Error error = known != imported_.end() && known->second == fingerprint ? Error() : import_state(selected->state);

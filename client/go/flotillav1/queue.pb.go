@@ -2129,7 +2129,7 @@ type QueueJobState struct {
 	NotBeforeMs int64 `protobuf:"varint,5,opt,name=not_before_ms,json=notBeforeMs,proto3" json:"not_before_ms,omitempty"`
 	// When it was appended, seconds since 1970-01-01 UTC.
 	AppendTimestampS int64 `protobuf:"varint,6,opt,name=append_timestamp_s,json=appendTimestampS,proto3" json:"append_timestamp_s,omitempty"`
-	// It is dead, and its dead letter is not yet written. Its error is not exported.
+	// It is dead, and its dead letter is not yet written. An import gives it its last attempt back.
 	Dead          bool `protobuf:"varint,7,opt,name=dead,proto3" json:"dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

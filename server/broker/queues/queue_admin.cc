@@ -24,11 +24,8 @@ namespace {
 
 // An import is one batch. These bound its rows; a source is written twice if the change has several records.
 constexpr size_t kImportedJobRowBytesMax = 56;
-constexpr size_t kImportedErrorBytesMax = 56;
 constexpr size_t kImportedSourceRowsBytesMax = 2 * 96 + 96;
-static_assert(queues::limits::kExportedJobsMax * kImportedJobRowBytesMax +
-                      queues::limits::kUnwrittenDeadLettersMax * kImportedErrorBytesMax +
-                      queues::limits::kSourcesMax * kImportedSourceRowsBytesMax +
+static_assert(queues::limits::kExportedJobsMax * kImportedJobRowBytesMax + queues::limits::kSourcesMax * kImportedSourceRowsBytesMax +
                       queues::limits::kSubscriptionMax * queues::limits::kTopicTextBytesMax + 3 * coordinator::kRewriteBytes <
                   partition::kBatchRecordsBytesMax,
               "with the batch that it may join");
@@ -101,6 +98,15 @@ Status CheckNewDeadLetterTopic(const queues::Queue& queue, const v1::AlterQueueR
                               .topic_id = id.ToString()};
     FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
     if (topic->name == name) return OwnTopicForDeadLetters(name);
+  }
+  // A name or prefix may match topics later.
+  for (const std::string& text : queue.subscription()) {
+    if (std::ranges::count(request.remove_topics(), text) != 0) continue;
+    const security::Need need{.action = security::Action::kRead,
+                              .kind = security::Kind::kTopic,
+                              .name = text.substr(0, text.find('*')),
+                              .extent = IsTopicPrefix(text) ? security::Extent::kAll : security::Extent::kOne};
+    FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
   }
   const bool stays_subscribed = queue.IsSubscribed(name) && std::ranges::count(request.remove_topics(), name) == 0;
   return stays_subscribed ? OwnTopicForDeadLetters(name) : Status();

@@ -120,7 +120,10 @@ QueueReader::Found QueueReader::FindRecord(const queues::Source& source, Offset 
   if (offset < partition.log_start) return {.offer = queues::Offer::kDeleted};
   if (RecordCache::Range range = loader_.cache().Find(partition.log, offset)) {
     const std::optional<size_t> index = range->IndexOf(offset);
-    return index ? Found{.range = std::move(range), .index = *index} : Found{.offer = queues::Offer::kDeleted};
+    // An imported job may point at a letter of another topic, which the worker may not be allowed to read.
+    const metadata::Topic* topic = TopicInUse(member_.image(), source.key.topic);
+    const bool foreign = index && range->dead_letters && topic != nullptr && range->origins[*index].topic != topic->name;
+    return index && !foreign ? Found{.range = std::move(range), .index = *index} : Found{.offer = queues::Offer::kDeleted};
   }
   if (partition.reload.retry_at > member_.time.now()) {
     RetryAt(partition.reload.retry_at);

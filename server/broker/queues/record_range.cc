@@ -106,7 +106,11 @@ void IndexRecord(IndexedRecord record, RecordRange* range) {
 
 void IndexDeadLetter(IndexedRecord record, RecordRange* range) {
   std::optional<queues::DeadLetter> letter = queues::DecodeDeadLetter(record.bytes);
-  if (!letter) return;
+  if (!letter) {
+    // A forged letter may have been decompressed in vain. Ending the range bounds the work of one fetch.
+    if (record.bytes.find("flotilla-wrapped") != std::string_view::npos) range->memory_bytes += kRangeBytesMax;
+    return;
+  }
   if (letter->record.has_key()) record.key_hash = queues::KeyHash(letter->topic, letter->record.key());
   record.bytes = KeepKnownFields(std::move(letter->record), range);
   range->records.push_back(record);

@@ -10,6 +10,7 @@
 #include "server/broker/groups/subscriptions.h"
 #include "server/broker/queues/dead_letter_writer.h"
 #include "server/broker/queues/worker_checks.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
@@ -39,6 +40,15 @@ Status CheckTakeFitsQueue(const v1::TakeRequest& request, const queues::Queue* q
         .With("queue", queue->name());
   }
   return CheckNotOwnDeadLetters(request.topics(), DeadLetterTopicFor(request, queue));
+}
+
+// Whoever chose the dead-letter topic may not be allowed to read the new topics. So adding them needs the permission that choosing it
+// needs.
+Status AuthorizeNewTopics(const MemberContext& member, const std::string& principal, const queues::Queue& queue,
+                          const std::vector<std::string>& texts) {
+  const std::string& chosen = queue.settings().dead_letter_topic();
+  if (chosen.empty() || std::ranges::all_of(texts, [&queue](const std::string& text) { return queue.IsSubscribed(text); })) return {};
+  return member.authorizer.Check(principal, {.action = security::Action::kWrite, .kind = security::Kind::kTopic, .name = chosen});
 }
 
 }  // namespace
@@ -153,7 +163,8 @@ void WorkerCalls::OnTakeResolved(const Resolving& resolving, const v1::TakeReque
     subscribed = CreateQueue(coordinator, request.queue(), request.settings(), "", *resolved).status();
   } else {
     follower_.Follow(coordinator, *queue);  // the request's start does not apply to the topics of the earlier subscription
-    subscribed = TopicFollower::Subscribe(*resolved, *queue);
+    subscribed = AuthorizeNewTopics(member_, member_.board.PrincipalOf(resolving.call), *queue, resolved->texts);
+    if (subscribed.ok()) subscribed = TopicFollower::Subscribe(*resolved, *queue);
     coordinator.WriteSoon();
   }
   if (!subscribed.ok()) return FailWhenConfirmed(resolving.call, coordinator, subscribed);

@@ -1,5 +1,7 @@
 #include "server/coordinator/queues/dead_letter.h"
 
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/wire_format_lite.h>
 #include <zstd.h>
 
 #include <array>
@@ -67,6 +69,17 @@ std::optional<std::string> CompressRecord(std::string_view serialized, int level
   return frame;
 }
 
+// Anyone who may write to the topic can forge a letter, and millions of empty headers would take a gigabyte to parse.
+bool HasFewFields(std::string_view record) {
+  google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(record.data()), static_cast<int>(record.size()));
+  for (size_t fields = 0; fields < 2 * partition::limits::kRecordHeadersMax; ++fields) {
+    const uint32_t tag = in.ReadTag();
+    if (tag == 0) return true;
+    if (!google::protobuf::internal::WireFormatLite::SkipField(&in, tag)) return false;
+  }
+  return false;
+}
+
 std::optional<v1::Record> DecompressRecord(std::string_view frame) {
   // The values for "unknown" and "not a frame" are above the limit too.
   const auto size = ZSTD_getFrameContentSize(frame.data(), frame.size());
@@ -74,7 +87,7 @@ std::optional<v1::Record> DecompressRecord(std::string_view frame) {
   std::string serialized(size, '\0');
   if (ZSTD_decompress(serialized.data(), serialized.size(), frame.data(), frame.size()) != size) return std::nullopt;
   v1::Record record;
-  if (!record.ParseFromString(serialized)) return std::nullopt;
+  if (!HasFewFields(serialized) || !record.ParseFromString(serialized)) return std::nullopt;
   return record;
 }
 

@@ -227,11 +227,7 @@ void Queue::Admit(SourceId source, const RecordFacts& record, Now now) {
   if (!record.error.empty()) MarkDead(id, job, record.error);
 }
 
-void Queue::Restore(const Job& job) {
-  const JobId id = next_job_;
-  Add(job);
-  if (job.state == JobState::kDead) MarkDead(id, job, "the job was dead before its queue was imported");
-}
+void Queue::Restore(const Job& job) { Add(job); }
 
 void Queue::SkipTo(SourceId source, Offset next, bool lost) {
   if (next <= sources_.at(source).next) return;

@@ -42,14 +42,16 @@ void ExportJob(const Job& job, int source, v1::QueueJobState* out) {
   out->set_dead(job.state == JobState::kDead);
 }
 
+// A dead job gets its last attempt back, so that only a worker's Take leads to a dead letter. Otherwise an import could copy records that
+// are written after its caller has lost the permission to read them, and a mirror's sink would create the topic that it is about to copy.
 Job ImportedJob(const v1::QueueJobState& job, SourceId source) {
+  const int failed_attempts = std::clamp(job.failed_attempts(), 0, limits::kDeliveriesMax);
   return {.offset = Offset{static_cast<uint64_t>(job.offset())},
           .key_hash = job.key_hash(),
           .time_ms = std::max<int64_t>(job.not_before_ms(), 0),
           .append_timestamp_s = static_cast<uint32_t>(job.append_timestamp_s()),
           .source = source,
-          .failed_attempts = static_cast<uint16_t>(std::clamp(job.failed_attempts(), 0, limits::kDeliveriesMax)),
-          .state = job.dead() ? JobState::kDead : JobState::kReady};
+          .failed_attempts = static_cast<uint16_t>(job.dead() ? std::max(failed_attempts - 1, 0) : failed_attempts)};
 }
 
 Status InvalidQueueState(std::string_view why) {

@@ -4,14 +4,23 @@
 #include <grpcpp/security/credentials.h>
 #include <grpcpp/support/channel_arguments.h>
 
+#include <algorithm>
+
+#include "server/partition/limits.h"
 #include "server/rpc/peer/peer_limits.h"
 #include "storage/tls/certificate.h"
 
 namespace flotilla::rpc {
+namespace {
+
+// A forwarded Take or Poll can return the largest record, uncompressed.
+constexpr size_t kResponseBytesMax = std::max(kReceivedMessageBytesMax, partition::limits::kRecordBytesMax + limits::kMiB);
+
+}  // namespace
 
 std::shared_ptr<grpc::Channel> OpenConnection(const std::string& address, const std::shared_ptr<grpc::ChannelCredentials>& credentials) {
   grpc::ChannelArguments arguments;
-  arguments.SetMaxReceiveMessageSize(static_cast<int>(kReceivedMessageBytesMax));
+  arguments.SetMaxReceiveMessageSize(static_cast<int>(kResponseBytesMax));
   arguments.SetMaxSendMessageSize(-1);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   // Our own backoff decides when to call again; the channel should have tried by then.

@@ -108,6 +108,12 @@ TEST(DeadLetterTest, ALetterLosesItsErrorBeforeItIsRefused) {
   EXPECT_EQ(RefusalOf(EncodeDeadLetter(letter, 2000).status()), Refusal::kRecordTooLarge);
 }
 
+TEST(DeadLetterTest, AWrappedRecordWithTooManyHeadersIsNoLetter) {
+  DeadLetter forged = LetterWithValue("v");
+  for (int i = 0; i < 5000; ++i) forged.record.add_headers();
+  EXPECT_FALSE(DecodeDeadLetter(EncodeDeadLetter(forged, kAnyLetterBytes)->SerializeAsString()));
+}
+
 TEST(DeadLetterTest, OtherRecordsAreNoLetters) {
   EXPECT_FALSE(DecodeDeadLetter(""));
   EXPECT_FALSE(DecodeDeadLetter("\xff"));

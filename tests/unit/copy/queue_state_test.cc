@@ -100,12 +100,6 @@ TEST_F(QueueStateTest, AMirrorImportsOnlyAChangedStateOrIntoANewCopy) {
   EXPECT_EQ(imported.size(), 3U);
 }
 
-TEST_F(QueueStateTest, AMirrorGivesTheSinkNoDeadLetterToWrite) {
-  Sync(positions);
-  EXPECT_FALSE(imported.at(0).jobs(3).dead());
-  EXPECT_EQ(imported.at(0).jobs(3).failed_attempts(), 2);
-}
-
 TEST_F(QueueStateTest, AMirrorLeavesOutTopicsThatWerePromotedSinceTheSnapshot) {
   Sync({{"a", positions["a"]}});
   EXPECT_THAT(JobsOf(imported.at(0)), testing::ElementsAre("a/1"));

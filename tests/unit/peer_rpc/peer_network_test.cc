@@ -513,7 +513,7 @@ TEST_F(StreamedCallTest, ResponsesAndErrorsReachTheirCalls) {
   OpenStream(two_);
   const std::string settle = Forwarded("Settle", "outcomes");
   EXPECT_EQ(*Call(two_, settle), "re: " + settle);
-  const std::string large(5 * limits::kMiB, 'x');
+  const std::string large(32 * limits::kMiB + 1000, 'x');
   two_.Note([&] { two_.answer_call = [&](std::string_view, const std::string&) { return large; }; });
   EXPECT_TRUE(*Call(two_, settle) == large);
   const Status refusal = Refuse(Refusal::kNodeMismatch, "another node").With("ours", 2);

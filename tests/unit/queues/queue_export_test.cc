@@ -37,14 +37,18 @@ TEST_F(QueueExportTest, AnImportContinuesWithoutTheLeases) {
   WriteDeadLetters(7);
   Reject(taken.at(2).receipt);
   Retry(taken.at(3).receipt, 500);
-  const v1::QueueState state = Exported();
+  v1::QueueState state = Exported();
   table().Delete("mailer");
   ASSERT_TRUE(Imported(state).ok());
   FailOver();
 
+  // The job whose dead letter was not written gets its last attempt back.
+  ASSERT_TRUE(state.jobs(0).dead());
+  state.mutable_jobs(0)->set_dead(false);
+  state.mutable_jobs(0)->set_failed_attempts(0);
   EXPECT_EQ(Exported().DebugString(), state.DebugString());
-  EXPECT_THAT(queue().dead_jobs(), SizeIs(1));
-  EXPECT_THAT(TakeOffsets(), ElementsAre(4));
+  EXPECT_THAT(queue().dead_jobs(), SizeIs(0));
+  EXPECT_THAT(TakeOffsets(), ElementsAre(2, 4));
   Pass(500ms);
   EXPECT_EQ(Take().at(0).attempt, 2u);
   EXPECT_EQ(queue().Redrive(mails_), 1u);

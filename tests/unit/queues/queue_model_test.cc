@@ -381,7 +381,8 @@ class ModelRun {
       if (job.source.topic != topic) continue;
       model().jobs.erase(id);
       model().jobs[(fresh++)->first] = {
-          .source = job.source, .offset = job.offset, .key = job.key, .not_before = job.not_before, .failed = job.failed, .dead = job.dead};
+          .source = job.source, .offset = job.offset, .key = job.key, .not_before = job.not_before, .failed = job.failed};
+      if (job.dead && job.failed > 0) --model().jobs[std::prev(fresh)->first].failed;
     }
     for (auto& [key, source] : model().sources) {
       if (key.topic != topic) continue;
