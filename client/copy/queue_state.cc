@@ -28,7 +28,7 @@ class QueueSelector {
 
  private:
   bool IsSelected(const std::string& topic) const { return topics_.contains(topic) && !topics_.at(topic).promoted; }
-  const std::string& NameOf(const std::string& topic) const {
+  std::string NameOf(const std::string& topic) const {
     const std::string& new_name = topics_.at(topic).new_name;
     return new_name.empty() ? topic : new_name;
   }

@@ -215,7 +215,7 @@ class BackupRestorer {
       if (std::optional<SelectedQueue> selected = SelectQueueState(state, copied)) queues_.push_back(std::move(*selected));
     }
     if (queues_.empty() && !has_dead_letter_topic) return {};
-    const Error supported = sink_.CheckQueuesSupported();
+    Error supported = sink_.CheckQueuesSupported();
     if (supported.reason() != "UNSUPPORTED") return supported;
     return supported.Prefixed("nothing was restored (--no-offsets leaves out queues, and --topics can leave out dead-letter topics)");
   }

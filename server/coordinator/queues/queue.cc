@@ -83,7 +83,7 @@ void Queue::Drop(JobId id) {
 
 void Queue::Finish(JobId id, internal::v1::QueueJobEnd end) {
   const Job& job = *jobs_.Find(id);
-  const bool by_outcome = end != internal::v1::QUEUE_JOB_END_UNSPECIFIED && !(end == internal::v1::QUEUE_JOB_END_DEAD && job.expired);
+  const bool by_outcome = end != internal::v1::QUEUE_JOB_END_UNSPECIFIED && (end != internal::v1::QUEUE_JOB_END_DEAD || !job.expired);
   MarkChanged();
   internal::v1::QueueFinishedJob& finished = unwritten_.finished.emplace_back();
   finished.set_job(id.value());

@@ -55,9 +55,8 @@ bool IsNotBeforeHeader(std::string_view name) {
 Result<int64_t> ParseNotBefore(std::string_view value) {
   const std::string_view text = WithoutSpaces(value);
   int64_t number = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, number);
-  if (error == std::errc() && end == last && number >= 0) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc() && end == text.data() + text.size() && number >= 0) {
     if (number >= kLikeSecondsMin && number < kLikeSecondsEnd) return BadNotBefore(value, "that looks like seconds, use milliseconds");
     return number;
   }

@@ -150,7 +150,7 @@ class GrpcPeerNetwork::Links {
   SinkPost sink_;
   const std::shared_ptr<LiveStreams> live_;
   std::map<std::string, std::shared_ptr<Connection>, std::less<>> call_connections_;  // executor
-  std::map<std::string, std::shared_ptr<CallStream>> call_streams_;  // executor; by address
+  std::map<std::string, std::shared_ptr<CallStream>> call_streams_;                   // executor; by address
 
   Mutex mutex_;
   bool stopped_ FLOTILLA_GUARDED_BY(mutex_) = false;

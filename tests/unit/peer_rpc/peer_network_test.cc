@@ -502,7 +502,8 @@ class StreamedCallTest : public PeerNetworkTest {
   void OpenStream(TestNode& to) {
     to.Note([&] { to.silent = true; });
     bool open = false;
-    for (int attempt = 0; attempt < 1000 && !open; ++attempt) open = WasStreamed(Call(to, Forwarded("Take", ""), milliseconds(20)).status());
+    for (int attempt = 0; attempt < 1000 && !open; ++attempt)
+      open = WasStreamed(Call(to, Forwarded("Take", ""), milliseconds(20)).status());
     ASSERT_TRUE(open);
     to.Note([&] { to.silent = false; });
     ASSERT_TRUE(Call(to, Forwarded("Take", "")).ok());
