@@ -72,7 +72,7 @@ std::optional<std::string> CompressRecord(std::string_view serialized, int level
 // Anyone who may write to the topic can forge a letter, and millions of empty headers would take a gigabyte to parse.
 bool HasFewFields(std::string_view record) {
   google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(record.data()), static_cast<int>(record.size()));
-  for (size_t fields = 0; fields < 2 * partition::limits::kRecordHeadersMax; ++fields) {
+  for (uint32_t fields = 0; fields < 2 * partition::limits::kRecordHeadersMax; ++fields) {
     const uint32_t tag = in.ReadTag();
     if (tag == 0) return true;
     if (!google::protobuf::internal::WireFormatLite::SkipField(&in, tag)) return false;
