@@ -29,7 +29,7 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** The load generator of queue_bench.py for Kafka's share groups. Its commands are those of queue_load/main.go. */
+/** The load generator of queue_bench.py for Kafka's share groups. Its commands are those of go/queue_load/main.go. */
 public class QueueLoad {
   static final int VALUE_BYTES = 100;
   static final int KEYS = 10_000;

@@ -8,6 +8,7 @@ with this process. NATS needs Go; Kafka needs Java and Maven. tests/cluster and 
 """
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -32,6 +33,10 @@ def nats_server(programs):
         module = f"github.com/nats-io/nats-server/v2@{NATS_VERSION}"
         subprocess.run(["go", "install", module], env={**os.environ, "GOBIN": str(folder)}, check=True)
     return folder / "nats-server"
+
+
+def kafka_version():
+    return re.search(r"<kafka.version>(.*)</", (KAFKA_TESTS / "pom.xml").read_text())[1]
 
 
 def kafka_class_path(programs):
@@ -78,6 +83,10 @@ class _Peer:
             process.kill()
             process.wait()
         shutil.rmtree(self._data)
+
+    def stores(self, topic):
+        """Whether a node has a folder of the topic. Both brokers name a partition's folder TOPIC-NUMBER, and rename it to delete it."""
+        return any(f"{topic}-" in name for _, folders, _ in os.walk(self._data) for name in folders)
 
     def check_alive(self):
         for number, process in enumerate(self._processes):

@@ -12,7 +12,7 @@ acknowledgements together with its next request for jobs. A job counts when the 
 Throughput: a new queue works off a backlog. The jobs have random keys out of 10,000. The table has the median and the range of the rounds.
 Latency: from the call that produces a job until a waiting worker has it, at a steady rate, over the jobs of all rounds.
 
-The load generators are queue_load/ for Flotilla and NATS, and QueueLoad.java for Kafka. It reports, and fails on no time.
+The load generators are go/queue_load/ for Flotilla and NATS, and QueueLoad.java for Kafka. It reports, and fails on no time.
 """
 import argparse
 import collections
@@ -21,9 +21,10 @@ import itertools
 import os
 import pathlib
 import statistics
-import subprocess
 import sys
 import tempfile
+
+from argument_types import positive, some_of
 
 HERE = pathlib.Path(__file__).resolve().parent
 SYSTEMS = {"flotilla": "Flotilla", "nats": "NATS", "nats-durable": "NATS durable", "kafka": "Kafka"}
@@ -33,23 +34,10 @@ KAFKA_PROPERTIES = {
     "group.share.min.heartbeat.interval.ms": 500, "group.share.heartbeat.interval.ms": 500,
     "group.share.max.partition.max.record.locks": 10_000, "group.share.partition.max.record.locks": 10_000}
 
-
-def system_names(text):
-    if unknown := set(text.split(",")) - set(SYSTEMS):
-        raise argparse.ArgumentTypeError(f"unknown system {min(unknown)!r}; choose from {', '.join(SYSTEMS)}")
-    return [name for name in SYSTEMS if name in text.split(",")]
-
-
-def positive(text):
-    if int(text) < 1:
-        raise argparse.ArgumentTypeError("must be at least 1")
-    return int(text)
-
-
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 parser.add_argument("--build", type=pathlib.Path, default=HERE.parents[1] / "build/release")
 parser.add_argument("--directory", type=pathlib.Path, help="for the data; default: the build directory")
-parser.add_argument("--only", type=system_names, default=list(SYSTEMS), help=f"some of {','.join(SYSTEMS)}")
+parser.add_argument("--only", type=some_of("system", SYSTEMS), default=list(SYSTEMS), help=f"some of {','.join(SYSTEMS)}")
 parser.add_argument("--rounds", type=positive, default=3)
 parser.add_argument("--seconds", type=positive, default=2, help="of each measurement")
 parser.add_argument("--jobs", type=positive, default=1_000_000, help="in the backlog; a measurement ends early if it runs out")
@@ -66,48 +54,38 @@ sys.path += [str(BUILD / "tests/python_stubs"), str(HERE.parents[1] / "client/ex
              str(HERE.parent / "cluster"), str(HERE.parent / "kafka")]
 
 import peers  # noqa: E402
-from nodes import Cluster, spawn  # noqa: E402
+from load_generator import LoadGenerator, go_command, java_command  # noqa: E402
+from nodes import Cluster  # noqa: E402
 
 
-class Load:
-    """A load generator. It runs as long as its system, so a JVM stays warm. Each line of input gets one line of numbers."""
+class Load(LoadGenerator):
+    """The queue workloads of one system."""
 
     def __init__(self, name, command):
+        super().__init__(command)
         self.name = name
-        self._process = spawn(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self._numbers = itertools.count()
 
-    def close(self):
-        self._process.kill()
-        self._process.wait()
-
-    def _run(self, *words):
-        print(*words, file=self._process.stdin, flush=True)
-        line = self._process.stdout.readline()
-        if not line:
-            sys.exit(f"the load generator of {self.name} failed in: {' '.join(map(str, words))}")
-        return [float(word) for word in line.split()]
-
     def fill(self):
-        self._run("fill", "backlog", OPTIONS.jobs)
+        self.run("fill", "backlog", OPTIONS.jobs)
 
     def jobs_per_s(self, batch, order="none", seconds=OPTIONS.seconds):
-        return self._run("drain", "backlog", f"queue{next(self._numbers)}", OPTIONS.workers, batch, order, OPTIONS.jobs, seconds)[0]
+        return self.run("drain", "backlog", f"queue{next(self._numbers)}", OPTIONS.workers, batch, order, OPTIONS.jobs, seconds)[0]
 
     def latencies_ms(self, seconds=OPTIONS.seconds):
-        return self._run("latency", f"steady{next(self._numbers)}", OPTIONS.workers, OPTIONS.rate, seconds)
+        return self.run("latency", f"steady{next(self._numbers)}", OPTIONS.workers, OPTIONS.rate, seconds)
 
 
 def start(stack, name):
     """Starts a system, and returns the command of its load generator."""
     if name == "kafka":
         kafka = stack.enter_context(peers.Kafka(PROGRAMS, tempfile.tempdir, KAFKA_PROPERTIES))
-        return ["java", "-Xmx1g", "-XX:+UseParallelGC", "-cp", kafka.class_path, HERE / "QueueLoad.java", ",".join(kafka.addresses)]
-    subprocess.run(["go", "build", "-o", PROGRAMS / "queue_load", "."], cwd=HERE / "queue_load", check=True)
+        return [*java_command(kafka.class_path, "QueueLoad.java"), ",".join(kafka.addresses)]
+    queue_load = go_command(PROGRAMS, "queue_load")
     if name == "flotilla":
-        return [PROGRAMS / "queue_load", "flotilla", stack.enter_context(Cluster(3)).addresses()]
+        return [*queue_load, "flotilla", stack.enter_context(Cluster(3)).addresses()]
     nats = stack.enter_context(peers.Nats(PROGRAMS, tempfile.tempdir, sync_always=name == "nats-durable"))
-    return [PROGRAMS / "queue_load", "nats", ",".join(nats.addresses)]
+    return [*queue_load, "nats", ",".join(nats.addresses)]
 
 
 def prepare(load):

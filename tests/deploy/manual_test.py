@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The manuals: what they tell a newcomer to type works word for word, links lead somewhere, lines fit."""
+"""The manuals: what they tell a newcomer to type works word for word, links lead somewhere, lines fit, no section repeats."""
 import contextlib
 import os
 import pathlib
@@ -25,6 +25,17 @@ def anchors(manual):
     """As GitHub makes them from headings."""
     headings = re.findall(r"^#+ (.*)$", manual.read_text(), re.M)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def repeated_headings(text):
+    """The headings that occur twice under one parent, each with the headings above it."""
+    path, seen, repeated = [], set(), []
+    for heading in re.findall(r"^#+ .*$", re.sub(r"^```.*?^```", "", text, flags=re.S | re.M), re.M):
+        path = [parent for parent in path if parent.index(" ") < heading.index(" ")] + [heading.strip()]
+        if tuple(path) in seen:
+            repeated.append(" > ".join(path))
+        seen.add(tuple(path))
+    return repeated
 
 
 def commands_after(text):
@@ -54,6 +65,15 @@ class TextTest(unittest.TestCase):
                 self.assertTrue(linked.exists(), f"{manual}: {target}")
                 if anchor:
                     self.assertIn(anchor, anchors(linked), f"{manual}: {target}")
+
+    def test_no_heading_occurs_twice_under_one_parent(self):
+        for manual in manuals():
+            self.assertEqual(repeated_headings(manual.read_text()), [], manual)
+
+    def test_a_heading_may_repeat_only_under_another_parent_or_in_code(self):
+        page = "# Page\n## Go\n### Errors\n## Java\n### Errors\n```sh\n# Page\n```\n"
+        self.assertEqual(repeated_headings(page), [])
+        self.assertEqual(repeated_headings(page + "## Go\n"), ["# Page > ## Go"])
 
     def test_editors_are_told_the_line_length_of_the_formatter(self):
         formatter, editors = ((ROOT / name).read_text() for name in (".clang-format", ".editorconfig"))

@@ -1,0 +1,115 @@
+"""What is compared: the systems, the workloads, and the rows of the table with their goals."""
+import dataclasses
+
+REPLICAS = 3
+RECORD_BYTES = 1024
+
+
+@dataclasses.dataclass(frozen=True)
+class System:
+    title: str
+    durable: bool  # syncs before it acknowledges
+    ours: bool = False
+
+
+SYSTEMS = {
+    "flotilla": System("Flotilla", durable=True, ours=True),
+    "gateway": System("Flotilla gateway", durable=True, ours=True),
+    "kafka": System("Kafka", durable=False),
+    "kafka-durable": System("Kafka durable", durable=True),
+    "nats": System("NATS", durable=False),
+    "nats-durable": System("NATS durable", durable=True),
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Workload:
+    """Every system's load generator gets these fields."""
+
+    partitions: int = 1
+    record_bytes: int = RECORD_BYTES
+    batch_bytes: int = 256 << 10  # 1: each record is a batch
+    linger_ms: int = 0
+    buffer_bytes: int = 64 << 20
+    in_flight: int = 0  # records; 0: as many as the buffer holds
+    rate: int = 0  # records a second; 0: unthrottled
+    idempotent: bool = True
+    end_to_end: bool = False  # latency is measured at a consumer
+
+
+BATCHED = Workload(partitions=8, linger_ms=5, buffer_bytes=16 << 20)
+UNBATCHED = Workload(batch_bytes=1, in_flight=256, idempotent=False)
+# The only workload that ends after a number of bytes, and that only some systems run.
+SUSTAINED = "sustained"
+SUSTAINED_SYSTEMS = ("flotilla", "kafka")
+WORKLOADS = {
+    "batched": BATCHED,
+    SUSTAINED: BATCHED,
+    "unbatched-1": UNBATCHED,
+    "unbatched-8": dataclasses.replace(UNBATCHED, partitions=8),
+    "single": Workload(in_flight=1),
+    # With smaller batches, Kafka is at its limit on one partition.
+    "steady": Workload(rate=50_000_000 // RECORD_BYTES, batch_bytes=1_000_000),
+    "end-to-end": Workload(rate=1000, end_to_end=True),
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Figure:
+    workload: str
+    metric: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Goal:
+    """A bound for Flotilla's last figure of a row: absolute, or relative to another system's."""
+
+    bound: float
+    relative_to: str = ""
+
+
+@dataclasses.dataclass(frozen=True)
+class Row:
+    title: str  # may contain {sustained_gb}
+    unit: str
+    higher_is_better: bool
+    figures: tuple[Figure, ...]
+    goal: Goal | None = None
+
+
+ROWS = {
+    "batched": Row("Batched, 8 partitions", "MB/s", True, (Figure("batched", "mb_per_s"),)),
+    "sustained": Row("Batched, {sustained_gb:g} GB", "MB/s", True, (Figure(SUSTAINED, "mb_per_s"),), Goal(0.9, "kafka")),
+    "cpu": Row("CPU of all nodes, batched", "s/GB", False, (Figure("batched", "cpu_s_per_gb"),), Goal(5)),
+    "unbatched": Row("Unbatched, 1 / 8 partitions", "records/s", True,
+                     (Figure("unbatched-1", "records_per_s"), Figure("unbatched-8", "records_per_s")), Goal(1.3, "nats-durable")),
+    "single": Row("One record in flight, p50", "ms", False, (Figure("single", "p50_ms"),), Goal(0.8, "nats-durable")),
+    "steady": Row("Steady 50 MB/s, p99", "ms", False, (Figure("steady", "p99_ms"),), Goal(8)),
+    "end-to-end": Row("End to end at 1,000/s, p50 / p99", "ms", False,
+                      (Figure("end-to-end", "p50_ms"), Figure("end-to-end", "p99_ms")), Goal(1, "nats")),
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Cell:
+    """One measurement."""
+
+    round: int
+    workload: str
+    system: str
+
+
+def workloads_of(rows: list[str]) -> list[str]:
+    return list(dict.fromkeys(figure.workload for row in rows for figure in ROWS[row].figures))
+
+
+def schedule(rows: list[str], systems: list[str], rounds: int, sustained_rounds: int) -> list[Cell]:
+    """The systems take turns at each workload, in reverse order in every second round. The long workload comes last."""
+    def turns(number: int, workload: str) -> list[Cell]:
+        runners = [system for system in systems if workload != SUSTAINED or system in SUSTAINED_SYSTEMS]
+        return [Cell(number, workload, system) for system in runners[::1 if number % 2 else -1]]
+
+    workloads = workloads_of(rows)
+    order = [(number, workload) for number in range(1, rounds + 1) for workload in workloads if workload != SUSTAINED]
+    order += [(number, SUSTAINED) for number in range(1, sustained_rounds + 1) if SUSTAINED in workloads]
+    return [cell for number, workload in order for cell in turns(number, workload)]
