@@ -82,6 +82,8 @@ public class KafkaLoad {
       config.putAll(Map.of("acks", "all", "enable.idempotence", arguments.number("idempotent") == 1,
           "linger.ms", arguments.number("linger_ms"), "batch.size", arguments.number("batch_bytes"),
           "buffer.memory", arguments.number("buffer_bytes")));
+      // Further requests would only queue at the broker, which doubles the p99.
+      if (arguments.number("end_to_end") == 1) config.put("max.in.flight.requests.per.connection", 1);
       int inFlight = arguments.number("in_flight");
       while (producers.size() < Math.max(1, inFlight / IN_FLIGHT_PER_PRODUCER)) {
         producers.add(new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer()));

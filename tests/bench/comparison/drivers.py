@@ -17,6 +17,7 @@ from nodes import wait_until
 
 # The files of a deleted topic leave the disk before the next measurement.
 KAFKA_PROPERTIES = {"log.segment.delete.delay.ms": 200, "log.initial.task.delay.ms": 200}
+DELETE_TIMEOUT_S = 180
 # New nodes are slow until their memtables have grown to full size. They first get so many records for each of --seconds.
 NODE_WARM_UP_RECORDS_PER_S = 65_000
 # In the order of preference for the warm-up.
@@ -126,7 +127,7 @@ class Drivers:
             raise
         cluster.check_alive()
         generator.run("delete", *words)
-        wait_until(f"the files of {name} are deleted", lambda: not cluster.stores(name))
+        wait_until(f"the files of {name} are deleted", lambda: not cluster.stores(name), DELETE_TIMEOUT_S)
 
     @contextlib.contextmanager
     def _flotilla_topic(self, workload: Workload, through_gateway: bool) -> Iterator[Topic]:

@@ -47,8 +47,10 @@ def timeout(seconds: float) -> Iterator[None]:
 
 
 def error_text(error: BaseException) -> str:
+    """One line. Of a long message, such as one with a log, it keeps the start and the end."""
     stderr = error.stderr if isinstance(error, subprocess.CalledProcessError) else ""
-    return " ".join(str(stderr or error).split())[:500] or type(error).__name__
+    text = " ".join(str(stderr or error).split()) or type(error).__name__
+    return text if len(text) <= 400 else f"{text[:200]} ... {text[-200:]}"
 
 
 class Runner:

@@ -8,8 +8,8 @@ from comparison.results import MACHINE, Results, number_text, rounds_text
 COLUMNS = 120
 # A system that acknowledges less of a steady rate has fallen behind.
 RATE_HELD_MIN = 0.9
-# New memory that costs so many times as much as reused memory distorts the comparison.
-SLOW_MEMORY_FACTOR = 2
+# New memory that costs so much more than reused memory distorts the comparison.
+SLOW_MEMORY_S_PER_GB = 0.5
 
 
 def goal_cells(results: Results, row: Row) -> list[str]:
@@ -60,7 +60,7 @@ def disk_limit(results: Results) -> str:
 
 def memory_notes(results: Results) -> list[str]:
     new, reused = (results.median(Figure(MACHINE, f"{kind}_memory_s_per_gb"), MACHINE) for kind in ("new", "reused"))
-    if new is None or reused is None or new < SLOW_MEMORY_FACTOR * reused:
+    if new is None or reused is None or new - reused < SLOW_MEMORY_S_PER_GB:
         return []
     return [f"Free memory was slow to touch: {new:.1f} s/GB, against {reused:.1f} for memory that was just freed. Kafka and NATS pay that "
             "for each replica's page cache and Flotilla does not, so their batched figures are better on other machines."]
