@@ -267,12 +267,13 @@ class Simulation {
     return difference.str();
   }
 
-  // Everywhere the same metadata, and nothing on its way to a disk.
+  // The metadata is the same everywhere, and no write is queued or being synced. A broker creates and deletes replicas in a task that it
+  // posts after applying the metadata, so its executor must be idle too.
   bool IsWrittenDown() {
     std::set<LogIndex> versions;
     for (const auto& machine : world_.machines()) {
       if (machine->removed() || !machine->sound()) continue;
-      if (machine->store().Counters().queue_tasks != 0) return false;
+      if (machine->queued_work() != 0 || !machine->store().idle()) return false;
       const auto image = machine->broker().metadata();
       versions.insert(image == nullptr ? LogIndex{} : image->version);
     }
