@@ -101,6 +101,11 @@ void Compactor::OnTick() {
   Poll();
 }
 
+raft::Tick Compactor::NextTick() const {
+  if (busy() || has_slot_ || context_.KeyChangeDue()) return context_.now + 1;
+  return context_.machine.key_mode().off() ? raft::kNever : check_at_;
+}
+
 void Compactor::Advance() {
   if (has_slot_ && !busy()) Poll();
 }

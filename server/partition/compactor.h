@@ -75,6 +75,8 @@ class Compactor final : private raft::ProposalSink {
   // Call after entries were applied or the leader changed.
   void Advance();
   void OnTick();
+  // When OnTick is needed next.
+  raft::Tick NextTick() const;
   // The disk is nearly full: for the next seconds, a compaction that may free space starts early.
   void Hurry();
   const CompactionCounters& counters() const { return counters_; }

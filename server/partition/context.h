@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "raft/node/executor.h"
+#include "raft/node/timer_wheel.h"
 #include "server/partition/config.h"
 #include "server/partition/group_handle.h"
 #include "server/partition/partition_machine.h"
@@ -61,6 +62,7 @@ struct Surroundings {
   const ClockWitness* witness = nullptr;        // null: all append times are believed
   CompactionSlots* compaction_slots = nullptr;  // of all partitions of a node; null: each cleans when it likes
   DiskGate* disks = nullptr;                    // null: only the store refuses
+  raft::TimerWheel* timers = nullptr;           // of all partitions of a node; null: the owner calls Tick at every tick
 };
 
 struct Context {
@@ -69,7 +71,7 @@ struct Context {
   const PartitionOptions options;
   PartitionConfig config;
   PartitionMachine& machine;
-  raft::Tick now = 0;
+  raft::Tick now = 0;  // current while the partition has work in progress: see Partition::Activate
   KeyReads* key_reads = nullptr;
   UnappliedKeys* unapplied_keys = nullptr;
 

@@ -412,6 +412,11 @@ void FetchPath::OnTick() {
   }
 }
 
+raft::Tick FetchPath::NextTick() const {
+  if (rows_.size() != by_deadline_.size()) return context_.now + 1;
+  return by_deadline_.empty() ? raft::kNever : by_deadline_.begin()->first;
+}
+
 void FetchPath::Close(const Status& outcome) {
   *alive_ = false;
   alive_ = std::make_shared<bool>(true);

@@ -115,6 +115,8 @@ class FetchPath final : public raft::ReadSink {
   // The machine applied something, or leads no longer.
   void Advance();
   void OnTick();
+  // When OnTick is needed next: at the first deadline if all calls are parked.
+  raft::Tick NextTick() const;
   void Close(const Status& outcome);
   const FetchCounters& counters() const { return counters_; }
 

@@ -46,6 +46,13 @@ void KeyIndexer::Advance() {
   if (context_.handle.stable() >= pass_->applied) Step();
 }
 
+bool KeyIndexer::idle() const {
+  PartitionMachine& machine = context_.machine;
+  if (reading_) return false;
+  if (machine.key_mode().off() || !machine.keys().cursor()) return true;
+  return !machine.keys().due() && machine.keys().cursor()->next >= machine.last_stable_offset();
+}
+
 void KeyIndexer::PlanPass(Offset next) {
   PartitionMachine& machine = context_.machine;
   const uint64_t opening = machine.keys().opening();

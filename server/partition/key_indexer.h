@@ -23,6 +23,8 @@ class KeyIndexer {
 
   // Call after entries were applied, and on each tick.
   void Advance();
+  // Whether Advance has nothing to do until more entries are applied.
+  bool idle() const;
 
  private:
   struct Job;   // on a reader

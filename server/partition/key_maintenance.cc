@@ -75,6 +75,13 @@ void KeyMaintenance::OnTick() {
   if (after_) Ask(true);
 }
 
+bool KeyMaintenance::idle() const {
+  if (asking_) return false;
+  if (context_.machine.key_mode().off()) return true;
+  const KeyIndex& keys = context_.machine.keys();
+  return !keys.unconfirmed() && (!after_ || keys.drops());
+}
+
 void KeyMaintenance::Ask(bool rows) {
   asking_ = true;
   if (rows) pin_ = context_.machine.keys().BeginRead();

@@ -17,6 +17,8 @@ class KeyMaintenance {
   explicit KeyMaintenance(Context& context) : context_(context), alive_(std::make_shared<bool>(true)) {}
 
   void OnTick();
+  // Whether OnTick has nothing to do until more entries are applied.
+  bool idle() const;
 
  private:
   // The result of one read on a reader thread: of the mark, or of some rows.

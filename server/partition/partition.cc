@@ -104,6 +104,7 @@ Partition::~Partition() {
 }
 
 void Partition::Configure(const PartitionConfig& config) {
+  Activate();
   const bool shelved = std::exchange(context_.config, config).shelved;
   retention_.Hurry();
   if (config.shelved && !shelved) fetch_.Advance();  // whoever waits for records is told that there will be none
@@ -128,6 +129,7 @@ void Partition::OnFault() {
 
 void Partition::LookAround() {
   wake_posted_ = false;
+  Activate();
   // Also when it was only this that could not read an entry: others may.
   if (!machine_.fault().ok()) context_.handle.Fail(machine_.fault());
   produce_.Advance();
@@ -144,8 +146,17 @@ void Partition::LookAround() {
   }
 }
 
+// --- Time
+
+void Partition::TickDue(raft::TimerWheel& timers, raft::Tick now) {
+  timers.AdvanceTo(now, [now](raft::Timer& timer) { static_cast<Partition&>(timer).Tick(now); });
+}
+
 void Partition::Tick(raft::Tick now) {
   context_.now = now;
+  // The group id spreads idle partitions over the ticks.
+  const Surroundings& around = context_.around;
+  if (around.timers != nullptr) around.timers->Schedule(*this, now + kIdleTicks - (now + around.group.value()) % kIdleTicks);
   produce_.OnTick();
   fetch_.OnTick();
   key_indexer_.Advance();
@@ -158,11 +169,30 @@ void Partition::Tick(raft::Tick now) {
     PlaceCut();
     Cut();
   }
+  TickNoLaterThan(std::max(NextTickNeeded(), now + 1));
+}
+
+// Work that continues in a callback counts as in progress, because the callback reads Context::now and may set a deadline.
+raft::Tick Partition::NextTickNeeded() const {
+  const bool calls_wait = waiting_appends() != 0 || key_reads_.waiting() != 0 || !conditional_.empty();
+  if (calls_wait || cut_placing_ || !retention_.idle() || !key_indexer_.idle() || !key_upkeep_.idle()) return context_.now + 1;
+  return std::min({fetch_.NextTick(), compactor_.NextTick(), cut_retry_at_});
+}
+
+void Partition::Activate() {
+  if (!scheduled()) return;
+  context_.now = context_.around.host.now();
+  TickNoLaterThan(context_.now + 1);
+}
+
+void Partition::TickNoLaterThan(raft::Tick tick) {
+  if (scheduled() && tick < due()) context_.around.timers->Schedule(*this, tick);
 }
 
 // --- Keys
 
 Status Partition::Produce(ProduceCall call, uint64_t token, ProduceSink& sink) {
+  Activate();
   if (!call.key_condition || !machine_.key_mode().on()) return produce_.Produce(std::move(call), token, sink);
   RecordWalk walk(call.batch.records.view());
   KeyIndex& keys = machine_.keys();

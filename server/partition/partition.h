@@ -1,11 +1,12 @@
 // One partition of a topic on one node: a replica of its Raft group, and, while that leads, what clients
 // produce to and fetch from.
 //
-//   Partition partition({.group = group, .host = host, .log = store, .executor = shard, .readers = readers,
-//   .clock = clock}, options, config); host.OpenGroup(group, partition.machine()); every tick, after
-//   host.Tick(): partition.Tick(host.now()); partition.Produce({.batch = *std::move(prepared), .acks =
-//   Acks::kQuorum}, token, sink); partition.Fetch({.start = Offset{7}, .min_bytes = 1, .deadline = now + 10},
-//   token, sink);
+//   Partition partition({.group = group, .host = host, .log = store, ..., .timers = &timers}, options, config);
+//   host.OpenGroup(group, partition.machine());
+//   partition.Tick(host.now());                  // starts its timer
+//   Partition::TickDue(timers, host.now());      // every tick, after host.Tick()
+//   partition.Produce({.batch = *std::move(prepared), .acks = Acks::kQuorum}, token, sink);
+//   partition.Fetch({.start = Offset{7}, .min_bytes = 1, .deadline = now + 10}, token, sink);
 //   ...
 //   host.CloseGroup(group); then the partition may die
 //
@@ -57,8 +58,11 @@ struct PartitionStatus {
   Status fault;
 };
 
-class Partition final : private PartitionMachine::Observer, private raft::ProposalSink, private raft::ReadSink {
+class Partition final : private raft::Timer, private PartitionMachine::Observer, private raft::ProposalSink, private raft::ReadSink {
  public:
+  // A partition is ticked at every tick only while it has work in progress. An idle one is ticked this often, for its retention check.
+  static constexpr raft::Tick kIdleTicks = 10;
+
   Partition(const Surroundings& surroundings, const PartitionOptions& options, const PartitionConfig& config);
   // The group is closed. Whoever still waits is answered: produce calls with OUTCOME_UNKNOWN, fetches with
   // CANCELLED.
@@ -74,17 +78,27 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // --- calls; see produce.h and fetch.h
   // A call with a condition on a key is taken when it is known where the newest record of the key stands: calls behind it may overtake it.
   Status Produce(ProduceCall call, uint64_t token, ProduceSink& sink);
-  Result<uint64_t> Fetch(const FetchCall& call, uint64_t token, FetchSink& sink) { return fetch_.Fetch(call, token, sink); }
+  Result<uint64_t> Fetch(const FetchCall& call, uint64_t token, FetchSink& sink) {
+    Activate();
+    return fetch_.Fetch(call, token, sink);
+  }
   Result<uint64_t> Locate(const StartPosition& start, uint64_t token, FetchSink& sink) {
     return Locate(start, IsolationLevel::kReadCommitted, token, sink);
   }
   Result<uint64_t> Locate(const StartPosition& start, IsolationLevel isolation, uint64_t token, FetchSink& sink) {
+    Activate();
     return fetch_.Locate(start, isolation, token, sink);
   }
   void CancelFetch(uint64_t ticket) { fetch_.Cancel(ticket); }
   // See key_reads.h.
-  void Lookup(KeyLookup call, uint64_t token, KeySink& sink) { key_reads_.Lookup(std::move(call), token, sink); }
-  void Scan(KeyScan call, uint64_t token, KeySink& sink) { key_reads_.Scan(std::move(call), token, sink); }
+  void Lookup(KeyLookup call, uint64_t token, KeySink& sink) {
+    Activate();
+    key_reads_.Lookup(std::move(call), token, sink);
+  }
+  void Scan(KeyScan call, uint64_t token, KeySink& sink) {
+    Activate();
+    key_reads_.Scan(std::move(call), token, sink);
+  }
   // Records before `log_start` go, replicated; at once for readers, and from the disk soon after.
   // OFFSET_OUT_OF_RANGE above the high watermark. At or before the present start: nothing to do, OK.
   // NOT_CAUGHT_UP above the last stable offset: nothing is trimmed.
@@ -102,6 +116,7 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // cannot know that. Responds as Produce with Acks::kQuorum, without an offset. Works in a deleted topic that can be undeleted, and uses
   // the disk's reserve. Safe to repeat. INVALID_ARGUMENT, OVERLOADED: the sink is not called.
   Status WriteMarkers(const std::vector<TransactionMarker>& markers, raft::Tick deadline, uint64_t token, ProduceSink& sink) {
+    Activate();
     return produce_.WriteMarkers(markers, deadline, token, sink);
   }
   // Of applied entries.
@@ -111,12 +126,20 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   std::vector<ActiveProducer> ActiveProducers() const { return machine_.producers().Active(); }
 
   // --- time and the disk
+  // Also sets the partition's timer to the next tick that it needs.
   void Tick(raft::Tick now);
+  // Ticks the partitions whose timers are due. `timers` holds only partitions.
+  static void TickDue(raft::TimerWheel& timers, raft::Tick now);
+  // No tick follows, until Tick is called again.
+  void StopTimer() { Unlink(); }
+  // raft::kNever: the timer is stopped.
+  raft::Tick next_tick() const { return due(); }
   // The group's writes may have become durable: answers Acks::kLeader without waiting for the next call, tick
   // or commit. Optional.
   void OnDiskAdvanced() { produce_.Advance(); }
   // The disk is about to be full: what the topic's settings let go goes at once.
   void HurryRetention() {
+    Activate();
     retention_.Hurry();
     compactor_.Hurry();
   }
@@ -170,6 +193,11 @@ class Partition final : private PartitionMachine::Observer, private raft::Propos
   // raft::ProposalSink: of trims.
   void OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) override;
 
+  // Call before anything that may start work: updates Context::now, and asks for the next tick.
+  void Activate();
+  // Moves a running timer to `tick` if that is earlier.
+  void TickNoLaterThan(raft::Tick tick);
+  raft::Tick NextTickNeeded() const;
   void PostWake();
   void LookAround();
   void OnKeyFound(uint64_t number, const Result<std::optional<KeyPosition>>& position);

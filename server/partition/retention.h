@@ -42,6 +42,8 @@ class Retention final : private raft::ProposalSink {
   void OnTick();
   // Checks at the next tick: the topic's settings changed, or the disk is nearly full.
   void Hurry() { check_at_ = {}; }
+  // Whether only the next periodic check is pending.
+  bool idle() const { return !busy_ && (!begun_ || check_at_ != MonotonicTime{}); }
 
   struct Outlook {
     int64_t oldest_append_ms = 0;    // 0: no record, or not known yet

@@ -75,7 +75,7 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
 }
 
 Replicas::Replicas(const Surroundings& around, NodeId self, const partition::PartitionOptions& options)
-    : around_(around), self_(self), options_(options) {}
+    : around_(around), self_(self), options_(options), timers_(around.host.now()) {}
 
 Replicas::~Replicas() {
   // The host outlives us and must not call machines that are gone.
@@ -124,9 +124,7 @@ void Replicas::Follow(metadata::Shared<metadata::Image> image) {
 }
 
 void Replicas::Tick() {
-  for (auto& [group, replica] : replicas_) {
-    if (replica.open) replica.partition->Tick(around_.time.now());
-  }
+  partition::Partition::TickDue(timers_, around_.host.now());
   std::vector<GroupId> due;
   for (const auto& [group, retry] : retries_) {
     if (retry.at <= around_.time.now()) due.push_back(group);
@@ -341,7 +339,8 @@ Replicas::Replica& Replicas::Make(GroupId group, ReplicaId self, const metadata:
                                                                                      .leadership = this,
                                                                                      .witness = around_.witness,
                                                                                      .compaction_slots = &cleaning_,
-                                                                                     .disks = around_.disks},
+                                                                                     .disks = around_.disks,
+                                                                                     .timers = &timers_},
                                                              options_, ConfigOf(key));
   return replica;
 }
@@ -349,7 +348,7 @@ Replicas::Replica& Replicas::Make(GroupId group, ReplicaId self, const metadata:
 void Replicas::Opened(GroupId group) {
   Replica& replica = replicas_.at(group);
   replica.open = true;
-  replica.partition->Tick(around_.time.now());
+  replica.partition->Tick(around_.host.now());
   for (ReplicaListener* listener : listeners_) listener->OnReplicaOpened(group, *replica.partition);
 }
 
@@ -359,6 +358,7 @@ void Replicas::Drop(GroupId group) {
   if (found->second.open) {
     for (ReplicaListener* listener : listeners_) listener->OnReplicaClosing(group);
   }
+  found->second.partition->StopTimer();
   around_.executor.Post(Bury{std::move(found->second.partition)});
   replicas_.erase(found);
 }

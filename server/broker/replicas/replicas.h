@@ -140,6 +140,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   metadata::Shared<metadata::Image> image_;
   bool confirmed_ = false;
   partition::CompactionSlots cleaning_;  // outlives the partitions
+  raft::TimerWheel timers_;              // of the open partitions
   std::unordered_map<GroupId, Replica> replicas_;
   std::set<GroupId> going_;  // being deleted
   std::map<GroupId, Retry> retries_;

@@ -21,6 +21,7 @@ flotilla_test(
           record_set_test.cc
           retention_test.cc
           segments_test.cc
+          ticks_test.cc
           time_index_test.cc
           time_search_test.cc
           transaction_index_test.cc

@@ -49,6 +49,7 @@ void PartitionCluster::Boot(uint64_t id) {
   host.keep_entries_for_followers = options_.keep_entries_for_followers;
   node.host = std::make_unique<raft::RaftHost>(host, node.executor, node.readers, *node.store, static_cast<raft::Transport&>(*this),
                                                Random(id * 100 + node.boots));
+  node.timers = std::make_unique<raft::TimerWheel>(node.host->now());
   node.partition = std::make_unique<Partition>(Surroundings{.group = kGroup,
                                                             .host = *node.host,
                                                             .log = *node.store,
@@ -56,7 +57,8 @@ void PartitionCluster::Boot(uint64_t id) {
                                                             .readers = node.readers,
                                                             .clock = clock,
                                                             .witness = &witness,
-                                                            .disks = &disks},
+                                                            .disks = &disks,
+                                                            .timers = node.timers.get()},
                                                options_.partition, options_.config);
   if (node.store->Groups().empty()) return;
   const Status opened = node.host->OpenGroup(kGroup, node.partition->machine());
@@ -175,7 +177,8 @@ void PartitionCluster::Ticks(uint64_t count) {
     for (uint64_t id = 1; id <= size(); ++id) {
       if (!up(id) || node(id).frozen) continue;
       host(id).Tick();
-      partition(id).Tick(host(id).now());
+      if (partition(id).next_tick() == raft::kNever) partition(id).Tick(host(id).now());  // starts its timer
+      Partition::TickDue(*node(id).timers, host(id).now());
     }
     Settle();
   }

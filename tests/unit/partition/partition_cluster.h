@@ -93,6 +93,7 @@ struct PartitionNode {
   std::unique_ptr<storage::MemoryStore> store;
   ManualExecutor executor;
   ManualExecutor readers;
+  std::unique_ptr<raft::TimerWheel> timers;
   std::unique_ptr<Partition> partition;
   std::unique_ptr<raft::RaftHost> host;
   uint64_t boots = 0;

@@ -1,0 +1,83 @@
+// When a partition is ticked: rarely while it is idle, and on time while something waits.
+#include <gtest/gtest.h>
+
+#include "tests/unit/partition/partition_cluster.h"
+
+namespace flotilla::partition {
+namespace {
+
+// Three replicas with one record. Node 1 leads, and all are idle for as long as they can be.
+class TicksTest : public testing::Test {
+ protected:
+  TicksTest() : cluster(3) {
+    CHECK_EQ(cluster.WaitForLeader(), 1U);
+    cluster.Append(1, SetOf(1));
+    cluster.Ticks(2 * Partition::kIdleTicks);
+    for (raft::Tick i = 0; i < Partition::kIdleTicks && TicksUntilNext() != Partition::kIdleTicks; ++i) cluster.Ticks(1);
+  }
+  raft::Tick TicksUntilNext(uint64_t id = 1) { return cluster.partition(id).next_tick() - cluster.now(id); }
+  // How often the partition is ticked within so many ticks of its node.
+  uint64_t TickedWithin(raft::Tick ticks, uint64_t id = 1) {
+    uint64_t ticked = 0;
+    for (; ticks > 0; --ticks) {
+      if (TicksUntilNext(id) == 1) ++ticked;
+      cluster.Ticks(1);
+    }
+    return ticked;
+  }
+
+  PartitionCluster cluster;
+};
+
+TEST_F(TicksTest, AnIdleReplicaIsTickedOnceInTenTicks) {
+  EXPECT_EQ(TickedWithin(100, 1), 10U);
+  EXPECT_EQ(TickedWithin(100, 2), 10U);
+}
+
+TEST_F(TicksTest, ALongPollDoesNotKeepThePartitionTicking) {
+  const uint64_t token = cluster.Fetch(1, {.start = Offset{1}, .min_bytes = 1, .deadline = cluster.now(1) + 1000});
+  cluster.Ticks(Partition::kIdleTicks);
+  EXPECT_EQ(TickedWithin(100), 10U);
+  EXPECT_EQ(cluster.Fetched(1, token), "waiting");
+}
+
+TEST_F(TicksTest, ALongPollOfAnIdlePartitionEndsAtItsDeadline) {
+  const uint64_t token = cluster.Fetch(1, {.start = Offset{1}, .min_bytes = 1, .deadline = cluster.now(1) + 5});
+  cluster.Ticks(4);
+  EXPECT_EQ(cluster.Fetched(1, token), "waiting");
+  cluster.Ticks(1);
+  EXPECT_EQ(cluster.Fetched(1, token), "next 1");
+}
+
+TEST_F(TicksTest, AFetchWithoutAWaitSeesTheCurrentTick) {
+  cluster.Ticks(5);
+  const uint64_t token = cluster.Fetch(1, {.start = Offset{1}, .min_bytes = 1, .deadline = cluster.now(1)});
+  cluster.Settle();
+  EXPECT_EQ(cluster.Fetched(1, token), "next 1");
+}
+
+TEST_F(TicksTest, AnAppendToAnIdlePartitionTimesOutAtItsDeadline) {
+  cluster.hold_network = true;
+  const uint64_t token = cluster.Produce(1, {.batch = Prepared(SetOf(1)), .deadline = cluster.now(1) + 5});
+  cluster.Ticks(4);
+  EXPECT_EQ(cluster.Produced(1, token), "waiting");
+  cluster.Ticks(1);
+  EXPECT_EQ(cluster.Produced(1, token), "OUTCOME_UNKNOWN");
+}
+
+TEST_F(TicksTest, ANewRetentionAppliesToAnIdlePartitionAtTheNextTick) {
+  PartitionConfig config = cluster.config();
+  config.retention_ms = 1;
+  cluster.Configure(config);
+  cluster.Ticks(1);
+  EXPECT_EQ(cluster.partition(1).log_start(), Offset{1});
+}
+
+TEST_F(TicksTest, ACallDoesNotRestartAStoppedTimer) {
+  cluster.partition(1).StopTimer();
+  cluster.Append(1, SetOf(1));
+  EXPECT_EQ(cluster.partition(1).next_tick(), raft::kNever);
+}
+
+}  // namespace
+}  // namespace flotilla::partition
