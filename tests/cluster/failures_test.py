@@ -8,7 +8,7 @@ from flotilla.v1 import cluster_pb2, common_pb2, consume_pb2, metadata_pb2, prod
 from load import Load
 from looks import unread_bytes
 from nodes import PATIENCE_S, cli, spawn, wait_until
-from scene import ClusterTest, main
+from scene import ClusterTest, long_scene, main
 
 # How long nobody gets an acknowledgement when a leader dies: elections take 1 to 2 seconds. Generous, because a test
 # machine may be busy with something else.
@@ -41,6 +41,15 @@ class FailuresTest(ClusterTest):
             load.wait_for(300)
         self.assertLess(load.longest_gap_s, FAILOVER_S_MAX)
         self.settle(load)
+
+    @long_scene
+    def test_leadership_returns_to_the_preferred_leader(self):
+        preferred = self.leader()
+        preferred.kill()
+        self.assertIsNot(self.leader(), preferred)
+        preferred.start()
+        # The other nodes wait 30 s for a node that was declared dead.
+        wait_until("the preferred leader leads again", lambda: self.leader() is preferred, timeout_s=30 + PATIENCE_S)
 
     def test_a_leader_is_frozen_and_awakes(self):
         with Load(self.cluster, self.topic, producers=len(self.nodes)) as load:

@@ -506,20 +506,31 @@ void Member::Balance() {
   const bool unfit = !disk_.fitness().fit();
   const bool stays = !unfit && (node == nullptr || node->mode == metadata::NodeMode::kActive);
   ShowReluctance(unfit);
+  FindLeadershipsToTransfer(stays);
   std::vector<metadata::LedGroup> led;
-  replicas_.ForEachOpen([&](GroupId group, const partition::Partition&) {
+  for (const GroupId group : to_transfer_.groups) {
     const raft::RaftCore* core = host_.Find(group);
-    if (core == nullptr || core->role() != raft::Role::kLeader) return;
-    const metadata::Partition* partition = image().FindPartition(group);
-    if (partition == nullptr || (stays && partition->preferred_leader == self_)) return;
-    led.push_back({.group = group, .caught_up = VotersNear(*core)});
-  });
-  std::sort(led.begin(), led.end(), [](const auto& a, const auto& b) { return a.group < b.group; });
+    if (core != nullptr && core->role() == raft::Role::kLeader) led.push_back({.group = group, .caught_up = VotersNear(*core)});
+  }
   for (const metadata::LeaderTransfer& transfer : balancer_.Next(image(), led, {.now = host_.now(), .unfit = unfit})) {
     const Status begun = host_.TransferLeadership(transfer.group, transfer.to);
     LOG(INFO) << "leader_goes group=" << transfer.group << " to=" << transfer.to << " status=" << begun;
   }
   if (!stays) LeaveMetadata();
+}
+
+void Member::FindLeadershipsToTransfer(bool stays) {
+  const bool unchanged = to_transfer_.leaders_sequence == leaders_.sequence() && to_transfer_.metadata_version == image().version;
+  // A node that gives up its leaderships also transfers those that the leader table does not show, because nothing commits in them.
+  if (unchanged && stays && to_transfer_.stays) return;
+  to_transfer_ = {.leaders_sequence = leaders_.sequence(), .metadata_version = image().version, .stays = stays, .groups = {}};
+  replicas_.ForEachOpen([&](GroupId group, const partition::Partition&) {
+    const raft::RaftCore* core = host_.Find(group);
+    if (core == nullptr || core->role() != raft::Role::kLeader) return;
+    const metadata::Partition* partition = image().FindPartition(group);
+    if (partition != nullptr && (!stays || partition->preferred_leader != self_)) to_transfer_.groups.push_back(group);
+  });
+  std::sort(to_transfer_.groups.begin(), to_transfer_.groups.end());
 }
 
 // Its replicas let others be elected first. Again and again while it lasts: some are opened meanwhile.
@@ -666,9 +677,9 @@ uint64_t Member::CountUnderReplicated() const {
   uint64_t count = 0;
   replicas_.ForEachOpen([&](GroupId group, const partition::Partition&) {
     const raft::RaftCore* core = host_.Find(group);
+    if (core == nullptr || core->role() != raft::Role::kLeader) return;
     const PartitionPlace place = PlaceOf(group, image());
-    if (core == nullptr || core->role() != raft::Role::kLeader || place.partition == nullptr) return;
-    if (UnderReplicated(core->status(), host_.now(), WantedReplicas(place, image()))) ++count;
+    if (place.partition != nullptr && UnderReplicated(core->status(), host_.now(), WantedReplicas(place, image()))) ++count;
   });
   return count;
 }

@@ -162,6 +162,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   void LookForSelf();
   void SetPeers();
   void Balance();
+  void FindLeadershipsToTransfer(bool stays);
   void ShowReluctance(bool reluctant);
   void LeaveMetadata();
   std::vector<std::string> Warnings() const;
@@ -231,6 +232,14 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   const std::array<std::unique_ptr<CallService>, 4> access_services_;
   DiskWatch disk_;
   metadata::LeaderBalancer balancer_;
+  // The groups that this node leads and should not. Finding them visits every replica, so they are kept until an input changes.
+  struct ToTransfer {
+    uint64_t leaders_sequence = 0;
+    LogIndex metadata_version;
+    bool stays = false;
+    std::vector<GroupId> groups;  // sorted
+  };
+  ToTransfer to_transfer_;
   std::vector<DiskForecast> forecasts_;
   bool reluctant_ = false;  // its replicas are, as of the last look
 
