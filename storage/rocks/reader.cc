@@ -81,6 +81,18 @@ Result<Entry> FollowPointer(const EntryHeader& header, const WalPosition& pointe
   return Entry{header, Bytes(payload, {payload.get(), header.payload_bytes})};
 }
 
+// A point read, as reads by key make many of. It needs no iterator and no readahead, and its block stays in the cache for its neighbours.
+Result<std::vector<Entry>> ReadOneEntry(Engine& engine, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family,
+                                        GroupId group, LogIndex index) {
+  std::string row;
+  const rocksdb::Status status = engine.db().Get(options, family, LogKey(group, index), &row);
+  if (!status.ok()) return EntryLost(group, index, status.IsNotFound() ? "it is missing" : "it cannot be read: " + status.ToString());
+  PayloadReader payloads(engine.kept());
+  Result<Entry> entry = CheckEntry(group, index, Bytes(std::move(row)), payloads);
+  if (!entry.ok()) return entry.status();
+  return std::vector<Entry>{*std::move(entry)};
+}
+
 Status CheckChain(GroupId group, const Entry& before, const Entry& entry) {
   if (entry.header.base_offset == before.header.end_offset() && entry.term() >= before.term()) return {};
   return EntryLost(group, entry.index(),
@@ -196,6 +208,7 @@ Result<std::vector<Entry>> Reader::Read(GroupId id, LogIndex first, LogIndex las
     FLOTILLA_RETURN_IF_ERROR(CheckRange(id, scene.bounds, first, last));
     if (first == last) return std::vector<Entry>();
     if (auto cached = scene.group.FromTail(first, last, limits)) return *std::move(cached);
+    if (last == first + 1) return ReadOneEntry(engine_, scene.options, engine_.log(scene.group.family()), id, first);
     return ReadFromDisk(scene, first, last, limits);
   });
 }
@@ -346,16 +359,22 @@ Result<std::vector<LogReader::StateRow>> Reader::ScanState(GroupId id, std::stri
     rocksdb::ReadOptions options = scene.options;
     options.iterate_upper_bound = &upper_slice;
     const std::unique_ptr<rocksdb::Iterator> iterator(engine_.db().NewIterator(options, engine_.family(kStateFamily)));
+    const size_t group_bytes = GroupPrefix(id).size();
     std::vector<LogReader::StateRow> rows;
+    RowBuffer values;
     size_t bytes = 0;
     for (iterator->Seek(StateKey(id, std::max(prefix, after))); iterator->Valid(); iterator->Next()) {
-      const std::string_view key = ToView(iterator->key()).substr(GroupPrefix(id).size());
-      if (!after.empty() && key == after) continue;
-      bytes += key.size() + iterator->value().size();
+      const std::string_view key = ToView(iterator->key()).substr(group_bytes);
+      if (rows.empty() && !after.empty() && key == after) continue;
+      const std::string_view value = ToView(iterator->value());
+      bytes += key.size() + value.size();
       if (!rows.empty() && bytes > bytes_max) break;
-      rows.push_back({std::string(key), Bytes::Copy(ToView(iterator->value()))});
+      rows.push_back({std::string(key), {}});
+      values.Add(value, 1, value.size());
     }
     if (!iterator->status().ok()) return GroupLost(id, "rows cannot be read: " + iterator->status().ToString());
+    auto row = rows.begin();
+    for (Bytes& value : std::move(values).Split()) (row++)->value = std::move(value);
     return rows;
   });
 }
