@@ -1,11 +1,12 @@
 """Measures compaction, reading by key, and how fast trimmed records leave the disk, on one node.
 
-    /usr/bin/python3 tests/bench/life_bench.py BUILD_DIRECTORY [--keys 1000000] [--rounds 5] [--free-gb 10]
+    /usr/bin/python3 tests/bench/life_bench.py BUILD_DIRECTORY [--keys 1000000] [--scan-keys 300000 3000000] [--rounds 5] [--free-gb 10]
 
 The node's data is under TMPDIR, which needs free space for --free-gb and 2 GB more. Produce is measured for two seconds beside a
 compaction: use enough keys that one takes so long. 0 keys, or 0 GB, leaves that part out.
 """
 import argparse
+import functools
 import json
 import os
 import pathlib
@@ -13,11 +14,12 @@ import random
 import statistics
 import sys
 import time
-from typing import Any, Iterable, Sequence
+from typing import Any, Callable, Iterable, Sequence
 
 PARSER = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 PARSER.add_argument("build", type=pathlib.Path)
 PARSER.add_argument("--keys", type=int, default=1_000_000)
+PARSER.add_argument("--scan-keys", type=int, nargs="+", default=[300_000, 3_000_000])
 PARSER.add_argument("--rounds", type=int, default=5)
 PARSER.add_argument("--free-gb", type=float, default=10)
 OPTIONS = PARSER.parse_args()
@@ -32,14 +34,19 @@ from nodes import Cluster, wait_until  # noqa: E402
 
 VALUE = "v" * 100
 FILLER_BYTES = 500_000
+SCAN_PAGE_SIZE = 1000  # as in the client packages
 
 
 def show(what: str, figure: str) -> None:
-    print(f"{what:<52}{figure}", flush=True)
+    print(f"{what:<56}{figure}", flush=True)
 
 
 def key_of(number: int) -> str:
     return f"{number * 2654435761 % (1 << 32):08x}"  # in no order
+
+
+def ordered_key_of(number: int) -> str:
+    return f"{number:08x}"
 
 
 def put(cluster: Cluster, lines: str) -> None:
@@ -80,15 +87,15 @@ class Compaction:
         return self.gained("cleaning_records") / self.gained("cleaning_seconds")
 
 
-def put_keys(cluster: Cluster, numbers: Iterable[int]) -> None:
-    put(cluster, "".join(f"{key_of(number)}={VALUE}\n" for number in numbers))
+def put_keys(cluster: Cluster, numbers: Iterable[int], name: Callable[[int], str] = key_of) -> None:
+    put(cluster, "".join(f"{name(number)}={VALUE}\n" for number in numbers))
 
 
-def begin_compaction(cluster: Cluster) -> Compaction:
+def begin_compaction(cluster: Cluster, compacted_keys: int = OPTIONS.keys) -> Compaction:
     """Overwrites one key until as much is new as was kept."""
     time.sleep(1.1)  # metrics are renewed once a second
     compaction = Compaction(cluster)
-    table_bytes = OPTIONS.keys * (len(VALUE) + 16) + FILLER_BYTES  # with key and framing
+    table_bytes = compacted_keys * (len(VALUE) + 16) + FILLER_BYTES  # with key and framing
     missing = table_bytes - metric(cluster, "flotilla_partition_uncleaned_bytes", "table")
     put(cluster, f"filler={'x' * FILLER_BYTES}\n" * (int(missing / FILLER_BYTES) + 2))
     return compaction
@@ -135,6 +142,37 @@ def measure_lookups(cluster: Cluster, keys_per_call: int) -> None:
         assert all(result.HasField("record") for result in answer.results)
     p99_ms = sorted(times)[len(times) * 99 // 100] * 1e3
     show(f"lookups of one caller, {keys_per_call} a call", f"{len(times) * keys_per_call / sum(times):,.0f} keys/s, p99 {p99_ms:.2f} ms")
+
+
+def scan_rate(cluster: Cluster, keys: int) -> float:
+    """Keys per second of one whole scan. The responses are not parsed, so that this client is not the limit."""
+    scan = cluster.nodes[0].client.channel.unary_unary("/flotilla.v1.ConsumeService/Scan", consume_pb2.ScanRequest.SerializeToString)
+    request = consume_pb2.ScanRequest(topic={"name": "table"}, page_size=SCAN_PAGE_SIZE)
+    received, began = 0, time.monotonic()
+    while True:
+        page = scan(request, timeout=30)
+        received += len(page)
+        _, marker, last_key = page[-64:].rpartition(b"key:")  # the response ends with next_page_token
+        if not marker:
+            break
+        request.page_token = (marker + last_key).decode()
+    assert received > keys * (len(VALUE) + 20), received  # with key, offset and timestamp
+    return keys / (time.monotonic() - began)
+
+
+def measure_scans(keys: int, order: str, name: Callable[[int], str], cluster: Cluster) -> None:
+    """Compaction starts when the new data is as large as the compacted data, so nearly half is the most that stays uncompacted."""
+    compacted_keys = keys * 55 // 100
+    flotilla(cluster, "topic", "create", "table", "-p", "1")
+    put_keys(cluster, range(compacted_keys), name)
+    compaction = Compaction(cluster)
+    flotilla(cluster, "topic", "alter", "table", "--set", "cleanup=compact", "--yes")
+    compaction.records_per_second()
+    put_keys(cluster, range(compacted_keys, keys), name)
+    what = f"scan of {keys:,} {order} keys"
+    show_median(f"{what}, 45 % new, keys/s", [scan_rate(cluster, keys) for _ in range(OPTIONS.rounds)], ",.0f")
+    begin_compaction(cluster, compacted_keys).records_per_second()
+    show_median(f"{what}, compacted, keys/s", [scan_rate(cluster, keys) for _ in range(OPTIONS.rounds)], ",.0f")
 
 
 def measure_gaps(cluster: Cluster) -> None:
@@ -185,7 +223,10 @@ def measure_keys(cluster: Cluster) -> None:
 
 
 def main() -> None:
-    for wanted, measure in ((OPTIONS.keys, measure_keys), (OPTIONS.free_gb, measure_freeing)):
+    parts: list[tuple[float, Callable[[Cluster], None]]] = [(OPTIONS.keys, measure_keys), (OPTIONS.free_gb, measure_freeing)]
+    for order, name in (("random", key_of), ("ordered", ordered_key_of)):
+        parts += [(keys, functools.partial(measure_scans, keys, order, name)) for keys in OPTIONS.scan_keys]
+    for wanted, measure in parts:
         if not wanted:
             continue
         with Cluster(1) as cluster:
