@@ -36,6 +36,7 @@ flotilla_library(
     calls/producer_calls.cc
     calls/recovery_calls.cc
     calls/replication_calls.cc
+    calls/scan_records.cc
     calls/topic_calls.cc
     calls/transaction_owners.cc
     cluster/cluster_clock.cc

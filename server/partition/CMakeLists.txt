@@ -35,10 +35,12 @@ flotilla_library(
     produce.cc
     produce_checks.cc
     producer_state.cc
+    record_finder.cc
     record_set.cc
     record_walk.cc
     repeated_batch.cc
     retention.cc
+    scan_prefetch.cc
     time_index.cc
     time_search.cc
     topic_mode.cc

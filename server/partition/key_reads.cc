@@ -1,13 +1,13 @@
 #include "server/partition/key_reads.h"
 
 #include <algorithm>
-#include <numeric>
 #include <utility>
 
 #include "server/partition/compacted_positions.h"
 #include "server/partition/compacted_records.h"
 #include "server/partition/context.h"
-#include "server/partition/record_set.h"
+#include "server/partition/record_finder.h"
+#include "server/partition/scan_prefetch.h"
 
 namespace flotilla::partition {
 namespace {
@@ -17,13 +17,9 @@ constexpr uint32_t kTimesMax = 10;
 // Rows that one scan reads, including those of deleted keys.
 constexpr size_t kRowsMax = size_t{16} * 1024;
 constexpr size_t kPageBytes = 64 * limits::kKiB;
+constexpr size_t kSpareRows = 8;
 // How long a call waits while the partition is being indexed. This is enough for a small partition.
 constexpr raft::Tick kIndexWaitTicks = 40;  // 2 s
-
-Bytes RecordIn(std::string_view set, uint64_t number) {
-  RecordWalk walk(set.substr(FindRecord(set, static_cast<uint32_t>(number))));
-  return walk.Next() ? Bytes::Copy(walk.record().bytes) : Bytes();
-}
 
 // Reads the records that rows point to. TRIMMED: compaction has moved one.
 class RecordsByPosition {
@@ -31,28 +27,22 @@ class RecordsByPosition {
   RecordsByPosition(const storage::LogReader& log, GroupId group, const CompactedSegments& compacted)
       : log_(log), group_(group), compacted_(compacted) {}
 
-  Result<KeyedRecord> Read(const KeyPosition& position) {
-    const CompactedRun* run = RunWith(position.offset);
-    if (run == nullptr) {
+  // `prefetch` may be null. It is filled from each entry that is read.
+  Result<KeyedRecord> Read(const KeyPosition& position, ScanPrefetch* prefetch) {
+    std::optional<RecordFinder::Found> found = entry_.Find(position.offset);
+    if (!found) {
       FLOTILLA_RETURN_IF_ERROR(Open(position));
-      run = RunWith(position.offset);
+      if (prefetch != nullptr) prefetch->Fill(entry_);
+      found = entry_.Find(position.offset);
     }
-    if (run == nullptr) {
+    if (!found) {
       return Status(Reason::kDataLoss, "the log of group " + std::to_string(group_.value()) + " does not hold the record at offset " +
                                            std::to_string(position.offset.value()) + ", as its key says");
     }
-    return KeyedRecord{.offset = position.offset,
-                       .append_timestamp_ms = run->header.append_timestamp_ms,
-                       .record = RecordIn(run->records.view(), position.offset - run->base_offset)};
+    return KeyedRecord{.offset = position.offset, .append_timestamp_ms = found->append_timestamp_ms, .record = Bytes::Copy(found->record)};
   }
 
  private:
-  const CompactedRun* RunWith(Offset offset) const {
-    const auto run =
-        std::partition_point(runs_.begin(), runs_.end(), [offset](const CompactedRun& each) { return each.end_offset() <= offset; });
-    return run != runs_.end() && run->base_offset <= offset ? &*run : nullptr;
-  }
-
   Result<storage::Entry> EntryOf(const KeyPosition& position) const {
     if (position.index <= compacted_.front()) return ReadCompacted(log_, group_, compacted_, position.offset);
     const Result<std::vector<storage::Entry>> read = log_.Read(group_, position.index, position.index + 1, {.bytes = 1, .entries = 1});
@@ -65,14 +55,14 @@ class RecordsByPosition {
     if (!entry.ok()) return entry.status();
     Result<CompactedBatch> batch = OpenEntry(*entry);
     if (!batch.ok()) return batch.status();
-    runs_ = std::move(batch->runs);
+    entry_ = RecordFinder(std::move(batch->runs));
     return {};
   }
 
   const storage::LogReader& log_;
   const GroupId group_;
   const CompactedSegments& compacted_;
-  std::vector<CompactedRun> runs_;  // caches the last entry read, because adjacent records are often requested together
+  RecordFinder entry_;  // caches the last entry read, because adjacent records are often requested together
 };
 
 // The positions of a call's keys, according to the in-memory index.
@@ -109,23 +99,26 @@ class KeyResolver {
     std::vector<std::pair<std::string, KeyPosition>> found;
     std::optional<std::string> upto;
     FLOTILLA_RETURN_IF_ERROR(FindKeys(call, &found, &upto));
-    return ReadAll(found, std::move(upto), call.bytes_max);
+    if (call.prefetch != nullptr) LookAhead(call);
+    return ReadAll(call, found, std::move(upto));
   }
 
  private:
   // Rows of keys in order, a page at a time.
   class Rows {
    public:
-    Rows(const KeyScan& call, const KeyResolver& resolver)
-        : resolver_(resolver), prefix_(KeyRowName(call.prefix)), ended_(resolver.memory_.rows_void) {
-      if (call.after) after_ = KeyRowName(*call.after);
+    // Reads little more than `expected` rows, unless more are used.
+    Rows(const KeyResolver& resolver, std::string_view prefix, const std::optional<std::string>& after, size_t expected)
+        : resolver_(resolver), prefix_(KeyRowName(prefix)), expected_(expected), ended_(resolver.memory_.rows_void) {
+      if (after) after_ = KeyRowName(*after);
     }
     Status Fill() {
       while (at_ == page_.size() && !ended_) {
-        Result<std::vector<storage::LogReader::StateRow>> page = resolver_.log_.ScanState(resolver_.group_, prefix_, after_, kPageBytes);
+        Result<std::vector<storage::LogReader::StateRow>> page = resolver_.log_.ScanState(resolver_.group_, prefix_, after_, PageBytes());
         if (!page.ok()) return page.status();
         page_ = *std::move(page);
         at_ = 0;
+        read_ += page_.size();
         ended_ = page_.empty();
         if (!ended_) after_ = page_.back().key;
       }
@@ -137,8 +130,16 @@ class KeyResolver {
     void Next() { ++at_; }
 
    private:
+    // Assumes that the next keys are as long as the last one.
+    size_t PageBytes() const {
+      const size_t rows = std::max(expected_ - std::min(expected_, read_), read_ / 4) + kSpareRows;
+      return std::min(kPageBytes, rows * (std::max(prefix_.size(), after_.size()) + kKeyPositionBytes));
+    }
+
     const KeyResolver& resolver_;
     const std::string prefix_;
+    const size_t expected_;
+    size_t read_ = 0;
     std::string after_;
     std::vector<storage::LogReader::StateRow> page_;
     size_t at_ = 0;
@@ -151,7 +152,7 @@ class KeyResolver {
   Status FindKeys(const KeyScan& call, std::vector<std::pair<std::string, KeyPosition>>* found, std::optional<std::string>* upto) const {
     std::string last;
     auto recent = memory_.recent.begin();
-    Rows rows(call, *this);
+    Rows rows(*this, call.prefix, call.after, call.count);
     for (size_t scanned = 0;; ++scanned) {
       FLOTILLA_RETURN_IF_ERROR(rows.Fill());
       const bool has_recent = recent != memory_.recent.end();
@@ -170,36 +171,71 @@ class KeyResolver {
     return {};
   }
 
-  // Reads in offset order, so that an entry with many of the records is read once. Returns the first keys, as many as fit.
-  Result<KeyAnswer> ReadAll(const std::vector<std::pair<std::string, KeyPosition>>& found, std::optional<std::string> upto,
-                            size_t bytes_max) {
-    std::vector<size_t> order(found.size());
-    std::iota(order.begin(), order.end(), size_t{0});
-    std::sort(order.begin(), order.end(), [&found](size_t a, size_t b) { return found[a].second.offset < found[b].second.offset; });
-    size_t end = found.size();
-    std::map<size_t, KeyedRecord> records;
-    for (const size_t number : order) {
-      if (number >= end) continue;
-      Result<KeyedRecord> record = records_.Read(found[number].second);
-      if (!record.ok()) return record.status();
-      bytes_ += record->record.size();
-      records.emplace(number, *std::move(record));
-      while (bytes_ > bytes_max && records.size() > 1) {
-        const auto last = std::prev(records.end());
-        bytes_ -= last->second.record.size();
-        end = last->first;
-        records.erase(last);
+  // Tells the prefetch buffer which records the next pages need.
+  void LookAhead(const KeyScan& call) const {
+    call.prefetch->BeginPage(call);
+    while (const std::optional<ScanPrefetch::Range> range = call.prefetch->NextRange()) {
+      call.prefetch->AddChunk(*range, KeysIn(call.prefix, *range));
+    }
+  }
+
+  // Skips the few keys that are only in memory. An error ends the lookahead; the page that reaches the row reports it.
+  ScanPrefetch::Keys KeysIn(std::string_view prefix, const ScanPrefetch::Range& range) const {
+    ScanPrefetch::Keys keys;
+    keys.offsets.reserve(range.rows);
+    Rows rows(*this, prefix, range.after, range.rows);
+    for (size_t count = 1, key_bytes = 0; rows.Fill().ok() && !rows.empty(); ++count, rows.Next()) {
+      const Result<KeyPosition> position = rows.position();
+      if (!position.ok()) break;
+      if (HasRecord(*position)) keys.offsets.push_back(position->offset);
+      key_bytes += rows.key().size();
+      if (count == range.rows || key_bytes > range.key_bytes) {
+        keys.last = std::string(rows.key());
+        break;
       }
     }
-    KeyAnswer answer;
-    for (auto& [number, record] : records) answer.records.emplace_back(std::move(record));
-    answer.upto = end == found.size() ? std::move(upto) : found[end - 1].first;
+    return keys;
+  }
+
+  // Returns the first keys, as many as fit. Records that are not prefetched are read in offset order, so that each entry is read once.
+  Result<KeyAnswer> ReadAll(const KeyScan& call, const std::vector<std::pair<std::string, KeyPosition>>& found,
+                            std::optional<std::string> upto) {
+    KeyAnswer answer{.status = {}, .records = {}, .upto = std::move(upto), .prefetch = call.prefetch};
+    std::vector<std::optional<KeyedRecord>>& records = answer.records;
+    records.resize(found.size());
+    std::vector<std::pair<Offset, size_t>> missing;
+    for (size_t number = 0; number < records.size(); ++number) {
+      const auto& [key, position] = found[number];
+      if (call.prefetch != nullptr) records[number] = call.prefetch->Find(key, position.offset);
+      if (records[number]) {
+        CountAndTruncate(records[number]->record.size(), call.bytes_max, &records);
+      } else {
+        missing.emplace_back(position.offset, number);
+      }
+    }
+    std::sort(missing.begin(), missing.end());
+    for (const auto& [offset, number] : missing) {
+      if (number >= records.size()) continue;
+      Result<KeyedRecord> record = records_.Read(found[number].second, call.prefetch.get());
+      if (!record.ok()) return record.status();
+      records[number] = *std::move(record);
+      CountAndTruncate(records[number]->record.size(), call.bytes_max, &records);
+    }
+    if (records.size() < found.size()) answer.upto = found[records.size() - 1].first;
+    if (call.prefetch != nullptr) call.prefetch->EndPage(records.size(), bytes_);
     return answer;
+  }
+
+  // Counts a record that was added, and drops the last keys while the page is too large. The first key always stays.
+  void CountAndTruncate(size_t added_bytes, size_t bytes_max, std::vector<std::optional<KeyedRecord>>* records) {
+    for (bytes_ += added_bytes; bytes_ > bytes_max && records->size() > 1; records->pop_back()) {
+      if (records->back()) bytes_ -= records->back()->record.size();
+    }
   }
 
   Status Take(const KeyPosition& position, std::optional<KeyedRecord>* out) {
     if (!HasRecord(position)) return {};
-    Result<KeyedRecord> record = records_.Read(position);
+    Result<KeyedRecord> record = records_.Read(position, nullptr);
     if (!record.ok()) return record.status();
     bytes_ += record->record.size();
     *out = *std::move(record);
@@ -333,6 +369,7 @@ void KeyReads::Run(uint64_t number) {
     const size_t most = scan.count + 1000;
     memory.recent = keys.From(scan.prefix, scan.after, most);
     memory.more_recent = memory.recent.size() == most;
+    if (scan.prefetch != nullptr) scan.prefetch->SetTerm(row.term);
   }
   row.stage = Stage::kReading;
   row.pin = keys.BeginRead();

@@ -27,6 +27,7 @@
 namespace flotilla::partition {
 
 struct Context;
+class ScanPrefetch;
 
 struct KeyedRecord {
   Offset offset;
@@ -58,6 +59,8 @@ struct KeyScan {
   // As in KeyLookup.
   bool stale_ok = false;
   raft::Tick deadline = raft::kNever;
+  // Optional (scan_prefetch.h). The caller must not use it until KeyAnswer::prefetch returns it.
+  std::shared_ptr<ScanPrefetch> prefetch = {};
 };
 
 struct KeyAnswer {
@@ -68,6 +71,7 @@ struct KeyAnswer {
   std::vector<std::optional<KeyedRecord>> records;
   // Scan: the last key that was scanned. Absent: all were.
   std::optional<std::string> upto;
+  std::shared_ptr<ScanPrefetch> prefetch = {};  // of a scan that succeeded
 };
 
 class KeySink {

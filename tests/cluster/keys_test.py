@@ -64,9 +64,9 @@ class KeysTest(ClusterTest):
                     found.pop(record.key, None)
         return found
 
-    def flotilla(self, *arguments, code=0):
+    def flotilla(self, *arguments, code=0, stdin=""):
         command = [cli(), "-b", self.cluster.addresses(), *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=60, check=False)
         self.assertEqual(done.returncode, code, done.stderr)
         return done
 
@@ -83,6 +83,25 @@ class KeysTest(ClusterTest):
             self.assertEqual(self.scan(node=node, page_size=7), expected)
             self.assertEqual(list(self.scan(node=node, key_prefix=b"user-1")), [b"user-%d" % i for i in range(10, 20)])
         self.assertEqual(self.table(), expected)
+
+    def test_pages_are_full_however_the_keys_are_spread_over_the_partitions(self):
+        self.create_table(partitions=8)
+        self.flotilla("produce", self.topic, "--key-delimiter", "=", stdin="".join(f"{i:04}=v{i}\n" for i in range(2000)))
+        written = {record.key: (partition, offset, record.value)
+                   for partition, records in self.client.read(self.topic).items() for offset, record in records}
+        # Among the keys below 1000, only those of one partition stay.
+        deleted = [key for key, (partition, _, _) in written.items() if key < b"1000" and partition != 3]
+        tombstones = [records_pb2.Record(key=key) for key in deleted]
+        request = produce_pb2.ProduceRequest(topic={"name": self.topic}, items=[{"batch": {"records": {"records": tombstones}}}])
+        self.assert_written(self.client.produce.Produce(request, timeout=TIMEOUT_S).results[0])
+        expected = [(key, *written[key]) for key in sorted(written.keys() - deleted)]
+        for node in self.nodes:
+            request, pages = consume_pb2.ScanRequest(topic={"name": self.topic}, page_size=100), []
+            while not pages or request.page_token:
+                page = node.client.consume.Scan(request, timeout=TIMEOUT_S)
+                pages.append([(stored.record.key, stored.partition, stored.offset, stored.record.value) for stored in page.records])
+                request.page_token = page.next_page_token
+            self.assertEqual(pages, [expected[i:i + 100] for i in range(0, len(expected), 100)])
 
     def test_a_key_is_changed_only_as_it_was_seen(self):
         self.create_table()

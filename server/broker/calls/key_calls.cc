@@ -13,6 +13,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/transactional_topics.h"
+#include "server/partition/scan_prefetch.h"
 
 namespace flotilla::broker {
 namespace {
@@ -98,16 +99,41 @@ std::optional<int32_t> NamedPartition(const Request& request) {
 
 // Before compaction was enabled, a key could be written to any partition. Unless they name a partition, Scan and Lookup return only the
 // record in the key's own one.
-void DropStrays(const metadata::Topic& topic, std::vector<std::optional<v1::StoredRecord>>* records) {
+void DropStrays(const metadata::Topic& topic, uint32_t partition, ScanRecords* scanned) {
   const auto partitions = static_cast<int32_t>(topic.partitions.size());
-  std::erase_if(*records, [partitions](const std::optional<v1::StoredRecord>& stored) {
-    return stored && PartitionForKey(stored->record().key(), partitions) != stored->partition();
+  if (partitions == 1) return;
+  std::erase_if(scanned->records, [partitions, partition](const ScanRecords::Record& record) {
+    return PartitionForKey(record.key, partitions) != static_cast<int32_t>(partition);
   });
+}
+
+struct ScanPage {
+  std::string response;  // a ScanResponse without its token
+  std::optional<std::string> upto;
+  bool full = false;
+};
+
+// Returns the first `count` keys, as many as fit. Keys after `upto` are left out, because some partition has not been scanned that far.
+ScanPage MergeScanPage(std::vector<ScanRecords::Record> records, std::optional<std::string> upto, size_t count) {
+  const auto by_key = [](const ScanRecords::Record& a, const ScanRecords::Record& b) { return a.key < b.key; };
+  if (upto) std::erase_if(records, [&upto](const ScanRecords::Record& record) { return record.key > *upto; });
+  if (!std::is_sorted(records.begin(), records.end(), by_key)) std::sort(records.begin(), records.end(), by_key);
+  size_t taken = 0;
+  size_t bytes = 0;
+  while (taken < std::min(count, records.size()) && (taken == 0 || bytes + records[taken].encoded.size() <= kAnswerBytesMax)) {
+    bytes += records[taken++].encoded.size();
+  }
+  ScanPage page{.response = {}, .upto = std::move(upto), .full = taken == count || taken < records.size()};
+  if (taken < records.size()) page.upto = std::string(records[taken - 1].key);
+  page.response.reserve(bytes + (page.upto ? 2 * page.upto->size() + 16 : 0));  // with the token
+  for (size_t i = 0; i < taken; ++i) page.response.append(records[i].encoded);
+  return page;
 }
 
 }  // namespace
 
-KeyCalls::KeyCalls(const MemberContext& member, LeaderWaits& waits) : member_(member), waits_(waits) {
+KeyCalls::KeyCalls(const MemberContext& member, LeaderWaits& waits)
+    : member_(member), waits_(waits), prefetch_(std::make_unique<partition::ScanPrefetchPool>()) {
   member_.board.Register<v1::LookupRequest>(
       kLookup, {.serve = [this](uint64_t id, const auto& r) { Lookup(id, r); }, .repeatable = true, .look = Look::kCopy});
   member_.board.Register<v1::ScanRequest>(
@@ -211,6 +237,7 @@ void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
   if (!call->after && request.has_after_key()) call->after = request.after_key();
   call->count = request.page_size() == 0 ? kScanPageDefault : static_cast<size_t>(request.page_size());
   const bool one = call->one_partition;
+  if (one) call->part_count = call->count;
   calls_.insert_or_assign(id, *std::move(call));
   if (!one) return BeginScan(id);
   AddPart(id, *position->partition, {});
@@ -226,6 +253,7 @@ void KeyCalls::BeginScan(uint64_t id) {
   }
   call.next_partition = call.partition.value_or(0);
   call.end_partition = call.partition ? *call.partition + 1 : static_cast<uint32_t>(topic->partitions.size());
+  if (call.part_count == 0) call.part_count = ScanKeysPerPartition(call.count, call.end_partition - call.next_partition);
   const uint64_t first = next_token_;
   while (call.next_partition < call.end_partition && call.open < kScanPartsInFlightMax) AddPart(id, call.next_partition++, {});
   for (uint64_t token = first, end = next_token_; token < end; ++token) Ask(token);
@@ -266,13 +294,14 @@ void KeyCalls::AskHere(uint64_t token, partition::Partition& partition) {
   }
   const metadata::Topic* topic = member_.image().FindTopic(call.topic);
   const size_t parts = topic == nullptr || call.partition ? 1 : topic->partitions.size();
-  partition.Scan({.prefix = call.scan->key_prefix(),
-                  .after = call.after,
-                  .count = call.count,
-                  .bytes_max = std::max(partition::limits::kKeyAnswerBytesMax / parts, kPartBytesMin),
-                  .stale_ok = call.scan->stale_ok(),
-                  .deadline = deadline},
-                 token, *this);
+  partition::KeyScan scan{.prefix = call.scan->key_prefix(),
+                          .after = call.after,
+                          .count = call.part_count,
+                          .bytes_max = std::max(partition::limits::kKeyAnswerBytesMax / parts, kPartBytesMin),
+                          .stale_ok = call.scan->stale_ok(),
+                          .deadline = deadline};
+  scan.prefetch = prefetch_->Acquire(part.group, scan, member_.time.now());
+  partition.Scan(std::move(scan), token, *this);
 }
 
 void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
@@ -296,7 +325,7 @@ void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
     scan.mutable_topic()->Clear();
     scan.mutable_topic()->set_topic_id(call.topic.ToString());
     if (call.partition) scan.set_partition(static_cast<int32_t>(*call.partition));
-    scan.set_page_size(static_cast<int32_t>(call.count));
+    scan.set_page_size(static_cast<int32_t>(call.part_count));
     scan.set_page_token(std::string(kOfPartition) + std::to_string(part.partition) + (call.after ? "/" + TokenAfterKey(*call.after) : ""));
     forwarded.request = scan.SerializeAsString();
   }
@@ -311,11 +340,11 @@ void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
         if (result.has_error() && answer.status.ok()) answer.status = ToStatus(result.error());
         answer.records.push_back(result.has_record() ? std::optional(std::move(*result.mutable_record())) : std::nullopt);
       }
+    } else if (std::string next; std::optional<ScanRecords> scanned = DecodeScanRecords(Bytes::Copy(*response.bytes), &next)) {
+      answer.scanned = *std::move(scanned);
+      if (const auto position = ScanPositionOf(next); position) answer.upto = position->after;
     } else {
-      v1::ScanResponse found;
-      found.ParseFromString(*response.bytes);
-      for (v1::StoredRecord& record : *found.mutable_records()) answer.records.emplace_back(std::move(record));
-      if (const auto position = ScanPositionOf(found.next_page_token()); position) answer.upto = position->after;
+      answer.status = Status(Reason::kCorruptMessage, "the partition's leader sent a malformed page");
     }
     OnAnswer(token, std::move(answer));
   });
@@ -324,20 +353,27 @@ void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
 void KeyCalls::OnKeys(uint64_t token, partition::KeyAnswer answer) {
   // This may run before the partition's function has returned, so the rest is posted.
   member_.executor.Post([this, token, answer = std::make_shared<partition::KeyAnswer>(std::move(answer))] {
+    prefetch_->Release(answer->prefetch.get(), answer->upto, member_.time.now());
     const auto part = parts_.find(token);
     if (part == parts_.end()) return;
-    Answer out{.status = answer->status, .records = {}, .upto = std::move(answer->upto)};
-    for (const std::optional<partition::KeyedRecord>& record : answer->records) {
-      out.records.push_back(record ? std::optional(StoredOf(*record, part->second.partition)) : std::nullopt);
-    }
+    const uint32_t number = part->second.partition;
     const Call& call = calls_.at(part->second.call);
-    if (const metadata::Topic* topic = member_.image().FindTopic(call.topic); topic != nullptr && call.scan && !call.partition)
-      DropStrays(*topic, &out.records);
+    Answer out{.status = answer->status, .records = {}, .upto = std::move(answer->upto)};
+    if (call.scan) {
+      out.scanned = EncodeScanRecords(answer->records, number);
+      const metadata::Topic* topic = member_.image().FindTopic(call.topic);
+      if (topic != nullptr && !call.partition) DropStrays(*topic, number, &out.scanned);
+    } else {
+      for (const std::optional<partition::KeyedRecord>& record : answer->records) {
+        out.records.push_back(record ? std::optional(StoredOf(*record, number)) : std::nullopt);
+      }
+    }
     OnAnswer(token, std::move(out));
   });
 }
 
 void KeyCalls::OnReplicaClosing(GroupId group) {
+  prefetch_->Forget(group);
   partition::Partition* closing = member_.replicas.Find(group);
   if (closing == nullptr) return;
   closing->Forget(static_cast<partition::KeySink&>(*this));
@@ -395,6 +431,7 @@ void KeyCalls::OnAnswer(uint64_t token, Answer answer) {
 }
 
 void KeyCalls::Tick() {
+  prefetch_->Expire(member_.time.now());
   std::vector<uint64_t> late;
   for (const auto& [token, part] : parts_) {
     if (calls_.at(part.call).deadline <= member_.time.now()) late.push_back(token);
@@ -430,50 +467,41 @@ void KeyCalls::EndLookup(uint64_t id, Call call) {
     if (bytes > kAnswerBytesMax && response.results_size() != 0) break;
     *response.add_results() = *std::move(result);
   }
-  AnswerCounted(id, call, response);
+  AnswerCounted(id, call, response.SerializeAsString());
 }
 
 void KeyCalls::EndScan(uint64_t id, Call call) {
-  // Each partition may have more keys after the last one that it scanned.
-  std::optional<std::string> upto;
-  std::vector<v1::StoredRecord> records;
-  for (auto& [partition, answer] : call.answers) {
+  // Each partition may have more keys after the last one that it scanned, so the page ends with the partition that got least far.
+  const Answer* shortest = nullptr;
+  std::vector<ScanRecords::Record> records;
+  for (const auto& [partition, answer] : call.answers) {
     if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-    if (answer.upto && (!upto || *answer.upto < *upto)) upto = answer.upto;
-    for (std::optional<v1::StoredRecord>& record : answer.records) {
-      if (record) records.push_back(*std::move(record));
-    }
+    if (answer.upto && (shortest == nullptr || *answer.upto < *shortest->upto)) shortest = &answer;
+    records.insert(records.end(), answer.scanned.records.begin(), answer.scanned.records.end());
   }
-  std::sort(records.begin(), records.end(),
-            [](const v1::StoredRecord& a, const v1::StoredRecord& b) { return a.record().key() < b.record().key(); });
-  v1::ScanResponse response;
-  size_t bytes = 0;
-  for (v1::StoredRecord& record : records) {
-    if (upto && record.record().key() > *upto) break;
-    bytes += record.ByteSizeLong() + 8;
-    const bool full =
-        static_cast<size_t>(response.records_size()) == call.count || (bytes > kAnswerBytesMax && response.records_size() != 0);
-    if (full) {
-      upto = response.records(response.records_size() - 1).record().key();
-      break;
-    }
-    *response.add_records() = std::move(record);
-  }
+  ScanPage page = MergeScanPage(std::move(records), shortest == nullptr ? std::nullopt : shortest->upto, call.count);
+  const bool may_continue = shortest != nullptr && !page.full && !call.one_partition && call.deadline > member_.time.now();
+  // A partition has more than its share of this page's keys, so all are asked again for more.
+  const bool skewed = may_continue && call.part_count < call.count && shortest->scanned.records.size() == call.part_count;
   // An empty page is useless to the client, so the scan continues past deleted keys.
-  if (response.records_size() == 0 && upto && !call.one_partition && call.deadline > member_.time.now()) {
-    call.after = std::move(upto);
+  const bool empty = may_continue && page.response.empty();
+  if (skewed || empty) {
+    if (skewed) call.part_count = std::min(call.count, 4 * call.part_count);
+    if (empty) call.after = std::move(page.upto);
     call.answers.clear();
     calls_.emplace(id, std::move(call));
     return BeginScan(id);
   }
-  if (upto) response.set_next_page_token(TokenAfterKey(*upto));
-  AnswerCounted(id, call, response);
+  v1::ScanResponse token;
+  if (page.upto) token.set_next_page_token(TokenAfterKey(*page.upto));
+  token.AppendToString(&page.response);
+  AnswerCounted(id, call, std::move(page.response));
 }
 
-void KeyCalls::AnswerCounted(uint64_t id, const Call& call, const google::protobuf::MessageLite& response) {
+void KeyCalls::AnswerCounted(uint64_t id, const Call& call, std::string response) {
   const std::shared_ptr<Usage> usage = call.one_partition ? nullptr : member_.authorizer.Use(call.caller, call.topic);
-  if (usage != nullptr) usage->read_bytes += response.ByteSizeLong();
-  member_.board.Answer(id, response);
+  if (usage != nullptr) usage->read_bytes += response.size();
+  member_.board.AnswerBytes(id, std::move(response));
 }
 
 }  // namespace flotilla::broker

@@ -7,13 +7,19 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "flotilla/v1/consume.pb.h"
+#include "server/broker/calls/scan_records.h"
 #include "server/broker/service/member_context.h"
 #include "server/partition/key_reads.h"
+
+namespace flotilla::partition {
+class ScanPrefetchPool;
+}  // namespace flotilla::partition
 
 namespace flotilla::broker {
 
@@ -32,8 +38,9 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
   // The response of one partition.
   struct Answer {
     Status status;
-    std::vector<std::optional<v1::StoredRecord>> records;
+    std::vector<std::optional<v1::StoredRecord>> records;  // of a lookup
     std::optional<std::string> upto;
+    ScanRecords scanned = {};
   };
   struct Part {
     uint64_t call = 0;
@@ -53,6 +60,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
     std::optional<v1::LookupRequest> lookup = {};
     std::optional<v1::ScanRequest> scan = {};
     size_t count = 0;                       // of a scan
+    size_t part_count = 0;                  // of a scan: the keys that each partition is asked for; 0 until BeginScan
     std::optional<std::string> after = {};  // of a scan
     uint32_t next_partition = 0;            // of a scan: [next_partition, end_partition) have no part yet
     uint32_t end_partition = 0;
@@ -79,10 +87,11 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
   void End(uint64_t id);
   void EndLookup(uint64_t id, Call call);
   void EndScan(uint64_t id, Call call);
-  void AnswerCounted(uint64_t id, const Call& call, const google::protobuf::MessageLite& response);
+  void AnswerCounted(uint64_t id, const Call& call, std::string response);
 
   const MemberContext member_;
   LeaderWaits& waits_;
+  const std::unique_ptr<partition::ScanPrefetchPool> prefetch_;
   uint64_t next_token_ = 1;
   std::map<uint64_t, Call> calls_;  // by the board's number
   std::map<uint64_t, Part> parts_;  // by token

@@ -20,6 +20,7 @@ flotilla_test(
           producer_state_test.cc
           record_set_test.cc
           retention_test.cc
+          scan_prefetch_test.cc
           segments_test.cc
           ticks_test.cc
           time_index_test.cc
