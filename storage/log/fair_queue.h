@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/base/clock.h"
 #include "storage/base/ids.h"
 #include "storage/base/limits.h"
 #include "storage/log/log_store.h"
@@ -19,6 +20,7 @@ struct QueuedTask {
   WriteTask task;
   WriteSink* sink = nullptr;
   size_t bytes = 0;  // task.bytes(), counted once
+  MonotonicTime queued_at = {};
 };
 
 class FairQueue {
@@ -33,11 +35,11 @@ class FairQueue {
   size_t tasks() const { return tasks_; }
   size_t bytes() const { return bytes_; }
 
-  void Push(WriteTask task, WriteSink& sink) {
+  void Push(WriteTask task, WriteSink& sink, MonotonicTime now = {}) {
     const size_t bytes = task.bytes();
     std::deque<QueuedTask>& waiting = groups_[task.group];
     if (waiting.empty()) turns_.push_back(task.group);
-    waiting.push_back({std::move(task), &sink, bytes});
+    waiting.push_back({std::move(task), &sink, bytes, now});
     bytes_ += bytes;
     ++tasks_;
   }

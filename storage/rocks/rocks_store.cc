@@ -80,7 +80,11 @@ bool HolesWork(const std::string& directory, const StoreHooks& hooks) {
 std::unique_ptr<rocksdb::Env> MakeEnv(const StoreHooks& hooks, bool direct_io, BatchPositions& positions, FreeSpace& free_space,
                                       uint64_t reserve_bytes) {
   std::shared_ptr<rocksdb::FileSystem> files = hooks.file_system != nullptr ? hooks.file_system : rocksdb::FileSystem::Default();
-  if (direct_io) files = std::make_shared<WalFileSystem>(files);
+  const auto has_spare_space = [&free_space, reserve_bytes] {
+    constexpr uint64_t kSpareBytes = 64 * limits::kMiB;
+    return free_space.FreeBytes() > reserve_bytes + kSpareBytes;
+  };
+  if (direct_io) files = std::make_shared<WalFileSystem>(files, has_spare_space);
   std::unique_ptr<rocksdb::Env> env =
       rocksdb::NewCompositeEnv(ReportingTo(positions, GuardingCompactions(free_space, reserve_bytes, files)));
   if (hooks.rocks_clock != nullptr) (*env).*ClockOf::kMember = hooks.rocks_clock;
@@ -182,6 +186,7 @@ class RocksStoreImpl final : public RocksStore {
     writer_.CountSyncs(&counters);
     return counters;
   }
+  WriteStages Stages() const override { return writer_.Stages(); }
   Status health() const override { return foundation_->latch.status(); }
   SpaceProblems space_problems() const override {
     SpaceProblems problems = janitor_.problems();

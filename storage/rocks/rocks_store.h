@@ -16,6 +16,7 @@
 #include "storage/base/limits.h"
 #include "storage/base/status.h"
 #include "storage/log/log_store.h"
+#include "storage/rocks/write_stages.h"
 
 namespace flotilla::storage {
 
@@ -71,6 +72,8 @@ class RocksStore : public LogStore {
   // Makes the directory one of format 2, for good, unless `write_once_bytes` is 0 or the file system cannot free parts of a file. Older
   // programs refuse it from then on. Not concurrently with SetClusterId.
   virtual Status RaiseFormat() = 0;
+  // Since the start. Any thread.
+  virtual WriteStages Stages() const = 0;
 };
 
 // Destroying the store writes what is queued, completes it, and leaves everything on the disk. Sinks outlive

@@ -12,6 +12,7 @@ namespace flotilla::storage {
 
 Status Turns::Push(WriteTask task, WriteSink& sink) {
   const size_t bytes = task.bytes();
+  const MonotonicTime now = clock_.Now();
   bool wakes_builder = false;
   bool wakes_second = false;
   {
@@ -22,7 +23,7 @@ Status Turns::Push(WriteTask task, WriteSink& sink) {
       return Status(Reason::kOverloaded, std::to_string(before) + " bytes wait for the disk, the limit is " +
                                              std::to_string(limits::kWriteQueueBytesMax) + "; retry later");
     }
-    queue_.Push(std::move(task), sink);
+    queue_.Push(std::move(task), sink, now);
     const auto reaches = [&](size_t wanted) { return before < wanted && before + bytes >= wanted; };
     wakes_builder = reaches(wanted_bytes_);
     wakes_second = !building_ && reaches(second_thread_bytes_);

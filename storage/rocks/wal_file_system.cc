@@ -1,6 +1,7 @@
 #include "storage/rocks/wal_file_system.h"
 
 #include <glog/logging.h>
+#include <sys/mman.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -8,6 +9,7 @@
 #include <utility>
 
 #include "storage/base/limits.h"
+#include "storage/base/mutex.h"
 
 namespace flotilla::storage {
 namespace {
@@ -21,7 +23,7 @@ using rocksdb::Slice;
 
 // A file system that wants more than a page says so.
 constexpr size_t kPageBytes = 4096;
-constexpr size_t kFirstCapacity = 64 * limits::kKiB;
+constexpr size_t kHugePageBytes = 2 * limits::kMiB;
 // What a synced write may gather before its first pages are written; larger ones come from tasks of unusual size.
 constexpr size_t kCapacityMax = 2 * limits::kWriteGroupBytesMax;
 // RocksDB takes one to six bytes at the end of a file for a record header that was torn, and zeros that could be a header for
@@ -30,65 +32,55 @@ constexpr size_t kZerosMin = 7;
 // RocksDB's own buffer in front of ours: enough for the headers of its records, so that payloads are copied once.
 constexpr size_t kRecordBufferBytes = kPageBytes;
 
-// Memory that a direct write may start from.
-class PageBuffer {
- public:
-  explicit PageBuffer(size_t page_bytes) : page_bytes_(page_bytes) {}
+// A write of up to this size that extends the file is followed by zeros for about 16 like it. Larger ones gain less than the zeros cost.
+constexpr size_t kSmallWriteBytesMax = 64 * limits::kKiB;
+constexpr size_t ZerosAhead(size_t write_bytes) { return std::max(16 * write_bytes, 256 * limits::kKiB); }
 
-  size_t size() const { return size_; }
-  const char* data() const { return bytes_.get(); }
-
-  // As much as fits. The rest of it.
-  Slice Append(Slice data) {
-    Reserve(size_ + data.size());
-    const size_t fits = std::min(data.size(), kCapacityMax - size_);
-    std::memcpy(bytes_.get() + size_, data.data(), fits);
-    size_ += fits;
-    data.remove_prefix(fits);
-    return data;
-  }
-  bool full() const { return size_ == kCapacityMax; }
-  // Its bytes, and zeros up to the end of a page.
-  Slice Pages() {
-    size_t end = (size_ + page_bytes_ - 1) / page_bytes_ * page_bytes_;
-    if (end != size_ && end - size_ < kZerosMin) end += page_bytes_;
-    std::memset(bytes_.get() + size_, 0, end - size_);
-    return {bytes_.get(), end};
-  }
-  // Forgets all whole pages. Their size.
-  size_t DropWholePages() {
-    const size_t whole = size_ / page_bytes_ * page_bytes_;
-    std::memmove(bytes_.get(), bytes_.get() + whole, size_ - whole);
-    size_ -= whole;
-    return whole;
-  }
-
- private:
-  struct Free {
-    void operator()(char* bytes) const { std::free(bytes); }
-  };
-  // Makes room for so many bytes, up to kCapacityMax, and the zeros behind them.
-  void Reserve(size_t wanted) {
-    if (wanted <= capacity_ || capacity_ == kCapacityMax) return;
-    size_t capacity = std::max(capacity_, kFirstCapacity);
-    while (capacity < wanted) capacity *= 2;
-    capacity = std::min(capacity, kCapacityMax);
-    std::unique_ptr<char, Free> larger(static_cast<char*>(std::aligned_alloc(page_bytes_, capacity + 2 * page_bytes_)));
-    CHECK(larger != nullptr) << "no memory for " << capacity << " bytes of the WAL";
-    if (size_ != 0) std::memcpy(larger.get(), bytes_.get(), size_);
-    bytes_ = std::move(larger);
-    capacity_ = capacity;
-  }
-
-  const size_t page_bytes_;
-  std::unique_ptr<char, Free> bytes_;
-  size_t capacity_ = 0;
-  size_t size_ = 0;
-};
+constexpr size_t RoundUp(size_t bytes, size_t unit) { return (bytes + unit - 1) / unit * unit; }
 
 thread_local const WalSyncWatch* watch_of_this_thread = nullptr;
 
 }  // namespace
+
+// Memory that direct writes start from, shared by the files of a WAL: only one of them has unsynced bytes at a time.
+//
+// It is in huge pages where the kernel offers them, so that a large write reaches the device in one piece instead of hundreds.
+class WalBuffers {
+ public:
+  struct Unmap {
+    void operator()(char* mapping) const { ::munmap(mapping, kMappedBytes); }
+  };
+  struct Buffer {
+    std::unique_ptr<char, Unmap> mapping;
+    char* bytes = nullptr;  // kCapacityMax, and a huge page more for zeros
+  };
+
+  Buffer Take() FLOTILLA_EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    return spare_.bytes != nullptr ? std::exchange(spare_, {}) : Map();
+  }
+  void GiveBack(Buffer buffer) FLOTILLA_EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    spare_ = std::move(buffer);
+  }
+
+ private:
+  static constexpr size_t kUsedBytes = kCapacityMax + kHugePageBytes;
+  static constexpr size_t kMappedBytes = kUsedBytes + kHugePageBytes;  // to align it
+
+  static Buffer Map() {
+    void* start = ::mmap(nullptr, kMappedBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    PCHECK(start != MAP_FAILED) << "no memory for the buffer of the WAL";
+    Buffer buffer{.mapping = {static_cast<char*>(start), {}}};
+    size_t space = kMappedBytes;
+    buffer.bytes = static_cast<char*>(std::align(kHugePageBytes, kUsedBytes, start, space));
+    ::madvise(buffer.bytes, kCapacityMax, MADV_HUGEPAGE);  // if it fails, the pages are small
+    return buffer;
+  }
+
+  Mutex mutex_;
+  Buffer spare_ FLOTILLA_GUARDED_BY(mutex_);
+};
 
 WalSyncWatch::WalSyncWatch(std::function<void()> synced) : synced_(std::move(synced)) {
   CHECK(watch_of_this_thread == nullptr);
@@ -100,15 +92,25 @@ WalSyncWatch::~WalSyncWatch() { watch_of_this_thread = nullptr; }
 // Over a file that is opened for direct writes.
 class WalFile final : public rocksdb::FSWritableFileOwnerWrapper {
  public:
-  explicit WalFile(std::unique_ptr<FSWritableFile> direct)
-      : FSWritableFileOwnerWrapper(std::move(direct)), buffer_(std::max(kPageBytes, target()->GetRequiredBufferAlignment())) {}
+  WalFile(std::unique_ptr<FSWritableFile> direct, std::shared_ptr<WalBuffers> buffers, std::function<bool()> has_spare_space)
+      : FSWritableFileOwnerWrapper(std::move(direct)),
+        page_bytes_(std::max(kPageBytes, target()->GetRequiredBufferAlignment())),
+        buffers_(std::move(buffers)),
+        has_spare_space_(std::move(has_spare_space)) {}
 
   IOStatus Append(const Slice& data, const IOOptions& options, IODebugContext* debug) override {
     Slice rest = data;
     while (status_.ok() && !rest.empty()) {
-      rest = buffer_.Append(rest);
-      unwritten_ = unsynced_ = true;
-      if (buffer_.full()) WritePages(options, debug);
+      if (buffer_.bytes == nullptr) {
+        buffer_ = buffers_->Take();
+        std::ranges::copy(last_page_, buffer_.bytes);
+      }
+      const size_t fits = std::min(rest.size(), kCapacityMax - size_);
+      std::memcpy(buffer_.bytes + size_, rest.data(), fits);
+      size_ += fits;
+      rest.remove_prefix(fits);
+      unsynced_ = true;
+      if (size_ == kCapacityMax) WritePages(options, debug);
     }
     return status_;
   }
@@ -126,11 +128,11 @@ class WalFile final : public rocksdb::FSWritableFileOwnerWrapper {
   IOStatus Fsync(const IOOptions& options, IODebugContext* debug) override { return Sync(options, debug); }
   IOStatus Close(const IOOptions& options, IODebugContext* debug) override {
     WritePages(options, debug);
-    if (status_.ok()) status_ = target()->Truncate(offset_ + buffer_.size(), options, debug);
+    if (status_.ok()) status_ = target()->Truncate(offset_ + size_, options, debug);
     const IOStatus closed = target()->Close(options, debug);
     return status_.ok() ? closed : status_;
   }
-  uint64_t GetFileSize(const IOOptions&, IODebugContext*) override { return offset_ + buffer_.size(); }
+  uint64_t GetFileSize(const IOOptions&, IODebugContext*) override { return offset_ + size_; }
 
   // What concerns the page cache, or the target's way of writing.
   bool use_direct_io() const override { return false; }
@@ -145,20 +147,42 @@ class WalFile final : public rocksdb::FSWritableFileOwnerWrapper {
   }
 
  private:
-  void WritePages(const IOOptions& options, IODebugContext* debug) {
-    if (!status_.ok() || !unwritten_) return;
-    status_ = target()->PositionedAppend(buffer_.Pages(), offset_, options, debug);
-    if (!status_.ok()) return;
-    offset_ += buffer_.DropWholePages();
-    unwritten_ = false;
+  // Of the buffer: its bytes, and the zeros that follow them on the disk.
+  size_t BytesToWrite() const {
+    size_t bytes = RoundUp(size_, page_bytes_);
+    if (bytes != size_ && bytes - size_ < kZerosMin) bytes += page_bytes_;
+    const bool extends = offset_ + bytes > disk_bytes_;
+    return extends && bytes <= kSmallWriteBytesMax && has_spare_space_() ? bytes + RoundUp(ZerosAhead(bytes), page_bytes_) : bytes;
   }
 
-  PageBuffer buffer_;    // the end of the file, from offset_ on
-  uint64_t offset_ = 0;  // a whole number of pages
-  bool unwritten_ = false;
+  void WritePages(const IOOptions& options, IODebugContext* debug) {
+    if (!status_.ok() || buffer_.bytes == nullptr) return;
+    const size_t bytes = BytesToWrite();
+    std::memset(buffer_.bytes + size_, 0, bytes - size_);
+    status_ = target()->PositionedAppend({buffer_.bytes, bytes}, offset_, options, debug);
+    if (!status_.ok()) return;
+    disk_bytes_ = std::max(disk_bytes_, offset_ + bytes);
+    const size_t whole = size_ / page_bytes_ * page_bytes_;
+    offset_ += whole;
+    size_ -= whole;
+    last_page_.assign(buffer_.bytes + whole, size_);
+    buffers_->GiveBack(std::exchange(buffer_, {}));
+  }
+
+  const size_t page_bytes_;
+  const std::shared_ptr<WalBuffers> buffers_;
+  const std::function<bool()> has_spare_space_;
+  uint64_t offset_ = 0;        // a whole number of pages
+  size_t size_ = 0;            // of the file after offset_
+  WalBuffers::Buffer buffer_;  // those bytes, while some of them are not written
+  std::string last_page_;      // those bytes otherwise
+  uint64_t disk_bytes_ = 0;    // the file's size on the disk, with its zeros
   bool unsynced_ = false;
   IOStatus status_;  // the first failure is the last word
 };
+
+WalFileSystem::WalFileSystem(const std::shared_ptr<rocksdb::FileSystem>& target, std::function<bool()> has_spare_space)
+    : FileSystemWrapper(target), has_spare_space_(std::move(has_spare_space)), buffers_(std::make_shared<WalBuffers>()) {}
 
 FileOptions WalFileSystem::OptimizeForLogWrite(const FileOptions& options, const rocksdb::DBOptions& database) const {
   FileOptions optimized = target()->OptimizeForLogWrite(options, database);
@@ -173,7 +197,7 @@ IOStatus WalFileSystem::NewWritableFile(const std::string& path, const FileOptio
   direct.use_direct_writes = true;
   std::unique_ptr<FSWritableFile> beneath;
   IOStatus status = target()->NewWritableFile(path, direct, &beneath, debug);
-  if (status.ok()) *file = std::make_unique<WalFile>(std::move(beneath));
+  if (status.ok()) *file = std::make_unique<WalFile>(std::move(beneath), buffers_, has_spare_space_);
   return status;
 }
 

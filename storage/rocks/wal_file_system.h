@@ -9,7 +9,10 @@
 //   on the disk  |aaaaaaaaaa|aaaa000000|     |aaaaaaaaaa|aaaabbbbbb|bb00000000|
 //                           ^ written again: nothing that was synced changes
 //
-// So a file may end in a page of zeros until it is closed, which RocksDB's recovery takes for its end. Nothing reaches the
+// A small write that extends the file is followed by up to 1 MiB of zeros. The next ones overwrite those, and their syncs take half as
+// long, because the file system has neither an allocation nor a size to make durable. fallocate would leave it that work.
+//
+// So a file may end in zeros until it is closed, which RocksDB's recovery takes for its end. Nothing reaches the
 // system before Sync or Close: this is a file for those who count on nothing before they synced.
 #pragma once
 
@@ -21,9 +24,12 @@
 
 namespace flotilla::storage {
 
+class WalBuffers;
+
 class WalFileSystem final : public rocksdb::FileSystemWrapper {
  public:
-  explicit WalFileSystem(const std::shared_ptr<rocksdb::FileSystem>& target) : FileSystemWrapper(target) {}
+  // Zeros are written ahead only while `has_spare_space` says so: on a nearly full disk they must not make a small write fail.
+  WalFileSystem(const std::shared_ptr<rocksdb::FileSystem>& target, std::function<bool()> has_spare_space);
 
   static const char* kClassName() { return "flotilla.WalFileSystem"; }
   const char* Name() const override { return kClassName(); }
@@ -31,6 +37,10 @@ class WalFileSystem final : public rocksdb::FileSystemWrapper {
   rocksdb::FileOptions OptimizeForLogWrite(const rocksdb::FileOptions& options, const rocksdb::DBOptions& database) const override;
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* file, rocksdb::IODebugContext* debug) override;
+
+ private:
+  const std::function<bool()> has_spare_space_;
+  const std::shared_ptr<WalBuffers> buffers_;
 };
 
 // Calls `synced` on this thread, while it lives, each time that a file of the WAL to which this thread wrote is synced.

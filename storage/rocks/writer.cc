@@ -127,7 +127,8 @@ void Writer::Write(Lane& lane) {
     parts_.ballast.Cover(lane.batch.rows().GetDataSize());
     FreezeWhatLosesEntries(lane);
     const uint64_t nanos_before = Engine::SyncNanosOfThisThread();
-    numbers_.writing_since.store(parts_.clock.Now(), std::memory_order_relaxed);
+    lane.write_began_at = parts_.clock.Now();
+    numbers_.writing_since.store(lane.write_began_at, std::memory_order_relaxed);
     const rocksdb::Status status = WriteAndPassOnceSynced(lane);
     lane.sync_nanos = Engine::SyncNanosOfThisThread() - nanos_before;
     // Before the next turn may write: a sync that succeeds after this one would prove nothing.
@@ -170,6 +171,7 @@ void Writer::PassSync(Lane& lane) {
     janitor_->CheckPins(wal_position_);
   }
   lane.passed_sync = true;
+  lane.synced_at = parts_.clock.Now();
   numbers_.writing_since.store(MonotonicTime{}, std::memory_order_relaxed);
   turns_.Synced(lane.turn);
 }
@@ -184,8 +186,8 @@ void Writer::Publish(Lane& lane) {
     // Nothing is acknowledged after a failure, whatever the disk holds.
     lane.outcomes.assign(lane.tasks.size(), parts_.latch.status());
   } else {
-    CountWritten(lane);
     PublishGroups(lane);
+    CountWritten(lane);
   }
   Complete(lane);
   SyncEvidence(/*now_or_never=*/lane.last);
@@ -201,9 +203,11 @@ void Writer::CountWritten(const Lane& lane) {
   if (lane.batch_number == 0) return;
   const uint64_t nanos = lane.sync_nanos;
   numbers_.syncs.fetch_add(1, std::memory_order_relaxed);
-  numbers_.sync_nanos_total.fetch_add(nanos, std::memory_order_relaxed);
   numbers_.sync_nanos_max.store(std::max(nanos, numbers_.sync_nanos_max.load(std::memory_order_relaxed)), std::memory_order_relaxed);
-  numbers_.sync_times[SyncBucket(nanos)].fetch_add(1, std::memory_order_relaxed);
+  for (const QueuedTask& queued : lane.tasks) numbers_.stages.queue.Add(lane.write_began_at - queued.queued_at);
+  numbers_.stages.write.Add(lane.synced_at - lane.write_began_at - Duration(nanos));
+  numbers_.stages.sync.Add(Duration(nanos));
+  numbers_.stages.publish.Add(parts_.clock.Now() - lane.synced_at);
   numbers_.entries.fetch_add(lane.batch.entries(), std::memory_order_relaxed);
   numbers_.bytes_written.fetch_add(lane.batch.entry_bytes(), std::memory_order_relaxed);
 }
@@ -269,14 +273,18 @@ void Writer::SyncEvidence(bool now_or_never) {
 
 void Writer::CountSyncs(SyncCounters* counters) const {
   counters->syncs = numbers_.syncs.load(std::memory_order_relaxed);
-  counters->sync_nanos_total = numbers_.sync_nanos_total.load(std::memory_order_relaxed);
+  const StageCounts syncs = numbers_.stages.sync.Read();
+  counters->sync_times = syncs.counts;
+  counters->sync_nanos_total = syncs.nanos_total;
   counters->sync_nanos_max = numbers_.sync_nanos_max.load(std::memory_order_relaxed);
   if (const MonotonicTime since = numbers_.writing_since.load(std::memory_order_relaxed); since != MonotonicTime{}) {
     counters->sync_nanos_running = static_cast<uint64_t>(std::max(parts_.clock.Now() - since, Duration::zero()).count());
   }
-  for (size_t i = 0; i < counters->sync_times.size(); ++i) {
-    counters->sync_times[i] = numbers_.sync_times[i].load(std::memory_order_relaxed);
-  }
+}
+
+WriteStages Writer::Stages() const {
+  const WriteStagesOf<StageHistogram>& stages = numbers_.stages;
+  return {.queue = stages.queue.Read(), .write = stages.write.Read(), .sync = stages.sync.Read(), .publish = stages.publish.Read()};
 }
 
 void Writer::Count(StoreCounters* counters) const {

@@ -26,6 +26,7 @@
 #include "storage/rocks/store_hooks.h"
 #include "storage/rocks/task_batch.h"
 #include "storage/rocks/turns.h"
+#include "storage/rocks/write_stages.h"
 
 namespace flotilla::storage {
 
@@ -79,6 +80,7 @@ class Writer {
   void Reclaimed(const ReclaimJob& job) { turns_.PushReclaimed(job); }
   void Count(StoreCounters* counters) const;
   void CountSyncs(SyncCounters* counters) const;
+  WriteStages Stages() const;
 
  private:
   // A thread, and what it carries through its turn.
@@ -94,12 +96,14 @@ class Writer {
     std::set<GroupId> forgotten;   // by the janitor
     uint64_t batch_number = 0;     // on the disk; 0: nothing was written
     uint64_t sync_nanos = 0;
+    MonotonicTime write_began_at;
+    MonotonicTime synced_at;
     bool passed_sync = false;
     bool last = false;
   };
   struct Numbers {
-    std::atomic<uint64_t> syncs{0}, sync_nanos_total{0}, sync_nanos_max{0};
-    std::array<std::atomic<uint64_t>, std::tuple_size_v<SyncTimes>> sync_times{};
+    std::atomic<uint64_t> syncs{0}, sync_nanos_max{0};
+    WriteStagesOf<StageHistogram> stages;
     std::atomic<MonotonicTime> writing_since{};  // the epoch: nothing is being written
     std::atomic<uint64_t> tasks{0}, entries{0}, bytes_written{0}, refused_disk_full{0};
   };

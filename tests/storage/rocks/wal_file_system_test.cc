@@ -5,9 +5,11 @@
 #include <gtest/gtest.h>
 #include <rocksdb/db.h>
 
+#include <array>
 #include <filesystem>
 #include <iterator>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "storage/base/limits.h"
@@ -42,7 +44,8 @@ class WalFileSystemTest : public testing::Test {
 
   ScratchDirectory scratch_;
   std::shared_ptr<FaultFileSystem> disk_ = std::make_shared<FaultFileSystem>();
-  WalFileSystem files_{disk_};
+  bool has_spare_space_ = true;
+  WalFileSystem files_{disk_, [this] { return has_spare_space_; }};
 };
 
 TEST_F(WalFileSystemTest, WhatWasSyncedIsOnTheDiskAndZerosBehindItUntilItIsClosed) {
@@ -69,6 +72,40 @@ TEST_F(WalFileSystemTest, WhatWasSyncedIsOnTheDiskAndZerosBehindItUntilItIsClose
     ASSERT_TRUE(Close(*file));
     EXPECT_TRUE(Content("a.log") == expected);
   }
+}
+
+TEST_F(WalFileSystemTest, SmallWritesSeldomExtendTheFile) {
+  auto file = Create("a.log");
+  std::set<uint64_t> sizes;
+  for (int sync = 0; sync < 300; ++sync) {
+    ASSERT_TRUE(Append(*file, std::string(3000, 'x')) && Sync(*file));
+    sizes.insert(FileSize(scratch_ / "a.log"));
+  }
+  EXPECT_EQ(sizes.size(), 4U) << "900 kB in steps of 256 KiB";
+}
+
+TEST_F(WalFileSystemTest, OnANearlyFullDiskASmallWriteTakesOnePage) {
+  has_spare_space_ = false;
+  disk_->SetFreeBytes(4096);
+  auto file = Create("a.log");
+  EXPECT_TRUE(Append(*file, "a vote") && Sync(*file));
+}
+
+TEST_F(WalFileSystemTest, LargeWritesAreNotPrecededByZeros) {
+  auto file = Create("a.log");
+  for (size_t sync = 1; sync <= 3; ++sync) {
+    ASSERT_TRUE(Append(*file, std::string(128 * limits::kKiB, 'x')) && Sync(*file));
+    EXPECT_EQ(FileSize(scratch_ / "a.log"), sync * 128 * limits::kKiB);
+  }
+}
+
+TEST_F(WalFileSystemTest, FilesThatAreWrittenInTurnsKeepTheirOwnBytes) {
+  auto first = Create("a.log");
+  auto second = Create("b.log");
+  ASSERT_TRUE(Append(*first, "a1") && Sync(*first) && Append(*second, "b1") && Append(*first, "a2") && Sync(*second) && Sync(*first));
+  ASSERT_TRUE(Append(*second, "b2") && Close(*second) && Close(*first));
+  EXPECT_EQ(Content("a.log"), "a1a2");
+  EXPECT_EQ(Content("b.log"), "b1b2");
 }
 
 TEST_F(WalFileSystemTest, NothingIsWrittenBeforeItIsSynced) {
@@ -119,7 +156,7 @@ TEST_F(WalFileSystemTest, OtherFilesAreWrittenAsBefore) {
 // A process that is killed leaves zeros behind its last batch. RocksDB has to take them for the end, not for damage, however many
 // they are: its strictest mode refuses a file that ends in a torn header.
 TEST_F(WalFileSystemTest, RocksDbFindsTheEndWhereverInAPageItIs) {
-  auto env = rocksdb::NewCompositeEnv(std::make_shared<WalFileSystem>(rocksdb::FileSystem::Default()));
+  auto env = rocksdb::NewCompositeEnv(std::make_shared<WalFileSystem>(rocksdb::FileSystem::Default(), [] { return true; }));
   rocksdb::Options options;
   options.env = env.get();
   options.create_if_missing = true;
@@ -132,7 +169,9 @@ TEST_F(WalFileSystemTest, RocksDbFindsTheEndWhereverInAPageItIs) {
     EXPECT_TRUE(status.ok()) << status.ToString();
     return std::unique_ptr<rocksdb::DB>(opened);
   };
-  for (size_t bytes = 4058; bytes < 4078; ++bytes) {
+  // Around the end of a page, of a block of the WAL, and of a write that is too large for more zeros than fill its page.
+  for (size_t i = 0; i < 60; ++i) {
+    const size_t bytes = std::array<size_t, 3>{4058, 32'728, 69'578}.at(i / 20) + i % 20;
     SCOPED_TRACE(testing::Message() << "a value of " << bytes << " bytes");
     const std::string path = scratch_ / ("db" + std::to_string(bytes));
     auto db = open(path);
