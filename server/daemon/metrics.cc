@@ -32,6 +32,15 @@ http::HistogramData Doubling(const Counts& counts, uint64_t sum_micros) {
   return data;
 }
 
+void CollectStage(const char* stage, const http::HistogramData& times, http::MetricWriter& writer) {
+  writer.Histogram("flotilla_stage_seconds",
+                   "Latency by stage, in seconds: queue is the wait for the broker thread (sampled), replicate lasts from a "
+                   "proposal until it is applied, and forward is the time spent on another node. Each replica's disk write consists of "
+                   "log_queue (the wait for the previous write), log_write (into the WAL), log_sync (fdatasync) and log_publish (into the "
+                   "memtables).",
+                   {{"stage", stage}}, times);
+}
+
 void CollectCleaning(const partition::CompactionCounters& cleaning, const http::Labels& labels, http::MetricWriter& writer) {
   writer.Counter("flotilla_cleanings_total", "Number of compactions of the partition that this node has completed.", labels,
                  Number(cleaning.compactions));
@@ -267,10 +276,12 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
                  Number(counters->dispatch.broken));
   for (const auto& [stage, times] : {std::pair{"queue", &counters->stages.queue}, std::pair{"replicate", &counters->stages.replicate},
                                      std::pair{"forward", &counters->stages.forward}}) {
-    writer.Histogram("flotilla_stage_seconds",
-                     "Latency by stage, in seconds: queue is the wait for the broker thread (sampled), replicate lasts from a "
-                     "proposal until it is applied, and forward is the time spent on another node.",
-                     {{"stage", stage}}, Doubling(times->counts(), times->sum_micros()));
+    CollectStage(stage, Doubling(times->counts(), times->sum_micros()), writer);
+  }
+  const storage::WriteStages log = store_.Stages();
+  for (const auto& [stage, times] : {std::pair{"log_queue", &log.queue}, std::pair{"log_write", &log.write},
+                                     std::pair{"log_sync", &log.sync}, std::pair{"log_publish", &log.publish}}) {
+    CollectStage(stage, Doubling(times->counts, times->nanos_total / 1000), writer);
   }
   writer.Gauge("flotilla_subscriptions", "Number of open subscriptions.", {}, Number(counters->subscriptions));
   writer.Gauge("flotilla_subscription_buffer_bytes", "Bytes that subscriptions have buffered and clients have not yet read.", {},

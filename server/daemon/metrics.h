@@ -9,7 +9,7 @@
 #include "server/daemon/last_failure.h"
 #include "server/rpc/client/client_server.h"
 #include "server/rpc/peer/peer_server.h"
-#include "storage/log/log_store.h"
+#include "storage/rocks/rocks_store.h"
 #include "storage/service/metrics.h"
 #include "storage/service/readiness.h"
 
@@ -18,7 +18,7 @@ namespace flotilla {
 class NodeMetrics final : public http::MetricSource, public http::ReadinessSource {
  public:
   // References outlive this.
-  NodeMetrics(const broker::Broker& broker, const storage::LogStore& store, const rpc::client::ClientServer& clients,
+  NodeMetrics(const broker::Broker& broker, const storage::RocksStore& store, const rpc::client::ClientServer& clients,
               const rpc::PeerServer& peers, std::string version, std::optional<Failure> last_failure)
       : broker_(broker),
         store_(store),
@@ -41,7 +41,7 @@ class NodeMetrics final : public http::MetricSource, public http::ReadinessSourc
   void CollectClients(http::MetricWriter& writer) const;
 
   const broker::Broker& broker_;
-  const storage::LogStore& store_;
+  const storage::RocksStore& store_;
   const rpc::client::ClientServer& clients_;
   const rpc::PeerServer& peers_;
   const std::string version_;

@@ -8,5 +8,6 @@ flotilla_test(
           power_cut_test.cc
           stopped_store_test.cc
           write_once_test.cc
+          write_stages_test.cc
   TIMEOUT 300
   LIBRARIES flotilla_faults flotilla_rocks flotilla_workload)
