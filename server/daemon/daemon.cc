@@ -160,6 +160,8 @@ Status RunningNode::OpenStore() {
   storage::RocksStoreOptions options;
   options.directory = config_.node.data_dir;
   options.log_families = config_.storage.log_families;
+  // Replicas receive the same bytes. With equal memtables they would flush at the same moment, and no majority would be fast.
+  options.memtable_bytes -= Seed() % (options.memtable_bytes / 4);
   options.write_buffer_bytes = config_.storage.write_buffer_bytes;
   options.block_cache_bytes = config_.storage.block_cache_bytes;
   options.wal_bytes_max = config_.storage.wal_bytes_max;

@@ -6,6 +6,7 @@
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/iostats_context.h>
 #include <rocksdb/perf_level.h>
+#include <rocksdb/slice_transform.h>
 #include <rocksdb/table.h>
 #include <rocksdb/write_buffer_manager.h>
 
@@ -34,6 +35,8 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksStoreOptions& options, con
 
   rocksdb::ColumnFamilyOptions family;
   family.write_buffer_size = options.memtable_bytes;
+  // A memtable is full after a whole number of blocks. With RocksDB's 1 MiB, nodes with slightly different sizes would flush together.
+  if (options.memtable_bytes > 8 * limits::kMiB) family.arena_block_size = options.memtable_bytes / 16;
   family.max_write_buffer_number = 4;
   family.compression = rocksdb::kNoCompression;  // clients compress
   family.bottommost_compression = rocksdb::kDisableCompressionOption;
@@ -61,6 +64,11 @@ void TuneForLookups(rocksdb::ColumnFamilyOptions* family) {
   family->table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   family->memtable_whole_key_filtering = true;
   family->memtable_prefix_bloom_size_ratio = 0.02;
+}
+
+// Every batch overwrites the same few rows. The memtable remembers where each of them is, instead of searching past its old versions.
+void TuneForOverwrites(rocksdb::ColumnFamilyOptions* family) {
+  family->memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewNoopTransform());
 }
 
 // The families in the order of Family, logs by number. Nothing when one is missing or unknown.
@@ -206,6 +214,7 @@ rocksdb::ColumnFamilyDescriptor Engine::DescribeFamily(const std::string& name, 
     ListPointers(&common);
   }
   if (name == kFixedFamilies[kStateFamily]) TuneForLookups(&common);
+  if (name == kFixedFamilies[kMetaFamily]) TuneForOverwrites(&common);
   for (const Family family : {kStateFamily, kSnapshotsFamily}) {
     if (name == kFixedFamilies[family]) FilterDestroyedRows(deleted_, family, &common);
   }
