@@ -87,5 +87,5 @@ if(NOT FLOTILLA_UNITY)
 endif()
 target_compile_definitions(flotilla_cli_program PRIVATE FLOTILLA_VERSION="0.1.0")
 
-flotilla_binary(flotilla_cli SOURCES main.cc LIBRARIES flotilla_cli_program flotilla_allocator absl::synchronization)
+flotilla_binary(flotilla_cli SOURCES main.cc LIBRARIES flotilla_cli_program flotilla_allocator flotilla_grpc_tuning)
 set_target_properties(flotilla_cli PROPERTIES OUTPUT_NAME flotilla)

@@ -1,4 +1,3 @@
-#include <absl/synchronization/mutex.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -13,6 +12,7 @@
 #include "client/cli/program.h"
 #include "client/cli/secrets.h"
 #include "client/cli/signals.h"
+#include "storage/service/grpc_tuning.h"
 
 namespace {
 
@@ -27,7 +27,7 @@ void KeepStandardDescriptors() {
 }
 
 bool IsPipe(int descriptor) {
-  struct stat found {};
+  struct stat found{};
   return fstat(descriptor, &found) == 0 && S_ISFIFO(found.st_mode);
 }
 
@@ -45,8 +45,7 @@ int main(int argc, char** argv) {
   KeepStandardDescriptors();
   // What keeps a connection from coming about is told as an error of ours.
   setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
-  // Debian's Abseil looks for deadlocks whenever gRPC takes a lock, in a graph that all threads share.
-  absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
+  flotilla::TuneGrpc();
   flotilla::cli::CatchInterrupts();
   // Else a message that nobody reads would end a command in the middle of its work.
   const auto on_pipe = std::signal(SIGPIPE, SIG_IGN);

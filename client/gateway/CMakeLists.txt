@@ -71,7 +71,7 @@ flotilla_binary(
   flotilla_gateway
   SOURCES main.cc
   HEADERS messages
-  LIBRARIES flotilla_gateway_program flotilla_allocator CLI11::CLI11 absl::synchronization)
+  LIBRARIES flotilla_gateway_program flotilla_allocator CLI11::CLI11 flotilla_grpc_tuning)
 target_compile_definitions(flotilla_gateway PRIVATE FLOTILLA_VERSION="${PROJECT_VERSION}")
 set_target_properties(flotilla_gateway PROPERTIES OUTPUT_NAME flotilla-gateway)
 

@@ -1,5 +1,4 @@
 // flotilla-gateway: serves Kafka's protocol, an HTTP API and the web console in front of a Flotilla cluster.
-#include <absl/synchronization/mutex.h>
 #include <glog/logging.h>
 #include <sys/resource.h>
 
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "client/gateway/gateway.h"
+#include "storage/service/grpc_tuning.h"
 
 namespace flotilla::gateway {
 namespace {
@@ -80,8 +80,7 @@ void PrepareProcess() {
   google::InstallFailureSignalHandler();
   // The gateway reports connection errors itself.
   ::setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
-  // Debian's Abseil looks for deadlocks whenever gRPC takes a lock, in a graph that all threads share.
-  absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
+  TuneGrpc();
   std::signal(SIGPIPE, SIG_IGN);
   // The usual soft limit of 1,024 file descriptors is below limits.max_connections.
   rlimit descriptors{};

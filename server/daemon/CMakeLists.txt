@@ -6,6 +6,6 @@ flotilla_library(
           metadata_recovery.cc metrics.cc node_security.cc node_state_file.cc old_logs.cc reload.cc stopped_node.cc ticker.cc
   HEADERS messages
   PUBLIC flotilla_config flotilla_http flotilla_service_manager flotilla_tls
-  PRIVATE flotilla_broker flotilla_security flotilla_rocks flotilla_peer_rpc flotilla_client_rpc flotilla_allocator absl::synchronization)
+  PRIVATE flotilla_broker flotilla_security flotilla_rocks flotilla_peer_rpc flotilla_client_rpc flotilla_allocator flotilla_grpc_tuning)
 flotilla_binary(flotillad SOURCES main.cc LIBRARIES flotilla_daemon CLI11::CLI11)
 set_target_properties(flotillad PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/server)
