@@ -15,6 +15,8 @@
 
 namespace flotilla::broker {
 
+inline constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
+
 struct Peer {
   NodeId id;
   Uuid uuid;

@@ -64,7 +64,7 @@ inline constexpr size_t kChainsRemembered = 16 * 1024;
 // Those up to this size are joined into entries of up to that one, while so many entries of the partition wait for their commit.
 inline constexpr size_t kJoinableBytesMax = 8 * kKiB;
 inline constexpr size_t kJoinedBytesMax = 64 * kKiB;
-inline constexpr uint64_t kJoinBehindEntries = 4;
+inline constexpr uint64_t kJoinBehindEntries = 2;
 
 // --- Checkpoints: how much of the log a restart reads again
 

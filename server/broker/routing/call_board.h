@@ -27,8 +27,6 @@
 
 namespace flotilla::broker {
 
-inline constexpr std::string_view kForwardCall = "/flotilla.internal.v1.ForwardService/ForwardCall";
-
 // Where a call is served.
 enum class Place : uint8_t {
   kHere,

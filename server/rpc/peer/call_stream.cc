@@ -19,7 +19,7 @@ constexpr Duration kCallStreamRetry = std::chrono::seconds(1);
 }  // namespace
 
 bool MayBeStreamed(const PeerCall::Request& request) {
-  if (request.method != kForwardCallMethod || request.bytes.size() > kStreamedRequestBytesMax) return false;
+  if (request.method != broker::kForwardCall || request.bytes.size() > kStreamedRequestBytesMax) return false;
   internal::v1::ForwardCallRequest call;
   if (!call.ParseFromString(request.bytes)) return false;
   return call.method() == "/flotilla.internal.v1.QueueService/Take" || call.method() == "/flotilla.internal.v1.QueueService/Settle";

@@ -24,7 +24,6 @@ class StreamCallsResponse;
 namespace flotilla::rpc {
 
 inline constexpr std::string_view kStreamCallsMethod = "/flotilla.internal.v1.CallStreamService/StreamCalls";
-inline constexpr std::string_view kForwardCallMethod = "/flotilla.internal.v1.ForwardService/ForwardCall";
 // A message takes no further call or response beyond this size.
 inline constexpr size_t kCallStreamMessageBytes = 256 * limits::kKiB;
 

@@ -193,7 +193,7 @@ void CallStreamReceiver::OnMessage(const grpc::ByteBuffer& message) {
 void CallStreamReceiver::Serve(const wire::StreamCallsRequest& request) {
   for (const wire::StreamedCall& call : request.calls()) {
     const bool admitted = ++in_flight_ <= limits_.calls_max;
-    if (admitted) api_.PeerCall(kForwardCallMethod, call.request(), std::bind_front(&CallStreamReceiver::Respond, Self(), call.id()));
+    if (admitted) api_.PeerCall(broker::kForwardCall, call.request(), std::bind_front(&CallStreamReceiver::Respond, Self(), call.id()));
     else Respond(call.id(), Status(Reason::kOverloaded, "too many forwarded calls are in flight").With("limit", limits_.calls_max));
   }
   ReadNext();

@@ -35,7 +35,7 @@ constexpr Route kRoutes[] = {
     {"/flotilla.internal.v1.PeerService/OpenChannel", Kind::kChannel},
     {"/flotilla.internal.v1.PeerService/Handshake", Kind::kHandshake},
     {"/flotilla.internal.v1.ForwardService/ForwardStream", Kind::kForward},
-    {kForwardCallMethod, Kind::kUnary},
+    {broker::kForwardCall, Kind::kUnary},
     {kStreamCallsMethod, Kind::kCalls},
     {"/flotilla.internal.v1.MembershipService/Bootstrap", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/Join", Kind::kUnary},

@@ -3,6 +3,8 @@
 #include <glog/logging.h>
 #include <grpcpp/channel.h>
 
+#include <algorithm>
+#include <iterator>
 #include <string>
 #include <utility>
 #include <variant>
@@ -47,6 +49,19 @@ size_t AboutBytes(const raft::PeerMessage& message) {
   if (message.heartbeat_reply) bytes += (message.heartbeat_reply->rows.size() + message.heartbeat_reply->absent.size()) * kPart;
   for (const raft::SnapshotChunk& chunk : message.chunks) bytes += kPart + chunk.data.size() + chunk.meta.configuration.size();
   return bytes + message.chunk_replies.size() * kPart;
+}
+
+// Bundles that wait for the stream are merged up to this size. A larger one costs by its bytes, not by being a message.
+constexpr size_t kMergedBytesMax = 256 * limits::kKiB;
+
+// Moves the messages of `next` to the end of `waiting`. False if either has other parts, which a receiver would take out of order.
+bool Merge(raft::PeerMessage* next, raft::PeerMessage* waiting) {
+  const auto only_messages = [](const raft::PeerMessage& bundle) {
+    return !bundle.heartbeat && !bundle.heartbeat_reply && bundle.chunks.empty() && bundle.chunk_replies.empty();
+  };
+  if (!only_messages(*next) || !only_messages(*waiting) || next->from != waiting->from || next->to != waiting->to) return false;
+  std::ranges::move(next->messages, std::back_inserter(waiting->messages));
+  return true;
 }
 
 Status CheckCallee(const broker::Peer& peer, const wire::NodeIdentity& callee) {
@@ -99,7 +114,10 @@ void RaftChannel::Send(raft::PeerMessage message) {
     if (state_ != State::kHello && state_ != State::kAccepted) return;
     if (queued_bytes_ != 0 && queued_bytes_ + bytes > queue_bytes_max_) return;
     queued_bytes_ += bytes;
-    queue_.push_back({std::move(message), bytes});
+    if (queue_.empty() || queue_.back().bytes + bytes > kMergedBytesMax || !Merge(&message, &queue_.back().message)) {
+      queue_.push_back({std::move(message), 0});
+    }
+    queue_.back().bytes += bytes;
   }
   Pump();
 }

@@ -1,7 +1,9 @@
 flotilla_test(
   peer_rpc_test
-  SOURCES forward_codec_test.cc
+  SOURCES call_stream_test.cc
+          forward_codec_test.cc
           grpc_status_test.cc
           peer_network_test.cc
   HEADERS message_tests
-  LIBRARIES flotilla_forward_codec flotilla_errors flotilla_messages flotilla_peer_rpc flotilla_grpc_status gRPC::grpc++)
+  LIBRARIES flotilla_forward_codec flotilla_errors flotilla_messages flotilla_peer_rpc flotilla_grpc_status flotilla_grpc_tuning
+            flotilla_listener gRPC::grpc++)

@@ -2,14 +2,20 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <atomic>
+#include <filesystem>
+#include <future>
 #include <string>
 #include <thread>
 
 #include "flotilla/internal/v1/forward.pb.h"
 #include "flotilla/internal/v1/peer.pb.h"
+#include "server/rpc/socket_traffic.h"
+#include "storage/service/grpc_tuning.h"
 #include "tests/support/entry_maker.h"
 #include "tests/unit/peer_rpc/scene.h"
 
@@ -133,6 +139,62 @@ TEST_F(PeerNetworkTest, TheWindowOpensAgain) {
   for (int i = 0; i < 24; ++i) one_.Send(Channel::kData, bundle);
   EXPECT_TRUE(two_.Await([&] { return Entries(two_) == 24; })) << Entries(two_);
 }
+
+TEST_F(PeerNetworkTest, BundlesThatWaitAreMergedInOrderButNotPastAHeartbeat) {
+  one_.Meet({two_.AsPeer()});
+  ASSERT_TRUE(AllConnected(one_, two_));
+  std::promise<void> all_sent;
+  two_.executor().Post([&] { all_sent.get_future().wait(); });
+  // Nothing is acknowledged, so this closes the window and the rest waits.
+  one_.Send(Channel::kData, Append(one_.id(), two_.id(), std::string(PeerLimits{}.window_bytes, 'x')));
+  for (const char* payload : {"a", "b", "c"}) one_.Send(Channel::kData, Append(one_.id(), two_.id(), payload));
+  one_.Send(Channel::kData, Numbered(one_.id(), two_.id(), 1));
+  for (const char* payload : {"d", "e"}) one_.Send(Channel::kData, Append(one_.id(), two_.id(), payload));
+  all_sent.set_value();
+  std::string bundles;
+  two_.Await([&] {
+    bundles.clear();
+    for (const raft::PeerMessage& bundle : two_.received) {
+      for (const raft::Message& part : bundle.messages)
+        bundles += std::get<raft::AppendRequest>(part.body).entries.at(0).payload.view().at(0);
+      if (NumberOf(bundle) <= 1) bundles += '|';
+    }
+    return bundles.ends_with("e|");
+  });
+  EXPECT_EQ(bundles, "x|abc||de|");
+}
+
+#ifdef FLOTILLA_SHARED_GRPC_1_51
+// What all TCP connections of this process to that port have received.
+uint64_t BytesReceivedFrom(int port) {
+  uint64_t bytes = 0;
+  for (const auto& file : std::filesystem::directory_iterator("/proc/self/fd")) {
+    const int fd = std::stoi(file.path().filename());
+    sockaddr_in6 peer{};  // the port is at the same place in an IPv4 address
+    socklen_t size = sizeof peer;
+    if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0 || ntohs(peer.sin6_port) != port) continue;
+    bytes += TrafficOf(fd).value_or(SocketTraffic{}).received;
+  }
+  return bytes;
+}
+
+TEST_F(PeerNetworkTest, SmallMessagesShareTheirWindowUpdates) {
+  constexpr size_t kWindowUpdateBytes = 13;
+  constexpr size_t kMessages = 3000;  // more bytes than gRPC's window
+  TuneGrpc();
+  one_.Meet({two_.AsPeer()});
+  ASSERT_TRUE(AllConnected(one_, two_));
+  const uint64_t before = BytesReceivedFrom(two_.server().port());
+  ASSERT_GT(before, 0U);
+  const raft::PeerMessage bundle = Append(one_.id(), two_.id(), std::string(2000, 'x'));
+  for (size_t i = 0; i < kMessages; ++i) {
+    two_.Note([&] { two_.received.clear(); });
+    one_.Send(Channel::kData, bundle);
+    ASSERT_TRUE(two_.Await([&] { return Entries(two_) == 1; }));
+  }
+  EXPECT_LT(BytesReceivedFrom(two_.server().port()) - before, kMessages * kWindowUpdateBytes / 2);
+}
+#endif
 
 TEST_F(PeerNetworkTest, WhatIsAboveTheQueueIsDropped) {
   TestNodeOptions options;
@@ -482,70 +544,6 @@ TEST_F(PeerNetworkTest, ACallToANodeThatStopsMayHaveBeenDone) {
   const Result<std::string> answer = one_.Call(address, kReport, "x", seconds(10));
   stopper.join();
   EXPECT_EQ(answer.status().reason(), Reason::kOutcomeUnknown);
-}
-
-// --- Streamed calls
-
-class StreamedCallTest : public PeerNetworkTest {
- protected:
-  static std::string Forwarded(const std::string& method, const std::string& request) {
-    internal::v1::ForwardCallRequest call;
-    call.set_method("/flotilla.internal.v1.QueueService/" + method);
-    call.set_request(request);
-    return call.SerializeAsString();
-  }
-  Result<std::string> Call(const TestNode& to, const std::string& request, Duration timeout = seconds(15)) {
-    return one_.Call(to.address(), "/flotilla.internal.v1.ForwardService/ForwardCall", request, timeout);
-  }
-  // Only the error of a streamed call has this text.
-  static bool WasStreamed(const Status& error) { return error.message().starts_with("a call forwarded to"); }
-  void OpenStream(TestNode& to) {
-    to.Note([&] { to.silent = true; });
-    bool open = false;
-    for (int attempt = 0; attempt < 1000 && !open; ++attempt)
-      open = WasStreamed(Call(to, Forwarded("Take", ""), milliseconds(20)).status());
-    ASSERT_TRUE(open);
-    to.Note([&] { to.silent = false; });
-    ASSERT_TRUE(Call(to, Forwarded("Take", "")).ok());
-  }
-};
-
-TEST_F(StreamedCallTest, ResponsesAndErrorsReachTheirCalls) {
-  OpenStream(two_);
-  const std::string settle = Forwarded("Settle", "outcomes");
-  EXPECT_EQ(*Call(two_, settle), "re: " + settle);
-  const std::string large(32 * limits::kMiB + 1000, 'x');
-  two_.Note([&] { two_.answer_call = [&](std::string_view, const std::string&) { return large; }; });
-  EXPECT_TRUE(*Call(two_, settle) == large);
-  const Status refusal = Refuse(Refusal::kNodeMismatch, "another node").With("ours", 2);
-  two_.Note([&] { two_.answer_call = [&](std::string_view, const std::string&) { return refusal; }; });
-  EXPECT_EQ(Call(two_, settle).status().ToString(), refusal.ToString());
-}
-
-TEST_F(StreamedCallTest, ACallThatIsNotSafeToRepeatStaysUnary) {
-  OpenStream(two_);
-  two_.Note([&] { two_.silent = true; });
-  EXPECT_FALSE(WasStreamed(Call(two_, Forwarded("CreateQueue", ""), milliseconds(20)).status()));
-  const Status take = Call(two_, Forwarded("Take", ""), milliseconds(20)).status();
-  EXPECT_TRUE(WasStreamed(take));
-  EXPECT_EQ(take.reason(), Reason::kOutcomeUnknown);
-}
-
-TEST_F(StreamedCallTest, ABrokenStreamFailsItsCallsAndLaterOnesAreUnary) {
-  OpenStream(two_);
-  two_.Note([&] {
-    two_.silent = true;
-    two_.calls.clear();
-  });
-  std::thread stopper([&] {
-    EXPECT_TRUE(two_.Await([&] { return !two_.calls.empty(); }));
-    two_.server().Stop();
-  });
-  const Status broken = Call(two_, Forwarded("Take", ""), std::chrono::hours(1)).status();
-  stopper.join();
-  EXPECT_EQ(broken.reason(), Reason::kOutcomeUnknown);
-  EXPECT_THAT(broken.ToString(), HasSubstr("the stream ended"));
-  EXPECT_EQ(Call(two_, Forwarded("Take", "")).status().reason(), Reason::kNoLeader);
 }
 
 TEST_F(PeerNetworkTest, EveryUnaryMethodOfThePackageIsServed) {
