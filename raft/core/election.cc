@@ -20,6 +20,9 @@ constexpr uint32_t kSilentTimeoutsOfReluctant = 1;
 constexpr uint32_t kTermsBeforePatience = 2;
 constexpr uint32_t kPatienceDoublings = 3;
 
+// Breaks the tie between two pre-candidates. The order depends on the group, so that leaderships spread.
+bool WinsTie(const Message& request) { return request.group.value() % 2 == 0 ? request.from < request.to : request.to < request.from; }
+
 }  // namespace
 
 // The vote changes exactly when the term does, here and where a vote is given; nowhere else.
@@ -227,6 +230,10 @@ void RaftCore::OnVoteRequest(const Message& message, const VoteRequest& request)
     // Thesis §9.6 and §4.2.3: nobody is encouraged to unseat a leader that we hear from.
     reply.granted = request.campaign_term > term() && up_to_date && !LeaderIsAlive();
     Send(message.from, reply);
+    // Two pre-candidates with equal logs grant each other's pre-vote, and would split the vote. One withdraws, but only once until it
+    // hears a leader: the other one may be unable to win.
+    const bool tie = role_ == Role::kPreCandidate && request.campaign_term == campaign_.term && request.last == log_.last_id();
+    if (tie && WinsTie(message) && follower_.silent_timeouts == 0) WaitInSilence();
     return;
   }
   const bool free_to_vote = hard_state_.voted_for == message.from || (!hard_state_.voted_for.valid() && !leader_.valid());

@@ -239,16 +239,14 @@ TEST(HeartbeatCostTest, ElectionsAfterTheDeathOfANodeAreSpreadOut) {
   cluster.Kill(1);
   uint64_t led = 0;
   uint64_t most_in_a_tick = 0;
-  uint64_t led_within_an_election_timeout = 0;
-  for (int tick = 0; tick < 200 && led < kGroups; ++tick) {
+  // One election timeout is enough, because no vote is split.
+  for (int tick = 0; tick < 45 && led < kGroups; ++tick) {
     cluster.Ticks(1);
-    if (tick == 45) led_within_an_election_timeout = led;
     const uint64_t now = cluster.host(2).counters().groups_led + cluster.host(3).counters().groups_led;
     most_in_a_tick = std::max(most_in_a_tick, now - std::min(now, led));
     led = now;
   }
   EXPECT_EQ(led, kGroups);
-  EXPECT_GE(led_within_an_election_timeout, kGroups * 8 / 10);  // the others split their votes and try again
   EXPECT_LE(most_in_a_tick, kGroups / 5);
 }
 
