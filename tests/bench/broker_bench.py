@@ -485,7 +485,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=5, help="of each round of writing")
     parser.add_argument("--kills", type=int, default=20, help="leaders killed")
-    parser.add_argument("--replicas", type=int, default=4000, help="on each node, in the part full")
+    parser.add_argument("--replicas", type=int, default=10000, help="on each node, in the part full")
     parser.add_argument("--start-gib", type=float, default=8, help="data of the node that is started, GiB; less when the disk is small")
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / "build/release")
     parser.add_argument("--directory", help="where nodes keep their data; default: the build directory")

@@ -88,7 +88,7 @@ TEST_F(KafkaTopicsTest, KafkaConfigsHaveLimits) {
 }
 
 TEST_F(KafkaTopicsTest, TheReplicaLimitFollowsItsSetting) {
-  EXPECT_EQ(NodeReplicasMax(scene_.image()), 4000U);
+  EXPECT_EQ(NodeReplicasMax(scene_.image()), 10'000U);
   scene_.Create("t", {.partitions = 1100, .replication_factor = 3});
   ASSERT_EQ(Apply({.set = {{"node_replicas_max", "100"}}}), "OK");
   EXPECT_EQ(GrowTo(1101), "LIMIT_EXCEEDED");
