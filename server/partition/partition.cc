@@ -12,6 +12,16 @@
 #include "server/partition/trim_check.h"
 
 namespace flotilla::partition {
+namespace {
+
+// Only the retention check needs the ticks of an idle partition. A long retention is checked every 15 s, so 2 s of delay do not matter.
+raft::Tick IdleTicksOf(const PartitionConfig& config) {
+  constexpr int64_t kShortRetentionMillis = int64_t{4} * 60 * 1000;
+  const bool is_short = config.retention_ms >= 0 && config.retention_ms <= kShortRetentionMillis;
+  return is_short ? Partition::kIdleTicks : 4 * Partition::kIdleTicks;
+}
+
+}  // namespace
 
 struct Partition::KeyFound {
   Partition* partition;
@@ -156,7 +166,8 @@ void Partition::Tick(raft::Tick now) {
   context_.now = now;
   // The group id spreads idle partitions over the ticks.
   const Surroundings& around = context_.around;
-  if (around.timers != nullptr) around.timers->Schedule(*this, now + kIdleTicks - (now + around.group.value()) % kIdleTicks);
+  const raft::Tick idle_ticks = IdleTicksOf(context_.config);
+  if (around.timers != nullptr) around.timers->Schedule(*this, now + idle_ticks - (now + around.group.value()) % idle_ticks);
   produce_.OnTick();
   fetch_.OnTick();
   key_indexer_.Advance();

@@ -60,7 +60,7 @@ struct PartitionStatus {
 
 class Partition final : private raft::Timer, private PartitionMachine::Observer, private raft::ProposalSink, private raft::ReadSink {
  public:
-  // A partition is ticked at every tick only while it has work in progress. An idle one is ticked this often, for its retention check.
+  // A partition is ticked at every tick only while it has work in progress. An idle one is ticked this often if its retention is short.
   static constexpr raft::Tick kIdleTicks = 10;
 
   Partition(const Surroundings& surroundings, const PartitionOptions& options, const PartitionConfig& config);

@@ -12,8 +12,8 @@ class TicksTest : public testing::Test {
   TicksTest() : cluster(3) {
     CHECK_EQ(cluster.WaitForLeader(), 1U);
     cluster.Append(1, SetOf(1));
-    cluster.Ticks(2 * Partition::kIdleTicks);
-    for (raft::Tick i = 0; i < Partition::kIdleTicks && TicksUntilNext() != Partition::kIdleTicks; ++i) cluster.Ticks(1);
+    cluster.Ticks(40);
+    cluster.Ticks(TicksUntilNext());
   }
   raft::Tick TicksUntilNext(uint64_t id = 1) { return cluster.partition(id).next_tick() - cluster.now(id); }
   // How often the partition is ticked within so many ticks of its node.
@@ -29,15 +29,23 @@ class TicksTest : public testing::Test {
   PartitionCluster cluster;
 };
 
-TEST_F(TicksTest, AnIdleReplicaIsTickedOnceInTenTicks) {
-  EXPECT_EQ(TickedWithin(100, 1), 10U);
-  EXPECT_EQ(TickedWithin(100, 2), 10U);
+TEST_F(TicksTest, AnIdleReplicaIsTickedOnceIn40Ticks) {
+  EXPECT_EQ(TickedWithin(200, 1), 5U);
+  EXPECT_EQ(TickedWithin(200, 2), 5U);
+}
+
+TEST_F(TicksTest, AnIdleReplicaWithAShortRetentionIsTickedOnceIn10Ticks) {
+  PartitionConfig config = cluster.config();
+  config.retention_ms = 60'000;
+  cluster.Configure(config);
+  cluster.Ticks(10);
+  EXPECT_EQ(TickedWithin(200), 20U);
 }
 
 TEST_F(TicksTest, ALongPollDoesNotKeepThePartitionTicking) {
   const uint64_t token = cluster.Fetch(1, {.start = Offset{1}, .min_bytes = 1, .deadline = cluster.now(1) + 1000});
-  cluster.Ticks(Partition::kIdleTicks);
-  EXPECT_EQ(TickedWithin(100), 10U);
+  cluster.Ticks(10);
+  EXPECT_EQ(TickedWithin(200), 5U);
   EXPECT_EQ(cluster.Fetched(1, token), "waiting");
 }
 
