@@ -4,6 +4,13 @@
 #include <tuple>
 
 namespace flotilla::metadata {
+namespace {
+
+// Leaderships return in batches of this fraction of those that are ready. One at a time, thousands would take half an hour.
+constexpr size_t kReturnBatchShare = 32;
+constexpr size_t kReturnBatchMax = 64;
+
+}  // namespace
 
 std::vector<LeaderTransfer> LeaderBalancer::Next(const Image& image, std::span<const LedGroup> led, const BalanceMoment& moment) {
   const Node* self = image.FindNode(self_);
@@ -65,13 +72,14 @@ bool LeaderBalancer::IsMuted(GroupId group, raft::Tick now) const {
 
 std::vector<LeaderTransfer> LeaderBalancer::NextHome(const Image& image, std::span<const LedGroup> led, raft::Tick now) {
   if (!in_flight_.empty() || now < next_home_at_) return {};
+  std::vector<LeaderTransfer> transfers;
   for (const LedGroup& group : led) {
-    const std::optional<LeaderTransfer> transfer = HomeOf(group, image, now);
-    if (!transfer) continue;
-    Begin(*transfer, now);
-    return {*transfer};
+    if (const std::optional<LeaderTransfer> transfer = HomeOf(group, image, now)) transfers.push_back(*transfer);
   }
-  return {};
+  if (transfers.empty()) return {};
+  transfers.resize(std::clamp<size_t>(transfers.size() / kReturnBatchShare, 1, kReturnBatchMax));
+  for (const LeaderTransfer& transfer : transfers) Begin(transfer, now);
+  return transfers;
 }
 
 std::optional<LeaderTransfer> LeaderBalancer::HomeOf(const LedGroup& led, const Image& image, raft::Tick now) const {

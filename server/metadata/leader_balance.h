@@ -5,9 +5,9 @@
 //   for (const LeaderTransfer& transfer : balancer.Next(*image, led, {.now = now}))
 //     host.TransferLeadership(transfer.group, transfer.to);
 //
-// Home: after a failover or a restart each node hands back, gently, what others should lead: one transfer at
-// a time, a pause after each, and only to a replica that has caught up, on a node in use that has lived for a
-// while.
+// Home: after a failover or a restart each node hands back, gently, what others should lead: a 32nd of them
+// at a time (1 to 64), a pause after each batch, and only to a replica that has caught up, on a node in use that
+// has lived for a while.
 //
 // Away: a node that is drained or decommissioned, or that is not fit to lead, hands over all that another
 // node can lead, as many at once as are good for the others: home if it can be, else to the node with the

@@ -67,6 +67,19 @@ TEST_F(LeaderBalanceTest, OneAtATimeWithAPauseUntilAllAreHome) {
   EXPECT_EQ(moved, 4);  // two of six are at home
 }
 
+TEST_F(LeaderBalanceTest, HundredsReturnInBatchesOfA32nd) {
+  scene_.Create("many", {.partitions = 495});  // with "orders", 334 have another preferred leader
+  At(0);
+  EXPECT_THAT(balancer_.Next(scene_.image(), Led({}), {.now = 100}), SizeIs(10));
+  EXPECT_EQ(At(110), "-");
+}
+
+TEST_F(LeaderBalanceTest, ABatchHasAtMost64Transfers) {
+  scene_.Create("many", {.partitions = 6000});
+  At(0);
+  EXPECT_THAT(balancer_.Next(scene_.image(), Led({}), {.now = 100}), SizeIs(64));
+}
+
 TEST_F(LeaderBalanceTest, WhileOneIsOnItsWayNoOtherIsSent) {
   At(0);
   ASSERT_NE(At(100), "-");
