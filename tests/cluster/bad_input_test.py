@@ -192,7 +192,7 @@ class BadInputTest(ClusterTest):
             self.client.create_topic(self.topic + ".x", partitions=10_001)
         self.assert_error(failure.error, "LIMIT_EXCEEDED", text=["10001", "10000"], limit=10_000, value=10_001)
         with failing() as failure:
-            self.client.create_topic(self.topic + ".x", partitions=9_999)  # the nodes have two replicas of the test's topic
+            self.client.create_topic(self.topic + ".x", partitions=9_999)  # two replicas exist already
         self.assert_error(failure.error, "LIMIT_EXCEEDED", text=["9999", "10000 replicas"], value=9_999)
 
     def test_unknown_settings(self):
