@@ -21,7 +21,7 @@ flotilla_library(
 flotilla_library(
   flotilla_grpc_tuning
   SOURCES grpc_tuning.cc
-  PRIVATE absl::synchronization glog::glog ${CMAKE_DL_LIBS})
+  PRIVATE absl::synchronization gRPC::gpr glog::glog ${CMAKE_DL_LIBS})
 get_target_property(grpc_library_type gRPC::grpc TYPE)
 if(gRPC_VERSION MATCHES "^1\\.51\\." AND grpc_library_type STREQUAL "SHARED_LIBRARY")
   target_compile_definitions(flotilla_grpc_tuning PUBLIC FLOTILLA_SHARED_GRPC_1_51)

@@ -2,9 +2,13 @@
 
 #include <absl/synchronization/mutex.h>
 #include <dlfcn.h>
+#include <grpc/support/time.h>
+#include <pthread.h>
 
+#include <array>
 #include <atomic>
 #include <cstdint>
+#include <string_view>
 
 namespace flotilla {
 
@@ -15,12 +19,35 @@ void TuneGrpc() {
 
 }  // namespace flotilla
 
-// gRPC 1.51 answers every message on a stream with a WINDOW_UPDATE in a packet of its own, which doubles the system calls and wakeups of
-// small messages. No channel argument turns that off. So the program defines the function that decides it, and the dynamic linker prefers
-// this definition: a small update waits for the next write on the connection, or until it has grown. Other versions, whose types differ,
-// and a static gRPC are left alone.
+// gRPC 1.51 has two sources of latency that no setting turns off. So the program defines the functions in question, and the dynamic linker
+// prefers these definitions. Other versions, whose types differ, and a static gRPC are left alone.
 #ifdef FLOTILLA_SHARED_GRPC_1_51
 
+namespace {
+
+// gRPC's own definition. A member function takes its object as the first argument.
+template <typename Function>
+Function* Original(const char* symbol) {
+  return reinterpret_cast<Function*>(::dlsym(RTLD_NEXT, symbol));
+}
+
+bool IsCallbackThread() {
+  std::array<char, 16> name{};
+  return ::pthread_getname_np(::pthread_self(), name.data(), name.size()) == 0 && std::string_view(name.data()) == "nexting_thread";
+}
+
+}  // namespace
+
+// After a second without events, the threads that run callbacks sleep for 100 ms, and a message that arrives meanwhile waits. The short
+// sleep that remains keeps them from spinning if polling fails.
+extern "C" void gpr_sleep_until(gpr_timespec until) {
+  static const auto original = Original<void(gpr_timespec)>("gpr_sleep_until");
+  if (IsCallbackThread()) until = gpr_time_add(gpr_now(until.clock_type), gpr_time_from_micros(100, GPR_TIMESPAN));
+  original(until);
+}
+
+// Every message on a stream is answered with a WINDOW_UPDATE in a packet of its own, which doubles the system calls and wakeups of small
+// messages. Here a small update waits for the next write on the connection, or until it has grown.
 namespace grpc_core::chttp2 {
 
 // The layout and the names are those of gRPC's unpublished flow_control.h.
@@ -54,12 +81,6 @@ constexpr uint32_t kWindowBytesMin = 65'535;
 
 // Set for good once gRPC has reduced any connection's window below that, which it does when memory is short.
 std::atomic<bool> small_windows{false};
-
-// gRPC's own definition of a member function, which takes the object as its first argument.
-template <typename Function>
-Function* Original(const char* symbol) {
-  return reinterpret_cast<Function*>(::dlsym(RTLD_NEXT, symbol));
-}
 
 }  // namespace
 

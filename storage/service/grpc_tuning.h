@@ -3,7 +3,7 @@
 
 namespace flotilla {
 
-// Call it before the first use of gRPC. Linking it also replaces two functions of gRPC 1.51; see grpc_tuning.cc.
+// Call it before the first use of gRPC. Linking it also replaces three functions of gRPC 1.51; see grpc_tuning.cc.
 void TuneGrpc();
 
 }  // namespace flotilla

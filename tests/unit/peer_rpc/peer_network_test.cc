@@ -2,21 +2,16 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <netinet/in.h>
-#include <sys/socket.h>
 
 #include <algorithm>
 #include <atomic>
-#include <filesystem>
 #include <future>
 #include <string>
 #include <thread>
 
 #include "flotilla/internal/v1/forward.pb.h"
 #include "flotilla/internal/v1/peer.pb.h"
-#include "server/rpc/socket_traffic.h"
-#include "storage/service/grpc_tuning.h"
-#include "tests/support/entry_maker.h"
+#include "tests/unit/peer_rpc/bundles.h"
 #include "tests/unit/peer_rpc/scene.h"
 
 namespace flotilla::rpc {
@@ -31,25 +26,6 @@ using ::testing::HasSubstr;
 
 constexpr char kReport[] = "/flotilla.internal.v1.MembershipService/Report";
 
-raft::PeerMessage Bundle(NodeId from, NodeId to) { return {.from = from, .to = to}; }
-
-// A small message that carries a number.
-raft::PeerMessage Numbered(NodeId from, NodeId to, uint64_t number) {
-  raft::PeerMessage bundle = Bundle(from, to);
-  bundle.heartbeat.emplace().sequence = number;
-  return bundle;
-}
-uint64_t NumberOf(const raft::PeerMessage& bundle) { return bundle.heartbeat ? bundle.heartbeat->sequence : 0; }
-
-raft::PeerMessage Append(NodeId from, NodeId to, const std::string& payload) {
-  storage::EntryMaker make(GroupId{7});
-  raft::AppendRequest append;
-  append.entries.push_back(make.Data(payload));
-  raft::PeerMessage bundle = Bundle(from, to);
-  bundle.messages.push_back({.group = GroupId{7}, .from = {from, 1}, .to = {to, 1}, .term = Term{1}, .body = append});
-  return bundle;
-}
-
 ForwardRequest Part(uint64_t id, NodeId from, NodeId to, Duration timeout = seconds(10)) {
   return {.id = id, .origin = from, .target = to, .timeout = timeout, .operation = broker::ForwardLocate{partition::Earliest{}}};
 }
@@ -57,29 +33,6 @@ ForwardRequest Cancel(uint64_t id, NodeId from, NodeId to) {
   return {.id = id, .origin = from, .target = to, .timeout = seconds(1), .operation = broker::ForwardCancel{}};
 }
 
-// Bundles that carry entries, not the marks of Connected.
-size_t Entries(const TestNode& node) {
-  return static_cast<size_t>(
-      std::count_if(node.received.begin(), node.received.end(), [](const raft::PeerMessage& bundle) { return !bundle.messages.empty(); }));
-}
-
-// Messages are lost until a connection is there: sends one again and again until it arrives.
-bool Connected(TestNode& from, TestNode& to, Channel channel) {
-  for (int attempt = 0; attempt < 500; ++attempt) {
-    const uint64_t mark = 1'000'000 + static_cast<uint64_t>(channel);
-    from.Send(channel, Numbered(from.id(), to.id(), mark));
-    bool arrived = false;
-    to.Note([&] {
-      for (const auto& bundle : to.received) arrived |= NumberOf(bundle) == mark;
-    });
-    if (arrived) return true;
-    std::this_thread::sleep_for(milliseconds(5));
-  }
-  return false;
-}
-bool AllConnected(TestNode& from, TestNode& to) {
-  return Connected(from, to, Channel::kControl) && Connected(from, to, Channel::kData) && Connected(from, to, Channel::kSnapshot);
-}
 // A free port, which nobody listens on.
 std::string FreeAddress() {
   const TestNode gone(NodeId{9});
@@ -163,38 +116,6 @@ TEST_F(PeerNetworkTest, BundlesThatWaitAreMergedInOrderButNotPastAHeartbeat) {
   });
   EXPECT_EQ(bundles, "x|abc||de|");
 }
-
-#ifdef FLOTILLA_SHARED_GRPC_1_51
-// What all TCP connections of this process to that port have received.
-uint64_t BytesReceivedFrom(int port) {
-  uint64_t bytes = 0;
-  for (const auto& file : std::filesystem::directory_iterator("/proc/self/fd")) {
-    const int fd = std::stoi(file.path().filename());
-    sockaddr_in6 peer{};  // the port is at the same place in an IPv4 address
-    socklen_t size = sizeof peer;
-    if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0 || ntohs(peer.sin6_port) != port) continue;
-    bytes += TrafficOf(fd).value_or(SocketTraffic{}).received;
-  }
-  return bytes;
-}
-
-TEST_F(PeerNetworkTest, SmallMessagesShareTheirWindowUpdates) {
-  constexpr size_t kWindowUpdateBytes = 13;
-  constexpr size_t kMessages = 3000;  // more bytes than gRPC's window
-  TuneGrpc();
-  one_.Meet({two_.AsPeer()});
-  ASSERT_TRUE(AllConnected(one_, two_));
-  const uint64_t before = BytesReceivedFrom(two_.server().port());
-  ASSERT_GT(before, 0U);
-  const raft::PeerMessage bundle = Append(one_.id(), two_.id(), std::string(2000, 'x'));
-  for (size_t i = 0; i < kMessages; ++i) {
-    two_.Note([&] { two_.received.clear(); });
-    one_.Send(Channel::kData, bundle);
-    ASSERT_TRUE(two_.Await([&] { return Entries(two_) == 1; }));
-  }
-  EXPECT_LT(BytesReceivedFrom(two_.server().port()) - before, kMessages * kWindowUpdateBytes / 2);
-}
-#endif
 
 TEST_F(PeerNetworkTest, WhatIsAboveTheQueueIsDropped) {
   TestNodeOptions options;
