@@ -50,7 +50,8 @@ size_t ScanPrefetch::DataBytesPerRecord() const {
 
 void ScanPrefetch::BeginPage(const KeyScan& page) {
   while (!chunks_.empty() && chunks_.front().last && chunks_.front().last <= page.after) chunks_.pop_front();
-  after_ = page.after;
+  // The buffer outlives the request, whose key may be far longer than any that is stored.
+  after_ = page.after ? std::optional(page.after->substr(0, limits::kKeyBytesMax)) : std::nullopt;
   rows_to_add_ = active_ ? kGrowthFactor * page.count : 0;
 }
 
@@ -183,8 +184,9 @@ void ScanPrefetchPool::Release(const ScanPrefetch* buffer, const std::optional<s
 }
 
 void ScanPrefetchPool::Expire(raft::Tick now) {
-  // A page that is still being read holds a reference, and its memory must stay counted.
-  std::erase_if(leases_, [now](const Lease& each) { return each.used_at + kIdleTicksMax <= now && each.buffer.use_count() == 1; });
+  // A page that is still being read holds a reference, and its memory must stay counted. In use without a reference, its page has failed.
+  std::erase_if(leases_,
+                [now](const Lease& each) { return (each.in_use || each.used_at + kIdleTicksMax <= now) && each.buffer.use_count() == 1; });
 }
 
 void ScanPrefetchPool::Forget(GroupId group) {

@@ -197,6 +197,29 @@ TEST_F(ScanPrefetchTest, TheBufferOfAnAbandonedScanExpires) {
   EXPECT_EQ(pool_.bytes(), 0U);
 }
 
+TEST_F(ScanPrefetchTest, APageThatFailsGivesItsShareOfTheBudgetBackAtOnce) {
+  WriteKeys(kScattered);
+  Cursor cursor{.pool = pool_};
+  for (int page = 0; page < 3; ++page) NextPage(cursor);
+  cursor.buffer.reset();
+  std::shared_ptr<ScanPrefetch> failing = pool_.Acquire(kGroup, cursor.page, 0);
+  pool_.Expire(1);
+  ASSERT_EQ(pool_.bytes(), ScanPrefetchPool::kBytesMax);
+  failing.reset();
+  pool_.Expire(1);
+  EXPECT_EQ(pool_.bytes(), 0U);
+}
+
+TEST(ScanPrefetchBufferTest, KeepsNoMoreOfTheRequestsKeyThanAStoredKeyCanHave) {
+  ScanPrefetch buffer;
+  buffer.SetBytesMax(limits::kMiB);
+  RecordFinder entry(std::vector{CompactedRun{.records = Bytes(std::string(limits::kMiB, 'x'))}});
+  buffer.Fill(entry);
+  buffer.EndPage(100, 1000);
+  buffer.BeginPage({.after = std::string(4 * limits::kMiB, 'k'), .count = 100});
+  EXPECT_EQ(buffer.NextRange().value().after.value().size(), limits::kKeyBytesMax);
+}
+
 TEST_F(ScanPrefetchTest, ANewTermEmptiesTheBuffer) {
   WriteKeys(kScattered);
   Cursor cursor{.pool = pool_};
