@@ -29,7 +29,8 @@ PANELS = [
     ("Calls", "p99 by method", "s", [(
         f"histogram_quantile(0.99, sum by (method, le) (rate(flotilla_request_seconds_bucket{RATE})))", "{{method}}")]),
     ("Calls", "p99 by stage", "s", [(
-        f"histogram_quantile(0.99, sum by (stage, le) (rate(flotilla_stage_seconds_bucket{RATE})))", "{{stage}}")]),
+        f"histogram_quantile(0.99, sum by (instance, stage, le) (rate(flotilla_stage_seconds_bucket{RATE})))",
+        "{{instance}} {{stage}}")]),
     ("Calls", "Batches refused or failed", "ops", [(f"rate(flotilla_produce_failed_items_total{RATE})", "{{instance}}")]),
     ("Calls", "Refused at the edge", "ops", [(f"sum by (reason) (rate(flotilla_throttled_total{RATE}))", "{{reason}}")]),
     ("Calls", "Not yet answered", "bytes", [("flotilla_inflight_bytes", "{{instance}}")]),
