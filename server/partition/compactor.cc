@@ -12,6 +12,8 @@ namespace flotilla::partition {
 namespace {
 
 constexpr raft::Tick kCheckTicks = 10;  // 0.5 s
+// A partition with at most so many ahead of it asks for a slot at every tick. Fewer than that get a slot within kCheckTicks.
+constexpr uint64_t kNearSlot = 64;
 // The long-term budget of a compaction that frees little, in bytes per millisecond: a larger partition is compacted less often.
 constexpr uint64_t kTombstonesPace = 256;
 constexpr uint64_t kLeftoversPace = 64;
@@ -124,7 +126,8 @@ void Compactor::Poll() {
   if (!has_slot_) slot_since_ = context_.around.clock.Now();
   has_slot_ = context_.around.compaction_slots == nullptr || context_.around.compaction_slots->Take(this);
   if (!has_slot_) {
-    check_at_ = context_.now;  // a slot must not be idle while others wait for one
+    // A slot must not be idle while others wait for one.
+    check_at_ = context_.now + (context_.around.compaction_slots->Ahead(this) <= kNearSlot ? 0 : kCheckTicks);
     return;
   }
   return context_.machine.key_mode().indexing() ? Index() : Compact();

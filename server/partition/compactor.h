@@ -16,9 +16,8 @@
 // The compactor also writes the entries of key_mode.h when compaction is enabled or disabled, so they never interleave with its steps.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
-#include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -40,21 +39,25 @@ class CompactionSlots {
   // Call until it returns true. The slot is then held until Leave.
   bool Take(const void* who) {
     if (busy_.contains(who)) return true;
-    if (std::find(waiting_.begin(), waiting_.end(), who) == waiting_.end()) waiting_.push_back(who);
-    if (busy_.size() >= most_ || waiting_.front() != who) return false;
-    waiting_.pop_front();
+    if (tickets_.try_emplace(who, next_ticket_).second) waiting_.insert(next_ticket_++);
+    if (busy_.size() >= most_ || Ahead(who) != 0) return false;
+    Leave(who);
     busy_.insert(who);
     return true;
   }
   void Leave(const void* who) {
     busy_.erase(who);
-    std::erase(waiting_, who);
+    if (const auto ticket = tickets_.extract(who)) waiting_.erase(ticket.mapped());
   }
+  // At most so many wait ahead of `who`, which waits. 0: it is next.
+  uint64_t Ahead(const void* who) const { return tickets_.at(who) - *waiting_.begin(); }
 
  private:
   const size_t most_;
   std::set<const void*> busy_;
-  std::deque<const void*> waiting_;
+  std::map<const void*, uint64_t> tickets_;  // of those that wait
+  std::set<uint64_t> waiting_;               // their tickets
+  uint64_t next_ticket_ = 0;
 };
 
 // What this replica has done as a leader, since it was opened.

@@ -87,5 +87,26 @@ TEST_F(TicksTest, ACallDoesNotRestartAStoppedTimer) {
   EXPECT_EQ(cluster.partition(1).next_tick(), raft::kNever);
 }
 
+TEST(CompactionSlotsTest, PartitionsGetASlotInTheOrderInWhichTheyAsked) {
+  const int first = 0;
+  const int second = 0;
+  const int third = 0;
+  const int fourth = 0;
+  CompactionSlots slots(1);
+  ASSERT_TRUE(slots.Take(&first));
+  EXPECT_FALSE(slots.Take(&second));
+  EXPECT_FALSE(slots.Take(&third));
+  EXPECT_FALSE(slots.Take(&fourth));
+  EXPECT_FALSE(slots.Take(&second));
+  EXPECT_EQ(slots.Ahead(&fourth), 2U);
+  slots.Leave(&third);
+  slots.Leave(&first);
+  EXPECT_FALSE(slots.Take(&fourth));
+  EXPECT_TRUE(slots.Take(&second));
+  EXPECT_EQ(slots.Ahead(&fourth), 0U);
+  slots.Leave(&second);
+  EXPECT_TRUE(slots.Take(&fourth));
+}
+
 }  // namespace
 }  // namespace flotilla::partition
