@@ -78,7 +78,7 @@ inline constexpr size_t kCheckpointShare = 32;
 
 // A key is the name of a row, and many of them are in memory.
 inline constexpr size_t kKeyBytesMax = 16 * kKiB;
-// Rows of keys are written when so much of them is in memory. With 4,000 such partitions on a node that is 250 MiB.
+// Rows of keys are written when so much of them is in memory. With 10,000 such partitions on a node that is 625 MiB.
 inline constexpr size_t kKeyRowsBytes = 64 * kKiB;
 // Of one time: what is applied at a time may have a million records.
 inline constexpr size_t kKeyRowsBytesMax = 2 * kMiB;
