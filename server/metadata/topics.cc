@@ -65,8 +65,8 @@ Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, const I
   return Status(Reason::kLimitExceeded, std::to_string(wanted.count) + " partitions with " + std::to_string(wanted.replication_factor) +
                                             " replicas each do not fit on " + std::to_string(living) +
                                             " live nodes, which have capacity for " + std::to_string(placed) +
-                                            " of them; a node holds at most " + std::to_string(NodeReplicasMax(image)) +
-                                            " replicas (node_replicas_max). Add nodes, or ask for fewer" +
+                                            " of the partitions; a node holds at most " + std::to_string(NodeReplicasMax(image)) +
+                                            " replicas (node_replicas_max). Add nodes, raise that setting, or ask for fewer" +
                                             (shelved ? "; deleted topics count too, until `flotilla topic delete TOPIC --deleted`" : ""))
       .With("field", "partition_count")
       .With("limit", placed)

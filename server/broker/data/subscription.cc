@@ -162,7 +162,8 @@ Status Subscription::AddCursors(const std::vector<int32_t>& partitions, const me
     }
     if (cursors_.size() == limits::kRequestItemsMax) {
       return Status(Reason::kLimitExceeded,
-                    "more than " + std::to_string(limits::kRequestItemsMax) + " partitions in one subscription; open several")
+                    "more than " + std::to_string(limits::kRequestItemsMax) +
+                        " partitions in one subscription; open several, each for some of the partitions, or add members to the group")
           .With("field", "topics")
           .With("limit", limits::kRequestItemsMax);
     }

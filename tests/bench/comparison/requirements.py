@@ -21,6 +21,8 @@ def space_needed(options: argparse.Namespace, workload: str) -> float:
 def missing(options: argparse.Namespace, workloads: set[str]) -> list[str]:
     """A message for each thing that is missing."""
     families = {system.removesuffix("-durable") for system in options.systems}
+    if not options.build.is_dir():
+        return [f"{options.build} is not a directory; build the preset release, or use --build"]
     built = {"server/flotillad": "flotillad", "client/cli/flotilla": "flotilla", "tests/python_stubs/flotilla": "flotilla_python_stubs"}
     built |= {"client/gateway/flotilla-gateway": "flotilla_gateway"} if "gateway" in families else {}
     problems = [f"{options.build / name} does not exist; build the target {target}, or use --build"

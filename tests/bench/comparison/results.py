@@ -42,6 +42,8 @@ class Results:
     @staticmethod
     def load(path: pathlib.Path) -> "Results":
         fields = json.loads(path.read_text())
+        if "samples" not in fields:
+            raise ValueError("it has no samples, so compare.py did not write it")
         fields["samples"] = [Sample(**sample) for sample in fields["samples"]]
         return Results(**fields)
 

@@ -95,7 +95,7 @@ TEST_F(TopicsTest, ANodeHoldsNoMoreThanItsLimitAndTheErrorSaysHowManyFit) {
   const Result<Decision> refused = scene_.TryCreate("b", {.partitions = 500, .replication_factor = 3});
   EXPECT_EQ(ReasonOf(refused), "LIMIT_EXCEEDED");
   EXPECT_EQ(refused.status().Detail("limit"), "400");
-  EXPECT_THAT(TextOf(refused), HasSubstr("capacity for 400 of them; a node holds at most 1000 replicas"));
+  EXPECT_THAT(TextOf(refused), HasSubstr("capacity for 400 of the partitions; a node holds at most 1000 replicas"));
   scene_.Create("b", {.partitions = 400, .replication_factor = 3});
   EXPECT_EQ(ReasonOf(scene_.TryCreate("c", {.partitions = 1, .replication_factor = 1})), "LIMIT_EXCEEDED");
 }
