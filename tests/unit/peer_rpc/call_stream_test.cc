@@ -47,10 +47,10 @@ TEST_F(StreamedCallTest, ResponsesAndErrorsReachTheirCalls) {
   const std::string settle = Forwarded("Settle", "outcomes");
   EXPECT_EQ(*Call(two_, settle), "re: " + settle);
   const std::string large(32 * limits::kMiB + 1000, 'x');
-  two_.Note([&] { two_.answer_call = [&](std::string_view, const std::string&) { return large; }; });
+  two_.Note([&] { two_.answer_call = [&](std::string_view, const std::string&) { return std::string(large); }; });
   EXPECT_TRUE(*Call(two_, settle) == large);
   const Status refusal = Refuse(Refusal::kNodeMismatch, "another node").With("ours", 2);
-  two_.Note([&] { two_.answer_call = [&](std::string_view, const std::string&) { return refusal; }; });
+  two_.Note([&] { two_.answer_call = [&](std::string_view, const std::string&) { return Status(refusal); }; });
   EXPECT_EQ(Call(two_, settle).status().ToString(), refusal.ToString());
 }
 
