@@ -320,7 +320,11 @@ TEST_P(DiskSpaceTest, ACompactionThatRunsOutOfSpaceIsCancelledAndTheStoreContinu
   ASSERT_THAT(Open({.free_space = disk_.get(), .amid_reclaim = [this] { janitor_may_run_.wait(false); }}), IsOk());
   disk_->Leave(9 * kMiB);
   const uint64_t deleted = disk_->tables_deleted();
-  AppendRounds(65, kInline);
+  {
+    // The compaction takes part of the reserve before it is cancelled, and an append at that moment would be rejected.
+    const BlockedCompactions blocked;
+    AppendRounds(65, kInline);
+  }
   EXPECT_TRUE(WaitUntil([&] { return disk_->tables_deleted() > deleted; })) << "the output of the compaction";
   EXPECT_THAT(store_->health(), IsOk());
   EXPECT_LT(disk_->FreeBytes(), 5 * kMiB) << "it cannot have succeeded";
