@@ -1,12 +1,15 @@
 #include "client/copy/backup/s3_protocol.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <ctime>
 #include <optional>
 #include <utility>
 
 #include "client/copy/backup/errors.h"
+#include "client/copy/backup/format.h"
+#include "storage/tls/digests.h"
 
 namespace flotilla::copy {
 namespace {
@@ -82,11 +85,21 @@ std::optional<ObjectInfo> ParseS3Object(std::string_view xml) {
   return object;
 }
 
+// As in 20130524T000000Z.
+std::string S3Timestamp(int64_t time_ms) {
+  const std::time_t seconds = time_ms / 1000;
+  std::tm utc = {};
+  gmtime_r(&seconds, &utc);
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%Y%m%dT%H%M%SZ", &utc)};
+}
+
 bool IsS3Endpoint(std::string_view url) {
   for (const std::string_view scheme : {"http://", "https://"}) {
     if (!url.starts_with(scheme)) continue;
     const std::string_view rest = url.substr(scheme.size());
-    return !rest.empty() && rest.front() != '/' && IsUrlUnreserved(rest, ":/[]");
+    const std::string_view host = rest.substr(0, rest.find('/'));
+    return !host.empty() && IsUrlUnreserved(host, ":[]") && IsUrlUnreserved(rest.substr(host.size()), "/");
   }
   return false;
 }
@@ -135,6 +148,41 @@ std::string S3KeyPrefix(const S3Options& options) {
 std::string S3ListQuery(const std::string& key_prefix, const std::string& continuation_token) {
   const std::string token = continuation_token.empty() ? "" : "continuation-token=" + S3PercentEncode(continuation_token) + "&";
   return "?" + token + "list-type=2&prefix=" + S3PercentEncode(key_prefix);
+}
+
+std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Message& message) {
+  const std::string url(message.url.substr(message.url.find("://") + 3));
+  const size_t path = url.find('/');
+  const size_t query = std::min(url.find('?'), url.size());
+  const std::string time = S3Timestamp(message.time_ms);
+  const std::string body_hash = LowerHex(tls::Sha256(message.body));
+
+  // Sorted by name.
+  std::vector<std::pair<std::string, std::string>> fields = {
+      {"host", url.substr(0, path)}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
+  if (!options.session_token.empty()) fields.emplace_back("x-amz-security-token", options.session_token);
+
+  std::vector<std::string> headers;
+  std::string names;
+  std::string canonical = std::string(message.method) + "\n" + url.substr(path, query - path) + "\n";
+  canonical += url.substr(std::min(query + 1, url.size())) + "\n";
+  for (const auto& [name, value] : fields) {
+    headers.push_back(std::string(name).append(": ").append(value));
+    names.append(names.empty() ? "" : ";").append(name);
+    canonical.append(name).append(":").append(value).append("\n");
+  }
+  canonical += "\n" + names + "\n" + body_hash;
+
+  const std::string day = time.substr(0, 8);
+  const std::string scope = day + "/" + options.region + "/s3/aws4_request";
+  const std::string text = "AWS4-HMAC-SHA256\n" + time + "\n" + scope + "\n" + LowerHex(tls::Sha256(canonical));
+  std::string signature = "AWS4" + options.secret_access_key;
+  for (const std::string_view part : std::array<std::string_view, 5>{day, options.region, "s3", "aws4_request", text}) {
+    signature = tls::HmacSha256(signature, part);
+  }
+  headers.push_back("authorization: AWS4-HMAC-SHA256 Credential=" + options.access_key_id + "/" + scope + ", SignedHeaders=" + names +
+                    ", Signature=" + LowerHex(signature));
+  return headers;
 }
 
 Result<S3Page> ParseS3Page(std::string_view xml) {

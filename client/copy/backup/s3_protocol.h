@@ -16,8 +16,18 @@ Error CheckS3Options(const S3Options& options);
 std::string S3BucketUrl(const S3Options& options);
 // Empty, or ends with "/".
 std::string S3KeyPrefix(const S3Options& options);
-// The query of ListObjectsV2. It is sorted and percent-encoded, because libcurl 7.88 signs a query as it is given.
+// The query of ListObjectsV2. It is sorted and percent-encoded, which is its canonical form for signing.
 std::string S3ListQuery(const std::string& key_prefix, const std::string& continuation_token);
+
+struct S3Message {
+  std::string_view method;
+  std::string_view url;  // its query is in canonical form
+  std::string_view body;
+  int64_t time_ms = 0;
+};
+// The headers that authenticate a request with Signature Version 4, each as "name: value".
+// libcurl can sign too, but 8.14 signs %2B in a query as a space, and the continuation tokens of S3 contain it.
+std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Message& message);
 
 struct S3Page {
   std::vector<ObjectInfo> objects;  // named by their whole keys

@@ -1,4 +1,4 @@
-// An ObjectStore in an S3 bucket. libcurl signs the requests (Signature Version 4).
+// An ObjectStore in an S3 bucket.
 #include <curl/curl.h>
 
 #include <algorithm>
@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "client/copy/backup/errors.h"
-#include "client/copy/backup/format.h"
 #include "client/copy/backup/object_store.h"
 #include "client/copy/backup/s3_protocol.h"
 #include "storage/base/coding.h"
@@ -139,12 +138,14 @@ class S3Store final : public ObjectStore {
     return handle;
   }
 
-  // libcurl 7.88 signs every header of this list, even an empty one that only removes a default such as Expect. So there is none.
   std::unique_ptr<curl_slist, CurlFree> Headers(const S3Request& request) const {
-    const std::string hash = LowerHex(tls::Sha256(request.body != nullptr ? request.body->view() : std::string_view("")));
-    curl_slist* list = curl_slist_append(nullptr, ("x-amz-content-sha256: " + hash).c_str());
-    if (request.body != nullptr) list = curl_slist_append(list, "content-type: application/octet-stream");
-    if (!options_.session_token.empty()) list = curl_slist_append(list, ("x-amz-security-token: " + options_.session_token).c_str());
+    const std::string url = url_ + request.target;
+    const std::string_view body = request.body != nullptr ? request.body->view() : "";
+    curl_slist* list = request.body != nullptr ? curl_slist_append(nullptr, "content-type: application/octet-stream") : nullptr;
+    for (const std::string& header :
+         S3SignedHeaders(options_, {.method = request.method, .url = url, .body = body, .time_ms = clock_.WallMillis()})) {
+      list = curl_slist_append(list, header.c_str());
+    }
     return std::unique_ptr<curl_slist, CurlFree>(list);
   }
 
@@ -156,9 +157,6 @@ class S3Store final : public ObjectStore {
     curl_easy_setopt(curl, CURLOPT_URL, (url_ + request.target).c_str());
     curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, request.method);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
-    curl_easy_setopt(curl, CURLOPT_AWS_SIGV4, ("aws:amz:" + options_.region + ":s3").c_str());
-    curl_easy_setopt(curl, CURLOPT_USERNAME, options_.access_key_id.c_str());
-    curl_easy_setopt(curl, CURLOPT_PASSWORD, options_.secret_access_key.c_str());
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, timeout_s);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);

@@ -70,6 +70,20 @@ TEST(BackupS3, TheListQueryIsSortedAndEncoded) {
   EXPECT_EQ(S3ListQuery("p/data/", "1+a/b="), "?continuation-token=1%2Ba%2Fb%3D&list-type=2&prefix=p%2Fdata%2F");
 }
 
+// The request, the credentials and the signature are those of the example "Get Bucket (List Objects)" in S3's API reference.
+TEST(BackupS3, TheSignatureIsThatOfTheApiReference) {
+  const S3Options options{
+      .region = "us-east-1", .access_key_id = "AKIAIOSFODNN7EXAMPLE", .secret_access_key = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"};
+  const S3Message list{.method = "GET", .url = "https://examplebucket.s3.amazonaws.com/?max-keys=2&prefix=J", .time_ms = 1'369'353'600'000};
+  EXPECT_THAT(S3SignedHeaders(options, list),
+              testing::ElementsAre("host: examplebucket.s3.amazonaws.com",
+                                   "x-amz-content-sha256: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+                                   "x-amz-date: 20130524T000000Z",
+                                   "authorization: AWS4-HMAC-SHA256 Credential=AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request, "
+                                   "SignedHeaders=host;x-amz-content-sha256;x-amz-date, "
+                                   "Signature=34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"));
+}
+
 TEST(BackupS3, APageIsParsedAndAnIncompleteOneIsRefused) {
   const std::string head =
       "<ListBucketResult xmlns=\"x\"><IsTruncated>true</IsTruncated><Contents><Key>p/a</Key>"
