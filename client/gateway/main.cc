@@ -81,6 +81,7 @@ void PrepareProcess() {
   // The gateway reports connection errors itself.
   ::setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
   TuneGrpc();
+  CheckAndLogGrpcSleep();
   std::signal(SIGPIPE, SIG_IGN);
   // The usual soft limit of 1,024 file descriptors is below limits.max_connections.
   rlimit descriptors{};

@@ -1,6 +1,7 @@
 #include "server/daemon/library_settings.h"
 
 #include "server/rpc/library_log.h"
+#include "server/rpc/socket_reads.h"
 #include "storage/service/grpc_tuning.h"
 
 namespace flotilla {
@@ -8,6 +9,11 @@ namespace flotilla {
 void SetUpLibraries() {
   TuneGrpc();
   rpc::TakeLibraryLog();
+}
+
+void CheckReplacedFunctions() {
+  CheckAndLogGrpcSleep();
+  rpc::CheckAndLogSocketReads();
 }
 
 }  // namespace flotilla

@@ -6,4 +6,7 @@ namespace flotilla {
 // First of all, while there is one thread.
 void SetUpLibraries();
 
+// Checks the replacements of gRPC's and the C library's functions, and logs one line for each. The store checks its CRC itself.
+void CheckReplacedFunctions();
+
 }  // namespace flotilla

@@ -246,6 +246,7 @@ int Run(const config::LoadedConfig& loaded, const sigset_t& signals, const std::
   StartLog(loaded.config.log);
   for (const config::ConfigError& problem : loaded.problems) LOG(WARNING) << problem.ToString();
   LOG(INFO) << "starting version=" << kVersion << " pid=" << getpid() << " config=" << (loaded.file.empty() ? "none" : loaded.file);
+  CheckReplacedFunctions();
   Result<std::unique_ptr<Daemon>> started = StartDaemon(loaded.config, manager);
   if (!started.ok()) {
     LOG(ERROR) << "not_started reason=\"" << started.status() << '"';

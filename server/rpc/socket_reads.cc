@@ -1,5 +1,7 @@
 #include "server/rpc/socket_reads.h"
 
+#include <dlfcn.h>
+#include <glog/logging.h>
 #include <netinet/in.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
@@ -107,7 +109,31 @@ ssize_t Receive(int fd, msghdr* message, int flags) {
   return got;
 }
 
+// Reads one byte with the recvmsg that the dynamic linker gives to libgrpc.
+bool LibrariesCallOurRecvmsg() {
+  std::array<int, 2> ends{-1, -1};
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) return false;
+  const Descriptor reading(ends[0]);
+  const Descriptor writing(ends[1]);
+  char byte = 0;
+  iovec into{.iov_base = &byte, .iov_len = 1};
+  msghdr message{.msg_iov = &into, .msg_iovlen = 1};
+  const auto found = reinterpret_cast<decltype(&::recvmsg)>(::dlsym(RTLD_DEFAULT, "recvmsg"));
+  current_read = {};
+  if (found == nullptr || ::send(writing.get(), "?", 1, MSG_NOSIGNAL) != 1 || found(reading.get(), &message, 0) != 1) return false;
+  return std::exchange(current_read, {}).fd == reading.get() && byte == '?';
+}
+
 }  // namespace
+
+bool CheckAndLogSocketReads() {
+  if (!LibrariesCallOurRecvmsg()) {
+    LOG(WARNING) << "recvmsg supplied_to_grpc=0 effect=\"a connection that floods the node is not identified or throttled\"";
+    return false;
+  }
+  LOG(INFO) << "recvmsg supplied_to_grpc=1 can_defer_reads=" << KernelAnnouncesAgain();
+  return true;
+}
 
 CurrentRead& ThisThreadsRead() { return current_read; }
 

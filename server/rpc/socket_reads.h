@@ -37,4 +37,7 @@ void StopCounting(int fd, const ReadListener* listener);
 // What was read since CountReads.
 uint64_t BytesRead(int fd);
 
+// Returns whether the recvmsg that shared libraries call is the replacement, and logs one line. Call it at startup.
+bool CheckAndLogSocketReads();
+
 }  // namespace flotilla::rpc

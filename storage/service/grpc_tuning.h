@@ -3,7 +3,11 @@
 
 namespace flotilla {
 
-// Call it before the first use of gRPC. Linking it also replaces three functions of gRPC 1.51; see grpc_tuning.cc.
+// Call it before the first use of gRPC.
 void TuneGrpc();
+
+// Linking this library replaces gpr_sleep_until of gRPC 1.51 (server/README.md, "Replaced library functions").
+// Returns whether gRPC calls the replacement, and logs one line.
+bool CheckAndLogGrpcSleep();
 
 }  // namespace flotilla

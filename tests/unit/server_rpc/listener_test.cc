@@ -202,6 +202,8 @@ TEST_F(ListenerTest, KnowsWhatWentOverAConnectionUntilItsOwnerClosedIt) {
   EXPECT_TRUE(Soon([&] { return !listener_->IsOpen(peer); }));
 }
 
+TEST(SocketReads, TheStartupCheckFindsTheReplacement) { EXPECT_TRUE(CheckAndLogSocketReads()); }
+
 TEST_F(ListenerTest, WhatIsReadFromItsConnectionsIsCountedAndTold) {
   class Total final : public ReadListener {
    public:
