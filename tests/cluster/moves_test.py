@@ -275,7 +275,7 @@ class MovesTest(ClusterTest):
     @long_scene
     def test_balancing_comes_to_its_end_although_leaders_die(self):
         odd = self.lopsided()
-        self.op.set_rate(WALK_BYTES_PER_S)
+        self.op.set_rate(CRAWL_BYTES_PER_S)  # no copy ends before both leaders were killed
         plan = self.op.balance()
         controller = self.cluster.node_with_id(self.op.controller())
         wait_until("moves have begun", lambda: self.op.balancing().moves_running)
@@ -283,6 +283,19 @@ class MovesTest(ClusterTest):
         wait_until("another one leads the metadata", lambda: self.op.controller() and self.op.balancing())
         controller.start()
         controller.wait_until_it_answers()
+
+        def copying():
+            moves = [move for move in self.op.moves(self.topic) if move.stage == admin_pb2.MOVE_STAGE_COPYING]
+            details = moves and self.op.partition(self.topic, moves[0].partition.partition).partition
+            return details and details.moving and details.leader_node_id and details
+
+        moving = wait_until("a partition with a leader is being copied", copying)
+        leader = self.cluster.node_with_id(moving.leader_node_id)
+        leader.kill()
+        wait_until("another node leads that partition",
+                   lambda: self.op.partition(self.topic, moving.partition).partition.leader_node_id not in (0, moving.leader_node_id))
+        leader.start()
+        leader.wait_until_it_answers()
         self.op.set_rate(FULL_BYTES_PER_S)
         wait_until("all is even", lambda: not self.op.balancing().active, timeout_s=4 * PATIENCE_S)
         self.op.wait_until_settled()
@@ -290,6 +303,7 @@ class MovesTest(ClusterTest):
         self.assertGreater(self.on(odd), 0)
         self.assertGreater(plan.move_count, 0)
         self.cluster.wait_until_healthy()
+        self.assertEqual([len(records) for records in self.client.read(self.topic).values()], [10] * 10)
 
 
 if __name__ == "__main__":

@@ -191,7 +191,7 @@ TEST(HostStorageTest, RowsOfAnIdleGroupAreWrittenAfterAWhile) {
   cluster.ProposeAll(1, {"a"});
   cluster.Ticks(6);
   cluster.Restart(1);
-  EXPECT_THAT(cluster.machine(1).payloads, ElementsAre("a"));
+  EXPECT_THAT(cluster.machine(1).payloads_in_rows, ElementsAre("a"));
   EXPECT_EQ(cluster.machine(1).applied, LogIndex{2});
 }
 
@@ -201,6 +201,7 @@ TEST(HostStorageTest, RowsThatWereLostComeAgain) {
   cluster.WaitForLeader();
   cluster.ProposeAll(1, {"a", "b", "c"});
   cluster.Restart(1);  // before the rows of "c" were written
+  ASSERT_THAT(cluster.machine(1).payloads_in_rows, ElementsAre("a", "b"));
   cluster.WaitForLeader();
   EXPECT_THAT(cluster.machine(1).payloads, ElementsAre("a", "b", "c"));
 }

@@ -26,6 +26,7 @@ class TestMachine final : public StateMachine {
   // --- what scenes look at
   std::vector<std::string> payloads;
   LogIndex applied;
+  std::vector<std::string> payloads_in_rows;  // when it was opened
   std::vector<Leadership> leaderships;
   std::vector<Configuration> configurations;
   std::optional<Status> fault;
@@ -40,6 +41,7 @@ class TestMachine final : public StateMachine {
     CHECK(row.ok()) << row.status();
     if (!row->has_value()) return anchor;
     Decode((*row)->view());
+    payloads_in_rows = payloads;
     return std::max(applied, anchor);
   }
   Status Restore(const storage::SnapshotMeta& meta, SnapshotReader& reader) override {

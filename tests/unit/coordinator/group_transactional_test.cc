@@ -94,12 +94,14 @@ TEST_F(TransactionalGroupTest, ACommittedTokenIsRecognizedAfterAFailover) {
 TEST_F(TransactionalGroupTest, OnlyOneOfTwoTokensForTheSameRecordsCommits) {
   const PollToken first = Poll("a", 10);
   const PollToken redelivered = Poll("a", 15, first);
+  ASSERT_EQ(Check("a", redelivered), Verdict::kValid);
   group_.CommitToken("a", first, kFirst, now_);
   EXPECT_EQ(Check("a", redelivered), Verdict::kOutdated);
 }
 
 TEST_F(TransactionalGroupTest, ATokenIsOutdatedAfterARebalance) {
   const PollToken token = Poll("a", 10);
+  ASSERT_EQ(Check("a", token), Verdict::kValid);
   Pass(2 * kTimeout);
   EXPECT_EQ(Check("a", token), Verdict::kOutdated);
   Poll("b", 10);
@@ -109,18 +111,21 @@ TEST_F(TransactionalGroupTest, ATokenIsOutdatedAfterARebalance) {
 
 TEST_F(TransactionalGroupTest, AResetToTheSameOffsetOutranksAToken) {
   const PollToken token = Poll("a", 10);
+  ASSERT_EQ(Check("a", token), Verdict::kValid);
   group_.ResetTo(At(0), Offset{0}, now_);
   EXPECT_EQ(Check("a", token), Verdict::kOutdated);
 }
 
 TEST_F(TransactionalGroupTest, APendingOffsetOutranksAToken) {
   const PollToken token = Poll("a", 10);
+  ASSERT_EQ(Check("a", token), Verdict::kValid);
   ASSERT_TRUE(Add(kFirst, 10).ok());
   EXPECT_EQ(Check("a", token), Verdict::kOutdated);
 }
 
 TEST_F(TransactionalGroupTest, ATokenThatDoesNotAdvanceIsOutdated) {
   PollToken token = Poll("a", 10);
+  ASSERT_EQ(Check("a", token), Verdict::kValid);
   token.offsets.at(At(0)).next = Offset{0};
   EXPECT_EQ(Check("a", token), Verdict::kOutdated);
 }

@@ -48,10 +48,18 @@ Balance BalanceOf(const Placement& placement, size_t nodes) {
   return balance;
 }
 
-Placement Place(std::vector<PlacementNode> nodes, uint32_t partitions, uint32_t factor, uint64_t seed = 1) {
+Placement TryToPlace(std::vector<PlacementNode> nodes, uint32_t partitions, uint32_t factor, uint64_t seed = 1) {
   return PlaceReplicas(
       std::move(nodes),
       {.partitions = partitions, .replication_factor = factor, .replicas_per_node_max = limits::kReplicasPerNodeMax, .seed = seed});
+}
+
+// Expects a complete placement, because an empty one is balanced too.
+Placement Place(std::vector<PlacementNode> nodes, uint32_t partitions, uint32_t factor, uint64_t seed = 1) {
+  Placement placement = TryToPlace(std::move(nodes), partitions, factor, seed);
+  EXPECT_THAT(placement.partitions, SizeIs(partitions));
+  EXPECT_THAT(placement.partitions, testing::Each(SizeIs(factor)));
+  return placement;
 }
 
 TEST(PlacementTest, ReplicasAndLeadersAreEvenForAnyNumberOfNodesAndPartitions) {
@@ -89,7 +97,8 @@ TEST(PlacementTest, AnEmptyNodeTakesItsShareOfANewTopicNotAllOfIt) {
   std::vector<PlacementNode> nodes = Nodes(4);
   for (size_t i = 0; i < 3; ++i) nodes[i].load = {.replicas = 300, .preferred_leaders = 100};
   const Balance balance = BalanceOf(Place(nodes, 40, 3), 4);
-  EXPECT_EQ(balance.replicas.gap(), 0u);
+  EXPECT_EQ(balance.replicas.least, 30u);
+  EXPECT_EQ(balance.replicas.most, 30u);
 }
 
 TEST(PlacementTest, ManySmallTopicsEvenOutWhatNodesCarry) {
@@ -102,6 +111,7 @@ TEST(PlacementTest, ManySmallTopicsEvenOutWhatNodesCarry) {
     replicas.Add(scene.image().LoadOf(NodeId{node}).replicas);
     leaders.Add(scene.image().LoadOf(NodeId{node}).preferred_leaders);
   }
+  EXPECT_EQ(replicas.least, 60u);
   EXPECT_LE(replicas.gap(), 1u);
   EXPECT_LE(leaders.gap(), 2u);
 }
@@ -111,13 +121,14 @@ TEST(PlacementTest, DeadNodesGetNothing) {
   scene.Found({.nodes = 4});
   scene.SetAlive(2, false);
   scene.Create("orders", {.partitions = 12, .replication_factor = 3});
+  EXPECT_EQ(scene.image().LoadOf(NodeId{1}).replicas, 12u);
   EXPECT_EQ(scene.image().LoadOf(NodeId{2}).replicas, 0u);
 }
 
 TEST(PlacementTest, WhereThereIsNoRoomPlacementEnds) {
   std::vector<PlacementNode> nodes = Nodes(3);
   nodes[1].load.replicas = limits::kReplicasPerNodeMax - 2;
-  EXPECT_THAT(Place(nodes, 10, 3).partitions, SizeIs(2));
+  EXPECT_THAT(TryToPlace(nodes, 10, 3).partitions, SizeIs(2));
 }
 
 }  // namespace

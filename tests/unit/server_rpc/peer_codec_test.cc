@@ -255,16 +255,29 @@ void ExpectDecodedOrCorrupt(std::string_view bytes) {
   const Result<PeerMessage> got = Decode(bytes);
   EXPECT_TRUE(got.ok() || got.status().reason() == Reason::kCorruptMessage) << got.status();
 }
+
+// Protobuf's parser accepts a prefix only if it ends between two fields.
 TEST(PeerCodec, EveryPieceCutOffIsRefusedOrShorter) {
   const std::string whole = Encode(OneOfEach().back());
-  for (size_t size = 0; size < std::min<size_t>(whole.size(), 8000); ++size) {
-    ExpectDecodedOrCorrupt(std::string_view(whole).substr(0, size));
+  size_t decoded = 0;
+  for (size_t size = Encode(Bundle()).size(); size < std::min<size_t>(whole.size(), 8000); ++size) {
+    const std::string prefix = whole.substr(0, size);
+    const Result<PeerMessage> got = Decode(prefix);
+    ASSERT_EQ(got.ok(), wire::PeerMessage().ParseFromString(prefix)) << size << " bytes: " << got.status();
+    if (got.ok()) {
+      EXPECT_EQ(Encode(*got), prefix);
+      ++decoded;
+    } else {
+      EXPECT_EQ(got.status().reason(), Reason::kCorruptMessage) << got.status();
+    }
   }
+  EXPECT_GT(decoded, 10U);
 }
 
 TEST(PeerCodec, AnyFlippedBitOfAnEntryIsNoticed) {
   EntryMaker make(GroupId{7});
   const std::string good = Encode(BundleOf(AppendOf({make.Data("payload")})));
+  ASSERT_TRUE(Decode(good).ok());
   const size_t entry = good.find("payload") - 24;  // inside the entry, behind the frame of the append
   for (size_t bit = entry * 8; bit < (good.find("payload") + 7) * 8; ++bit) {
     std::string bad = good;
