@@ -9,6 +9,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(cd "$here/../.." && pwd)
 work=$top/build/mutants
+tree=$work/src/build/release
 jobs=${CMAKE_BUILD_PARALLEL_LEVEL:-$(nproc)}
 sim_seeds=${MUTANT_SIM_SEEDS:-1..400}
 broker_seeds=${MUTANT_BROKER_SEEDS:-1..1000}
@@ -54,22 +55,28 @@ mkdir -p "$work/src"
 (cd "$top" && while IFS= read -r -d '' file; do cmp -s "$file" "$work/src/$file" || cp -p "$file" "$work/src/$file"; done < "$work/files")
 
 build() { # target...
-  cmake --build "$work/tree" --parallel "$jobs" --target "$@" > "$work/build.log" 2>&1
+  cmake --build "$tree" --parallel "$jobs" --target "$@" > "$work/build.log" 2>&1
 }
 run_test_program() { # name argument...
-  timeout "$limit_seconds" "$(find "$work/tree/tests" -name "$1" -type f -perm -u+x)" --gtest_brief=1 --gtest_fail_fast "${@:2}"
+  timeout "$limit_seconds" "$(find "$tree/tests" -name "$1" -type f -perm -u+x)" --gtest_brief=1 --gtest_fail_fast "${@:2}"
 }
 run_broker_sim() { # seeds
-  timeout "$limit_seconds" "$work/tree/tests/sim/broker/flotilla-broker-sim" --seeds "$1" --jobs "$jobs" --failures 1 --shrink 0
+  timeout "$limit_seconds" "$tree/tests/sim/broker/flotilla-broker-sim" --seeds "$1" --jobs "$jobs" --failures 1 --shrink 0
+}
+run_conformance() { # LANGUAGE:SUITE
+  FLOTILLAD=$tree/server/flotillad FLOTILLA=$tree/client/cli/flotilla PYTHONDONTWRITEBYTECODE=1 \
+    PYTHONPATH=$tree/tests/python_stubs:$work/src/client/examples/python \
+    timeout "$limit_seconds" /usr/bin/python3 "$work/src/tests/clients/conformance_test.py" "${1%:*}" "${1#*:}" --failfast
 }
 # Each probe is a program of the tests; it finds the bug by failing. Usage: probe NAME LOG
 probe() {
   case $1 in
-    scenarios) timeout "$limit_seconds" "$work/tree/tests/raft/raft_scenarios" --gtest_brief=1 ;;
-    sim) timeout "$limit_seconds" "$work/tree/tests/sim/flotilla-sim" --seeds "$sim_seeds" --jobs "$jobs" --failures 1 --shrink 0 ;;
+    scenarios) timeout "$limit_seconds" "$tree/tests/raft/raft_scenarios" --gtest_brief=1 ;;
+    sim) timeout "$limit_seconds" "$tree/tests/sim/flotilla-sim" --seeds "$sim_seeds" --jobs "$jobs" --failures 1 --shrink 0 ;;
     brokersim) run_broker_sim "$broker_seeds" ;;
     transactionsim) run_broker_sim "$transaction_seeds" ;;
     queuesim) run_broker_sim "$queue_seeds" ;;
+    conformance:*) run_conformance "${1#*:}" ;;
     *:*)
       local suites=${1#*:}
       run_test_program "${1%:*}" "--gtest_filter=*${suites//,/.*:*}.*"
@@ -83,12 +90,13 @@ targets_of() { # probe...
       scenarios) echo raft_scenarios ;;
       sim) echo flotilla-sim ;;
       brokersim | transactionsim | queuesim) echo flotilla-broker-sim ;;
+      conformance:*) echo flotillad flotilla_cli flotilla_python_stubs ;;
       *) echo "${one%:*}" ;;
     esac
   done
 }
 shown_by() { # probe log: the line that says what was seen
-  grep -m 1 -E 'invariant|Check failed|expect|FAILED|Failure|: error' "$2" | sed 's/^ *//' | cut -c 1-160
+  grep -m 1 -E 'invariant|Check failed|^FAIL:|^ERROR:|expect|FAILED|Failure|: error' "$2" | sed 's/^ *//' | cut -c 1-160
 }
 
 probes_of() {
@@ -99,7 +107,10 @@ probes_of() {
 
 all_probes=$(for patch in "${selected[@]}"; do probes_of "$patch"; done | tr ' ' '\n' | sort -u)
 echo "mutants: building the unchanged tree ($jobs jobs)"
-cmake -S "$work/src" -B "$work/tree" -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo > "$work/configure.log" 2>&1 || {
+# A unity build finds the release build's objects in ccache, but each patch compiles a whole unit again.
+unity=ON
+if [ ${#selected[@]} -gt 30 ]; then unity=OFF; fi
+cmake -S "$work/src" --preset release --fresh -DFLOTILLA_UNITY=$unity > "$work/configure.log" 2>&1 || {
   tail -n 20 "$work/configure.log" >&2
   echo "0 passed, 1 failed"
   exit 1
@@ -110,8 +121,13 @@ build $(targets_of $all_probes) || {
   echo "0 passed, 1 failed"
   exit 1
 }
+unavailable=" " # the probes whose tools are missing
 for one in $all_probes; do
-  if ! probe "$one" "$work/unchanged.log"; then
+  status=0
+  probe "$one" "$work/unchanged.log" || status=$?
+  if [ "$status" -eq 77 ]; then
+    unavailable+="$one "
+  elif [ "$status" -ne 0 ]; then
     tail -n 20 "$work/unchanged.log" >&2
     echo "mutants: '$one' fails on the unchanged tree: mend that first" >&2
     echo "0 passed, 1 failed"
@@ -121,18 +137,24 @@ done
 
 passed=0
 failed=0
+skipped=0
 undo() { patch -s -R -p1 -d "$work/src" < "$1" > /dev/null; }
 for patch in "${selected[@]}"; do
   name=$(name_of "$patch")
   log=$work/${name//\//.}
   started=$(date +%s)
+  probes=$(probes_of "$patch")
+  if [[ $unavailable == *" $probes "* ]]; then
+    printf '%-44s skipped: the tools of %s are not installed\n' "$name" "$probes"
+    skipped=$((skipped + 1))
+    continue
+  fi
   if ! patch -s -p1 --dry-run -d "$work/src" < "$patch" > "$work/patch.log" 2>&1; then
     printf '%-44s NOT APPLICABLE  %s\n' "$name" "$(head -n 1 "$work/patch.log")"
     failed=$((failed + 1))
     continue
   fi
   patch -s -p1 -d "$work/src" < "$patch"
-  probes=$(probes_of "$patch")
   found=""
   # shellcheck disable=SC2046,SC2086
   if ! build $(targets_of $probes); then
@@ -159,5 +181,5 @@ for patch in "${selected[@]}"; do
     failed=$((failed + 1))
   fi
 done
-echo "$passed passed, $failed failed"
+echo "$passed passed, $failed failed, $skipped skipped"
 [ "$failed" -eq 0 ]
