@@ -49,9 +49,13 @@ endforeach()
 foreach(script install_test moved_brokers_test)
   flotilla_client_test(clients_${script} SCRIPT ${script}.py LABEL clients TIMEOUT 900)
 endforeach()
-foreach(check go_test node_test go_lint javac_lint tsc eslint)
+foreach(check go_test node_test go_stubs go_lint javac_lint tsc eslint)
   flotilla_client_test(clients_${check} SCRIPT checks.py ARGUMENTS ${check} LABEL clients TIMEOUT 900)
 endforeach()
 
 # The linters are also in the set `lint`, which CI runs.
-set_property(TEST client_mypy clients_go_lint clients_javac_lint clients_tsc clients_eslint APPEND PROPERTY LABELS lint)
+set_property(TEST client_mypy clients_go_stubs clients_go_lint clients_javac_lint clients_tsc clients_eslint APPEND PROPERTY LABELS lint)
+# CI runs the whole conformance test of each package, in place of the default set's parts of it.
+foreach(language python cpp go java node)
+  set_property(TEST clients_conformance_${language} APPEND PROPERTY LABELS conformance)
+endforeach()

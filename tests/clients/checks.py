@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 
-from drivers import BUILT, HERE, ROOT, SKIPPED, TOOLS, copy_sources, installed, missing
+from drivers import BUILT, HERE, ROOT, TOOLS, copy_sources, installed, require
 
 
 def run(folder, *command):
@@ -31,6 +31,10 @@ def go_lint(_):
         sys.exit(f"run gofmt -w on:\n{unformatted}")
     for folder in folders:
         run(folder, "go", "vet", "./...")
+
+
+def go_stubs(_):
+    run(ROOT / "client/go", "./generate.sh", "--check")
 
 
 def go_test(_):
@@ -66,6 +70,7 @@ def eslint(scratch):
 CHECKS = {
     "mypy": (mypy, ["mypy"]),
     "go_lint": (go_lint, [*TOOLS["go"], "gofmt"]),
+    "go_stubs": (go_stubs, TOOLS["go"]),
     "go_test": (go_test, TOOLS["go"]),
     "node_test": (node_test, TOOLS["node"]),
     "javac_lint": (javac_lint, TOOLS["java"]),
@@ -77,10 +82,6 @@ if __name__ == "__main__":
     if len(sys.argv) != 2 or sys.argv[1] not in CHECKS:
         sys.exit(f"name one of: {', '.join(CHECKS)}")
     check, tools = CHECKS[sys.argv[1]]
-    if lacking := missing(tools):
-        if os.environ.get("CI"):
-            sys.exit(f"{', '.join(lacking)} is not installed, and CI skips no check")
-        print(f"skipped {sys.argv[1]}: {', '.join(lacking)} is not installed")
-        sys.exit(SKIPPED)
+    require(tools, sys.argv[1])
     with tempfile.TemporaryDirectory(prefix="flotilla_check_") as directory:
         check(pathlib.Path(directory))

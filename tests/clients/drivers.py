@@ -34,6 +34,15 @@ def missing(tools):
     return [tool for tool in tools if shutil.which(tool) is None]
 
 
+def require(tools, test):
+    """Exits if a tool is missing: the test is skipped, or fails in CI."""
+    if lacking := missing(tools):
+        if os.environ.get("CI"):
+            sys.exit(f"{', '.join(lacking)} is not installed, and CI skips no test")
+        print(f"skipped {test}: {', '.join(lacking)} is not installed")
+        sys.exit(SKIPPED)
+
+
 def users_environment():
     """Without the settings that the tests of the cluster have made for themselves."""
     return {name: value for name, value in os.environ.items() if not name.startswith(("GRPC_", "FLOTILLA", "PYTHONP"))}
@@ -132,9 +141,7 @@ def commands_named(arguments):
     chosen = arguments.pop(1).split(",") if len(arguments) > 1 else [""]
     if not set(chosen) <= set(TOOLS):
         sys.exit(f"name languages with commas between, out of: {', '.join(TOOLS)}")
-    if lacking := missing(tool for name in chosen for tool in TOOLS[name]):
-        print(f"skipped {', '.join(chosen)}: {', '.join(lacking)} is not installed")
-        sys.exit(SKIPPED)
+    require([tool for name in chosen for tool in TOOLS[name]], ", ".join(chosen))
     return {name: command_of(name) for name in chosen}
 
 
