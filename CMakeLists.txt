@@ -18,20 +18,13 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
-# -g1 keeps line numbers for stack traces and profiles at a fifth of the size of -g. CHECK is on in every build type;
-# DCHECK and assert only where NDEBUG is not defined.
+# Line numbers add a tenth to the build's time, so only the preset `package` has them. Stack traces and profiles name functions without.
+# CHECK is on in every build type; DCHECK and assert only where NDEBUG is not defined.
+set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG")
 set(CMAKE_CXX_FLAGS_DEBUG "-Og -g")
 
-# ccache keeps results that were compiled with precompiled headers only when it may overlook macros of theirs. With paths taken
-# relative to the project, another clone or work tree finds what this one compiled.
-find_program(CCACHE_PROGRAM ccache)
-if(CCACHE_PROGRAM AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=true
-                                  ${CCACHE_PROGRAM})
-endif()
-# Unity units include their sources by absolute path, which would reach __FILE__ in every CHECK and differ between clones.
-add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
+include(deploy/cmake/ccache.cmake) # flotilla_cache_users_of
 
 find_package(Threads REQUIRED)
 find_package(glog CONFIG REQUIRED)
@@ -68,10 +61,14 @@ target_compile_options(
             -pthread) # some packages ask for it; precompiled headers want it everywhere or nowhere
 # Checks operator[] and friends of the standard library: cheap, and an out-of-range read must never become an answer.
 target_compile_definitions(flotilla_options INTERFACE _GLIBCXX_ASSERTIONS)
+# The std::stable_sort of libstdc++ 12 calls a function that libstdc++ deprecates, and clang reports that at each use of ours.
+target_compile_options(flotilla_options INTERFACE $<$<CXX_COMPILER_ID:Clang>:-U__DEPRECATED>)
 
 # The client's objects also go into shared libraries, and precompiled headers want one kind of code everywhere. The second option lets
 # the compiler inline as it does in a program.
 add_compile_options(-fPIC -fno-semantic-interposition)
+# gRPC's CMake files name some fifty libraries that we never call. Each would slow the start, and be a dependency of the package.
+add_link_options(LINKER:--as-needed)
 
 if(FLOTILLA_SANITIZE)
   # A report ends the process, so that a test cannot pass over it.
@@ -92,30 +89,37 @@ endif()
 
 include(deploy/cmake/unity.cmake) # flotilla_unite
 
-# flotilla_release_options(TARGET option...): options that override the release build's -O2 -g1. Other builds keep their own.
-function(flotilla_release_options target)
-  target_compile_options(${target} PRIVATE "$<$<CONFIG:RelWithDebInfo>:${ARGN}>")
+# flotilla_light(TARGET): -O1, with inlining only where it makes the code smaller. That compiles in 0.7 of the time. It is for code that
+# runs once per request or less, not once per record. Not less than -O1: the linker keeps one copy of an inline function for all callers,
+# maybe this one.
+function(flotilla_light target)
+  target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-O1>
+                                           "$<$<CXX_COMPILER_ID:Clang>:-mllvm=-inline-threshold=0;-mllvm=-inlinehint-threshold=0>")
+endfunction()
+
+# flotilla_unoptimized(TARGET): for code that only tests run, and that takes longer to optimize than to run.
+function(flotilla_unoptimized target)
+  target_compile_options(${target} PRIVATE -O0)
 endfunction()
 
 # Half of the time of a build went into reading the same headers again. Each set below is compiled once and used by every target
-# that names it, so all targets have the same options. A file still includes what it uses: CMAKE_DISABLE_PRECOMPILE_HEADERS, which
-# the preset `tsan` sets, builds without them.
+# that names it, so all targets have the same options. A file still includes what it uses: clang-tidy's tree has no precompiled headers.
 #
 #   standard  the standard library and glog (for every target that names no other)
-#   messages  also the generated messages
-#   services  also gRPC and the generated services
+#   messages  also the generated messages and gRPC
+#   light     the same for flotilla_light, which a target gets by naming this set
 #   tests     standard and GoogleTest
 #   message_tests  messages and GoogleTest
 #   none      for what does not link glog, whose definitions belong to all of them
 #
-# No set has a header of ours. It would save a tenth of a broker unit, and each change to such a header would first wait for the set.
+# No set has a header of ours: each change to such a header would first wait for the set, and ccache cannot keep a set.
 set(standard_headers <algorithm> <array> <atomic> <chrono> <condition_variable> <cstdint> <deque> <filesystem> <fstream> <functional> <future>
                      <map> <memory> <mutex> <optional> <random> <set> <span> <sstream> <string> <string_view> <thread> <unordered_map>
                      <utility> <variant> <vector> <glog/logging.h>)
 set(message_headers "\"flotilla/v1/admin.pb.h\"" "\"flotilla/v1/cluster.pb.h\"" "\"flotilla/v1/consume.pb.h\"" "\"flotilla/v1/produce.pb.h\""
                     "\"flotilla/v1/coordination.pb.h\"" "\"flotilla/v1/group.pb.h\"" "\"flotilla/v1/security.pb.h\""
-                    "\"flotilla/v1/queue.pb.h\"" "\"flotilla/v1/transaction.pb.h\"" "\"flotilla/internal/v1/peer.pb.h\"")
-set(service_headers <grpcpp/grpcpp.h> "\"flotilla/v1/consume.grpc.pb.h\"" "\"flotilla/v1/produce.grpc.pb.h\"")
+                    "\"flotilla/v1/queue.pb.h\"" "\"flotilla/v1/transaction.pb.h\"" "\"flotilla/internal/v1/peer.pb.h\""
+                    <grpcpp/grpcpp.h>)
 set(test_headers <gmock/gmock.h> <gtest/gtest.h>)
 
 # flotilla_precompile(NAME LIBRARIES lib... HEADERS header...): a set of headers, and where they come from.
@@ -126,11 +130,13 @@ function(flotilla_precompile name)
   add_library(flotilla_${name}_headers OBJECT EXCLUDE_FROM_ALL ${source})
   target_link_libraries(flotilla_${name}_headers PRIVATE ${arg_LIBRARIES} glog::glog flotilla_options)
   target_precompile_headers(flotilla_${name}_headers PRIVATE ${arg_HEADERS})
+  flotilla_cache_users_of(flotilla_${name}_headers)
 endfunction()
 
 flotilla_precompile(standard HEADERS ${standard_headers})
 flotilla_precompile(messages LIBRARIES flotilla_messages HEADERS ${standard_headers} ${message_headers})
-flotilla_precompile(services LIBRARIES flotilla_proto HEADERS ${standard_headers} ${message_headers} ${service_headers})
+flotilla_precompile(light LIBRARIES flotilla_messages HEADERS ${standard_headers} ${message_headers})
+flotilla_light(flotilla_light_headers)
 
 # flotilla_library(NAME SOURCES file.cc... [PUBLIC lib...] [PRIVATE lib...] [HEADERS set])
 #
@@ -179,6 +185,8 @@ function(flotilla_use_headers name set)
     return()
   elseif(NOT set)
     set(set standard)
+  elseif(set STREQUAL "light")
+    flotilla_light(${name})
   endif()
   target_precompile_headers(${name} REUSE_FROM flotilla_${set}_headers)
 endfunction()
@@ -215,14 +223,6 @@ foreach(folder proto storage raft server client)
     add_subdirectory(${folder})
   endif()
 endforeach()
-
-# No record passes through these. Not less than -O1: of an inline function the linker keeps one copy for all callers, maybe theirs.
-# They use no precompiled headers, which GCC 14 takes only at the level that they were made with.
-foreach(target flotilla_config flotilla_config_syntax flotilla_metadata_record_proto flotilla_standard)
-  flotilla_release_options(${target} -O1)
-endforeach()
-target_precompile_headers(flotilla_messages PRIVATE <google/protobuf/generated_message_reflection.h> <google/protobuf/map_field_inl.h>
-                          <google/protobuf/message.h> <google/protobuf/wire_format.h>)
 
 if(BUILD_TESTING)
   add_subdirectory(tests)

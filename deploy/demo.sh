@@ -13,13 +13,15 @@ readonly PYTHON=/usr/bin/python3 # another python3 on the PATH may not see Debia
 readonly RECORDS_MIN=10000 RECORDS_ENOUGH=20000 SHIP_SECONDS=8
 # shellcheck source=deploy/packages.sh
 . "$ROOT/deploy/packages.sh"
+# shellcheck source=deploy/cmake/configure.sh
+. "$ROOT/deploy/cmake/configure.sh"
 
 usage() {
   cat <<'TXT'
 usage: deploy/demo.sh          three nodes and a Kafka gateway on free ports of this machine; all is gone afterwards
        KEEP=1 deploy/demo.sh   leaves them running with the web console, and says how to stop them
 
-Installs missing Debian packages and builds first (some minutes, once); the demonstration takes half a minute.
+Installs missing Debian packages and builds first (about 9 minutes on two cores, once); the demonstration takes half a minute.
 TXT
 }
 
@@ -43,6 +45,17 @@ step() {
 fail() {
   printf 'deploy/demo.sh: %s\n' "$@" >&2
   exit 1
+}
+
+# Reads Ninja's output, and says how far the build is, at most every 10 seconds.
+show_build_progress() {
+  local line said=$SECONDS
+  while read -r line; do
+    if ((SECONDS - said >= 10)) && [[ $line =~ ^\[([0-9]+)/([0-9]+)\] ]]; then
+      say "build: step ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]}"
+      said=$SECONDS
+    fi
+  done
 }
 
 # ---- Nodes: number 1 to 3; their pids by number ----------------------------------------------------------------------
@@ -273,11 +286,12 @@ ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" kcat
 "$PYTHON" -c 'import grpc, google.protobuf' 2>/dev/null ||
   fail "$PYTHON has no gRPC; install it with: apt-get install ${PYTHON_PACKAGES[*]}"
 cd "$ROOT"
-mkdir -p build
-say "build (the first time takes minutes)"
-cmake --preset release >build/release.configure.log 2>&1 ||
-  { cat build/release.configure.log >&2; fail "cmake failed; what it said is above"; }
-cmake --build --preset release --target flotillad flotilla flotilla_gateway >build/demo.build.log 2>&1 ||
+say "build (the first time takes about 9 minutes on two cores)"
+options=()
+if [ -n "$(missing_packages libgtest-dev libgmock-dev libbenchmark-dev)" ]; then options=(-DBUILD_TESTING=OFF); fi
+configure release "${options[@]}" || fail "cmake failed; what it said is above"
+NINJA_STATUS='[%f/%t] ' cmake --build --preset release --parallel "$(nproc)" --target flotillad flotilla flotilla_gateway 2>&1 |
+  tee build/demo.build.log | show_build_progress ||
   { tail -n 30 build/demo.build.log >&2; fail "the build failed; all it said is in build/demo.build.log"; }
 
 started_at=${EPOCHREALTIME/[.,]/} # what follows is the demonstration

@@ -17,6 +17,8 @@ fail() {
 }
 # shellcheck source=deploy/packages.sh
 . "$ROOT/deploy/packages.sh"
+# shellcheck source=deploy/cmake/configure.sh
+. "$ROOT/deploy/cmake/configure.sh"
 
 build='' output=$ROOT/build/packages
 while (($# > 0)); do
@@ -35,9 +37,9 @@ cd "$ROOT"
 ensure_packages "${PACKAGING_PACKAGES[@]}"
 if [ -z "$build" ]; then
   ensure_packages "${BUILD_PACKAGES[@]}"
-  build=$ROOT/build/release
-  step "build" cmake --preset release >/dev/null
-  cmake --build --preset release --target flotillad flotilla flotilla_gateway
+  build=$ROOT/build/package
+  step "build" configure package
+  cmake --build --preset package --target flotillad flotilla flotilla_gateway
 fi
 cmake --build "$build" --target flotilla_shared_client
 

@@ -3,8 +3,8 @@
 # deploy/demo.sh, which have the functions `say TEXT` and `step TEXT COMMAND...` that are used here.
 
 # shellcheck disable=SC2034 # used by those who source this
-readonly BUILD_PACKAGES=(cmake ninja-build g++ ccache librocksdb-dev libgoogle-glog-dev libgtest-dev libgmock-dev
-  libbenchmark-dev protobuf-compiler protobuf-compiler-grpc libprotobuf-dev libprotoc-dev libgrpc++-dev libcli11-dev
+readonly BUILD_PACKAGES=(cmake ninja-build clang-22 ccache librocksdb-dev libgoogle-glog-dev
+  protobuf-compiler protobuf-compiler-grpc libprotobuf-dev libprotoc-dev libgrpc++-dev libcli11-dev
   nlohmann-json3-dev libyaml-cpp-dev libcpp-httplib-dev libre2-dev libssl-dev
   libgoogle-perftools-dev libboost-dev liblz4-dev libsnappy-dev libzstd-dev zlib1g-dev libcurl4-openssl-dev librdkafka-dev
   esbuild node-react node-react-dom node-chart.js) # the web console; Debian's React depends on nodejs
@@ -12,15 +12,15 @@ readonly BUILD_PACKAGES=(cmake ninja-build g++ ccache librocksdb-dev libgoogle-g
 readonly PYTHON_PACKAGES=(python3-grpcio python3-protobuf)
 # nginx is left out: its package would start a server. The test behind nginx is skipped without it.
 # shellcheck disable=SC2034
-readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" mold patch procps kcat python3-confluent-kafka
-  curl chromium-driver python3-selenium)
+readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" libgtest-dev libgmock-dev libbenchmark-dev mold patch procps kcat
+  python3-confluent-kafka curl chromium-driver python3-selenium)
 # shellcheck disable=SC2034
 readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed clang-format-22
   node-typescript node-csstype node-prop-types)
 # shellcheck disable=SC2034
-readonly TIDY_PACKAGES=(clang-22 clang-tidy-22 clang-tools-22)
+readonly TIDY_PACKAGES=(clang-tidy-22 clang-tools-22)
 # shellcheck disable=SC2034
-readonly FUZZ_PACKAGES=(clang-22 libclang-rt-22-dev llvm-22) # llvm-22: names instead of addresses in reports
+readonly SANITIZER_PACKAGES=(libclang-rt-22-dev llvm-22) # llvm-22: names instead of addresses in reports
 # shellcheck disable=SC2034
 readonly CLIENT_TEST_PACKAGES=(python3-pip python3-setuptools python3-wheel python3-venv)
 
@@ -30,7 +30,7 @@ readonly PACKAGING_PACKAGES=(debhelper dpkg-dev lintian ca-certificates)
 # shellcheck disable=SC2034
 readonly DEPLOY_CHECK_PACKAGES=(systemd shellcheck)
 # shellcheck disable=SC2034
-readonly DEPLOY_TEST_PACKAGES=(systemd-container mmdebstrap iproute2 nftables e2fsprogs pkgconf procps)
+readonly DEPLOY_TEST_PACKAGES=(g++ systemd-container mmdebstrap iproute2 nftables e2fsprogs pkgconf procps)
 
 missing_packages() {
   local package

@@ -1,14 +1,14 @@
 # The protos as three libraries, and the partitioner, which needs neither:
 #
 #   flotilla_messages     every message; needs protobuf alone
-#   flotilla_proto        the same and the gRPC services; for server/rpc, the broker's wiring and clients
+#   flotilla_proto        the same and the gRPC services; for users' programs and tests. Ours call methods by name
 #   flotilla_standard     gRPC's own services, health and reflection, as messages; for the port that serves them
 #   flotilla_partitioner  where a record goes
 #
 # Includes of generated code are written as protoc does: #include "flotilla/v1/records.pb.h".
 #
 # Generated code is slow to compile: seconds for each source, much of it for the headers of protobuf and gRPC. So there are
-# few .proto files, one source for all services, and no mocks.
+# few .proto files, few units, and no mocks.
 set(FLOTILLA_PROTO_DIR ${CMAKE_CURRENT_SOURCE_DIR} PARENT_SCOPE) # for the tests
 set(generated_dir ${CMAKE_CURRENT_BINARY_DIR}/generated)
 # protoc writes here, and only what differs is copied: a changed comment, or another proto, makes nobody compile again.
@@ -48,7 +48,7 @@ set(with_services
 # These are generated as with `optimize_for = CODE_SIZE`: they parse by reflection, and compile in half the time. The option is given to
 # protoc, so it changes neither the descriptors nor the code that users generate. No message on the path of a produce, fetch, poll, commit,
 # lock or Raft request belongs here.
-set(cold flotilla/v1/admin flotilla/v1/cluster flotilla/v1/security flotilla/internal/v1/node_state)
+set(cold flotilla/v1/admin flotilla/v1/cluster flotilla/v1/security flotilla/internal/v1/node_state google/rpc/error_details)
 
 # flotilla_generate(PLUGIN_ARGUMENTS... NAMES name... SUFFIXES suffix... OUTPUT variable): one protoc for all NAMES.
 function(flotilla_generate)
@@ -72,14 +72,34 @@ function(flotilla_generate)
   set(${arg_OUTPUT} ${outputs} PARENT_SCOPE)
 endfunction()
 
-# Not a flotilla_library: our warnings are not for generated code, and its headers are SYSTEM for the same reason. No debug
-# information: symbols are enough for a profile, and the objects are a third of the size.
+# flotilla_generated_library(NAME CODE file... UNITS folder... PUBLIC lib...)
+#
+# Compiles one unit for each folder of UNITS, with all of CODE below it. Not a flotilla_library: our warnings are not for generated code,
+# and its headers are SYSTEM for the same reason. No debug information: symbols are enough for a profile.
 function(flotilla_generated_library name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;PUBLIC")
-  add_library(${name} STATIC ${arg_SOURCES})
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "CODE;UNITS;PUBLIC")
+  set(units "")
+  foreach(folder IN LISTS arg_UNITS)
+    set(text "")
+    foreach(file IN LISTS arg_CODE)
+      file(RELATIVE_PATH file ${generated_dir} ${file})
+      if(file MATCHES "^${folder}/.*\\.cc$")
+        # Every generated source has two private tables of these names.
+        string(MAKE_C_IDENTIFIER ${file} id)
+        string(APPEND text "#define schemas schemas_${id}\n#define file_default_instances instances_${id}\n#include \"${file}\"\n"
+                           "#undef schemas\n#undef file_default_instances\n")
+      endif()
+    endforeach()
+    set(unit ${generated_dir}/${folder}/${name}.cc)
+    file(CONFIGURE OUTPUT ${unit} CONTENT "#include <google/protobuf/generated_message_reflection.h>\n${text}" @ONLY)
+    list(APPEND units ${unit})
+  endforeach()
+  set_source_files_properties(${arg_CODE} PROPERTIES HEADER_FILE_ONLY ON)
+  add_library(${name} STATIC ${units} ${arg_CODE})
   target_include_directories(${name} SYSTEM PUBLIC ${generated_dir})
   target_link_libraries(${name} PUBLIC ${arg_PUBLIC})
   target_compile_options(${name} PRIVATE -w -g0)
+  flotilla_light(${name})
 endfunction()
 
 set(hot ${with_messages} ${with_services})
@@ -94,29 +114,24 @@ flotilla_generate(
   NAMES ${cold}
   SUFFIXES .pb.h .pb.cc
   PLUGIN_ARGUMENTS --cpp_out=code_size:${fresh_dir})
-flotilla_generated_library(flotilla_messages SOURCES ${message_code} ${cold_message_code} PUBLIC protobuf::libprotobuf)
+flotilla_generated_library(
+  flotilla_messages
+  CODE ${message_code} ${cold_message_code}
+  UNITS flotilla/v1 flotilla/internal google
+  PUBLIC protobuf::libprotobuf)
 
 flotilla_generate(
   OUTPUT service_code
   NAMES ${with_services}
   SUFFIXES .grpc.pb.h .grpc.pb.cc
   PLUGIN_ARGUMENTS --grpc_out=${fresh_dir} --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>)
-set(all_services "// All services in one source: gRPC's headers are most of what they cost to compile.\n")
-foreach(name ${with_services})
-  string(APPEND all_services "#include \"${name}.grpc.pb.cc\"\n")
-endforeach()
-file(CONFIGURE OUTPUT ${generated_dir}/services.cc CONTENT "${all_services}" @ONLY)
-set_source_files_properties(${generated_dir}/services.cc PROPERTIES OBJECT_DEPENDS "${service_code}")
-flotilla_generated_library(
-  flotilla_proto
-  SOURCES ${generated_dir}/services.cc
-  PUBLIC flotilla_messages gRPC::grpc++)
+flotilla_generated_library(flotilla_proto CODE ${service_code} UNITS flotilla PUBLIC flotilla_messages gRPC::grpc++)
 
 flotilla_generate(
   OUTPUT standard_code
   NAMES grpc/health/v1/health grpc/reflection/v1/reflection grpc/reflection/v1alpha/reflection
   SUFFIXES .pb.h .pb.cc
   PLUGIN_ARGUMENTS --cpp_out=code_size:${fresh_dir})
-flotilla_generated_library(flotilla_standard SOURCES ${standard_code} PUBLIC protobuf::libprotobuf)
+flotilla_generated_library(flotilla_standard CODE ${standard_code} UNITS grpc PUBLIC protobuf::libprotobuf)
 
 flotilla_library(flotilla_partitioner SOURCES partitioner.cc HEADERS none)

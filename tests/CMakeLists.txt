@@ -1,8 +1,8 @@
 include(support/python.cmake) # flotilla_python_test
 
-# There are some sixty programs to link. What ships keeps the system's linker, and so do builds with sanitizers.
+# There are some sixty programs to link. What ships keeps the system's linker.
 find_program(FLOTILLA_MOLD mold)
-if(FLOTILLA_MOLD AND NOT FLOTILLA_SANITIZE)
+if(FLOTILLA_MOLD)
   add_link_options(-fuse-ld=mold)
 endif()
 

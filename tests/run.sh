@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'TXT'
-usage: tests/run.sh [--label SET] [--jobs N]
+usage: tests/run.sh [--label SET] [--jobs N] [--seed N] [--slice N]
 
   --label SET   which tests to run (default: unit)
                   unit     what every change must pass, in the release build: small tests by the thousand, simulators, real nodes
@@ -20,20 +20,24 @@ usage: tests/run.sh [--label SET] [--jobs N]
                   torture  real nodes, killed, frozen, cut off and filled up for 20 minutes (links and disks only as root)
                   abuse    real nodes and clients that want too much, take too long, or mean harm
                   deploy   three machines with systemd, as containers: the package, power cuts, full disks (root)
-                  fuzz     every fuzzer for 30 seconds (clang 22)
+                  fuzz     every fuzzer for 30 seconds
                   lint     every linter, also clang-tidy and those of the client packages (needs their tools and registries)
                   mutants  break the code on purpose; a test must notice
                   bench    benchmarks: they report, they gate nothing
                   all      all of these, one after the other, with a total
-                  ci       unit and lint, side by side: what .ci/run runs
+                  ci       unit, lint and the conformance tests of the five client packages: what .ci/run runs
+                  rotation one of ten slices of the sets that ci leaves out, for about 20 minutes; each commit has the next slice
   --jobs N      how many processors to use (default: all)
+  --seed N      the first seed of the long simulations and the fuzzers, 1 to 9000000 (default: from the commit)
+  --slice N     which slice of rotation, 1 to 10 (default: from the commit)
   --help        this text
 
-With CI in the environment, warnings are errors and a missing linter is a failure.
+With CI in the environment, warnings are errors and a missing linter or language tool is a failure.
 TXT
 }
 
 readonly SETS=(unit asan tsan scenes sim crash clients kafka torture abuse deploy fuzz lint mutants bench)
+readonly SLICES=10 SEED_MAX=9000000 # the broker simulator has another workload every ten million seeds
 
 say() { printf '==> %s\n' "$*"; }
 refuse() {
@@ -54,30 +58,27 @@ step() {
 
 # shellcheck source=deploy/packages.sh
 . deploy/packages.sh # ensure_packages, and the lists of packages
+# shellcheck source=deploy/cmake/configure.sh
+. deploy/cmake/configure.sh
 
 # ---- Sets: each leaves its result in $passed, $failed and $skipped ----------------------------------------------------
 
 # build PRESET [OPTION...]: the options are those of `cmake --build`.
 build() {
   local preset=$1
-  step "configure $preset" configure "$preset" &&
+  step "configure $preset" configure "$preset" ${CI:+-DFLOTILLA_WERROR=ON} &&
     step "build $preset" cmake --build --preset "$preset" --parallel "$jobs" "${@:2}"
 }
 
-configure() {
-  local log=build/$1.configure.log # a successful configuration is twenty lines nobody reads
-  mkdir -p build
-  cmake --preset "$1" ${CI:+-DFLOTILLA_WERROR=ON} >"$log" 2>&1 || { cat "$log" >&2; return 1; }
-}
-
-# ctest_set BUILD_PRESET TEST_PRESET [BUILD_OPTION...]
+# ctest_set BUILD_PRESET TEST_PRESET [BUILD_OPTION...]: $only has the options with which ctest selects a part.
 ctest_set() {
   build "$1" "${@:3}" || { failed=1; return; }
   local junit=$PWD/build/$1/$2.xml status=0 slots=$jobs
   # The sets with the default tests get four slots per job: see tests/support/scheduling.cmake.
   case $2 in release | ci) slots=$((4 * jobs)) ;; esac
   rm -f "$junit"
-  step "test $2" env JOBS="$jobs" "${personality[@]}" ctest --preset "$2" --parallel "$slots" --output-junit "$junit" || status=$?
+  step "test $2" env JOBS="$jobs" "${personality[@]}" ctest --preset "$2" --parallel "$slots" --output-junit "$junit" "${only[@]}" ||
+    status=$?
   if [ -e "$junit" ]; then
     passed=$(cases run "$junit")
     failed=$(cases fail "$junit")
@@ -91,7 +92,7 @@ ctest_set() {
 # How many test cases have this status in a JUnit file of ctest.
 cases() { grep -cE "^[[:space:]]*<testcase name=.* status=\"$1\">" "$2" || true; }
 
-# script_set SCRIPT: a set that has a runner of its own, which ends in a line like ours.
+# script_set SCRIPT: a set that has a runner of its own, which ends in a line like ours. $only has its arguments.
 script_set() {
   local script=$1 log=build/${1//\//-}.log status=0 line
   if [ ! -x "$script" ]; then
@@ -100,7 +101,7 @@ script_set() {
     return
   fi
   mkdir -p build
-  step "$script" run_logged "$log" "$script" || status=$?
+  step "$script" run_logged "$log" "$script" "${only[@]}" || status=$?
   line=$(grep -E '^[0-9]+ passed, [0-9]+ failed' "$log" | tail -n 1) || true
   if [[ $line =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed(,\ ([0-9]+)\ skipped)? ]]; then
     passed=${BASH_REMATCH[1]} failed=${BASH_REMATCH[2]} skipped=${BASH_REMATCH[4]:-0}
@@ -127,63 +128,127 @@ install_for_set() {
     ci) more=("${DEPLOY_CHECK_PACKAGES[@]}" "${LINT_PACKAGES[@]}" "${TIDY_PACKAGES[@]}") ;;
     clients) more=("${CLIENT_TEST_PACKAGES[@]}" "${LINT_PACKAGES[@]}") ;;
     deploy) more=("${DEPLOY_TEST_PACKAGES[@]}" "${PACKAGING_PACKAGES[@]}") ;;
-    fuzz) more=("${FUZZ_PACKAGES[@]}") ;;
+    asan | tsan) more=("${DEPLOY_CHECK_PACKAGES[@]}" "${SANITIZER_PACKAGES[@]}") ;;
+    fuzz) more=("${SANITIZER_PACKAGES[@]}") ;;
   esac
   ensure_packages "${TEST_PACKAGES[@]}" "${more[@]}"
 }
 
+# run_set SET [ARGUMENT...]: the arguments select a part of the set.
 run_set() {
   install_for_set "$1" || { failed=1; return; }
-  local personality=()
+  local personality=() only=("${@:2}")
   case $1 in
     unit) ctest_set release release ;;
     asan) ctest_set asan asan ;;
     tsan)
-      # ThreadSanitizer of GCC 12 wants its memory layout; some kernels randomise more than it can cope with.
+      # ThreadSanitizer wants its memory layout; some kernels randomise more than it can cope with.
       if setarch -R true 2>/dev/null; then personality=(setarch -R); fi
       ctest_set tsan tsan
       ;;
     scenes | sim | crash | clients | kafka | torture | abuse | deploy | ci) ctest_set release "$1" ;;
     lint) ctest_set release lint --target flotilla_python_stubs ;;
-    fuzz)
-      export ASAN_SYMBOLIZER_PATH=${ASAN_SYMBOLIZER_PATH:-/usr/bin/llvm-symbolizer-22}
-      ctest_set fuzz fuzz
-      ;;
+    fuzz) ctest_set fuzz fuzz ;;
     mutants) script_set tests/mutants/run.sh ;;
     bench) if build release; then script_set tests/bench/run.sh; else failed=1; fi ;;
   esac
 }
 
+# Runs a set, and adds its result to the totals.
+count_set() {
+  passed=0 failed=0 skipped=0
+  run_set "$@"
+  if [ "$label" != "$1" ]; then say "set $1: $passed passed, $failed failed, $skipped skipped"; fi
+  total_passed=$((total_passed + passed)) total_failed=$((total_failed + failed)) total_skipped=$((total_skipped + skipped))
+}
+
+# ---- Rotation -------------------------------------------------------------------------------------------------------
+
+# some_mutants COUNT: the names of that many patches in a row. The seed chooses the first.
+some_mutants() {
+  local names i
+  mapfile -t names < <(tests/mutants/run.sh --list | cut -d' ' -f1)
+  for ((i = 0; i < $1; ++i)); do echo "${names[(seed + i) % ${#names[@]}]}"; done
+}
+
+run_slice() {
+  local mutants
+  case $slice in
+    1) count_set asan ;;
+    2) count_set scenes --tests-information 1,,2 ;;
+    3) FLOTILLA_SIM_MINUTES=2 count_set sim ;;
+    4) count_set clients --label-exclude 'conformance|lint' ;; # CI runs those
+    5) FLOTILLA_TORTURE_MINUTES=12 FLOTILLA_TORTURE_SEED=$seed count_set torture; count_set crash ;;
+    6) count_set tsan ;;
+    7) count_set scenes --tests-information 2,,2 ;;
+    8) count_set kafka ;;
+    9) count_set abuse; count_set deploy ;;
+    10) mapfile -t mutants < <(some_mutants 8); count_set fuzz; count_set mutants "${mutants[@]}" ;;
+  esac
+}
+
+# The commit's hash as a number; 1 outside a clone.
+seed_of_commit() {
+  local hash
+  hash=$(git rev-parse HEAD 2>/dev/null) || hash=0
+  echo $((16#${hash:0:8} % SEED_MAX + 1))
+}
+
+# Consecutive commits have consecutive slices. A shallow clone cannot count its commits.
+slice_of_commit() {
+  if [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = false ]; then
+    echo $(($(git rev-list --count HEAD) % SLICES + 1))
+  else
+    echo $(($(seed_of_commit) % SLICES + 1))
+  fi
+}
+
 # ---- Main -----------------------------------------------------------------------------------------------------------
 
-label=unit
-jobs=$(nproc)
+# check_number OPTION VALUE MAX
+check_number() {
+  if ! [[ $2 =~ ^[1-9][0-9]{0,8}$ ]] || (($2 > $3)); then refuse "$1 is '$2'; use a number from 1 to $3"; fi
+}
+
+label=unit jobs=$(nproc) seed=$(seed_of_commit) slice=''
 while (($# > 0)); do
   case $1 in
     --help | -h) usage; exit ;;
-    --label | --jobs)
+    --label | --jobs | --seed | --slice)
       (($# > 1)) || refuse "option '$1' needs a value"
-      if [ "$1" = --label ]; then label=$2; else jobs=$2; fi
+      case $1 in
+        --jobs) check_number "$1" "$2" 10000 ;;
+        --seed) check_number "$1" "$2" "$SEED_MAX" ;;
+        --slice) check_number "$1" "$2" "$SLICES" ;;
+      esac
+      printf -v "${1#--}" %s "$2"
       shift 2
       ;;
     *) refuse "unknown option '$1'" ;;
   esac
 done
-[[ $jobs =~ ^[1-9][0-9]*$ ]] || refuse "--jobs is '$jobs'; use a number from 1"
-case " ${SETS[*]} all ci " in
-  *" $label "*) ;;
-  *) refuse "unknown label '$label'; use one of: ${SETS[*]} all ci" ;;
+[[ $label =~ ^[a-z]+$ && " ${SETS[*]} all ci rotation " == *" $label "* ]] ||
+  refuse "unknown label '$label'; use one of: ${SETS[*]} all ci rotation"
+[ -z "$slice" ] || [ "$label" = rotation ] || refuse "--slice needs --label rotation"
+export FLOTILLA_SEED=$seed
+
+repeat=''
+case $label in
+  rotation)
+    slice=${slice:-$(slice_of_commit)}
+    repeat="tests/run.sh --label rotation --slice $slice --seed $seed"
+    ;;
+  sim | fuzz | all) repeat="tests/run.sh --label $label --seed $seed" ;;
 esac
 
 total_passed=0 total_failed=0 total_skipped=0
-selected=("$label")
-if [ "$label" = all ]; then selected=("${SETS[@]}"); fi
-for set in "${selected[@]}"; do
-  passed=0 failed=0 skipped=0
-  run_set "$set"
-  if [ "$label" = all ]; then say "set $set: $passed passed, $failed failed, $skipped skipped"; fi
-  total_passed=$((total_passed + passed)) total_failed=$((total_failed + failed)) total_skipped=$((total_skipped + skipped))
-done
+[ -z "$repeat" ] || say "this run is: $repeat"
+case $label in
+  rotation) run_slice ;;
+  all) for set in "${SETS[@]}"; do count_set "$set"; done ;;
+  *) count_set "$label" ;;
+esac
+[ -z "$repeat" ] || say "to repeat this run: $repeat"
 
 tail=""
 if ((total_skipped > 0)); then tail=", $total_skipped skipped"; fi

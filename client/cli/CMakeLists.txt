@@ -2,9 +2,6 @@
 find_package(CLI11 REQUIRED)
 find_package(nlohmann_json REQUIRED)
 
-# CLI11's header takes 9 s to compile. Only these sources include it, and they are always compiled as one unit.
-set_source_files_properties(command_line.cc completion_command.cc option_rules.cc program.cc usage_errors.cc PROPERTIES UNITY_GROUP cli11)
-
 flotilla_library(
   flotilla_cli_program
   SOURCES acl_commands.cc
@@ -79,9 +76,10 @@ flotilla_library(
           user_commands.cc
           version_command.cc
           watch.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_text flotilla_client flotilla_messages
   PRIVATE flotilla_config_syntax flotilla_copy flotilla_http flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
+# CLI11's header takes 9 s to compile, for each source that includes it.
 if(NOT FLOTILLA_UNITY)
   flotilla_unite(flotilla_cli_program)
 endif()

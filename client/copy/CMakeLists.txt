@@ -11,7 +11,8 @@ foreach(name backup/manifest mirror/status)
   set(code ${generated_dir}/client/copy/${name}.pb)
   add_custom_command(
     OUTPUT ${code}.h ${code}.cc
-    COMMAND protobuf::protoc --proto_path=${PROJECT_SOURCE_DIR}/proto --proto_path=${PROJECT_SOURCE_DIR} --cpp_out=${generated_dir} ${proto}
+    COMMAND protobuf::protoc --proto_path=${PROJECT_SOURCE_DIR}/proto --proto_path=${PROJECT_SOURCE_DIR} --cpp_out=code_size:${generated_dir}
+            ${proto}
     DEPENDS ${proto} protobuf::protoc
     COMMENT "Generating code from ${proto}"
     VERBATIM)
@@ -21,6 +22,7 @@ add_library(flotilla_copy_formats STATIC ${format_code})
 target_include_directories(flotilla_copy_formats SYSTEM PUBLIC ${generated_dir})
 target_link_libraries(flotilla_copy_formats PUBLIC flotilla_messages)
 target_compile_options(flotilla_copy_formats PRIVATE -w -g0)
+flotilla_light(flotilla_copy_formats)
 
 # The engine, and the clusters that it reads and writes.
 set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc
@@ -40,6 +42,6 @@ list(TRANSFORM backup_sources PREPEND backup/)
 flotilla_library(
   flotilla_copy
   SOURCES ${engine_sources} ${mirror_sources} ${backup_sources}
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_client flotilla_messages flotilla_copy_formats
   PRIVATE flotilla_kafka_topic_configs flotilla_tls ${FLOTILLA_CURL} ${FLOTILLA_RDKAFKA})

@@ -37,6 +37,6 @@ flotilla_library(
           transaction.cc
           transactional_ids.cc
           transactional_member.cc
-  HEADERS services
+  HEADERS messages
   PUBLIC flotilla_base flotilla_tls
-  PRIVATE flotilla_proto flotilla_partitioner ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})
+  PRIVATE flotilla_messages flotilla_partitioner gRPC::grpc++ ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

@@ -6,7 +6,7 @@ find_package(OpenSSL REQUIRED)
 flotilla_library(flotilla_gateway_logging SOURCES net/logging.cc PUBLIC flotilla_base)
 
 # The CLI links this too: a mirror from Kafka translates topic configs by the same table.
-flotilla_library(flotilla_kafka_topic_configs SOURCES kafka/topic_configs.cc PUBLIC flotilla_client PRIVATE flotilla_gateway_logging)
+flotilla_library(flotilla_kafka_topic_configs SOURCES kafka/topic_configs.cc HEADERS light PUBLIC flotilla_client PRIVATE flotilla_gateway_logging)
 
 # Asio's macros and templates stay out of the other sources' unit.
 set_source_files_properties(net/event_loop.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
@@ -58,19 +58,19 @@ flotilla_library(
 
           kafka/acl_handlers.cc kafka/acl_mapping.cc kafka/sasl_handlers.cc kafka/sasl_messages.cc
 
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_gateway_cluster flotilla_kafka_topic_configs flotilla_kafka_wire)
 
 flotilla_library(
   flotilla_gateway_program
   SOURCES config.cc config_schema.cc gateway.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_gateway_http flotilla_gateway_kafka flotilla_service_manager)
 
 flotilla_binary(
   flotilla_gateway
   SOURCES main.cc
-  HEADERS messages
+  HEADERS light
   LIBRARIES flotilla_gateway_program flotilla_allocator CLI11::CLI11 flotilla_grpc_tuning)
 target_compile_definitions(flotilla_gateway PRIVATE FLOTILLA_VERSION="${PROJECT_VERSION}")
 set_target_properties(flotilla_gateway PROPERTIES OUTPUT_NAME flotilla-gateway)

@@ -1,11 +1,11 @@
-# Compiles several sources of a target as one. Most of a source's time goes into the templates of its headers, which GCC instantiates
-# again for each source, precompiled or not.
+# Compiles several sources of a target as one. Most of a source's time goes into the templates of its headers, which the compiler
+# instantiates again for each unit.
 #
 # Sources keep their private names: two sources share a unit only if neither uses a name from the other's anonymous namespace. Names
 # are found by the layout that clang-format gives, when CMake runs. So after a "redefinition" in a unit, run CMake again. The source
 # property SKIP_UNITY_BUILD_INCLUSION keeps a source apart.
 
-set(FLOTILLA_UNIT_SOURCES_MAX 12) # larger units save little, and a changed line compiles its whole unit again
+set(FLOTILLA_UNIT_SOURCES_MAX 36 CACHE STRING "Larger units make a clean build faster, and a small change slower")
 
 # Sets `private` to the names that the file declares in anonymous namespaces, and `used` to all its unqualified names.
 function(flotilla_read_names file private used)
@@ -41,24 +41,30 @@ function(flotilla_lists_meet first second result)
   set(${result} ${meet} PARENT_SCOPE)
 endfunction()
 
+# flotilla_write_unit(PATH source...): writes a unit that includes these sources. CMake's own units would name them by absolute paths,
+# which differ between clones.
+function(flotilla_write_unit path)
+  list(TRANSFORM ARGN REPLACE ".+" "#include \"\\0\"\n")
+  list(JOIN ARGN "" includes)
+  file(CONFIGURE OUTPUT ${path} CONTENT "${includes}" @ONLY)
+endfunction()
+
 # Puts each source of the target into the first unit that has room and no name in its way.
 function(flotilla_unite target)
   get_target_property(sources ${target} SOURCES)
-  list(FILTER sources INCLUDE REGEX "^[^/].*\\.cc$") # a whole path is generated, or another folder's
-  list(LENGTH sources count)
+  set(candidates ${sources})
+  list(FILTER candidates INCLUDE REGEX "^[^/].*\\.cc$") # a whole path is generated, or another folder's
+  list(LENGTH candidates count)
   if(count LESS 2)
     return()
   endif()
-  foreach(source IN LISTS sources)
-    # The unit is a property of the source, so a source of two targets stays where the first target put it.
-    get_source_file_property(taken ${source} UNITY_GROUP)
-    if(taken)
-      continue()
-    endif()
+  file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
+  foreach(source IN LISTS candidates)
     # These lines change the meaning of the sources that follow. The kernel's headers contradict those of the C library.
     file(STRINGS ${source} far_reaching REGEX "^(namespace [a-z0-9_]+ =|using namespace flotilla|#include <linux/)")
-    if(far_reaching)
-      set_source_files_properties(${source} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+    get_source_file_property(apart ${source} SKIP_UNITY_BUILD_INCLUSION)
+    if(far_reaching OR apart)
+      continue()
     endif()
     flotilla_read_names(${source} private used)
     foreach(unit RANGE 1 ${count})
@@ -66,15 +72,22 @@ function(flotilla_unite target)
       flotilla_lists_meet("${private}" "${used_${unit}}" disturbs)
       flotilla_lists_meet("${private_${unit}}" "${used}" disturbed)
       if(size LESS FLOTILLA_UNIT_SOURCES_MAX AND NOT disturbs AND NOT disturbed)
-        list(APPEND sources_${unit} ${source})
+        list(APPEND sources_${unit} ${folder}/${source})
         list(APPEND private_${unit} ${private})
         list(APPEND used_${unit} ${used})
-        set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${target}_${unit})
+        list(REMOVE_ITEM sources ${source})
         break()
       endif()
     endforeach()
   endforeach()
-  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+  foreach(unit RANGE 1 ${count})
+    if(sources_${unit})
+      set(path ${CMAKE_CURRENT_BINARY_DIR}/units/${target}_${unit}.cc)
+      flotilla_write_unit(${path} ${sources_${unit}})
+      list(APPEND sources ${path})
+    endif()
+  endforeach()
+  set_target_properties(${target} PROPERTIES SOURCES "${sources}")
   # GCC takes an included source for a header, where a member of a private type would be a mistake.
   target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endfunction()

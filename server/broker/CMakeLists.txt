@@ -133,6 +133,6 @@ flotilla_library(
     wiring/broker.cc
     wiring/cluster_life.cc
     wiring/member.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_queues flotilla_transactions flotilla_errors flotilla_messages
   PRIVATE flotilla_partitioner flotilla_produce_split flotilla_security ${FLOTILLA_RE2})

@@ -15,6 +15,7 @@ add_library(flotilla_metadata_record_proto STATIC ${record_code}.cc ${record_cod
 target_include_directories(flotilla_metadata_record_proto SYSTEM PUBLIC ${generated_dir})
 target_link_libraries(flotilla_metadata_record_proto PUBLIC protobuf::libprotobuf)
 target_compile_options(flotilla_metadata_record_proto PRIVATE -w -g0)
+flotilla_light(flotilla_metadata_record_proto)
 
 flotilla_library(
   flotilla_metadata
@@ -58,5 +59,6 @@ flotilla_library(
           transactional_topics.cc
           uuid.cc
           voters.cc
+  HEADERS light
   PUBLIC flotilla_raft flotilla_refusal flotilla_metadata_record_proto)
 # Designated initializers leave out what keeps its default.

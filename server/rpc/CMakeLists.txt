@@ -17,13 +17,13 @@ flotilla_library(
 flotilla_library(
   flotilla_grpc_status
   SOURCES grpc_status.cc
-  HEADERS services
+  HEADERS messages
   PUBLIC flotilla_base
   PRIVATE flotilla_error_details flotilla_errors flotilla_messages gRPC::grpc++)
 flotilla_library(
   flotilla_grpc_base
   SOURCES byte_buffer.cc credentials.cc library_log.cc
-  HEADERS services
+  HEADERS messages
   PUBLIC flotilla_base flotilla_tls protobuf::libprotobuf
   PRIVATE flotilla_errors gRPC::grpc++)
 
@@ -36,7 +36,7 @@ flotilla_library(
 flotilla_library(
   flotilla_server_port
   SOURCES server_port.cc
-  HEADERS services
+  HEADERS messages
   PUBLIC flotilla_listener gRPC::grpc++
   PRIVATE flotilla_errors)
 

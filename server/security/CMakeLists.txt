@@ -3,5 +3,5 @@ flotilla_library(
   flotilla_security
   SOURCES access_transfer.cc audit_queue.cc changes.cc gate.cc identity.cc impersonation.cc permission.cc quotas.cc rules.cc scram.cc
           secrets.cc warnings.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_metadata flotilla_errors flotilla_messages flotilla_tls)

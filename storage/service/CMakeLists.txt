@@ -4,7 +4,6 @@ find_package(yaml-cpp CONFIG REQUIRED) # libyaml-cpp-dev
 flotilla_library(
   flotilla_config_syntax
   SOURCES address.cc text_form.cc values.cc yaml_document.cc
-  HEADERS none # with precompiled headers GCC 12 warns of what the standard library does with strings here
   PUBLIC flotilla_base
   PRIVATE yaml-cpp)
 

@@ -1,3 +1,5 @@
+# The macro BENCHMARK expands to __COUNTER__, which clang's -Wpedantic reports at our line.
+set_property(SOURCE raft_core_bench.cc raft_host_bench.cc PROPERTY COMPILE_OPTIONS $<$<CXX_COMPILER_ID:Clang>:-Wno-c2y-extensions>)
 
 flotilla_binary(storage_bench SOURCES storage_bench.cc LIBRARIES flotilla_rocks)
 flotilla_binary(raft_core_bench SOURCES raft_core_bench.cc LIBRARIES flotilla_raft_core benchmark::benchmark)

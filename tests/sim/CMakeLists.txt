@@ -20,9 +20,6 @@ if(NOT TARGET flotilla_raft)
   return()
 endif()
 
-# GCC 12 warns of what std::string does in this file when headers are precompiled.
-set_source_files_properties(machine.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
-
 # Machines, whatever runs on them.
 flotilla_library(flotilla_sim_computer SOURCES computer.cc PUBLIC flotilla_sim_parts flotilla_raft flotilla_memory_store)
 
@@ -56,11 +53,19 @@ flotilla_binary(flotilla-sim SOURCES flotilla_sim.cc LIBRARIES flotilla_sim flot
 add_test(NAME sim.FirstSeeds COMMAND flotilla-sim --seeds 1..4000 --minutes 3 --jobs 1)
 set_tests_properties(sim.FirstSeeds PROPERTIES LABELS unit TIMEOUT 1200 COST 1000)
 flotilla_schedule(sim.FirstSeeds busy)
-set(FLOTILLA_SIM_MINUTES 30 CACHE STRING "How long the simulation runs under ctest in the set 'sim'")
-set(FLOTILLA_SIM_FROM 1 CACHE STRING "The seed it begins with")
-math(EXPR timeout "${FLOTILLA_SIM_MINUTES} * 60 + 600")
-add_test(NAME sim.Long COMMAND flotilla-sim --from ${FLOTILLA_SIM_FROM} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2 --coverage)
-set_tests_properties(sim.Long PROPERTIES LABELS sim TIMEOUT ${timeout} PROCESSORS 2)
+
+# flotilla_long_simulation(NAME program argument...): a test of the set `sim`. It starts no seed after FLOTILLA_SIM_MINUTES.
+flotilla_setting(FLOTILLA_SIM_MINUTES 30)
+function(flotilla_long_simulation name)
+  add_test(NAME ${name} COMMAND ${ARGN} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2)
+  math(EXPR timeout "${FLOTILLA_SIM_MINUTES} * 60 + 600")
+  set_tests_properties(${name} PROPERTIES LABELS sim TIMEOUT ${timeout} PROCESSORS 2)
+endfunction()
+set(coverage "")
+if(FLOTILLA_SIM_MINUTES GREATER_EQUAL 30) # a shorter run does not meet the rarest faults
+  set(coverage --coverage)
+endif()
+flotilla_long_simulation(sim.Long flotilla-sim --from ${FLOTILLA_SEED} ${coverage})
 
 if(TARGET flotilla_broker)
   add_subdirectory(broker)

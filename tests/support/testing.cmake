@@ -9,15 +9,28 @@ flotilla_precompile(tests LIBRARIES GTest::gmock HEADERS ${standard_headers} ${t
 flotilla_precompile(message_tests LIBRARIES GTest::gmock flotilla_messages HEADERS ${standard_headers} ${message_headers} ${test_headers})
 
 # Optimizing a test takes longer than running it. What it tests, the simulators and the benchmarks stay optimized.
-flotilla_release_options(flotilla_tests_headers -O0 -g0)
-flotilla_release_options(flotilla_message_tests_headers -O0 -g0)
+flotilla_unoptimized(flotilla_tests_headers)
+flotilla_unoptimized(flotilla_message_tests_headers)
 
-set(FLOTILLA_FUZZ_SECONDS 30 CACHE STRING "How long each fuzzer runs under ctest in the preset 'fuzz'")
+# flotilla_setting(NAME DEFAULT): a setting of a long set, from the environment in which CMake runs. It is not cached, so that a short run
+# does not shorten the next one.
+function(flotilla_setting name default)
+  set(value "$ENV{${name}}")
+  if(value STREQUAL "")
+    set(value ${default})
+  elseif(NOT value MATCHES "^[1-9][0-9]*$")
+    message(FATAL_ERROR "${name} is '${value}'; use a number from 1")
+  endif()
+  set(${name} "${value}" PARENT_SCOPE)
+endfunction()
+
+flotilla_setting(FLOTILLA_SEED 1) # tests/run.sh takes it from the commit
+flotilla_setting(FLOTILLA_FUZZ_SECONDS 30)
 
 # flotilla_test_binary(NAME SOURCES file.cc... [LIBRARIES lib...] [HEADERS set])
 #
-# A program that only tests run, and whose own code needs no speed: the release build does not optimize it. HEADERS is `tests` (the
-# default), `message_tests` or `none`, because the other sets are precompiled with -O2.
+# A program that only tests run, and whose own code needs no speed, so it is not optimized. HEADERS is `tests` (the
+# default), `message_tests` or `none`, because the other sets are precompiled with optimization.
 function(flotilla_test_binary name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "HEADERS" "SOURCES;LIBRARIES")
   flotilla_refuse_unknown_arguments(flotilla_test_binary ${name} "${arg_UNPARSED_ARGUMENTS}" "${arg_SOURCES}")
@@ -25,7 +38,7 @@ function(flotilla_test_binary name)
     set(arg_HEADERS tests)
   endif()
   flotilla_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock HEADERS ${arg_HEADERS})
-  flotilla_release_options(${name} -O0 -g0)
+  flotilla_unoptimized(${name})
 endfunction()
 
 # flotilla_test(NAME SOURCES file.cc... [LIBRARIES lib...] [LABELS label...] [TIMEOUT seconds] [HEADERS set])
@@ -91,7 +104,7 @@ function(flotilla_fuzzer name)
     flotilla_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
     # The first directory receives new inputs, the second only seeds.
-    add_test(NAME ${name} COMMAND ${name} -max_total_time=${FLOTILLA_FUZZ_SECONDS} -timeout=10 -print_final_stats=1
+    add_test(NAME ${name} COMMAND ${name} -max_total_time=${FLOTILLA_FUZZ_SECONDS} -seed=${FLOTILLA_SEED} -timeout=10 -print_final_stats=1
                                   -artifact_prefix=${found}/ ${found} ${corpus})
     math(EXPR timeout "${FLOTILLA_FUZZ_SECONDS} + 120")
     set_tests_properties(${name} PROPERTIES LABELS fuzz TIMEOUT ${timeout})

@@ -3,8 +3,8 @@ flotilla_python_test(torture_checker_test SCRIPT checker_test.py)
 flotilla_python_test(torture_summary_test SCRIPT summary_test.py)
 
 if(TARGET flotillad)
-  set(FLOTILLA_TORTURE_MINUTES 20 CACHE STRING "How long the set 'torture' runs")
-  set(FLOTILLA_TORTURE_SEED "" CACHE STRING "Its seed; empty: another one each time")
+  flotilla_setting(FLOTILLA_TORTURE_MINUTES 20)
+  flotilla_setting(FLOTILLA_TORTURE_SEED "") # empty: another one each time
   set(seed "")
   if(FLOTILLA_TORTURE_SEED)
     set(seed --seed ${FLOTILLA_TORTURE_SEED})

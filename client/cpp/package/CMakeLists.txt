@@ -26,7 +26,7 @@ foreach(name protos client)
   add_library(flotilla::${name} ALIAS ${target})
   # Classes change their layout from release to release, so the name of the library has the whole version.
   set_target_properties(${target} PROPERTIES OUTPUT_NAME flotilla-${name} EXPORT_NAME ${name} VERSION ${PROJECT_VERSION} LINKER_LANGUAGE CXX)
-  target_link_options(${target} PRIVATE LINKER:--as-needed LINKER:--no-undefined)
+  target_link_options(${target} PRIVATE LINKER:--no-undefined)
   install(TARGETS ${target} EXPORT flotilla-targets)
   configure_file(flotilla-${name}.pc.in flotilla-${name}.pc @ONLY)
   install(FILES ${CMAKE_CURRENT_BINARY_DIR}/flotilla-${name}.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)

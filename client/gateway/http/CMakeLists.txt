@@ -3,7 +3,7 @@
 flotilla_library(
   flotilla_gateway_http_base
   SOURCES backend.cc errors.cc message.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_gateway_cluster flotilla_text)
 
 # The plain routes.
@@ -49,7 +49,7 @@ flotilla_library(
           socket_writer.cc
           static_routes.cc
           unary_route.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_gateway_http_records
   PRIVATE flotilla_console_files Boost::headers)
 
@@ -57,6 +57,6 @@ flotilla_library(
 flotilla_library(
   flotilla_local_console
   SOURCES link_authenticator.cc local_console.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_client
   PRIVATE flotilla_gateway_http flotilla_tls)

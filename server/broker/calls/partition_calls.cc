@@ -42,8 +42,8 @@ Result<GroupId> GroupOfProducers(const v1::DescribeProducersRequest& request, co
 
 }  // namespace
 
-PartitionCalls::PartitionCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions)
-    : member_(member), decisions_(decisions), descriptions_(descriptions) {
+PartitionCalls::PartitionCalls(const MemberContext& member, GroupDescriptions& descriptions)
+    : member_(member), descriptions_(descriptions) {
   CallBoard& board = member_.board;
   board.Register<v1::ListPartitionsRequest>(
       "/flotilla.v1.AdminService/ListPartitions",

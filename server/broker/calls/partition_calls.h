@@ -9,14 +9,13 @@
 #include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 #include "server/broker/calls/group_descriptions.h"
-#include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 
 class PartitionCalls final : public CallService, private partition::TrimSink {
  public:
-  PartitionCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions);
+  PartitionCalls(const MemberContext& member, GroupDescriptions& descriptions);
   ~PartitionCalls() override;
 
   void Tick() override;
@@ -42,7 +41,6 @@ class PartitionCalls final : public CallService, private partition::TrimSink {
   void OnTrimmed(uint64_t token, const Status& status, Offset log_start_offset) override;
 
   const MemberContext member_;
-  Decisions& decisions_;
   GroupDescriptions& descriptions_;
   std::map<uint64_t, GroupId> trims_;
   std::map<uint64_t, Transfer> transfers_;

@@ -124,7 +124,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       fetches_({.executor = around.executor, .time = time_, .metadata = machine_, .reads = reads_}, fetch_totals_),
       descriptions_(Context()),
       topic_calls_(Context(), decisions_, descriptions_),
-      partition_calls_(Context(), decisions_, descriptions_),
+      partition_calls_(Context(), descriptions_),
       cluster_calls_(Context(), decisions_, descriptions_, [this] { return Warnings(); }),
       node_calls_(Context(), decisions_, descriptions_),
       move_calls_(Context(), decisions_, descriptions_),

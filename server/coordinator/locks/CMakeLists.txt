@@ -2,5 +2,5 @@
 flotilla_library(
   flotilla_locks
   SOURCES checks.cc history.cc keys.cc locks.cc rows.cc sessions.cc store.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_coordinator flotilla_refusal flotilla_messages)

@@ -2,5 +2,5 @@
 flotilla_library(
   flotilla_coordinator
   SOURCES kind.cc runtime.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_refusal flotilla_messages)

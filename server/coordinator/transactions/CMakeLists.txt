@@ -2,5 +2,5 @@
 flotilla_library(
   flotilla_transactions
   SOURCES transaction.cc transaction_store.cc transaction_table.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_coordinator flotilla_metadata flotilla_refusal flotilla_messages)

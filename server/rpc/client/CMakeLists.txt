@@ -10,6 +10,6 @@ flotilla_library(
   flotilla_client_rpc
   SOURCES call_input.cc client_server.cc client_waits.cc described_service.cc edge.cc event_streams.cc health_calls.cc
           port_probe.cc produce_stream.cc reflection_call.cc unary_calls.cc
-  HEADERS services
+  HEADERS messages
   PUBLIC flotilla_client_codec flotilla_port_guard
   PRIVATE flotilla_server_port flotilla_grpc_status flotilla_grpc_base flotilla_standard gRPC::grpc++)

@@ -2,6 +2,6 @@
 flotilla_library(
   flotilla_port_guard
   SOURCES connections.cc incomplete_requests.cc intake.cc
-  HEADERS services
+  HEADERS messages
   PUBLIC flotilla_listener
   PRIVATE gRPC::grpc++)

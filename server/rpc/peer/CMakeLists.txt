@@ -6,8 +6,6 @@ flotilla_library(
   PUBLIC flotilla_partition flotilla_metadata flotilla_base protobuf::libprotobuf
   PRIVATE flotilla_errors flotilla_messages flotilla_peer_codec)
 
-# GCC 12 warns of what std::string does in this file when headers are precompiled.
-set_source_files_properties(peer_server.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
 flotilla_library(
   flotilla_peer_rpc
   SOURCES
@@ -25,7 +23,7 @@ flotilla_library(
     peer_server.cc
     raft_channel.cc
     server_stream.cc
-  HEADERS services
+  HEADERS messages
   PUBLIC flotilla_peer_codec flotilla_partition flotilla_metadata flotilla_messages flotilla_grpc_base
           flotilla_listener
   PRIVATE flotilla_forward_codec flotilla_port_guard flotilla_server_port flotilla_grpc_status flotilla_errors gRPC::grpc++)

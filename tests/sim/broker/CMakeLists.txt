@@ -37,7 +37,7 @@ flotilla_library(flotilla_broker_sim
     wires.cc
     witness.cc
     world.cc
-  HEADERS messages
+  HEADERS light
   PUBLIC flotilla_sim_campaign flotilla_sim_computer flotilla_broker
   PRIVATE flotilla_client_codec flotilla_partitioner flotilla_queues lz4 zstd)
 
@@ -68,13 +68,15 @@ flotilla_background_test(sim.BrokerClassicGroups flotilla-broker-sim --seeds 600
 flotilla_background_test(sim.BrokerTransactions flotilla-broker-sim --seeds 70000001..70000040 --jobs 1)
 flotilla_background_test(sim.BrokerCopies flotilla-broker-sim --seeds 80000001..80000040 --jobs 1)
 flotilla_background_test(sim.BrokerQueues flotilla-broker-sim --seeds 90000001..90000040 --jobs 1)
-add_test(NAME sim.BrokerQueuesLong COMMAND flotilla-broker-sim --seeds 90000041..90001000 --jobs 2)
-set_tests_properties(sim.BrokerQueuesLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
-add_test(NAME sim.BrokerCopiesLong COMMAND flotilla-broker-sim --seeds 80000041..80001000 --jobs 2)
-set_tests_properties(sim.BrokerCopiesLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
-add_test(NAME sim.BrokerTransactionsLong COMMAND flotilla-broker-sim --seeds 70000041..70001000 --jobs 2)
-set_tests_properties(sim.BrokerTransactionsLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
-add_test(NAME sim.BrokerPathsLong COMMAND flotilla-broker-sim --seeds 40000061..40003000 --jobs 2)
-set_tests_properties(sim.BrokerPathsLong PROPERTIES LABELS sim TIMEOUT 3600 PROCESSORS 2)
-add_test(NAME sim.BrokerLong COMMAND flotilla-broker-sim --from ${FLOTILLA_SIM_FROM} --minutes ${FLOTILLA_SIM_MINUTES} --jobs 2 --coverage)
-set_tests_properties(sim.BrokerLong PROPERTIES LABELS sim TIMEOUT ${timeout} PROCESSORS 2)
+
+# The set `sim`. A seed's range chooses its workload (README.md), and FLOTILLA_SEED is the position within each range.
+flotilla_long_simulation(sim.BrokerLong flotilla-broker-sim --from ${FLOTILLA_SEED} ${coverage})
+set(first ${FLOTILLA_SEED})
+foreach(workload Groups Tables Retention Paths Permissions ClassicGroups Transactions Copies Queues)
+  math(EXPR first "${first} + 10000000")
+  math(EXPR last "${first} + 999")
+  if(workload STREQUAL "Paths")
+    math(EXPR last "${first} + 2999")
+  endif()
+  flotilla_long_simulation(sim.Broker${workload}Long flotilla-broker-sim --seeds ${first}..${last})
+endforeach()

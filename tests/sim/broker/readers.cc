@@ -231,7 +231,7 @@ void Subscriber::GrantMore() {
   const auto ask = [this, request, stream = stream_](const auto& self) -> void {
     if (stream_ != stream) return;
     world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.ConsumeService/GrantCredit", request.SerializeAsString(), 3 * kSecond,
-                              [this, self, stream](const CallOutcome& outcome) {
+                              [this, self](const CallOutcome& outcome) {
                                 if (outcome.ok()) return world_.tally().Add("credit granted");
                                 world_.events().After(About(kAgainAfter), [self] { self(self); });
                               });

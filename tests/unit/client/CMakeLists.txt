@@ -6,7 +6,7 @@ flotilla_library(
   HEADERS none
   PUBLIC flotilla_messages
   PRIVATE flotilla_client flotilla_proto ${GRPC_REFLECTION_LIBRARY})
-flotilla_release_options(flotilla_fake_broker -O1 -g0)
+flotilla_unoptimized(flotilla_fake_broker)
 
 flotilla_test(
   client_test
