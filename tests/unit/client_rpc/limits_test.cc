@@ -230,7 +230,7 @@ TEST_F(LimitsTest, AConnectionThatOnlyBeginsAndResetsCallsIsBrokenOff) {
   bool ok = false;
   ASSERT_TRUE(queue.Next(&tag, &ok));
   EXPECT_EQ(waiting_status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_EQ(server_->counters().connections.broken_off, 1U);
+  EXPECT_TRUE(Soon([&] { return server_->counters().connections.broken_off == 1; }));
 }
 
 // HTTP/2 by hand: a client that sends a part of a message and no more.
@@ -298,7 +298,7 @@ TEST_F(LimitsTest, WhoFillsTheMemoryWithAHalfIsBrokenOffAndWhoHasLittleIsNot) {
   v1::ProduceResponse response;
   EXPECT_TRUE(Produce(Records({"honest"}), &response).ok());
   EXPECT_FALSE(little.IsBrokenOff());
-  EXPECT_EQ(server_->counters().connections.broken_off, 1U);
+  EXPECT_TRUE(Soon([&] { return server_->counters().connections.broken_off == 1; }));
 }
 
 class AnswersTest : public LimitsTest {
