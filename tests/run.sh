@@ -28,11 +28,11 @@ usage: tests/run.sh [--label SET] [--jobs N] [--seed N] [--slice N]
                   ci       unit, lint and the conformance tests of the five client packages: what .ci/run runs
                   rotation one of ten slices of the sets that ci leaves out, for about 20 minutes; each commit has the next slice
   --jobs N      how many processors to use (default: all)
-  --seed N      the first seed of the long simulations and the fuzzers, 1 to 9000000 (default: from the commit)
+  --seed N      the first seed of sim, fuzz and torture, 1 to 9000000 (default: from the commit; torture alone: random)
   --slice N     which slice of rotation, 1 to 10 (default: from the commit)
   --help        this text
 
-With CI in the environment, warnings are errors and a missing linter or language tool is a failure.
+With CI in the environment, warnings are errors and a missing linter or tool of a client package is a failure.
 TXT
 }
 
@@ -158,6 +158,10 @@ run_set() {
 count_set() {
   passed=0 failed=0 skipped=0
   run_set "$@"
+  if ((passed + failed == 0)); then
+    say "set $1: every test was skipped, which proves nothing; install the tools that its README names"
+    failed=1
+  fi
   if [ "$label" != "$1" ]; then say "set $1: $passed passed, $failed failed, $skipped skipped"; fi
   total_passed=$((total_passed + passed)) total_failed=$((total_failed + failed)) total_skipped=$((total_skipped + skipped))
 }
@@ -168,7 +172,7 @@ count_set() {
 some_mutants() {
   local names i
   mapfile -t names < <(tests/mutants/run.sh --list | cut -d' ' -f1)
-  for ((i = 0; i < $1; ++i)); do echo "${names[(seed + i) % ${#names[@]}]}"; done
+  for ((i = 0; i < $1; ++i)); do echo "/${names[(seed + i) % ${#names[@]}]}.patch"; done
 }
 
 run_slice() {
@@ -178,7 +182,7 @@ run_slice() {
     2) count_set scenes --tests-information 1,,2 ;;
     3) FLOTILLA_SIM_MINUTES=2 count_set sim ;;
     4) count_set clients --label-exclude 'conformance|lint' ;; # CI runs those
-    5) FLOTILLA_TORTURE_MINUTES=12 FLOTILLA_TORTURE_SEED=$seed count_set torture; count_set crash ;;
+    5) FLOTILLA_TORTURE_MINUTES=12 count_set torture; count_set crash ;;
     6) count_set tsan ;;
     7) count_set scenes --tests-information 2,,2 ;;
     8) count_set kafka ;;
@@ -194,13 +198,11 @@ seed_of_commit() {
   echo $((16#${hash:0:8} % SEED_MAX + 1))
 }
 
-# Consecutive commits have consecutive slices. A shallow clone cannot count its commits.
+# Consecutive commits have consecutive slices.
 slice_of_commit() {
-  if [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = false ]; then
-    echo $(($(git rev-list --count HEAD) % SLICES + 1))
-  else
-    echo $(($(seed_of_commit) % SLICES + 1))
-  fi
+  [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = false ] ||
+    refuse "only a full clone can count its commits to choose a slice; give --slice N"
+  echo $(($(git rev-list --count HEAD) % SLICES + 1))
 }
 
 # ---- Main -----------------------------------------------------------------------------------------------------------
@@ -210,7 +212,7 @@ check_number() {
   if ! [[ $2 =~ ^[1-9][0-9]{0,8}$ ]] || (($2 > $3)); then refuse "$1 is '$2'; use a number from 1 to $3"; fi
 }
 
-label=unit jobs=$(nproc) seed=$(seed_of_commit) slice=''
+label=unit jobs=$(nproc) seed='' slice=''
 while (($# > 0)); do
   case $1 in
     --help | -h) usage; exit ;;
@@ -230,7 +232,10 @@ done
 [[ $label =~ ^[a-z]+$ && " ${SETS[*]} all ci rotation " == *" $label "* ]] ||
   refuse "unknown label '$label'; use one of: ${SETS[*]} all ci rotation"
 [ -z "$slice" ] || [ "$label" = rotation ] || refuse "--slice needs --label rotation"
-export FLOTILLA_SEED=$seed
+if [ -n "$seed" ] || [ "$label" != torture ]; then
+  seed=${seed:-$(seed_of_commit)}
+  export FLOTILLA_SEED=$seed FLOTILLA_TORTURE_SEED=$seed
+fi
 
 repeat=''
 case $label in

@@ -34,7 +34,7 @@ for patch in "$here"/*.patch "$here"/*/*.patch; do
     continue
   fi
   for word in "$@"; do
-    if [[ $name == *"$word"* ]]; then
+    if [[ /$name.patch == *"$word"* ]]; then
       selected+=("$patch")
       break
     fi
@@ -47,6 +47,10 @@ if [ ${#selected[@]} -eq 0 ]; then
 fi
 
 # A copy of the tree that this script alone changes. Files keep their times, so that a second run builds little.
+git -C "$top" rev-parse --git-dir > /dev/null 2>&1 || {
+  echo "mutants: this is no git clone, and git lists the files to copy" >&2
+  exit 2
+}
 mkdir -p "$work/src"
 (cd "$top" && git ls-files -z --cached --others --exclude-standard) |
   (cd "$top" && xargs -0 -I{} sh -c '[ -e "$1" ] && printf "%s\0" "$1"' sh {}) > "$work/files"

@@ -17,7 +17,6 @@ using google::protobuf::MethodDescriptorProto;
 using google::protobuf::ServiceDescriptorProto;
 using google::protobuf::SourceCodeInfo;
 
-// No <regex>: GCC 12 takes it for uninitialised under the sanitizers.
 bool IsLower(char letter) { return 'a' <= letter && letter <= 'z'; }
 bool IsUpper(char letter) { return 'A' <= letter && letter <= 'Z'; }
 bool IsDigit(char letter) { return '0' <= letter && letter <= '9'; }

@@ -99,7 +99,8 @@ bool IsS3Endpoint(std::string_view url) {
     if (!url.starts_with(scheme)) continue;
     const std::string_view rest = url.substr(scheme.size());
     const std::string_view host = rest.substr(0, rest.find('/'));
-    return !host.empty() && IsUrlUnreserved(host, ":[]") && IsUrlUnreserved(rest.substr(host.size()), "/");
+    return !host.empty() && IsUrlUnreserved(host, ":[]") && IsUrlUnreserved(rest.substr(host.size()), "/") &&
+           rest.find("//") == std::string_view::npos && rest.find("/.") == std::string_view::npos;
   }
   return false;
 }
@@ -119,7 +120,8 @@ Error CheckS3Options(const S3Options& options) {
     return InvalidBackupArgument("the prefix '" + options.prefix + "' is not supported; use letters, digits, '-', '.', '_', '~' and '/'");
   }
   if (!options.endpoint.empty() && !IsS3Endpoint(options.endpoint)) {
-    return InvalidBackupArgument("the S3 endpoint is not a URL such as https://HOST:PORT, without credentials or a query");
+    return InvalidBackupArgument(
+        "the S3 endpoint must begin with https:// or http://, as in https://HOST:PORT, and have no credentials, query, '//' or '/.'");
   }
   if (options.region.empty() || !IsUrlUnreserved(options.region)) {
     return InvalidBackupArgument("'" + options.region + "' is not a region; set AWS_REGION");

@@ -56,6 +56,8 @@ TEST(BackupS3, InvalidOptionsAreRefused) {
                                                                     {&S3Options::prefix, "a/../b"},
                                                                     {&S3Options::endpoint, "host"},
                                                                     {&S3Options::endpoint, "http://u@h"},
+                                                                    {&S3Options::endpoint, "http://h//"},
+                                                                    {&S3Options::endpoint, "http://h/."},
                                                                     {&S3Options::region, "a/b"},
                                                                     {&S3Options::secret_access_key, ""},
                                                                     {&S3Options::session_token, "a\nb"}};
