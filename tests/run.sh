@@ -74,8 +74,8 @@ build() {
 ctest_set() {
   build "$1" "${@:3}" || { failed=1; return; }
   local junit=$PWD/build/$1/$2.xml status=0 slots=$jobs
-  # The sets with the default tests get four slots per job: see tests/support/scheduling.cmake.
-  case $2 in release | ci) slots=$((4 * jobs)) ;; esac
+  # The sets with the default tests get several slots per job: see tests/support/scheduling.cmake.
+  case $2 in release | ci) slots=$((4 * jobs)) ;; asan | tsan) slots=$((3 * jobs)) ;; esac
   rm -f "$junit"
   step "test $2" env JOBS="$jobs" "${personality[@]}" ctest --preset "$2" --parallel "$slots" --output-junit "$junit" "${only[@]}" ||
     status=$?

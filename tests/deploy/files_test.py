@@ -215,7 +215,7 @@ class InstallTest(unittest.TestCase):
 
     @needs("shellcheck")
     def test_the_scripts_are_sound(self):
-        scripts = [*DEPLOY.glob("*.sh"), *DEPLOY.glob("debian/flotilla.p*")]
+        scripts = [*DEPLOY.glob("**/*.sh"), *DEPLOY.glob("debian/flotilla.p*")]
         output("shellcheck", *scripts, cwd=DEPLOY.parent)
 
 

@@ -14,23 +14,16 @@
 # On two processors, two small tests run beside one light scene. After the small tests, one exclusive scene runs beside two other scenes
 # and one background test.
 #
-# Nodes with sanitizers do not mostly wait. There each test takes one slot of one per processor, and scenes run one at a time, beside one
-# light scene.
+# Nodes with sanitizers compute more, so there ctest gets three slots per processor.
 set(FLOTILLA_BUSY_SLOTS 3)
 set(FLOTILLA_SCENE_SLOTS 2)
-if(FLOTILLA_SANITIZE)
-  set(FLOTILLA_BUSY_SLOTS 1)
-  set(FLOTILLA_SCENE_SLOTS 1)
-endif()
 
 # flotilla_schedule(TEST busy|exclusive|light|scene|background)
 function(flotilla_schedule name kind)
   if(kind STREQUAL "busy")
     set(properties PROCESSORS ${FLOTILLA_BUSY_SLOTS})
-  elseif(kind STREQUAL "exclusive" OR (kind STREQUAL "scene" AND FLOTILLA_SANITIZE))
+  elseif(kind STREQUAL "exclusive")
     set(properties COST -1 PROCESSORS ${FLOTILLA_BUSY_SLOTS} RESOURCE_LOCK cluster)
-  elseif(kind STREQUAL "light" AND FLOTILLA_SANITIZE)
-    set(properties COST -5 RESOURCE_LOCK light_cluster)
   elseif(kind STREQUAL "light")
     set(properties COST -2 PROCESSORS ${FLOTILLA_SCENE_SLOTS})
   elseif(kind STREQUAL "scene")
