@@ -36,6 +36,7 @@ TransactionalMember::TransactionalMember(Client& client, const ProcessOptions& o
 }
 
 // If a call fails here, the member stays until its session times out.
+// NOLINTNEXTLINE(bugprone-exception-escape): Client reads its TLS keys only after it has checked that the result is ok
 TransactionalMember::~TransactionalMember() {
   if (!heartbeats_.joinable()) return;
   heartbeats_.request_stop();
