@@ -137,9 +137,9 @@ flotilla_precompile(standard HEADERS ${standard_headers})
 flotilla_precompile(messages LIBRARIES flotilla_messages HEADERS ${standard_headers} ${message_headers})
 flotilla_precompile(light LIBRARIES flotilla_messages HEADERS ${standard_headers} ${message_headers})
 flotilla_light(flotilla_light_headers)
-# Newer versions of ccache make clang read a set's list of headers again, so a user of this set must find them even if it links no message.
-add_library(flotilla_light_includes INTERFACE)
-target_include_directories(flotilla_light_includes SYSTEM INTERFACE ${PROJECT_BINARY_DIR}/proto/generated)
+# Newer versions of ccache make clang read a set's list of headers again, so a user of these sets must find them even if it links no message.
+add_library(flotilla_message_includes INTERFACE)
+target_include_directories(flotilla_message_includes SYSTEM INTERFACE ${PROJECT_BINARY_DIR}/proto/generated)
 
 # flotilla_library(NAME SOURCES file.cc... [PUBLIC lib...] [PRIVATE lib...] [HEADERS set])
 #
@@ -190,7 +190,9 @@ function(flotilla_use_headers name set)
     set(set standard)
   elseif(set STREQUAL "light")
     flotilla_light(${name})
-    target_link_libraries(${name} PRIVATE flotilla_light_includes)
+  endif()
+  if(set MATCHES "message|light")
+    target_link_libraries(${name} PRIVATE flotilla_message_includes)
   endif()
   target_precompile_headers(${name} REUSE_FROM flotilla_${set}_headers)
 endfunction()
