@@ -70,9 +70,19 @@ add_compile_options(-fPIC -fno-semantic-interposition)
 # gRPC's CMake files name some fifty libraries that we never call. Each would slow the start, and be a dependency of the package.
 add_link_options(LINKER:--as-needed)
 
+# Inlines only where that makes the code smaller.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  set(little_inlining -mllvm=-inline-threshold=0 -mllvm=-inlinehint-threshold=0)
+endif()
+
 if(FLOTILLA_SANITIZE)
   # A report ends the process, so that a test cannot pass over it.
-  add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
+  add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer ${little_inlining})
+  if(NOT FLOTILLA_FUZZ)
+    # These check every use of a pointer, which doubles the build's time, and AddressSanitizer finds most of the same faults.
+    # The fuzzers keep them.
+    add_compile_options(-fno-sanitize=alignment,null,object-size,pointer-overflow,vptr)
+  endif()
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
   # GCC loses track of what is initialized behind the checks that it inserts itself; the release build has the warning.
   target_compile_options(flotilla_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
@@ -89,12 +99,10 @@ endif()
 
 include(deploy/cmake/unity.cmake) # flotilla_unite
 
-# flotilla_light(TARGET): -O1, with inlining only where it makes the code smaller. That compiles in 0.7 of the time. It is for code that
-# runs once per request or less, not once per record. Not less than -O1: the linker keeps one copy of an inline function for all callers,
-# maybe this one.
+# flotilla_light(TARGET): -O1 with little inlining, which compiles in 0.7 of the time. It is for code that runs once per request or less,
+# not once per record. Not less than -O1: the linker keeps one copy of an inline function for all callers, maybe this one.
 function(flotilla_light target)
-  target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-O1>
-                                           "$<$<CXX_COMPILER_ID:Clang>:-mllvm=-inline-threshold=0;-mllvm=-inlinehint-threshold=0>")
+  target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-O1> ${little_inlining})
 endfunction()
 
 # flotilla_unoptimized(TARGET): for code that only tests run, and that takes longer to optimize than to run.
@@ -137,9 +145,6 @@ flotilla_precompile(standard HEADERS ${standard_headers})
 flotilla_precompile(messages LIBRARIES flotilla_messages HEADERS ${standard_headers} ${message_headers})
 flotilla_precompile(light LIBRARIES flotilla_messages HEADERS ${standard_headers} ${message_headers})
 flotilla_light(flotilla_light_headers)
-# Newer versions of ccache make clang read a set's list of headers again, so a user of these sets must find them even if it links no message.
-add_library(flotilla_message_includes INTERFACE)
-target_include_directories(flotilla_message_includes SYSTEM INTERFACE ${PROJECT_BINARY_DIR}/proto/generated)
 
 # flotilla_library(NAME SOURCES file.cc... [PUBLIC lib...] [PRIVATE lib...] [HEADERS set])
 #
@@ -190,9 +195,6 @@ function(flotilla_use_headers name set)
     set(set standard)
   elseif(set STREQUAL "light")
     flotilla_light(${name})
-  endif()
-  if(set MATCHES "message|light")
-    target_link_libraries(${name} PRIVATE flotilla_message_includes)
   endif()
   target_precompile_headers(${name} REUSE_FROM flotilla_${set}_headers)
 endfunction()

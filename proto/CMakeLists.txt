@@ -100,6 +100,9 @@ function(flotilla_generated_library name)
   target_link_libraries(${name} PUBLIC ${arg_PUBLIC})
   target_compile_options(${name} PRIVATE -w -g0)
   flotilla_light(${name})
+  if(FLOTILLA_SANITIZE)
+    target_compile_options(${name} PRIVATE -fno-sanitize=undefined) # we could not fix what it finds in protoc's code
+  endif()
 endfunction()
 
 set(hot ${with_messages} ${with_services})
@@ -126,6 +129,9 @@ flotilla_generate(
   SUFFIXES .grpc.pb.h .grpc.pb.cc
   PLUGIN_ARGUMENTS --grpc_out=${fresh_dir} --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>)
 flotilla_generated_library(flotilla_proto CODE ${service_code} UNITS flotilla PUBLIC flotilla_messages gRPC::grpc++)
+if(FLOTILLA_SANITIZE)
+  flotilla_unoptimized(flotilla_proto) # only tests use these stubs
+endif()
 
 flotilla_generate(
   OUTPUT standard_code

@@ -6,6 +6,8 @@ find_program(CCACHE_PROGRAM ccache)
 set(ccache_settings CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=true CCACHE_DEPEND=true CCACHE_SLOPPINESS=time_macros)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   list(APPEND ccache_settings CCACHE_PCH_EXTSUM=true)
+  # CMake would also pass the header's source, by a path that ccache does not make relative.
+  set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
 endif()
 if(CCACHE_PROGRAM AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER env ${ccache_settings} ${CCACHE_PROGRAM})
