@@ -1,6 +1,7 @@
 #include "server/partition/produce_checks.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <string>
 #include <utility>
 
@@ -78,7 +79,7 @@ Status ProducePath::CheckLimits(const ProduceCall& call) const {
 }
 
 Status ProducePath::CheckTimes(const RecordSetSummary& summary, int64_t now_ms) const {
-  const int64_t limit = now_ms + context_.config.timestamp_ahead_ms_max;
+  const int64_t limit = now_ms + std::min(context_.config.timestamp_ahead_ms_max, INT64_MAX - now_ms);
   if (context_.config.timestamp_type == TimestampType::kAppendTime || summary.latest.timestamp_ms <= limit) return {};
   return Refuse(Refusal::kTimestampOutOfRange,
                 "record " + std::to_string(summary.latest.record) + " has the timestamp " + std::to_string(summary.latest.timestamp_ms) +

@@ -101,6 +101,14 @@ TEST(ProduceTest, ATimeTooFarAheadIsRefusedWithItsRecord) {
   EXPECT_THAT(Message(cluster, token), HasSubstr("record 1 has the timestamp " + std::to_string(now + kHour + 1)));
 }
 
+// The default of Kafka 3, which an imported topic keeps.
+TEST(ProduceTest, TheLargestTimestampLimitAcceptsEveryTimestamp) {
+  PartitionCluster cluster(1, {.config = {.timestamp_ahead_ms_max = INT64_MAX}});
+  cluster.WaitForLeader();
+  const uint64_t token = cluster.Produce(1, EncodeSet({{.timestamp_ms = cluster.clock.wall_ms}, {.timestamp_ms = INT64_MAX}}));
+  EXPECT_EQ(cluster.Produced(1, token), "OK at 0");
+}
+
 TEST(ProduceTest, AFollowerSaysWhoLeads) {
   PartitionCluster cluster(3);
   ASSERT_EQ(cluster.WaitForLeader(), 1u);
