@@ -37,12 +37,6 @@ Status StillAMember() {
   return Status(Reason::kConfigurationPending, "the replica is rebuilt once the other replicas are caught up and have a quorum without it");
 }
 
-// A partition that may still be on the stack of whoever called; it dies in a turn of its own.
-struct Bury {
-  std::shared_ptr<partition::Partition> partition;
-  void operator()() const {}
-};
-
 }  // namespace
 
 partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const metadata::Topic& topic) {
@@ -359,7 +353,8 @@ void Replicas::Drop(GroupId group) {
     for (ReplicaListener* listener : listeners_) listener->OnReplicaClosing(group);
   }
   found->second.partition->StopTimer();
-  around_.executor.Post(Bury{std::move(found->second.partition)});
+  dropped_.push_back(std::move(found->second.partition));
+  around_.executor.Post([this] { dropped_.clear(); });
   replicas_.erase(found);
 }
 

@@ -142,6 +142,8 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   partition::CompactionSlots cleaning_;  // outlives the partitions
   raft::TimerWheel timers_;              // of the open partitions
   std::unordered_map<GroupId, Replica> replicas_;
+  // Dropped, but maybe still on the caller's stack. The task that frees them must not own them: the executor's queue outlives us.
+  std::vector<std::unique_ptr<partition::Partition>> dropped_;
   std::set<GroupId> going_;  // being deleted
   std::map<GroupId, Retry> retries_;
 };

@@ -103,6 +103,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     76330,  // a new replica that had heard of no member was damaged, and told a producer for good that the data are lost
 
     10000147,  // a node left a group in the moment of an election, and took the word of nobody about who leads since
+    20000025,  // a dropped partition outlived its node in the executor's queue (only AddressSanitizer sees it)
     90000523,  // the run ended after a node had applied a topic's deletion, and before the replica's deletion was synced
 };
 
