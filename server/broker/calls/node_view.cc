@@ -62,16 +62,22 @@ class EvacuationReport {
 
   v1::Evacuation Describe(const std::vector<std::string>& obstacles) {
     std::set<std::string> names;
+    bool leaderless = false;
     for (const PartitionPlace& place : PlacesOn(node_.id, view_.image)) {
       names.insert(NameOf(place));
-      if (Leads(*place.partition)) CountLeader(place);
+      if (Leads(*place.partition)) {
+        CountLeader(place);
+      } else if (MayStillLead(*place.partition)) {
+        leaderless = true;
+        Obstacle(NameOf(place) + ": it has no leader, and this node may still be elected");
+      }
       if (decommissioning()) CountReplica(place);
     }
     for (const std::string& obstacle : obstacles) {
       if (names.contains(obstacle.substr(0, obstacle.find(": ")))) Obstacle(obstacle);
     }
     JudgeMetadata();
-    const bool led_away = out_.leaders_left() == unmovable_ && !leads_metadata_;
+    const bool led_away = out_.leaders_left() == unmovable_ && !leaderless && !leads_metadata_;
     out_.set_complete(decommissioning() ? out_.replicas_left() == 0 && !votes_on_metadata_ : led_away);
     out_.set_remaining_ms(-1);
     return out_;
@@ -83,6 +89,11 @@ class EvacuationReport {
   // Known leaders are hints, and lag behind an election. Only this node can lead a partition that has no other replica.
   bool Leads(const metadata::Partition& partition) const {
     return view_.leaders.Of(partition.group).node == node_.id || (node_.alive && partition.Existing().size() == 1);
+  }
+
+  // No leader is known during a leadership transfer, which can fail.
+  bool MayStillLead(const metadata::Partition& partition) const {
+    return !decommissioning() && node_.alive && view_.leaders.Of(partition.group).node == NodeId{};
   }
 
   void Obstacle(const std::string& text) {

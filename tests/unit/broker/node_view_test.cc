@@ -136,6 +136,17 @@ TEST_F(NodeViewTest, ADrainedNodeLeadsNothing) {
   EXPECT_EQ(Evacuate().replicas_left(), 0) << "they stay";
 }
 
+TEST_F(NodeViewTest, ADrainIsNotCompleteUntilAnotherLeaderIsKnown) {
+  Create("a");
+  Lead("a", kNode);
+  SetMode(kNode, metadata::NodeMode::kDraining);
+  leaders.Lost(partition("a").group, Term{epoch});
+  EXPECT_FALSE(Evacuate().complete());
+  EXPECT_THAT(Evacuate().obstacles(), ElementsAre("a/0: it has no leader, and this node may still be elected"));
+  Lead("a", NodeId{1});
+  EXPECT_TRUE(Evacuate().complete());
+}
+
 TEST_F(NodeViewTest, WhoLeadsTheMetadataIsNotDrained) {
   SetMode(kNode, metadata::NodeMode::kDraining);
   leaders.Learn(metadata::kMetadataGroup, {.node = kNode, .epoch = Term{9}});
