@@ -106,6 +106,7 @@ TEST(ProduceTest, TheLargestTimestampLimitAcceptsEveryTimestamp) {
   PartitionCluster cluster(1, {.config = {.timestamp_ahead_ms_max = INT64_MAX}});
   cluster.WaitForLeader();
   const uint64_t token = cluster.Produce(1, EncodeSet({{.timestamp_ms = cluster.clock.wall_ms}, {.timestamp_ms = INT64_MAX}}));
+  cluster.Settle();
   EXPECT_EQ(cluster.Produced(1, token), "OK at 0");
 }
 
