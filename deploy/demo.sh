@@ -21,7 +21,7 @@ usage() {
 usage: deploy/demo.sh          three nodes and a Kafka gateway on free ports of this machine; all is gone afterwards
        KEEP=1 deploy/demo.sh   leaves them running with the web console, and says how to stop them
 
-Installs missing Debian packages and builds first (about 9 minutes on two cores, once); the demonstration takes half a minute.
+Installs missing Debian packages and builds first (about 11 minutes on two cores, once); the demonstration takes half a minute.
 TXT
 }
 
@@ -286,7 +286,7 @@ ensure_packages "${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" kcat
 "$PYTHON" -c 'import grpc, google.protobuf' 2>/dev/null ||
   fail "$PYTHON has no gRPC; install it with: apt-get install ${PYTHON_PACKAGES[*]}"
 cd "$ROOT"
-say "build (the first time takes about 9 minutes on two cores)"
+say "build (the first time takes about 11 minutes on two cores)"
 options=()
 if [ -n "$(missing_packages libgtest-dev libgmock-dev libbenchmark-dev)" ]; then options=(-DBUILD_TESTING=OFF); fi
 configure release "${options[@]}" || fail "cmake failed; what it said is above"
