@@ -33,10 +33,12 @@ endfunction()
 if(TARGET flotillad AND TARGET flotilla_cli)
   # A wall clock that is wrong, for one node.
   add_library(flotilla_clock_shift MODULE clock_shift.cc)
-  target_link_libraries(flotilla_clock_shift PRIVATE ${CMAKE_DL_LIBS})
   # A disk that is slow for as long as the test wants it, for one node.
   add_library(flotilla_slow_disk MODULE slow_disk.cc)
-  target_link_libraries(flotilla_slow_disk PRIVATE ${CMAKE_DL_LIBS})
+  foreach(preloaded flotilla_clock_shift flotilla_slow_disk)
+    target_link_libraries(${preloaded} PRIVATE ${CMAKE_DL_LIBS})
+    target_compile_options(${preloaded} PRIVATE -fno-sanitize=all) # wrappers such as setpriv load them too, and have no sanitizer
+  endforeach()
 
   # These check how long a failover takes, and which disk is the slowest.
   flotilla_scenes(exclusive failures disk)

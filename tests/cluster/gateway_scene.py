@@ -249,7 +249,8 @@ class GatewayScene(ClusterTest):
         return said(self.try_kcat(*arguments, stdin=stdin, config=config))
 
     def producer(self, config=None):
-        return confluent_kafka.Producer(self.client_config({"message.timeout.ms": int(PATIENCE_S * 1000), **(config or {})}))
+        timeouts = {"message.timeout.ms": int(PATIENCE_S * 1000), "transaction.timeout.ms": int(PATIENCE_S * 2000)}
+        return confluent_kafka.Producer(self.client_config({**timeouts, **(config or {})}))
 
     def consumer(self, config=None):
         """In the group `self.topic`, from the earliest offset, without auto commit. Closed after the test."""

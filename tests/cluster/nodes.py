@@ -91,9 +91,8 @@ def with_variables(**variables):
 
 
 def preload(library, **variables):
-    """The wrapper of a place whose calls of the system go through the library first. A sanitizer's run time then comes second."""
-    options = filter(None, [os.environ.get("ASAN_OPTIONS"), "verify_asan_link_order=0"])
-    return with_variables(LD_PRELOAD=library, ASAN_OPTIONS=":".join(options), **variables)
+    """The wrapper of a place whose calls of the system go through the library first."""
+    return with_variables(LD_PRELOAD=library, **variables)
 
 
 class Place:

@@ -110,11 +110,7 @@ class TlsScene(ClusterTest):
         """The environment of a program whose clock is so much ahead."""
         clock = cls.folder / f"clock{seconds}"
         clock.write_bytes(struct.pack("=q", seconds))
-        return {
-            "LD_PRELOAD": os.environ["FLOTILLA_CLOCK_SHIFT"],
-            "FLOTILLA_CLOCK_SHIFT_FILE": str(clock),
-            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
-        }
+        return {"LD_PRELOAD": os.environ["FLOTILLA_CLOCK_SHIFT"], "FLOTILLA_CLOCK_SHIFT_FILE": str(clock)}
 
     def become(self, environment):
         """The scene's own clients connect anew, with other files."""

@@ -88,11 +88,7 @@ class HealthTest(unittest.TestCase):
 class FailureTest(unittest.TestCase):
     def test_a_node_tells_what_it_died_of_after_its_next_start(self):
         with tempfile.NamedTemporaryFile("w") as disk:
-            environment = {
-                "LD_PRELOAD": os.environ["FLOTILLA_SLOW_DISK_LIBRARY"],
-                "FLOTILLA_SLOW_DISK": disk.name,
-                "ASAN_OPTIONS": "verify_asan_link_order=0",
-            }
+            environment = {"LD_PRELOAD": os.environ["FLOTILLA_SLOW_DISK_LIBRARY"], "FLOTILLA_SLOW_DISK": disk.name}
             with Daemon(environment=environment) as daemon:
                 daemon.use()
                 self.assertEqual(daemon.metric('flotilla_last_failure_timestamp_seconds{reason=""}'), 0)

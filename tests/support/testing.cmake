@@ -27,6 +27,11 @@ endfunction()
 flotilla_setting(FLOTILLA_SEED 1) # tests/run.sh takes it from the commit
 flotilla_setting(FLOTILLA_FUZZ_SECONDS 30)
 
+set(timeout_factor 1)
+if(FLOTILLA_SANITIZE)
+  set(timeout_factor 5) # the programs are that much slower
+endif()
+
 # flotilla_test_binary(NAME SOURCES file.cc... [LIBRARIES lib...] [HEADERS set])
 #
 # A program that only tests run, and whose own code needs no speed, so it is not optimized. HEADERS is `tests` (the
@@ -57,6 +62,7 @@ function(flotilla_test name)
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 60)
   endif()
+  math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * ${timeout_factor}")
   flotilla_test_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock_main HEADERS ${arg_HEADERS})
   string(REPLACE ";" "\\;" labels "${arg_LABELS}") # gtest_discover_tests takes a list only when escaped
   gtest_discover_tests(
@@ -129,6 +135,7 @@ function(flotilla_background_test name program)
     set(program $<TARGET_FILE:${program}>)
   endif()
   add_test(NAME ${name} COMMAND nice -n 19 ${program} ${ARGN})
-  set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 1200)
+  math(EXPR timeout "1200 * ${timeout_factor}")
+  set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT ${timeout})
   flotilla_schedule(${name} background)
 endfunction()

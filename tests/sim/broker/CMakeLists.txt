@@ -53,30 +53,33 @@ flotilla_test(
   HEADERS message_tests
   LIBRARIES flotilla_broker_sim)
 
-# The default set's share: the first seeds, and everything on the list has to be met. The longer run is the set `sim`.
+# The default set has the first COUNT seeds of a workload, and the set `sim` LONG_COUNT from FLOTILLA_SEED. FIRST is the first seed of the
+# workload's range (README.md). A sanitizer is ten times as slow, so it gets a fifth of the seeds, and other ones for each commit.
+function(flotilla_broker_workload name first count long_count)
+  math(EXPR from "${first} - 1 + ${FLOTILLA_SEED}")
+  math(EXPR last "${from} - 1 + ${long_count}")
+  flotilla_long_simulation(sim.Broker${name}Long flotilla-broker-sim --seeds ${from}..${last})
+  if(FLOTILLA_SANITIZE)
+    set(first ${from})
+    math(EXPR count "${count} / 5")
+  endif()
+  math(EXPR last "${first} - 1 + ${count}")
+  flotilla_background_test(sim.Broker${name} flotilla-broker-sim --seeds ${first}..${last} --jobs 1)
+endfunction()
+
 set(first_seeds --seeds 1..600 --coverage) # that meet every fault
-if(FLOTILLA_SANITIZE) # one thread, ten times as slow
-  set(first_seeds --seeds 1..100)
+if(FLOTILLA_SANITIZE)
+  math(EXPR last "${FLOTILLA_SEED} + 39")
+  set(first_seeds --seeds ${FLOTILLA_SEED}..${last})
 endif()
 flotilla_background_test(sim.BrokerFirstSeeds flotilla-broker-sim ${first_seeds} --jobs 1)
-flotilla_background_test(sim.BrokerGroups flotilla-broker-sim --seeds 10000001..10000100 --jobs 1)
-flotilla_background_test(sim.BrokerTables flotilla-broker-sim --seeds 20000001..20000100 --jobs 1)
-flotilla_background_test(sim.BrokerRetention flotilla-broker-sim --seeds 30000001..30000100 --jobs 1)
-flotilla_background_test(sim.BrokerPaths flotilla-broker-sim --seeds 40000001..40000060 --jobs 1)
-flotilla_background_test(sim.BrokerPermissions flotilla-broker-sim --seeds 50000001..50000050 --jobs 1)
-flotilla_background_test(sim.BrokerClassicGroups flotilla-broker-sim --seeds 60000001..60000050 --jobs 1)
-flotilla_background_test(sim.BrokerTransactions flotilla-broker-sim --seeds 70000001..70000040 --jobs 1)
-flotilla_background_test(sim.BrokerCopies flotilla-broker-sim --seeds 80000001..80000040 --jobs 1)
-flotilla_background_test(sim.BrokerQueues flotilla-broker-sim --seeds 90000001..90000040 --jobs 1)
-
-# The set `sim`. A seed's range chooses its workload (README.md), and FLOTILLA_SEED is the position within each range.
 flotilla_long_simulation(sim.BrokerLong flotilla-broker-sim --from ${FLOTILLA_SEED} ${coverage})
-set(first ${FLOTILLA_SEED})
-foreach(workload Groups Tables Retention Paths Permissions ClassicGroups Transactions Copies Queues)
-  math(EXPR first "${first} + 10000000")
-  math(EXPR last "${first} + 999")
-  if(workload STREQUAL "Paths")
-    math(EXPR last "${first} + 2999")
-  endif()
-  flotilla_long_simulation(sim.Broker${workload}Long flotilla-broker-sim --seeds ${first}..${last})
-endforeach()
+flotilla_broker_workload(Groups 10000001 100 1000)
+flotilla_broker_workload(Tables 20000001 100 1000)
+flotilla_broker_workload(Retention 30000001 100 1000)
+flotilla_broker_workload(Paths 40000001 60 3000)
+flotilla_broker_workload(Permissions 50000001 50 1000)
+flotilla_broker_workload(ClassicGroups 60000001 50 1000)
+flotilla_broker_workload(Transactions 70000001 40 1000)
+flotilla_broker_workload(Copies 80000001 40 1000)
+flotilla_broker_workload(Queues 90000001 40 1000)

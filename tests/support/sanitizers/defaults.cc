@@ -8,7 +8,10 @@ const char* __lsan_default_suppressions();
 const char* __tsan_default_options();
 const char* __tsan_default_suppressions();
 
-const char* __asan_default_options() { return "strict_string_checks=1:detect_stack_use_after_return=1:check_initialization_order=1"; }
+// To release memory at intervals, malloc would read the clock. That deadlocks with the library that tests preload to shift the clock.
+const char* __asan_default_options() {
+  return "strict_string_checks=1:detect_stack_use_after_return=1:check_initialization_order=1:allocator_release_to_os_interval_ms=-1";
+}
 
 const char* __ubsan_default_options() { return "print_stacktrace=1"; }
 
