@@ -6,6 +6,7 @@
 # property SKIP_UNITY_BUILD_INCLUSION keeps a source apart.
 
 set(FLOTILLA_UNIT_SOURCES_MAX 36 CACHE STRING "Larger units make a clean build faster, and a small change slower")
+set(FLOTILLA_UNITY_EXCLUDE "" CACHE STRING "Sources to compile on their own, because they will change often; paths from the root")
 
 # Sets `private` to the names that the file declares in anonymous namespaces, and `used` to all its unqualified names.
 function(flotilla_read_names file private used)
@@ -63,7 +64,7 @@ function(flotilla_unite target)
     # These lines change the meaning of the sources that follow. The kernel's headers contradict those of the C library.
     file(STRINGS ${source} far_reaching REGEX "^(namespace [a-z0-9_]+ =|using namespace flotilla|#include <linux/)")
     get_source_file_property(apart ${source} SKIP_UNITY_BUILD_INCLUSION)
-    if(far_reaching OR apart)
+    if(far_reaching OR apart OR "${folder}/${source}" IN_LIST FLOTILLA_UNITY_EXCLUDE)
       continue()
     endif()
     flotilla_read_names(${source} private used)

@@ -111,10 +111,9 @@ probes_of() {
 
 all_probes=$(for patch in "${selected[@]}"; do probes_of "$patch"; done | tr ' ' '\n' | sort -u)
 echo "mutants: building the unchanged tree ($jobs jobs)"
-# A unity build finds the release build's objects in ccache, but each patch compiles a whole unit again.
-unity=ON
-if [ ${#selected[@]} -gt 30 ]; then unity=OFF; fi
-cmake -S "$work/src" --preset release --fresh -DFLOTILLA_UNITY=$unity > "$work/configure.log" 2>&1 || {
+# The patched sources stay out of the unity build, or each patch would compile a whole unit again.
+patched=$(sed -n 's,^+++ b/\([^[:space:]]*\).*,\1,p' "${selected[@]}" | sort -u | paste -sd';')
+cmake -S "$work/src" --preset release --fresh -DFLOTILLA_UNITY_EXCLUDE="$patched" > "$work/configure.log" 2>&1 || {
   tail -n 20 "$work/configure.log" >&2
   echo "0 passed, 1 failed"
   exit 1
