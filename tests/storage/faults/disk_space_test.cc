@@ -153,8 +153,10 @@ TEST_P(DiskSpaceTest, ManySmallDeletionsAddUp) {
   Start(40);
   AppendRounds(6, kInline);
   Restart();
+  ASSERT_GT(DatabaseBytes(), 4'000'000U);
   for (uint64_t group = 1; group <= 40; ++group) TrimAll(group);
-  ExpectDatabaseToShrinkTo(512 * kKiB);
+  // A sweep may run just before the last two trims, and 256 KiB of deleted rows are too few for another one.
+  ExpectDatabaseToShrinkTo(512 * kKiB + 256 * kKiB);
 }
 
 TEST_P(DiskSpaceTest, RowsOfGroupsThatWereDestroyedBeforeARestartAreFreed) {
