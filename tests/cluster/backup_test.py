@@ -290,7 +290,7 @@ class BackupTest(BackupScene):
         self.create()
         produce("gone=\n")
         wait_until("compaction has removed the tombstone", tombstone_is_removed, timeout_s=120)
-        self.assertGreater(metric(self.cluster, "flotilla_cleanings_total", self.topic), 0)
+        wait_until("compaction has ended", lambda: metric(self.cluster, "flotilla_cleanings_total", self.topic))
         output, notices = self.start(self.cluster, "backup", "create", self.place, "--topics", self.topic).communicate(timeout=60)
         self.assertIn("backed up in full: compaction removed tombstones", notices)
         self.assertNotIn("hole", output)

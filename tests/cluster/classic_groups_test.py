@@ -185,7 +185,7 @@ class PartitionLimitTest(ClusterTest):
             groups.CommitOffsets(group_pb2.CommitOffsetsRequest(group="full", offsets=offsets), timeout=TIMEOUT_S)
 
         def reset(topic, **fields):
-            request = group_pb2.ResetOffsetsRequest(group="full", topic={"name": topic}, position={"offset": 0}, **fields)
+            request = group_pb2.ResetOffsetsRequest(group="full", topic={"name": topic}, partitions=[0], position={"offset": 0}, **fields)
             return groups.ResetOffsets(request, timeout=TIMEOUT_S)
 
         reset("last")

@@ -1,8 +1,10 @@
 """Disks that are really full, each a small file system in memory: what is refused, what continues, and how space is freed."""
+import functools
 import os
 import pathlib
 import random
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -32,8 +34,10 @@ class SmallDisk(Place):
         return self.root / "data"
 
     def fill(self, leave=RESERVE * 7 // 8):
-        with open(self.root / "ballast", "wb") as ballast:
-            os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(self.root).free - leave)
+        """A second call takes the space that was freed since the first."""
+        with open(self.root / "ballast", "ab") as ballast:
+            if (excess := shutil.disk_usage(self.root).free - leave) > 0:
+                os.posix_fallocate(ballast.fileno(), ballast.tell(), excess)
 
     def empty(self):
         (self.root / "ballast").unlink()
@@ -180,7 +184,10 @@ class FullDiskTest(ClusterTest):
         self.wait_until_it_takes_records()
         table.update(write(range(0, keys, 2)))
         self.assertGreater(min(map(disk_bytes, self.nodes)), 1.4 * 60e6)
-        self.fill()
+        # Nodes free their WAL first. If that ended the shortage, no compaction would be due.
+        scanned = functools.partial(metric, self.cluster, "flotilla_cleaning_records_total", self.topic)
+        before = scanned()
+        wait_until("compaction begins", lambda: self.fill() or scanned() > before, timeout_s=120)
         wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
         self.assertTrue(flotilla(self.cluster, "scan", self.topic) == "".join(sorted(f"{key}\t{value}\n" for key, value in table.items())))
         self.wait_until_it_takes_records()
@@ -271,10 +278,12 @@ class FullDiskTest(ClusterTest):
         command = [cli(), "-b", self.cluster.addresses(), "consume", self.topic, "--until-end"]
         reader = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
         self.addCleanup(reader.kill)
-        reader.stdout.read(1)  # and no more for a while
+        reader.stdout.read(1)
+        reader.send_signal(signal.SIGSTOP)  # or gRPC might widen its window, and receive the tombstones in time
         for key in range(60):
             self.assert_written(self.put(key))
         wait_until("the deletions are gone", lambda: self.fill() or not self.client.values(self.topic), timeout_s=60)
+        reader.send_signal(signal.SIGCONT)
         self.assertIn(b"READ_TOO_LONG", reader.communicate(timeout=60)[1])
         self.assertEqual([notice.kind for notice in polled().notices], [group_pb2.POLL_NOTICE_KIND_READ_TOO_LONG])
         self.assertFalse(polled().notices, "it is told once, and reads on")

@@ -79,8 +79,8 @@ def health_at(node):
     if code not in (0, UNHEALTHY):
         return None
     health = json.loads(said)
-    # That these ports speak plain text is so by configuration.
-    kinds = {problem["kind"] for problem in health.get("problems", [])} - {"INSECURE"}
+    # True of these machines without any fault: they have no TLS, and a test's load would fill their small disks within a week.
+    kinds = {problem["kind"] for problem in health.get("problems", [])} - {"INSECURE", "DISK_FILLS_UP"}
     return {"code": code, "kinds": kinds, "controller": health.get("controller_node_id", 0), "nodes": health.get("nodes", 0),
             "alive": health.get("nodes_alive", 0)}
 

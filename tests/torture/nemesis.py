@@ -41,7 +41,8 @@ WITH_MACHINES = {
 }
 # What a full disk or a dead node may leave in the health of a cluster that does all it can.
 AFTER_WIPE = {"NODE_DEAD", "UNDER_REPLICATED"}
-ALWAYS = {"INSECURE"}
+# True of these nodes without any fault: they have no TLS, and the load would fill their small disks within a week.
+ALWAYS = {"INSECURE", "DISK_FILLS_UP"}
 
 DISK_RESERVE_BYTES = 64 << 20
 # A node that was removed from its cluster ends so, and does not start again.
