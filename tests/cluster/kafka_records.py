@@ -6,6 +6,7 @@ from kafka_wire import Api, Reader, array, byte_string, int8, int16, int32, int6
 Produced = collections.namedtuple("Produced", "error base_offset log_append_time log_start_offset")
 Fetched = collections.namedtuple("Fetched", "error high_watermark last_stable_offset log_start_offset records")
 Batch = collections.namedtuple("Batch", "base_offset last_offset count is_control")
+Record = collections.namedtuple("Record", "offset timestamp_ms key value")
 
 TIMESTAMP_MS = 1_700_000_000_000
 
@@ -23,23 +24,43 @@ def varint(value):
     return unsigned_varint(value << 1 if value >= 0 else ~(value << 1))
 
 
-def record_batch(*values, producer_id=-1, epoch=-1, sequence=-1, transactional=False):
-    """Uncompressed, without keys and headers."""
-    records = (b"\0\0" + varint(delta) + varint(-1) + varint(len(value)) + value + b"\0" for delta, value in enumerate(values))
-    checked = int16(0x10 if transactional else 0) + int32(len(values) - 1) + int64(TIMESTAMP_MS) * 2
+def varint_bytes(data):
+    return varint(-1) if data is None else varint(len(data)) + data
+
+
+def record_batch(*values, key=None, timestamp_ms=TIMESTAMP_MS, producer_id=-1, epoch=-1, sequence=-1, transactional=False):
+    """Uncompressed, without headers. All records have the same key and timestamp."""
+    records = (b"\0\0" + varint(delta) + varint_bytes(key) + varint_bytes(value) + b"\0" for delta, value in enumerate(values))
+    checked = int16(0x10 if transactional else 0) + int32(len(values) - 1) + int64(timestamp_ms) * 2
     checked += int64(producer_id) + int16(epoch) + int32(sequence)
     checked += array([varint(len(record)) + record for record in records])
     return int64(0) + byte_string(int32(-1) + int8(2) + crc32c(checked).to_bytes(4, "big") + checked)
 
 
-def batches_in(records):
-    reader, batches, position = Reader(records), [], 0
+def _split_batches(records):
+    """Yields each Batch, and its bytes behind the length."""
+    reader, position = Reader(records), 0
     while position < len(records):
         base_offset, body = reader.int64(), reader.byte_string()
         position += 12 + len(body)
         last_offset_delta, count = Reader(body[11:]).int32(), Reader(body[45:]).int32()
-        batches.append(Batch(base_offset, base_offset + last_offset_delta, count, bool(body[10] & 0x20)))
-    return batches
+        yield Batch(base_offset, base_offset + last_offset_delta, count, bool(body[10] & 0x20)), body
+
+
+def batches_in(records):
+    return [batch for batch, _ in _split_batches(records)]
+
+
+def records_in(records):
+    """Of uncompressed batches with create time. Leaves out control records."""
+    found = []
+    for batch, body in _split_batches(records):
+        base_timestamp_ms, reader = Reader(body[15:]).int64(), Reader(body[49:])
+        for _ in range(0 if batch.is_control else batch.count):
+            fields = Reader(reader.varint_bytes()[1:])  # behind the attributes
+            timestamp_ms, offset = base_timestamp_ms + fields.varint(), batch.base_offset + fields.varint()
+            found.append(Record(offset, timestamp_ms, fields.varint_bytes(), fields.varint_bytes()))
+    return found
 
 
 def init_producer_id(connection):

@@ -124,6 +124,14 @@ class Reader:
         byte = self.take(1)[0]
         return byte if byte < 0x80 else byte & 0x7F | self.unsigned_varint() << 7
 
+    def varint(self):
+        zigzag = self.unsigned_varint()
+        return zigzag >> 1 ^ -(zigzag & 1)
+
+    def varint_bytes(self):
+        size = self.varint()
+        return None if size < 0 else self.take(size)
+
     def string(self):
         size = self._length(2)
         return None if size < 0 else self.take(size).decode()

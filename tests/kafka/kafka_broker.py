@@ -13,10 +13,13 @@ MIRRORMAKER_ONE_REPLICA = "".join(
 
 
 class KafkaBroker:
-    """`home` has the jars in libs/. With `relayed`, a pair (listen, advertise), it has a second listener behind a relay."""
+    """`home` has the jars in libs/. With `relayed`, a pair (listen, advertise), it has a second listener behind a relay.
 
-    def __init__(self, home, folder, jvm_options=JVM_OPTIONS, relayed=None):
-        self.address, controller = free_address(), free_address()
+    With `passwords`, by user, it checks ACLs. Those users sign in at `sasl_address`, and clients of `address` may do everything.
+    """
+
+    def __init__(self, home, folder, jvm_options=JVM_OPTIONS, relayed=None, passwords=None):
+        self.address, self.sasl_address, controller = free_address(), free_address(), free_address()
         self._folder = folder
         self._java = ["java", *jvm_options.split(), "-cp", f"{home}/libs/*"]
         self._process = None
@@ -30,9 +33,21 @@ class KafkaBroker:
             "log.cleaner.backoff.ms": 500, "log.cleaner.dedupe.buffer.size": 8 << 20,
             "offsets.topic.num.partitions": 1, "offsets.topic.replication.factor": 1, "transaction.state.log.num.partitions": 1,
             "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
+        if passwords:
+            self._add_access_control(properties, passwords)
         folder.mkdir()
         (folder / "server.properties").write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
         self.admin = confluent_kafka.admin.AdminClient(self.config())
+
+    def _add_access_control(self, properties, passwords):
+        for key in ("listeners", "advertised.listeners"):
+            properties[key] += f",SASL://{self.sasl_address}"
+        properties["listener.security.protocol.map"] += ",SASL:SASL_PLAINTEXT"
+        users = " ".join(f'user_{user}="{password}"' for user, password in passwords.items())
+        properties.update({
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
+            "sasl.enabled.mechanisms": "PLAIN",
+            "listener.name.sasl.plain.sasl.jaas.config": f"org.apache.kafka.common.security.plain.PlainLoginModule required {users};"})
 
     def __enter__(self):
         cluster_id = self.address.split(":")[1].rjust(21, "k") + "A"
