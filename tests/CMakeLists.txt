@@ -1,8 +1,9 @@
 include(support/python.cmake) # flotilla_python_test
 
-# There are some sixty programs to link. What ships keeps the system's linker.
+# There are some sixty programs to link. What ships keeps the system's linker. So does ThreadSanitizer's build: mold exports
+# the symbols that support/sanitizers/tsan.map hides.
 find_program(FLOTILLA_MOLD mold)
-if(FLOTILLA_MOLD)
+if(FLOTILLA_MOLD AND NOT FLOTILLA_SANITIZE MATCHES "thread")
   add_link_options(-fuse-ld=mold)
 endif()
 

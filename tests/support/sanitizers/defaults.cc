@@ -35,8 +35,8 @@ const char* __tsan_default_options() { return "halt_on_error=1:second_deadlock_s
 // ours, to begin something, and the memory is gRPC's part of the reactor). called_from_lib is for what they pass to sendmsg, memcpy and
 // free: with it the tool does not even look, where it would otherwise make a report for each word of a message of some MiB and drop it.
 //
-// OpenSSL's buffers pass between gRPC's threads in the same way. Protobuf's FindAllExtensions ends in a tail call that unlocks, which
-// therefore looks like ours, while its lock is not seen.
+// OpenSSL's buffers pass between gRPC's threads in the same way. Protobuf's FindAllExtensions and SyncMapWithRepeatedField (for
+// MapField) end in a tail call that unlocks, which therefore looks like the caller's, while their lock is not seen.
 //
 // cpp-httplib guards its tables of content types and such, which are made by the first request, with what the tool does not see.
 const char* __tsan_default_suppressions() {
@@ -58,6 +58,7 @@ const char* __tsan_default_suppressions() {
          "race:libcrypto.so\n"
          "race:libssl.so\n"
          "mutex:^PutExtensions$\n"
+         "mutex:google::protobuf::internal::MapField<\n"
          "race:libabsl_\n"
          "race:libgpr.so\n"
          "race:libgrpc\n"

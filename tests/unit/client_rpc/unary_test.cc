@@ -15,7 +15,19 @@ using ::testing::HasSubstr;
 constexpr char kProduce[] = "/flotilla.v1.ProduceService/Produce";
 constexpr char kGetTopic[] = "/flotilla.v1.AdminService/GetTopic";
 
-class UnaryTest : public PortScene {};
+class UnaryTest : public PortScene {
+ protected:
+  // On a busy machine the deadline can pass before the broker has the call, so this repeats it until the broker has logged `event`.
+  void LetProduceTimeOutAfter(const std::string& event, const v1::ProduceRequest& request) {
+    for (int attempt = 0; broker_.log.Count(event) == 0; ++attempt) {
+      ASSERT_LT(attempt, 100) << "no call reaches the broker";
+      grpc::ClientContext context;
+      context.set_deadline(std::chrono::system_clock::now() + std::chrono::milliseconds(100));
+      v1::ProduceResponse response;
+      ASSERT_EQ(produce_->Produce(&context, request, &response).error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+    }
+  }
+};
 
 TEST_F(UnaryTest, ProduceAppendsWithAndWithoutPartitionAndCrc) {
   Start();
@@ -133,11 +145,7 @@ TEST_F(UnaryTest, AClientThatGoesWhileMetadataIsFetchedLeavesNothingBehind) {
   Start();
   v1::ProduceRequest request = Records({"a"});
   request.mutable_topic()->set_name("bills");
-  grpc::ClientContext context;
-  context.set_deadline(std::chrono::system_clock::now() + std::chrono::milliseconds(100));
-  v1::ProduceResponse response;
-  EXPECT_EQ(produce_->Produce(&context, request, &response).error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
-  EXPECT_EQ(broker_.log.Count("sync"), 1);
+  LetProduceTimeOutAfter("sync", request);
   broker_.Release();
   server_->Stop(std::chrono::seconds(1));
   EXPECT_EQ(server_->counters().inflight_bytes, 0U);
@@ -256,10 +264,7 @@ TEST_F(UnaryTest, ACallWhoseTimeRanOutIsCancelled) {
 TEST_F(UnaryTest, AProduceWhoseClientIsGoneGivesUpItsSession) {
   broker_.hold = true;
   Start();
-  grpc::ClientContext context;
-  context.set_deadline(std::chrono::system_clock::now() + std::chrono::milliseconds(100));
-  v1::ProduceResponse response;
-  EXPECT_EQ(produce_->Produce(&context, Records({"a"}), &response).error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  LetProduceTimeOutAfter("submit", Records({"a"}));
   EXPECT_TRUE(broker_.log.WaitFor("session closed"));
 }
 

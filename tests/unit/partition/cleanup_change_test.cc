@@ -243,8 +243,13 @@ class ChangingLife {
   uint64_t down_ = 0;
 };
 
-TEST(CleanupChangeTest, TheNewestRecordOfEachKeyIsThereWhateverHappens) {
-  for (uint64_t seed = 1; seed <= 150 && !HasFailure(); ++seed) {
+// The parameter is the first seed. With a sanitizer, all seeds take longer than one test may.
+constexpr uint64_t kSeedsPerTest = 15;
+class RandomCleanupChangeTest : public ::testing::TestWithParam<uint64_t> {};
+INSTANTIATE_TEST_SUITE_P(Seeds, RandomCleanupChangeTest, ::testing::Range<uint64_t>(1, 151, kSeedsPerTest));
+
+TEST_P(RandomCleanupChangeTest, TheNewestRecordOfEachKeyIsThereWhateverHappens) {
+  for (uint64_t seed = GetParam(); seed < GetParam() + kSeedsPerTest && !HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     ChangingLife life(seed);
     for (int step = 0; step < 150 && !HasFailure(); ++step) life.Step();
