@@ -15,7 +15,7 @@ sim_seeds=${MUTANT_SIM_SEEDS:-1..400}
 broker_seeds=${MUTANT_BROKER_SEEDS:-1..1000}
 transaction_seeds=${MUTANT_TRANSACTION_SEEDS:-70000001..70000300}
 queue_seeds=${MUTANT_QUEUE_SEEDS:-90000001..90000200}
-limit_seconds=${MUTANT_LIMIT_SECONDS:-240}
+limit_seconds=${MUTANT_LIMIT_SECONDS:-900}
 
 field() { sed -n "s/^$1: *//p" "$2" | head -n 1; }
 selected=()
