@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <sys/file.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -111,8 +112,17 @@ class CrashTest : public testing::Test {
     for (uint64_t group = 1; group <= kCrashGroups; ++group) found_[GroupId{group}] = GroupModel{.group = GroupId{group}};
   }
 
+  // A sanitizer forks to start its symbolizer. That process can outlive the child, and briefly holds the child's lock.
+  void WaitUntilUnlocked() const {
+    const int lock = ::open((directory_ + "/LOCK").c_str(), O_RDONLY | O_CLOEXEC);
+    if (lock < 0) return;  // the child was killed before it made the file
+    CHECK_EQ(::flock(lock, LOCK_EX), 0);
+    ::close(lock);
+  }
+
   // After a child that began with found_ and `seed`. Says how many tasks were reported in all.
   void Verify(uint64_t seed, const std::map<GroupId, uint64_t>& durable) {
+    WaitUntilUnlocked();
     auto store = OpenRocksStore(CrashOptions(directory_, seed / 4));
     ASSERT_TRUE(store.ok()) << store.status();
     for (auto& [group, model] : found_) {
