@@ -66,7 +66,10 @@ const char* __tsan_default_suppressions() {
          "race:libupb\n"
          "race:libcpp-httplib\n"
          "race:^grpc::Server*Reactor<*>::\n"
-         "race:^grpc::Client*Reactor<*>::\n";
+         "race:^grpc::Client*Reactor<*>::\n"
+         // The same for a reactor's function that clang has inlined: that frame has no class name.
+         "race:^grpc::internal::*Callback*Impl*::Read(\n"
+         "race:^grpc::internal::*Callback*Impl*::Write(\n";
 }
 
 }  // extern "C"
