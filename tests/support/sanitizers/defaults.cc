@@ -43,6 +43,7 @@ const char* __tsan_default_suppressions() {
   return "called_from_lib:librocksdb.so\n"
          "called_from_lib:libglog.so\n"
          "called_from_lib:libstdc++.so\n"
+         "called_from_lib:libyaml-cpp.so\n"  // RocksDB releases its shared_ptrs through this library's copy of the template
          "called_from_lib:libgrpc.so\n"
          "called_from_lib:libgrpc++.so\n"
          "called_from_lib:libabsl_status.so\n"
