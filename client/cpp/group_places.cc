@@ -33,7 +33,8 @@ GroupPlaces::Changes GroupPlaces::OnJoined(const v1::JoinGroupResponse& answer) 
     }
     place.fenced = false;
     place.revoked = assigned.revoked();
-    place.let_go = place.revoked && (place.let_go || !was_read);
+    // Every response repeats a revocation. Only the application knows when it has finished the records that it got before.
+    place.let_go = place.revoked && (place.let_go || !same);
     if (!place.revoked && !was_read) changes.assigned.push_back(Describe(partition));
     if (place.revoked && was_read) changes.revoked.push_back(Describe(partition));
   }

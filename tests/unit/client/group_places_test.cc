@@ -75,6 +75,14 @@ TEST_F(GroupPlacesTest, APartitionIsReleasedOnceItIsCommitted) {
   EXPECT_EQ(places.Held().size(), 1U);
 }
 
+TEST_F(GroupPlacesTest, ARepeatedRevocationStillWaitsForTheApplication) {
+  Join({{.partition = 0}});
+  places.OnReturned(kFirst, 3);
+  EXPECT_EQ(Join({{.partition = 0, .revoked = true}}), "-0");
+  EXPECT_EQ(Join({{.partition = 0, .revoked = true}}), "");
+  EXPECT_FALSE(places.Release());
+}
+
 TEST_F(GroupPlacesTest, APartitionReassignedBeforeItsReleaseIsResumed) {
   Join({{.partition = 0}});
   places.OnReturned(kFirst, 3);
