@@ -79,7 +79,7 @@ if(FLOTILLA_SANITIZE)
   # A report ends the process, so that a test cannot pass over it.
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer ${little_inlining})
   if(NOT FLOTILLA_FUZZ)
-    # These check every use of a pointer, which slows the build by half or more, and AddressSanitizer finds most of the same faults.
+    # These check every use of a pointer, which slows the build, and AddressSanitizer finds most of the same faults.
     # The fuzzers keep them.
     add_compile_options(-fno-sanitize=alignment,null,object-size,pointer-overflow,vptr)
   endif()
@@ -184,6 +184,7 @@ function(flotilla_binary name)
     target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/tests/support/sanitizers/defaults.cc)
   endif()
   if(FLOTILLA_SANITIZE MATCHES "thread")
+    target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/tests/support/sanitizers/c11_threads.cc)
     target_link_options(${name} PRIVATE LINKER:--version-script=${PROJECT_SOURCE_DIR}/tests/support/sanitizers/tsan.map)
   endif()
 endfunction()

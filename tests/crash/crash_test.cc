@@ -112,7 +112,7 @@ class CrashTest : public testing::Test {
     for (uint64_t group = 1; group <= kCrashGroups; ++group) found_[GroupId{group}] = GroupModel{.group = GroupId{group}};
   }
 
-  // A sanitizer forks to start its symbolizer. That process can outlive the child, and briefly holds the child's lock.
+  // A process that the child has forked, such as a sanitizer's symbolizer, shares the child's lock until it calls exec.
   void WaitUntilUnlocked() const {
     const int lock = ::open((directory_ + "/LOCK").c_str(), O_RDONLY | O_CLOEXEC);
     if (lock < 0) return;  // the child was killed before it made the file
