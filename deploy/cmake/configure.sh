@@ -16,6 +16,7 @@ remove_stale_precompiled_headers() {
   local pch header
   for pch in "$1"/CMakeFiles/*_headers.dir/*.pch; do
     [ -e "$pch" ] || continue
+    # shellcheck disable=SC2185 # the paths come from standard input
     header=$(ninja -C "$1" -t deps "${pch#"$1"/}" | sed -n 's,^ *\(/usr/.*\),\1,p' | tr '\n' '\0' |
       find -files0-from - -cnewer "$pch" 2>/dev/null) || true
     [ -z "$header" ] || rm "$pch"
