@@ -64,6 +64,7 @@ class ProducersTest(ClusterTest):
                 time.sleep(0.05)
 
         write_for(1)
+        wait_until("the producer has connected", lambda: self.client.place(self.topic) > 0)
         for node in self.nodes[1:]:
             node.kill()
         write_for(18)
