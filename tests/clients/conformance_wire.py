@@ -80,7 +80,7 @@ class WireTest(unittest.TestCase):
     @in_each_language(but=["cpp"])
     def test_five_batches_are_in_flight_and_after_a_quota_the_oldest_goes_again_unchanged(self):
         quota = {"reason": 9999, "retry": "RETRY_SAFE", "retry_after_ms": 700}  # a package need not know the reason
-        with MockBroker(refusals={4: quota}, delay_s=0.15) as broker:
+        with MockBroker(refusals={4: quota}, delay_s=0.15, in_flight=5) as broker:
             self.assertEqual(self.start(broker.address, "send", *[BATCH] * 10).finish(), ["written"] * 10)
         self.assertEqual((broker.written, broker.unanswered_most), (list(range(10)), 5))
         (_, first), (again_at, again) = [(at, request) for sequence, at, request in broker.arrivals if sequence == 4]

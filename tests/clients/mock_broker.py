@@ -8,14 +8,17 @@ import time
 import grpc
 
 from flotilla.v1 import admin_pb2, admin_pb2_grpc, produce_pb2, produce_pb2_grpc, transaction_pb2, transaction_pb2_grpc
+from nodes import wait_until
 
 
 class MockBroker(
     produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer, transaction_pb2_grpc.TransactionServiceServicer
 ):
-    """`refusals`: the error with which a batch is answered the first time, by its sequence."""
+    """`refusals`: the error with which a batch is answered the first time, by its sequence. On a stream, that response waits
+    until `in_flight` batches are unanswered.
+    """
 
-    def __init__(self, credentials=None, refusals=None, delay_s=0.0, host="127.0.0.1", port=0):
+    def __init__(self, credentials=None, refusals=None, delay_s=0.0, in_flight=1, host="127.0.0.1", port=0):
         self.calls = []  # (name, the value of `authorization`)
         self.arrivals = []  # (sequence, time, request)
         self.written = []  # sequences
@@ -24,6 +27,7 @@ class MockBroker(
         self.unanswered_most = 0
         self._refusals = dict(refusals or {})
         self._delay_s = delay_s
+        self._in_flight = in_flight
         self._server = grpc.server(concurrent.futures.ThreadPoolExecutor(8))
         produce_pb2_grpc.add_ProduceServiceServicer_to_server(self, self._server)
         admin_pb2_grpc.add_AdminServiceServicer_to_server(self, self._server)
@@ -62,6 +66,8 @@ class MockBroker(
         waiting = queue.SimpleQueue()
         threading.Thread(target=self._read, args=[requests, waiting], daemon=True).start()
         for one in iter(waiting.get, None):
+            if one.request.items[0].batch.base_sequence in self._refusals:
+                wait_until(f"{self._in_flight} batches are in flight", lambda: 1 + waiting.qsize() >= self._in_flight)
             response = self._answer(one.request)
             self.unanswered_most = max(self.unanswered_most, 1 + waiting.qsize())
             yield produce_pb2.ProduceStreamResponse(heartbeat={})

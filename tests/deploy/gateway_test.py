@@ -58,7 +58,7 @@ class DevNode:
         raise AssertionError(f"flotillad exited before it was ready:\n{self.log()}")
 
     def gateway_pidfd(self):
-        return os.pidfd_open(int(output("pgrep", "--parent", self.process.pid)))
+        return os.pidfd_open(int(output("pgrep", "--parent", self.process.pid, "flotilla")))  # a sanitizer's symbolizer is a child too
 
     def wait(self):
         """The exit code."""
