@@ -75,7 +75,7 @@ run_conformance() { # LANGUAGE:SUITE
 # Each probe is a program of the tests; it finds the bug by failing. Usage: probe NAME LOG
 probe() {
   case $1 in
-    scenarios) timeout "$limit_seconds" "$tree/tests/raft/raft_scenarios" --gtest_brief=1 ;;
+    scenarios) run_test_program raft_scenarios ;;
     sim) timeout "$limit_seconds" "$tree/tests/sim/flotilla-sim" --seeds "$sim_seeds" --jobs "$jobs" --failures 1 --shrink 0 ;;
     brokersim) run_broker_sim "$broker_seeds" ;;
     transactionsim) run_broker_sim "$transaction_seeds" ;;
