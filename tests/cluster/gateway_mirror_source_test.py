@@ -34,7 +34,7 @@ class MirrorSourceTest(SecuredGatewayScene):
         (self.folder / "kafka.properties").write_text(properties)
         return run_cli("mirror", "run", "--from", f"kafka://{self.gateway.address}", "--kafka-config", self.folder / "kafka.properties",
                        "--to", self.sink.addresses(), "--topics", self.topic, "--until-end",
-                       "--timeout", f"{PATIENCE_S if password == PASSWORD else 2:.0f}s")
+                       "--timeout", f"{PATIENCE_S if password == PASSWORD else PATIENCE_S / 15:.0f}s")
 
     def test_committed_records_and_offsets_are_copied(self):
         self.create_topic(config={"transactions": "true"})

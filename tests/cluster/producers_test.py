@@ -4,7 +4,7 @@ import subprocess
 import time
 
 from calls import TIMEOUT_S
-from flotilla.v1 import admin_pb2
+from flotilla.v1 import admin_pb2, consume_pb2
 from looks import unread_bytes
 from nodes import PATIENCE_S, cli, spawn, wait_until
 from scene import ClusterTest, main
@@ -68,17 +68,19 @@ class ProducersTest(ClusterTest):
         for node in self.nodes[1:]:
             node.kill()
         write_for(18)
-        over = time.monotonic()
         for node in self.nodes[1:]:
             node.start()
         write_for(2)
+        end = consume_pb2.ListOffsetsRequest(items=[{"topic": {"name": self.topic}}])
+        wait_until("a leader responds", lambda: not self.client.consume.ListOffsets(end, timeout=1).results[0].HasField("error"))
+        over = time.monotonic()
         _, said = producer.communicate(timeout=PATIENCE_S)
         found = [int(value) for value in self.client.values(self.topic)]
         self.assertEqual(found, sorted(set(found)), said)
         lost = set(range(len(written_at))) - set(found)
         self.assertTrue(lost, "the outage was shorter than the records' time")
-        # Until somebody leads again some seconds go by.
-        self.assertGreater(over - written_at[max(lost)], 5, said)
+        # The producer needs a moment to find the new leader.
+        self.assertGreater(over - written_at[max(lost)], 10, said)
 
     def test_added_partitions_are_used_and_keys_keep_their_order(self):
         self.create_topic(partitions=1)
