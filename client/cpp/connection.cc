@@ -5,6 +5,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
+#include <charconv>
 #include <condition_variable>
 #include <map>
 #include <mutex>
@@ -18,6 +19,7 @@ namespace flotilla::client {
 namespace {
 
 constexpr char kErrorTrailer[] = "flotilla-error-bin";
+constexpr char kThrottleTrailer[] = "flotilla-throttle-ms";
 constexpr int kReconnectMsMin = 50;
 constexpr int kReconnectMsMax = 1'000;
 constexpr int kKeepaliveMs = 10'000;  // what brokers allow at the least
@@ -268,6 +270,12 @@ class GrpcStream final : public Stream,
 
 struct AsyncUnaryCall final : PendingCall {
   void Cancel() override { context.TryCancel(); }
+  Duration throttle_time() const override {
+    const auto& trailers = context.GetServerTrailingMetadata();
+    int32_t ms = 0;
+    if (const auto it = trailers.find(kThrottleTrailer); it != trailers.end()) std::from_chars(it->second.begin(), it->second.end(), ms);
+    return std::chrono::milliseconds(ms);
+  }
 
   grpc::ClientContext context;
   grpc::ByteBuffer outgoing;

@@ -55,6 +55,8 @@ class PendingCall {
   virtual ~PendingCall() = default;
   // The call's last callback follows. Does nothing once the call has ended.
   virtual void Cancel() = 0;
+  // How long the node delayed a unary call because of a quota. Only once the call has ended.
+  virtual Duration throttle_time() const { return Duration::zero(); }
 };
 
 // A bidirectional stream, or one with a single request. Any thread.

@@ -38,6 +38,9 @@ struct ProducerBatch {
   SequenceScope scope = SequenceScope::kNone;
   // `base_sequence` has only its low 31 bits. The leader widens it (producer_state.h), so this is never stored.
   bool sequence_wraps = false;
+  // Kafka's rules, as in flotilla.v1.RecordBatch. Only the leader needs them, so they are not stored either.
+  bool accept_unknown_producer = false;
+  bool deduplicate_by_sequence = false;
   bool operator==(const ProducerBatch&) const = default;
 };
 

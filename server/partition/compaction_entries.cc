@@ -59,6 +59,11 @@ class CompactedEntries {
 
 }  // namespace
 
+bool IsExpiredTombstone(const Gathered::Record& record, const PartitionConfig& config, int64_t now_ms) {
+  const bool was_compacted = record.record.deletes() && record.deleted_since_ms != kDeletedNow;
+  return was_compacted && now_ms - record.deleted_since_ms >= config.tombstone_retention_ms;
+}
+
 Result<std::vector<Bytes>> MakeCompactedEntries(const Gathered& gathered, const PartitionConfig& config, const CompactionRule& rule) {
   CompactedHeader first;
   first.pass = rule.segment;
@@ -68,8 +73,8 @@ Result<std::vector<Bytes>> MakeCompactedEntries(const Gathered& gathered, const 
   first.codec = config.compression;
   CompactedEntries entries(first, rule.entry_bytes);
   for (const Gathered::Record& record : gathered.records) {
-    const bool was_compacted = record.record.deletes() && record.deleted_since_ms != kDeletedNow;
-    if (was_compacted && rule.now_ms - record.deleted_since_ms >= config.tombstone_retention_ms) {
+    const bool is_kept_last = config.keeps_last_record && record.offset + 1 == rule.end;
+    if (!is_kept_last && IsExpiredTombstone(record, config, rule.now_ms)) {
       entries.Forget(record);
     } else {
       FLOTILLA_RETURN_IF_ERROR(entries.Keep(record));

@@ -77,7 +77,9 @@ bool Compactor::Due() const {
   if (fresh.bytes >= std::max<uint64_t>(options.compaction_bytes, compacted - std::min(compacted, trimmed))) return true;
 
   const int64_t oldest_ms = compaction.oldest_tombstone_ms();
-  const bool expired = oldest_ms != 0 && context_.around.clock.WallMillis() - oldest_ms >= config.tombstone_retention_ms;
+  const bool only_last_record = config.keeps_last_record && expired_last_record_end_ == ends.end;
+  const bool expired =
+      oldest_ms != 0 && !only_last_record && context_.around.clock.WallMillis() - oldest_ms >= config.tombstone_retention_ms;
   const bool tombstones = expired || fresh.tombstones != 0;
   const uint64_t all = compacted + compaction.new_bytes();
   const bool hurried = context_.now < hurry_until_;
@@ -309,13 +311,19 @@ void Compactor::Write(const Gathered& gathered) {
     Propose(storage::EntryKind::kControl, MakeKeyList(gathered, now_ms));
     return;
   }
-  const Result<std::vector<Bytes>> payloads = MakeCompactedEntries(
-      gathered, context_.config, {.segment = task().segment, .now_ms = now_ms, .entry_bytes = context_.options.compacted_entry_bytes});
+  const CompactionRule rule{
+      .segment = task().segment, .now_ms = now_ms, .end = task().end, .entry_bytes = context_.options.compacted_entry_bytes};
+  const Result<std::vector<Bytes>> payloads = MakeCompactedEntries(gathered, context_.config, rule);
   if (!payloads.ok()) return Fail(payloads.status());
   size_t bytes = 0;
   for (const Bytes& payload : *payloads) bytes += payload.size();
   if (survey_) return AddToSurvey(gathered.to.next, bytes);
   counters_.records += gathered.scanned;
+  // No tombstone is younger than the last record. If that had expired when the compaction began, all others are removed.
+  if (!gathered.records.empty() && gathered.records.back().offset + 1 == rule.end &&
+      IsExpiredTombstone(gathered.records.back(), context_.config, context_.machine.compaction().begun_ms())) {
+    expired_last_record_end_ = rule.end;
+  }
   for (const Bytes& payload : *payloads) {
     if (!Propose(storage::EntryKind::kData, payload)) return;
   }

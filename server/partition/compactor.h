@@ -150,6 +150,8 @@ class Compactor final : private raft::ProposalSink {
   std::optional<Progress> progress_;
   std::optional<Survey> survey_;
   LogIndex fits_;  // the compaction that a survey found free space for
+  // The end offset at which a compaction met an expired tombstone as the last record.
+  std::optional<Offset> expired_last_record_end_;
   raft::Tick hurry_until_ = 0;
   raft::Tick next_segment_at_ = 0;
   raft::Tick yield_at_ = 0;

@@ -33,6 +33,8 @@ struct PartitionConfig {
   bool compacts_in_segments = false;
   // A search by time also returns the timestamp that it found. Older nodes do not know that field.
   bool returns_found_timestamps = true;
+  // Compaction keeps a tombstone that is the last record, as in Kafka: some consumers read until they get that offset.
+  bool keeps_last_record = false;
   // A deletion stays so long behind the clean point.
   int64_t tombstone_retention_ms = 24 * 60 * 60 * 1000;
   // Records go when they are so old, and the oldest ones while the log takes more than so much. Negative: for ever, without a limit.

@@ -331,7 +331,8 @@ void ProducePath::TakeRepeated(Calls::iterator call, const ProduceCall& repeated
                             .count = count,
                             .crc32c = repeated.batch.crc32c,
                             .plain_crc32c = repeated.batch.plain_crc32c,
-                            .transaction = repeated.transaction};
+                            .transaction = repeated.transaction,
+                            .by_sequence = repeated.producer.deduplicate_by_sequence};
   switch (CompareInMemory(batch, context_)) {
     case Sameness::kSame: return AwaitFirstAttempt(call);
     case Sameness::kOther: ++counters_.refused; return RefuseSurely(call->first, SequenceReused(repeated.producer));

@@ -49,7 +49,7 @@ SequenceVerdict Invalid(std::string what) { return Refused(Status(Reason::kInval
 SequenceVerdict JudgeFirst(const ProducerHistory* last, const SequencedBatch& batch) {
   if (batch.after) return OutOfOrder(batch, *batch.after, "the item before it was not appended; send that one first");
   if (batch.producer.scope == SequenceScope::kTopic || batch.producer.base_sequence == 0) return {};
-  if (last == nullptr) return Unknown(batch);
+  if (last == nullptr) return batch.producer.accept_unknown_producer ? SequenceVerdict() : Unknown(batch);
   return OutOfOrder(batch, 0, "an epoch begins with 0");
 }
 

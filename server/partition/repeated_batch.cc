@@ -34,7 +34,7 @@ class Comparison {
     const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
     if (!header.ok() || header->transaction != repeated_.transaction) return false;
     const bool whole = entry.header.base_offset == repeated_.base_offset && entry.header.record_count == repeated_.count;
-    if (whole && header->crc32c == repeated_.crc32c) return true;
+    if (whole && (repeated_.by_sequence || header->crc32c == repeated_.crc32c)) return true;
     const std::optional<Bytes> set = PlainRecords(entry, *header);
     if (!set) return false;
     const Offset end = std::min(repeated_.base_offset + repeated_.count, entry.header.end_offset());

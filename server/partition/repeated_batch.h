@@ -24,6 +24,8 @@ struct RepeatedBatch {
   uint32_t plain_crc32c = 0;  // before compression
   // Equal records of another transaction are not a duplicate: that transaction may have been aborted.
   TransactionId transaction = {};
+  // An entry with the same offsets counts as equal, whatever its records.
+  bool by_sequence = false;
 };
 
 enum class Sameness : uint8_t { kSame, kOther, kNotInMemory };

@@ -176,7 +176,8 @@ const (
 	// the batch is not its first one. Not appended. If all before it were acknowledged, call InitProducer and
 	// go on. Metadata: producer_id.
 	ErrorReason_ERROR_REASON_UNKNOWN_PRODUCER ErrorReason = 62
-	// ABORTED. The partition does not end at `expected_next_offset`. Metadata: expected, actual.
+	// ABORTED. The partition does not end at `expected_next_offset`, or a group's committed offsets do not add up to
+	// `expected_offset_sum`. Metadata: expected, actual.
 	ErrorReason_ERROR_REASON_OFFSET_MISMATCH ErrorReason = 63
 	// ABORTED. The key's newest record is not the one that `expected_key_offset` names, or there is one although `expected_key_absent` asks
 	// for none. Nothing was appended. Read again and decide anew. Metadata: expected, actual (offsets; "none").

@@ -1093,6 +1093,10 @@ type CommitOffsetsRequest struct {
 	// is accepted without `member` even while the group has members. A reset or deletion of an offset drops its pending
 	// offsets. Default (0): none. Level 6. Errors: TRANSACTION_ENDED, LIMIT_EXCEEDED (1 MiB of pending offsets in a group).
 	TransactionId int64 `protobuf:"varint,6,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// Keeps a delayed commit from moving an offset back. A commit that would do that applies only if this is the sum of its
+	// partitions' committed offsets, modulo 2^63. Otherwise it fails with OFFSET_MISMATCH, whose `actual` is that sum. Send
+	// -1 first, and the sum only while the commit is still the newest. Older brokers ignore it. Absent: no check.
+	ExpectedOffsetSum *int64 `protobuf:"varint,7,opt,name=expected_offset_sum,json=expectedOffsetSum,proto3,oneof" json:"expected_offset_sum,omitempty"`
 	// Commits only if every topic is in TOPIC_MODE_COPY, by the coordinator's metadata. So a mirror that has not noticed a
 	// promotion does not overwrite the offsets of the consumers that have moved. Level 7. Errors: MODE_CHANGED, UNSUPPORTED.
 	CopiesOnly    bool `protobuf:"varint,40,opt,name=copies_only,json=copiesOnly,proto3" json:"copies_only,omitempty"`
@@ -1168,6 +1172,13 @@ func (x *CommitOffsetsRequest) GetInstance() string {
 func (x *CommitOffsetsRequest) GetTransactionId() int64 {
 	if x != nil {
 		return x.TransactionId
+	}
+	return 0
+}
+
+func (x *CommitOffsetsRequest) GetExpectedOffsetSum() int64 {
+	if x != nil && x.ExpectedOffsetSum != nil {
+		return *x.ExpectedOffsetSum
 	}
 	return 0
 }
@@ -4596,7 +4607,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\vLeaveResult\x12(\n" +
 	"\x05error\x18\x01 \x01(\v2\x12.flotilla.v1.ErrorR\x05error\"H\n" +
 	"\x12LeaveGroupResponse\x122\n" +
-	"\aresults\x18\x01 \x03(\v2\x18.flotilla.v1.LeaveResultR\aresults\"\x90\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x18.flotilla.v1.LeaveResultR\aresults\"\xdd\x02\n" +
 	"\x14CommitOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\aoffsets\x18\x02 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\x12\x16\n" +
@@ -4605,10 +4616,12 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"generation\x18\x04 \x01(\x05H\x00R\n" +
 	"generation\x88\x01\x01\x12\x1a\n" +
 	"\binstance\x18\x05 \x01(\tR\binstance\x12%\n" +
-	"\x0etransaction_id\x18\x06 \x01(\x03R\rtransactionId\x12\x1f\n" +
+	"\x0etransaction_id\x18\x06 \x01(\x03R\rtransactionId\x123\n" +
+	"\x13expected_offset_sum\x18\a \x01(\x03H\x01R\x11expectedOffsetSum\x88\x01\x01\x12\x1f\n" +
 	"\vcopies_only\x18( \x01(\bR\n" +
 	"copiesOnlyB\r\n" +
-	"\v_generation\"\xa2\x01\n" +
+	"\v_generationB\x16\n" +
+	"\x14_expected_offset_sum\"\xa2\x01\n" +
 	"\vGroupOffset\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +

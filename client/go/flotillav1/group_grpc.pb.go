@@ -157,7 +157,8 @@ type GroupServiceClient interface {
 	// was reassigned or reset; metadata: topic, partition), MEMBER_REPLACED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
 	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. With `generation`: UNKNOWN_MEMBER, ILLEGAL_GENERATION,
 	// REBALANCE_IN_PROGRESS (the group waits for its leader's assignments), STALE_MEMBER_EPOCH. Retry: safe. A commit with
-	// `generation` or without `member` can move an offset back, so repeat it only until the next commit is sent.
+	// `generation` or without `member` can move an offset back, so repeat it only until the next commit is sent, or set
+	// `expected_offset_sum`.
 	CommitOffsets(ctx context.Context, in *CommitOffsetsRequest, opts ...grpc.CallOption) (*CommitOffsetsResponse, error)
 	// Returns a group's committed offsets. A group that does not exist has none.
 	//
@@ -473,7 +474,8 @@ type GroupServiceServer interface {
 	// was reassigned or reset; metadata: topic, partition), MEMBER_REPLACED, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND,
 	// COORDINATORS_MISSING, INVALID_ARGUMENT, LIMIT_EXCEEDED. With `generation`: UNKNOWN_MEMBER, ILLEGAL_GENERATION,
 	// REBALANCE_IN_PROGRESS (the group waits for its leader's assignments), STALE_MEMBER_EPOCH. Retry: safe. A commit with
-	// `generation` or without `member` can move an offset back, so repeat it only until the next commit is sent.
+	// `generation` or without `member` can move an offset back, so repeat it only until the next commit is sent, or set
+	// `expected_offset_sum`.
 	CommitOffsets(context.Context, *CommitOffsetsRequest) (*CommitOffsetsResponse, error)
 	// Returns a group's committed offsets. A group that does not exist has none.
 	//

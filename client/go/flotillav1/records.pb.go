@@ -503,7 +503,7 @@ type RecordBatch struct {
 	// The offset of the first record. Written by the broker; ignored in requests.
 	BaseOffset int64 `protobuf:"varint,1,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
 	// The term of the leader that appended the batch; never falls from one batch to the next. Written by the
-	// broker; ignored in requests.
+	// broker; ignored in requests. An unsafe recovery raises the term by about 2^20, and an election by 1.
 	LeaderEpoch int64 `protobuf:"varint,2,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// When the leader appended the batch, by its clock, milliseconds since 1970-01-01 UTC. Written by the
 	// broker; ignored in requests. Clocks of different leaders differ: it may fall from one batch to the next.
@@ -551,8 +551,14 @@ type RecordBatch struct {
 	// get the widened number, and never this field. Needs `producer_id`, ProduceItem.partition and feature level 6.
 	// Default: sequences have 63 bits and never wrap. Errors: INVALID_ARGUMENT, UNSUPPORTED.
 	SequenceWraps bool `protobuf:"varint,17,opt,name=sequence_wraps,json=sequenceWraps,proto3" json:"sequence_wraps,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// A partition that does not know the producer accepts any `base_sequence`, as in Kafka. Set it only on the oldest
+	// batch in flight, or this batch can overtake one that failed. Older brokers ignore it. Default: UNKNOWN_PRODUCER.
+	AcceptUnknownProducer bool `protobuf:"varint,25,opt,name=accept_unknown_producer,json=acceptUnknownProducer,proto3" json:"accept_unknown_producer,omitempty"`
+	// A batch with the sequences and the record count of a stored one is its duplicate, as in Kafka, even if the records
+	// differ. Older brokers ignore it. Default: SEQUENCE_REUSED.
+	DeduplicateBySequence bool `protobuf:"varint,26,opt,name=deduplicate_by_sequence,json=deduplicateBySequence,proto3" json:"deduplicate_by_sequence,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *RecordBatch) Reset() {
@@ -715,6 +721,20 @@ func (x *RecordBatch) GetSequenceWraps() bool {
 	return false
 }
 
+func (x *RecordBatch) GetAcceptUnknownProducer() bool {
+	if x != nil {
+		return x.AcceptUnknownProducer
+	}
+	return false
+}
+
+func (x *RecordBatch) GetDeduplicateBySequence() bool {
+	if x != nil {
+		return x.DeduplicateBySequence
+	}
+	return false
+}
+
 type isRecordBatch_Content interface {
 	isRecordBatch_Content()
 }
@@ -757,7 +777,7 @@ const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12.\n" +
 	"\x13append_timestamp_ms\x18\x04 \x01(\x03R\x11appendTimestampMs\":\n" +
 	"\tRecordSet\x12-\n" +
-	"\arecords\x18\x01 \x03(\v2\x13.flotilla.v1.RecordR\arecords\"\xbd\x06\n" +
+	"\arecords\x18\x01 \x03(\v2\x13.flotilla.v1.RecordR\arecords\"\xad\a\n" +
 	"\vRecordBatch\x12\x1f\n" +
 	"\vbase_offset\x18\x01 \x01(\x03R\n" +
 	"baseOffset\x12!\n" +
@@ -778,7 +798,9 @@ const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\x0esequence_scope\x18\x0e \x01(\x0e2\x1a.flotilla.v1.SequenceScopeR\rsequenceScope\x122\n" +
 	"\arecords\x18\x0f \x01(\v2\x16.flotilla.v1.RecordSetH\x00R\arecords\x12/\n" +
 	"\x12compressed_records\x18\x10 \x01(\fH\x00R\x11compressedRecords\x12%\n" +
-	"\x0esequence_wraps\x18\x11 \x01(\bR\rsequenceWrapsB\t\n" +
+	"\x0esequence_wraps\x18\x11 \x01(\bR\rsequenceWraps\x126\n" +
+	"\x17accept_unknown_producer\x18\x19 \x01(\bR\x15acceptUnknownProducer\x126\n" +
+	"\x17deduplicate_by_sequence\x18\x1a \x01(\bR\x15deduplicateBySequenceB\t\n" +
 	"\acontentB\x13\n" +
 	"\x11_min_timestamp_msB\x13\n" +
 	"\x11_max_timestamp_msB\t\n" +

@@ -132,7 +132,9 @@ partition::ProducerBatch ProducerOf(const RawItem& item) {
           .epoch = static_cast<uint32_t>(batch.producer_epoch),
           .base_sequence = static_cast<uint64_t>(batch.base_sequence),
           .scope = item.partition ? partition::SequenceScope::kPartition : partition::SequenceScope::kTopic,
-          .sequence_wraps = batch.sequence_wraps};
+          .sequence_wraps = batch.sequence_wraps,
+          .accept_unknown_producer = batch.accept_unknown_producer,
+          .deduplicate_by_sequence = batch.deduplicate_by_sequence};
 }
 
 // What a topic wants done to batches that come plain.

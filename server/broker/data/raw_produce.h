@@ -22,6 +22,8 @@ struct RawBatch {
   int32_t producer_epoch = 0;
   int64_t base_sequence = 0;
   bool sequence_wraps = false;
+  bool accept_unknown_producer = false;
+  bool deduplicate_by_sequence = false;
   // Of `records`, or of `compressed_records`.
   std::optional<partition::RecordBuffer> content;
   bool compressed = false;

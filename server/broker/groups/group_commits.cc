@@ -25,6 +25,13 @@ Status AcceptKafkaCommit(groups::Group& group, const v1::CommitOffsetsRequest& r
   return status;
 }
 
+// For the commits that may move an offset back.
+Status CheckOverwrite(const groups::Group& group, const v1::CommitOffsetsRequest& request,
+                      const std::map<groups::PartitionId, groups::OffsetCommit>& offsets) {
+  FLOTILLA_RETURN_IF_ERROR(group.CheckCommitLimits(offsets));
+  return request.has_expected_offset_sum() ? group.CheckRewind(offsets, request.expected_offset_sum()) : Status();
+}
+
 Status Fenced(const v1::CommitOffsetsRequest& request, const groups::PartitionId& partition, const metadata::Image& image) {
   const metadata::Topic* topic = TopicInUse(image, partition.topic);
   const std::string name = topic == nullptr ? partition.topic.ToString() : topic->name;
@@ -102,7 +109,7 @@ void GroupCalls::CommitWithGeneration(uint64_t id, const v1::CommitOffsetsReques
   if (group == nullptr) return FailWhenConfirmed(coordinator, id, groups::UnknownMember(request.group(), request.member()));
   Status status = AcceptKafkaCommit(*group, request, offsets, coordinator.now());
   if (status.ok() && request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);
-  if (status.ok()) status = group->CheckCommitLimits(offsets);
+  if (status.ok()) status = CheckOverwrite(*group, request, offsets);
   if (!status.ok()) return FailWhenConfirmed(coordinator, id, status);
   group->Overwrite(offsets, coordinator.now());
   AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
@@ -127,7 +134,7 @@ void GroupCalls::CommitWithoutMember(uint64_t id, const v1::CommitOffsetsRequest
   const groups::Group* existing = Current(coordinator, request.group());
   if (existing != nullptr && !existing->members().empty()) return member_.board.Fail(id, HasMembers(*existing));
   groups::Group& group = coordinator.groups().Make(request.group());
-  if (Status status = group.CheckCommitLimits(offsets); !status.ok()) return member_.board.Fail(id, status);
+  if (Status status = CheckOverwrite(group, request, offsets); !status.ok()) return member_.board.Fail(id, status);
   group.Reset(offsets, coordinator.now());
   AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
 }

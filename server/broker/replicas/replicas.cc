@@ -49,6 +49,7 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
                                                                                              : partition::TimestampType::kCreateTime;
   config.keeps_keys = metadata::IsCompacted(topic);
   config.key_epoch = topic.key_epoch;
+  config.keeps_last_record = metadata::HasFreeKeyPlacement(topic);
   config.rows_stay = config.compacts_in_segments = image.feature_level() >= feature::kSegmentedCompaction.level;
   config.returns_found_timestamps = image.feature_level() >= feature::kKafkaTopics.level;
   config.compression = partition::CodecNamed(EffectiveSetting(image, topic, "compression").value);

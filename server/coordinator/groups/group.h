@@ -226,6 +226,8 @@ class Group {
   // LIMIT_EXCEEDED: the group would have too many partitions or too much offset metadata, counting its pending offsets. Call before
   // Commit, Overwrite and Reset.
   Status CheckCommitLimits(const std::map<PartitionId, OffsetCommit>& offsets) const;
+  // OFFSET_MISMATCH: the commit moves an offset back, and its partitions' committed offsets do not add up to `expected_sum`.
+  Status CheckRewind(const std::map<PartitionId, OffsetCommit>& offsets, int64_t expected_sum) const;
   // Returns the first partition that the member does not own at the given epoch; null if it owns them all.
   const PartitionId* FirstFenced(const std::string& member, const std::map<PartitionId, OffsetCommit>& offsets) const;
   // Requires that FirstFenced returned null. Offsets only move forward, so a delayed commit does no harm.

@@ -1,9 +1,12 @@
 // The parts of a group that Kafka's two protocols share: identifying and removing members, and commits that may go back.
+#include <cstdint>
+#include <string>
 #include <utility>
 
 #include "server/coordinator/groups/classic_group.h"
 #include "server/coordinator/groups/group.h"
 #include "server/coordinator/groups/group_errors.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::groups {
 namespace {
@@ -43,6 +46,23 @@ void Group::RemoveAllKafkaMembers(const std::string& why, Now now) {
     if (IsKafkaMember(member)) ids.push_back(id);
   }
   for (const std::string& id : ids) Remove(id, "", why, now);
+}
+
+Status Group::CheckRewind(const std::map<PartitionId, OffsetCommit>& offsets, int64_t expected_sum) const {
+  bool rewinds = false;
+  uint64_t sum = 0;
+  for (const auto& [id, commit] : offsets) {
+    const auto found = partitions_.find(id);
+    const Offset committed = found == partitions_.end() ? Offset{} : found->second.next.value_or(Offset{});
+    rewinds = rewinds || committed > commit.next;
+    sum = (sum + committed.value()) & INT64_MAX;
+  }
+  if (!rewinds || std::cmp_equal(sum, expected_sum)) return {};
+  return Refuse(Refusal::kOffsetMismatch, "the commit would move an offset of group " + Quoted(name_) +
+                                              " back, so nothing was committed; to do that, send it again with expected_offset_sum " +
+                                              std::to_string(sum))
+      .With("expected", std::to_string(expected_sum))
+      .With("actual", sum);
 }
 
 void Group::Overwrite(const std::map<PartitionId, OffsetCommit>& offsets, Now now) {

@@ -188,6 +188,8 @@ void ReadBatch(MessageReader& in, BatchTarget* to) {
       case 15: ReadContent(in, false, to); break;
       case 16: ReadContent(in, true, to); break;
       case 17: batch.sequence_wraps = in.Int64() != 0; break;
+      case 25: batch.accept_unknown_producer = in.Int64() != 0; break;
+      case 26: batch.deduplicate_by_sequence = in.Int64() != 0; break;
       default:  // unknown, or written by brokers only
         RefuseUnknown(Unskippable::kBatchAttribute, in.field(), "RecordBatch", to->refusal);
         in.Skip();

@@ -122,6 +122,8 @@ void PutFields(Out& out, const OutgoingBatch& outgoing) {
   PutProducer(out, outgoing.append.producer);
   PutRecords(out, batch.codec, batch.records.AsBytes());
   out.Varint(17, outgoing.append.producer.sequence_wraps ? 1 : 0);
+  out.Varint(25, outgoing.append.producer.accept_unknown_producer ? 1 : 0);
+  out.Varint(26, outgoing.append.producer.deduplicate_by_sequence ? 1 : 0);
 }
 struct IncomingBatch {
   Status refusal;  // it says something that this version does not know and must not skip
@@ -142,6 +144,8 @@ void ReadFields(WireReader& in, IncomingBatch* batch) {
       case 15:
       case 16: in.CopyTo(partition::kBatchRecordsBytesMax, allocate); break;
       case 17: batch->producer.sequence_wraps = in.Bool(); break;
+      case 25: batch->producer.accept_unknown_producer = in.Bool(); break;
+      case 26: batch->producer.deduplicate_by_sequence = in.Bool(); break;
       default:
         if (ReadProducerField(in, &batch->producer, &scope)) break;
         RefuseUnknown(Unskippable::kBatchAttribute, in.field(), "RecordBatch", &batch->refusal);

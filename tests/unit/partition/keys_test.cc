@@ -74,6 +74,23 @@ TEST(KeysTest, ATombstoneExpiresAndReadersStillReachTheEnd) {
   EXPECT_EQ(scene.Put("b", "2"), 3u);  // no offset is given twice
 }
 
+TEST(KeysTest, ATombstoneThatIsKeptAsTheLastRecordExpiresAfterTheNextAppend) {
+  PartitionCluster::Options options = Compacting();
+  options.config.keeps_last_record = true;
+  Scene scene(1, options);
+  scene.Delete("a");
+  scene.Delete("b");
+  scene.Compact();
+  scene.cluster.Ticks(80 * kSecond);
+  EXPECT_THAT(scene.ReadFrom(0), ElementsAre("1:b"));
+  const LogIndex revision = scene.Fetch(0).compaction_revision;
+  scene.cluster.Ticks(200 * kSecond);
+  EXPECT_EQ(scene.Fetch(0).compaction_revision, revision) << "an idle partition is compacted again and again";
+  scene.Put("c", "1");
+  scene.cluster.Ticks(80 * kSecond);
+  EXPECT_THAT(scene.ReadFrom(0), ElementsAre("2:c=1"));
+}
+
 TEST(KeysTest, ASlowReaderGetsReadTooLong) {
   Scene scene(1);
   scene.Put("a", "1");

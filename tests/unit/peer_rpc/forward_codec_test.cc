@@ -292,6 +292,19 @@ TEST(ForwardRequestCodec, AWrappingSequenceTravelsAsItCame) {
   EXPECT_EQ(std::get<ForwardAppend>(got->request.operation).producer, std::get<ForwardAppend>(request.operation).producer);
 }
 
+TEST(ForwardRequestCodec, KafkasSequenceRulesReachTheLeader) {
+  ForwardRequest request = Append(SetOf("x"));
+  partition::ProducerBatch& producer = std::get<ForwardAppend>(request.operation).producer;
+  producer.accept_unknown_producer = producer.deduplicate_by_sequence = true;
+  wire::ForwardStreamRequest twin = GeneratedAppend(SetOf("x"));
+  twin.mutable_append()->mutable_batch()->set_accept_unknown_producer(true);
+  twin.mutable_append()->mutable_batch()->set_deduplicate_by_sequence(true);
+  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  const Result<DecodedForward> got = Decode(twin.SerializeAsString());
+  ASSERT_TRUE(got.ok()) << got.status();
+  EXPECT_EQ(std::get<ForwardAppend>(got->request.operation).producer, producer);
+}
+
 // As generated code of a newer version would write them, each with the number 1.
 const std::string kField18("\x90\x01\x01");
 const std::string kField41("\xC8\x02\x01");
