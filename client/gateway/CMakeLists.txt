@@ -46,7 +46,8 @@ flotilla_library(
   SOURCES kafka/context.cc kafka/dispatch_table.cc kafka/errors.cc kafka/ids.cc kafka/server.cc kafka/session.cc
 
           kafka/data_handlers.cc kafka/fetch_handler.cc kafka/fetch_plan.cc kafka/log_offset_handlers.cc kafka/metadata_handlers.cc
-          kafka/fetch_encoder.cc kafka/fetch_read_ahead.cc kafka/offset_lookup.cc kafka/produce_handlers.cc
+          kafka/fetch_encoder.cc kafka/fetch_read_ahead.cc kafka/offset_lookup.cc kafka/oldest_batches.cc
+          kafka/leader_epochs.cc kafka/produce_handlers.cc
 
           kafka/committed_offset_handlers.cc kafka/group_admin_handlers.cc kafka/group_fields.cc kafka/group_handlers.cc
           kafka/consumer_group_handlers.cc
@@ -54,7 +55,7 @@ flotilla_library(
           kafka/delayed_request_filter.cc kafka/transaction_admin_handlers.cc kafka/transaction_calls.cc kafka/transaction_handlers.cc
 
           kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_creation.cc kafka/topic_handlers.cc
-          kafka/topic_settings.cc
+          kafka/quota_handlers.cc kafka/replica_handlers.cc kafka/topic_settings.cc
 
           kafka/acl_handlers.cc kafka/acl_mapping.cc kafka/sasl_handlers.cc kafka/sasl_messages.cc
 

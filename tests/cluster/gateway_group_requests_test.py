@@ -3,9 +3,12 @@ import copy
 import time
 
 import scene
+from calls import TIMEOUT_S
+from flotilla.v1 import group_pb2, group_pb2_grpc
 from gateway_scene import GatewayScene, SecuredGatewayScene
 from kafka_groups import Member, assignment, delete_groups, delete_offsets, describe_groups, fetch_offsets, list_groups, subscription
 from nodes import wait_until
+from operations import refused
 
 UNKNOWN_TOPIC_OR_PARTITION = 3
 OFFSET_METADATA_TOO_LARGE = 12
@@ -167,6 +170,26 @@ class GroupRequestsTest(GatewayScene):
         for offset, metadata in ((10, "m" * 4096), (3, "näher"), (4, None)):
             self.assertEqual(member.commit({self.first: (offset, metadata)}), {self.first: 0})
             self.assertEqual(fetch_offsets(self.connection, self.group), {self.first: (offset, metadata or "")})
+
+    def test_a_delayed_commit_moves_no_offset_back(self):
+        """The first call of a commit arrives again after a later commit, and so does the second call of a rewind."""
+        for member in (self.member(), None):
+            member = member or self.only_member()
+            identity = {"member": member.id, "generation": member.generation} if member.id else {}
+            self.assertEqual(member.commit({self.first: 20}), {self.first: 0})
+            for expected_sum in (-1, 10):
+                offsets = [{"topic": {"name": self.topic}, "offset": 5}]
+                request = group_pb2.CommitOffsetsRequest(group=self.group, offsets=offsets, expected_offset_sum=expected_sum, **identity)
+                commit = group_pb2_grpc.GroupServiceStub(self.client.channel).CommitOffsets
+                self.assert_error(refused(commit, request, timeout=TIMEOUT_S), "OFFSET_MISMATCH", actual=20)
+            self.assertEqual(fetch_offsets(self.connection, self.group), {self.first: (20, "")})
+
+    def test_commits_sent_just_before_a_close_count(self):
+        member = self.only_member()
+        for offset in range(1, 11):
+            member.start_commit({self.first: offset})
+        member.connection.close()
+        wait_until("the last commit is stored", lambda: fetch_offsets(self.connection, self.group) == {self.first: (10, "")})
 
     def test_a_negative_offset_clears_the_committed_offset(self):
         member = self.only_member()

@@ -7,14 +7,14 @@ from calls import TIMEOUT_S
 from flotilla.v1 import produce_pb2
 from gateway_scene import GatewayScene, SecuredGatewayScene
 from kafka_records import batches_in, delete_records, init_producer_id, raw_fetch, raw_produce, receive_fetch, receive_produce
-from kafka_records import record_batch, send_fetch, send_produce
+from kafka_records import end_of_epoch, leader_epoch, list_offset, record_batch, send_fetch, send_produce
 from kafka_wire import NO_TAGS, Api, array, int8, int32, int64, string
 from nodes import wait_until
 from scene import long_scene, main
 
 UNKNOWN_TOPIC = KafkaError.UNKNOWN_TOPIC_OR_PART
 DENIED = KafkaError.TOPIC_AUTHORIZATION_FAILED
-LATEST, EARLIEST = -1, -2
+LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
 LONG_POLL_MS = 60_000  # longer than a connection waits for a response
 
 
@@ -89,22 +89,24 @@ class RequestsTest(GatewayScene):
         self.create_topic()
         producer_id = init_producer_id(self.connection)
 
-        def write(epoch, sequence, value=b"v"):
-            return raw_produce(self.connection, self.topic, record_batch(value, producer_id=producer_id, epoch=epoch, sequence=sequence))
+        def write(epoch, sequence, *values):
+            return raw_produce(self.connection, self.topic, record_batch(*values, producer_id=producer_id, epoch=epoch, sequence=sequence))
 
-        self.assertEqual(write(0, 7), (KafkaError.UNKNOWN_PRODUCER_ID, -1, -1, 0))
-        self.assertEqual(write(1, 0), (0, 0, -1, 0))
-        self.assertEqual(write(1, 2).error, KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER)
-        self.assertEqual(write(1, 0, b"other").error, KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER)
-        self.assertEqual(write(0, 1).error, KafkaError.INVALID_PRODUCER_EPOCH)
+        self.assertEqual(write(0, 7, b"v"), (0, 0, -1, 0), "an unknown producer may start at any sequence")
+        self.assertEqual(write(1, 0, b"v", b"v"), (0, 1, -1, 0))
+        self.assertEqual(write(1, 3, b"v").error, KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER)
+        self.assertEqual(write(1, 0, b"other", b"records")[:2], (0, 1), "a retry is recognized by its sequences alone")
+        self.assertEqual(write(1, 1, b"other").error, KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER)
+        self.assertEqual(write(0, 8, b"v").error, KafkaError.INVALID_PRODUCER_EPOCH)
+        self.assertEqual(self.client.values(self.topic), [b"v"] * 3)
 
-    def test_a_batch_behind_a_failed_first_batch_is_out_of_order(self):
+    def test_a_batch_does_not_overtake_a_failed_first_batch(self):
         producer = {"producer_id": init_producer_id(self.connection), "epoch": 0}
-        first, second = (record_batch(b"v", sequence=sequence, **producer) for sequence in (0, 1))
+        first, second = (record_batch(b"v", sequence=sequence, **producer) for sequence in (7, 8))
         self.assertEqual(raw_produce(self.connection, self.topic, first).error, UNKNOWN_TOPIC)
         self.create_topic()
         errors = [raw_produce(self.connection, self.topic, batch).error for batch in (second, first, second)]
-        self.assertEqual(errors, [KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER, 0, 0])
+        self.assertEqual(errors, [KafkaError.NOT_ENOUGH_REPLICAS, 0, 0])
 
     def test_a_bad_batch_fails_alone_and_a_malformed_request_ends_only_its_connection(self):
         self.create_topic()
@@ -188,8 +190,10 @@ class RequestsTest(GatewayScene):
     def test_consumers_pass_the_empty_tail_of_a_compacted_topic(self):
         self.write_compacted_topic(None)
         wait_until("the next compaction has removed the tombstone", lambda: self.stored_offsets() == [0, 2], timeout_s=180)
-        tail = raw_fetch(self.connection, [(self.topic, 0, 3)], max_wait_ms=LONG_POLL_MS)[0]
-        self.assertEqual(batches_in(tail.records), [(4, 4, 1, True)])
+        for read_committed in (False, True):
+            for offset, batches in ((0, [(0, 2, 2, False)]), (3, [(4, 4, 0, False)])):
+                [fetched] = raw_fetch(self.connection, [(self.topic, 0, offset)], read_committed=read_committed)
+                self.assertEqual(batches_in(fetched.records), batches)
         self.assertEqual(self.printed_records(0), b"0 a=1\n2 b=2\n")
 
     def test_delete_records_moves_the_log_start_offset(self):
@@ -203,12 +207,35 @@ class RequestsTest(GatewayScene):
         self.assertEqual(offsets, [(0, -1, 3), (UNKNOWN_TOPIC, -1, -1), (0, -1, 6)])
         self.assertEqual(delete_records(self.connection, self.topic, -1), (6, 0))
 
-    def test_every_leader_epoch_ends_at_the_high_watermark(self):
+    def test_delete_records_spares_the_keys_of_a_compacted_topic(self):
+        self.write_compacted_topic(b"3")
+        self.assertEqual(delete_records(self.connection, self.topic, 1), (-1, KafkaError.POLICY_VIOLATION))
+        self.flotilla("topic", "alter", self.topic, "--set", "cleanup=delete,compact")
+        wait_until("records can be deleted", lambda: delete_records(self.connection, self.topic, 1) == (1, 0))
+
+    def test_the_largest_timestamp_is_found(self):
+        self.create_topic()
+        self.assertEqual(list_offset(self.connection, self.topic, MAX_TIMESTAMP, version=7), (0, -1, -1, -1))
+        for timestamp_ms in (5, 1_700_000_000_001, 1_700_000_000_001, 1_700_000_000_000):
+            raw_produce(self.connection, self.topic, record_batch(b"v", timestamp_ms=timestamp_ms))
+        self.assertEqual(list_offset(self.connection, self.topic, MAX_TIMESTAMP, version=10), (0, 1_700_000_000_001, 1, -1))
+        self.assertEqual(list_offset(self.connection, "missing", MAX_TIMESTAMP, version=7)[0], UNKNOWN_TOPIC)
+
+    def test_the_leader_epoch_grows_when_partitions_move_to_another_gateway(self):
+        self.create_topic()
+        self.client.write(self.topic, b"v")
+        extra = self.extra_gateway()
+        self.cluster.wait_until_gateways_agree()
+        wait_until("the gateways agree on the epoch",
+                   lambda: len({leader_epoch(self.raw_connection(gateway), self.topic) for gateway in self.gateways}) == 1)
+        before = leader_epoch(self.connection, self.topic)
+        extra.stop()
+        wait_until("the epoch has grown", lambda: leader_epoch(self.connection, self.topic) > before)
+
+    def test_without_a_recovery_every_leader_epoch_ends_at_the_high_watermark(self):
         self.create_topic()
         self.client.write(self.topic, b"a", b"b")
-        response = self.connection.call(Api.OffsetForLeaderEpoch, 2, array([string(self.topic) + array([int32(0) + int32(9) + int32(1)])]))
-        response.take(8), response.string(), response.int32()
-        self.assertEqual((response.int16(), response.int32(), response.int32(), response.int64()), (0, 0, 1, 2))
+        self.assertEqual(end_of_epoch(self.connection, self.topic, 1), (0, 1, 2))
 
 
 @long_scene
@@ -228,6 +255,19 @@ class DeniedTopicTest(SecuredGatewayScene):
             self.assertEqual((secret.error, secret.records, len(batches_in(allowed.records))), (DENIED, b"", 1))
         self.assertEqual(raw_produce(connection, "open", record_batch(b"v")).error, DENIED)
         self.assertEqual(delete_records(connection, "open", 1), (-1, DENIED))
+
+    def test_a_throttled_fetch_reports_its_throttle_time(self):
+        self.create_topic()
+        self.client.write(self.topic, b"x" * 30_000)
+        for command in ("user create slow", "acl grant slow read topic:*", "quota set slow --out 10KiB"):
+            self.do(command)
+        connection = self.raw_connection(certificate="slow")
+
+        def throttle_time_ms():
+            send_fetch(connection, [(self.topic, 0, 0)])
+            return connection.receive().int32()
+
+        wait_until("a response has a throttle time", throttle_time_ms)
 
 
 if __name__ == "__main__":

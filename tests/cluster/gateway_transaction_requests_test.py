@@ -84,7 +84,7 @@ class TransactionRequestsTest(GatewayScene):
     def test_a_retry_on_the_same_connection_is_served(self):
         self.assertEqual((self.producer.add_partition(), self.producer.end(commit=True), self.producer.add_partition()), (0, 0, 0))
         writer, ender = self.reconnected(), self.reconnected()
-        self.assertEqual([writer.produce(b"a", 0), writer.produce(b"b", 1)], [NOT_ENOUGH_REPLICAS, OUT_OF_ORDER_SEQUENCE_NUMBER])
+        self.assertEqual([writer.produce(b"a", 0), writer.produce(b"b", 1)], [NOT_ENOUGH_REPLICAS] * 2)
         self.assertEqual([writer.produce(b"a", 0), writer.produce(b"b", 1)], [0, 0])
         self.assertEqual([ender.end(commit=True), ender.end(commit=True)], [CONCURRENT_TRANSACTIONS, 0])
         self.assertEqual(self.client.values(self.topic), [b"a", b"b"])
@@ -96,6 +96,10 @@ class TransactionRequestsTest(GatewayScene):
         self.assertEqual(end_offset(self.connection, self.topic, read_committed=False), 1)
 
     # ---- Fencing and outcomes
+
+    def test_a_partition_that_does_not_know_the_producer_accepts_only_a_retry(self):
+        self.assertEqual(self.producer.add_partition(), 0)
+        self.assertEqual([self.producer.produce(b"v", 7) for _ in range(2)], [NOT_ENOUGH_REPLICAS, 0])
 
     def test_another_process_commits_after_a_restart_of_the_cluster_and_may_repeat_that(self):
         self.assertEqual(self.producer.init(timeout_ms=HOUR_MS), 0)
@@ -135,9 +139,9 @@ class TransactionRequestsTest(GatewayScene):
             self.assertEqual([stranger.add_partition(), stranger.produce(b"a", 0), stranger.end(True)], [INVALID_PRODUCER_ID_MAPPING] * 3)
         self.assertEqual(stranger.init(), INVALID_REQUEST)
 
-    def test_a_topic_without_the_setting_rejects_the_write_and_the_log_names_the_command(self):
+    def test_a_compacted_topic_without_the_setting_rejects_the_write_and_the_log_names_the_command(self):
         self.producer.topic = "plain"
-        self.client.create_topic(self.producer.topic, 1, 1)
+        self.client.create_topic(self.producer.topic, 1, 1, config={"cleanup": "compact"})
         self.assertEqual((self.producer.add_partition(), self.producer.produce(b"a", 0)), (0, INVALID_RECORD))
         self.assertRegex(self.gateway.log(), "flotilla topic alter plain --set transactions=true")
 
@@ -208,6 +212,19 @@ class TransactionGrantsTest(SecuredGatewayScene):
         self.assertEqual((producer.init(), producer.add_partition(), producer.produce(b"a", 0)), (0, 0, TOPIC_AUTHORIZATION_FAILED))
         self.do(f"acl grant tess write topic:{self.topic}")
         self.assertEqual((producer.produce(b"a", 0), producer.end(commit=True)), (0, 0))
+
+    def test_a_user_who_may_alter_a_topic_turns_transactions_on_by_using_them(self):
+        self.create_topic()
+        self.make_user("ted", "write transactional_id:ted", f"write topic:{self.topic}")
+        producer = TransactionalProducer(self.raw_connection(certificate="ted"), "ted", self.topic)
+        self.assertEqual((producer.init(), producer.add_partition(), producer.produce(b"a", 0)), (0, 0, INVALID_RECORD))
+        self.assertRegex(self.gateway.log(), "cannot enable transactions: .* cause=.*alter")
+        self.do(f"acl grant ted alter topic:{self.topic}")
+        self.assertEqual((retried(producer.produce, b"a", 0), producer.end(commit=True)), (0, 0))
+        wait_until("the change is audited", lambda: self.audited(user="ted", detail="transactions"))
+        self.do(f"topic delete {self.topic} --yes")
+        self.create_topic()
+        self.assertEqual((producer.add_partition(), retried(producer.produce, b"b", 1), producer.end(commit=True)), (0, 0, 0))
 
 
 if __name__ == "__main__":

@@ -130,6 +130,9 @@ class Member:
 
     def commit(self, offsets):
         """{(topic, partition): offset or (offset, metadata)} to {(topic, partition): error code}. Without a join it is no member's."""
+        return self.start_commit(offsets)()
+
+    def start_commit(self, offsets):
         out = _Request(self.connection, Api.OffsetCommit, self.version)
 
         def partition(key):
@@ -137,8 +140,12 @@ class Member:
             return out.struct(int32(key[1]), int64(offset), out.since(6, int32(-1)), out.string(metadata))
 
         out.send(self._identity(out, instance_since=7), int64(-1) if out.version <= 4 else b"", _topics(out, offsets, partition))
-        response = out.receive(throttle_since=3)
-        return _by_partition(response, response.int16)
+
+        def finish():
+            response = out.receive(throttle_since=3)
+            return _by_partition(response, response.int16)
+
+        return finish
 
     def _identity(self, out, instance_since):
         return out.string(self.group) + int32(self.generation) + out.string(self.id) + out.since(instance_since, out.string(self.instance))

@@ -1,7 +1,8 @@
-"""Raw Produce, Fetch and DeleteRecords requests, with record batches that a test controls field by field."""
+"""Raw requests about records and their offsets, with record batches that a test controls field by field."""
 import collections
 
-from kafka_wire import Api, Reader, array, byte_string, int8, int16, int32, int64, string, unsigned_varint
+from kafka_wire import NO_TAGS, Api, Reader, array, byte_string, compact_array, compact_string
+from kafka_wire import int8, int16, int32, int64, string, unsigned_varint
 
 Produced = collections.namedtuple("Produced", "error base_offset log_append_time log_start_offset")
 Fetched = collections.namedtuple("Fetched", "error high_watermark last_stable_offset log_start_offset records")
@@ -117,3 +118,37 @@ def delete_records(connection, topic, offset):
     response = connection.call(Api.DeleteRecords, 0, array([string(topic) + array([int32(0) + int64(offset)])]) + int32(30_000))
     response.take(8), response.string(), response.take(8)
     return response.int64(), response.int16()
+
+
+def list_offset(connection, topic, timestamp, version):
+    """The error, timestamp, offset and leader epoch, of partition 0. `version` is at least 6."""
+    topics = compact_array([compact_string(topic) + compact_array([int32(0) + int32(-1) + int64(timestamp) + NO_TAGS]) + NO_TAGS])
+    timeout = int32(30_000) if version >= 10 else b""
+    response = connection.call(Api.ListOffsets, version, int32(-1) + int8(0) + topics + timeout + NO_TAGS, flexible=True)
+    response.take(5), response.string(), response.take(5)  # one topic, one partition
+    return response.int16(), response.int64(), response.int64(), response.int32()
+
+
+def leader_epoch(connection, topic):
+    """Of partition 0, as Metadata reports it."""
+    response = connection.call(Api.Metadata, 7, array([string(topic)]) + int8(0))
+    response.int32(), response.array(lambda: (response.int32(), response.string(), response.int32(), response.string()))
+    response.string(), response.take(10), response.string(), response.take(15)  # one topic, its first partition
+    return response.int32()
+
+
+def fetch_error(connection, topic, offset, current_leader_epoch):
+    partition = int32(0) + int32(current_leader_epoch) + int64(offset) + int64(-1) + int32(1 << 20)
+    limits, no_session = int32(0) + int32(1) + int32(1 << 20), int32(0) + int32(-1)
+    body = int32(-1) + limits + int8(0) + no_session + array([string(topic) + array([partition])]) + array([])
+    response = connection.call(Api.Fetch, 9, body)
+    response.take(14), response.string(), response.take(8)  # one topic, one partition
+    return response.int16()
+
+
+def end_of_epoch(connection, topic, epoch):
+    """The error, epoch and end offset, of partition 0."""
+    response = connection.call(Api.OffsetForLeaderEpoch, 2, array([string(topic) + array([int32(0) + int32(-1) + int32(epoch)])]))
+    response.take(8), response.string(), response.int32()
+    error, _ = response.int16(), response.int32()
+    return error, response.int32(), response.int64()

@@ -1,5 +1,7 @@
 #include "client/gateway/cluster/caller.h"
 
+#include <algorithm>
+
 namespace flotilla::gateway {
 
 client::Metadata Caller::ToMetadata() const {
@@ -12,6 +14,7 @@ client::Metadata Caller::ToMetadata() const {
 
 void Caller::Note(const client::Error& error) {
   if (!user.empty() && error.code() == client::ErrorCode::kUnauthenticated) rejection = error;
+  if (error.reason() == "QUOTA_EXCEEDED") throttle_time = std::max<Duration>(throttle_time, error.retry_after());
 }
 
 }  // namespace flotilla::gateway

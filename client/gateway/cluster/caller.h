@@ -21,7 +21,7 @@ struct Caller {
 
   // The gRPC metadata that names this caller.
   client::Metadata ToMetadata() const;
-  // Sets `rejection` if `error` means that the user or its credential is no longer accepted.
+  // Sets `rejection` if `error` means that the user or its credential is no longer accepted, and `throttle_time` if it exceeds a quota.
   void Note(const client::Error& error);
 
   // "": the gateway itself.
@@ -33,6 +33,8 @@ struct Caller {
   std::stop_token stop;
   // Not OK: a call failed with UNAUTHENTICATED, and the listener has to close the client's connection.
   client::Error rejection;
+  // The longest delay that a quota has imposed on a call.
+  Duration throttle_time = Duration::zero();
 };
 
 }  // namespace flotilla::gateway

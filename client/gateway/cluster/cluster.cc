@@ -75,7 +75,6 @@ Task<client::Error> Cluster::Call(Caller& caller, const google::protobuf::Messag
 }
 
 Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options) {
-  const client::Metadata metadata = caller.ToMetadata();
   const std::stop_token stop = caller.stop;
   const MonotonicTime deadline = loop_.Now() + options.wait + options.timeout;
   std::string address = nodes_.Choose(options.address);
@@ -83,9 +82,8 @@ Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& r
   while (true) {
     const Duration left = deadline - loop_.Now();
     const Duration timeout = options.idempotent ? std::min(left, options.wait + kAttemptTimeout) : left;
-    client::Result<Bytes> response = co_await nodes_.Attempt(address, request, metadata, timeout, stop);
+    client::Result<Bytes> response = co_await nodes_.Attempt(address, request, caller, timeout);
     const client::Error error = response.error();
-    caller.Note(error);
     if (error.code() == client::ErrorCode::kUnavailable || error.code() == client::ErrorCode::kDeadlineExceeded) {
       nodes_.view().Avoid(address);
     }

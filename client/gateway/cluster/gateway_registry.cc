@@ -17,6 +17,7 @@ namespace {
 constexpr char kRegistryRoot[] = "/flotilla.gateways";
 constexpr std::string_view kIdsPrefix = "/flotilla.gateways/ids/";
 constexpr std::string_view kLivePrefix = "/flotilla.gateways/live/";
+constexpr char kEpochKey[] = "/flotilla.gateways/epoch";
 // Clients are sent to a frozen gateway, or to one on a failed host, for this long. A session survives two lost renewals.
 constexpr int32_t kRegistrationTtlMs = 8'000;
 // A gateway that is still registered this long after its port closed is renewing its session, so it is alive behind a firewall.
@@ -26,8 +27,8 @@ constexpr Duration kRegistryCallTimeout = std::chrono::seconds(2);
 
 std::string RegistryKey(std::string_view prefix, int32_t broker_id) { return std::string(prefix) + std::to_string(broker_id); }
 
-// 0: the text is not a broker id.
-int32_t ParseBrokerId(std::string_view text) {
+// 0: the text is not a positive number.
+int32_t ParseRegistryNumber(std::string_view text) {
   int32_t id = 0;
   const std::from_chars_result parsed = std::from_chars(text.data(), text.data() + text.size(), id);
   return parsed.ptr == text.data() + text.size() ? std::max(id, 0) : 0;
@@ -127,8 +128,29 @@ Task<client::Error> GatewayRegistry::Refresh(Caller& caller) {
   if (!entries.ok()) co_return entries.error();
   SetPeers(*entries);
   // A key from before a restart belongs to the old session, and is replaced.
-  if (registered_ && entries->contains(self_.broker_id)) co_return client::Error();
-  co_return co_await PutLiveKey(caller);
+  if (!registered_ || !entries->contains(self_.broker_id)) {
+    const client::Error error = co_await PutLiveKey(caller);
+    if (!error.ok()) co_return error;
+  }
+  co_return co_await SyncEpoch(caller);
+}
+
+// Gateways may overwrite each other's number. Each restores the largest that it knows, also after the key was lost.
+Task<client::Error> GatewayRegistry::SyncEpoch(Caller& caller) {
+  v1::GetRequest request;
+  request.set_key(kEpochKey);
+  v1::GetResponse stored;
+  const client::Error error = co_await cluster_.Call(caller, request, stored, call_options_);
+  if (!error.ok()) co_return error;
+  const int32_t stored_epoch = ParseRegistryNumber(stored.entry().value());
+  epoch_ = std::max(epoch_, stored_epoch);
+  if (std::exchange(live_changed_, false) && epoch_ < INT32_MAX) ++epoch_;
+  if (epoch_ == stored_epoch) co_return client::Error();
+  v1::PutRequest put;
+  put.set_key(kEpochKey);
+  put.set_value(std::to_string(epoch_));
+  v1::PutResponse response;
+  co_return co_await cluster_.Call(caller, put, response, call_options_);
 }
 
 Task<client::Error> GatewayRegistry::RenewSession(Caller& caller) {
@@ -171,7 +193,7 @@ Task<client::Result<GatewayRegistry::Entries>> GatewayRegistry::Read(Caller& cal
     const client::Error error = co_await cluster_.Call(caller, request, response, call_options_);
     if (!error.ok()) co_return error;
     for (const v1::KeyValue& entry : response.entries()) {
-      const int32_t id = ParseBrokerId(std::string_view(entry.key()).substr(prefix.size()));
+      const int32_t id = ParseRegistryNumber(std::string_view(entry.key()).substr(prefix.size()));
       if (id != 0) entries[id] = entry.value();
     }
     request.set_page_token(response.next_page_token());
@@ -240,6 +262,7 @@ void GatewayRegistry::UpdateLive() {
   }
   std::sort(gateways.begin(), gateways.end(), [](const GatewayInfo& a, const GatewayInfo& b) { return a.broker_id < b.broker_id; });
   LOG_IF(INFO, gateways != live_) << "the live gateways changed: count=" << gateways.size();
+  live_changed_ = live_changed_ || gateways != live_;
   live_ = std::move(gateways);
 }
 

@@ -4,6 +4,7 @@
 //
 //   /flotilla.gateways/ids/ID    persistent: the advertised address that has this broker id
 //   /flotilla.gateways/live/ID   ephemeral: the advertised address, then optionally a space and the rack
+//   /flotilla.gateways/epoch     persistent: a number that each gateway raises after its list of live gateways has changed
 //
 // A killed gateway stays registered until its session expires. Each gateway therefore monitors the advertised ports of the others, and
 // omits a gateway whose port has closed.
@@ -51,6 +52,8 @@ class GatewayRegistry {
   // The gateway that clients should use for a partition or a group. Gateways with the same list agree, and a change of the list moves
   // only the keys of the gateway that came or went. Any gateway can serve any key.
   const GatewayInfo& Pick(std::string_view name, int32_t partition) const;
+  // Never decreases, and grows within a refresh interval after Pick has changed.
+  int32_t epoch() const { return epoch_; }
 
  private:
   using Entries = std::map<int32_t, std::string>;  // values by broker id
@@ -61,6 +64,7 @@ class GatewayRegistry {
 
   Task<client::Error> ClaimBrokerId(Caller& caller);
   Task<client::Error> Refresh(Caller& caller);
+  Task<client::Error> SyncEpoch(Caller& caller);
   Task<client::Error> RenewSession(Caller& caller);
   Task<client::Error> PutLiveKey(Caller& caller);
   Task<client::Result<Entries>> Read(Caller& caller, std::string_view prefix);
@@ -79,6 +83,8 @@ class GatewayRegistry {
   std::vector<GatewayInfo> peers_;           // the other registered gateways
   std::map<std::string, Monitor> monitors_;  // by advertised address
   std::vector<GatewayInfo> live_;
+  bool live_changed_ = true;  // since this gateway last raised the epoch
+  int32_t epoch_ = 0;
   LogLimiter log_limiter_;
 };
 

@@ -31,6 +31,11 @@ void MarkUnreachableReplicas(const std::set<int32_t>& dead_nodes, v1::TopicMetad
 
 }  // namespace
 
+bool HasSetting(const v1::TopicMetadata& topic, const std::string& name, std::string_view value) {
+  const auto setting = topic.topic().config().find(name);
+  return setting != topic.topic().config().end() && setting->second == value;
+}
+
 Task<client::Result<std::vector<TopicPointer>>> MetadataCache::Describe(Caller& caller, std::vector<v1::TopicRef> topics) {
   v1::GetMetadataRequest request;
   for (v1::TopicRef& topic : topics) *request.add_topics() = std::move(topic);

@@ -8,6 +8,7 @@
 #include <memory>
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "client/gateway/cluster/cluster.h"
@@ -16,6 +17,9 @@
 namespace flotilla::gateway {
 
 using TopicPointer = std::shared_ptr<const v1::TopicMetadata>;
+
+// Whether the topic itself sets this value. A default does not count.
+bool HasSetting(const v1::TopicMetadata& topic, const std::string& name, std::string_view value);
 
 class MetadataCache {
  public:

@@ -78,13 +78,13 @@ std::string NodePool::LeaderOf(std::string_view topic, int32_t partition) const 
   return Choose(client_.view().AddressFor(topic, partition));
 }
 
-Task<client::Result<Bytes>> NodePool::Attempt(std::string address, const RawRequest& request, const client::Metadata& metadata,
-                                              Duration timeout, std::stop_token stop) {
+Task<client::Result<Bytes>> NodePool::Attempt(std::string address, const RawRequest& request, Caller& caller, Duration timeout) {
+  const std::stop_token stop = caller.stop;
   if (stop.stop_requested()) co_return CancelledError();
   const std::shared_ptr<client::Connection> connection = Lease(address);
   const std::stop_token failover = FailoverToken(address);
   CallCompletion completion(loop_);
-  const auto call = connection->StartCall(request.method, request.pieces, timeout, metadata, completion.Callback());
+  const auto call = connection->StartCall(request.method, request.pieces, timeout, caller.ToMetadata(), completion.Callback());
   const CancelCall cancel{call.get()};
   const std::stop_callback<CancelCall> on_stop(stop, cancel);
   const std::stop_callback<CancelCall> on_failover(failover, cancel);
@@ -94,6 +94,8 @@ Task<client::Result<Bytes>> NodePool::Attempt(std::string address, const RawRequ
   if (completion.result->error().code() == client::ErrorCode::kCancelled) {
     co_return stop.stop_requested() ? CancelledError() : FailoverError(address);
   }
+  caller.Note(completion.result->error());
+  if (completion.result->ok()) caller.throttle_time = std::max(caller.throttle_time, call->throttle_time());
   co_return std::move(*completion.result);
 }
 
@@ -110,9 +112,9 @@ Task<void> NodePool::Probe(std::string address, std::stop_token stop) {
   RawRequest request;
   request.method = "/flotilla.v1.ClusterService/GetServerInfo";
   request.pieces.emplace_back();  // the request has no fields
-  const client::Metadata metadata;
+  Caller caller = Caller::Gateway(stop);
   node.probing = true;
-  const client::Result<Bytes> response = co_await Attempt(address, request, metadata, kProbeTimeout, stop);
+  const client::Result<Bytes> response = co_await Attempt(address, request, caller, kProbeTimeout);
   node.probing = false;
   if (stop.stop_requested()) co_return;
 

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "client/cpp/client.h"
+#include "client/gateway/cluster/caller.h"
 #include "client/gateway/net/wait.h"
 #include "storage/base/bytes.h"
 
@@ -39,9 +40,8 @@ class NodePool {
   // Learns leaders from responses.
   client::ClusterView& view() { return client_.view(); }
 
-  // One call to one node. CANCELLED after `stop`; CONNECTION_LOST if the node freezes. `request` and `metadata` outlive the task.
-  Task<client::Result<Bytes>> Attempt(std::string address, const RawRequest& request, const client::Metadata& metadata, Duration timeout,
-                                      std::stop_token stop);
+  // One call to one node. CANCELLED after `caller.stop`; CONNECTION_LOST if the node freezes. `request` and `caller` outlive the task.
+  Task<client::Result<Bytes>> Attempt(std::string address, const RawRequest& request, Caller& caller, Duration timeout);
 
   // A connection with capacity for another call or stream. Hold the pointer until that has ended, on the event loop thread.
   std::shared_ptr<client::Connection> Lease(const std::string& address);

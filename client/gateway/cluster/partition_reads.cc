@@ -140,6 +140,7 @@ class ConcurrentFetchCalls {
     Caller& caller = caller_;
     const client::Result<Bytes> response = co_await cluster_.CallRaw(caller, request, options);
     client_.Note(response.error());
+    client_.throttle_time = std::max(client_.throttle_time, caller.throttle_time);
     const client::Error error = response.ok() ? DecodeFetchResponse(*response, call.reads, hints_) : response.error();
 
     // One denied topic fails the whole call.

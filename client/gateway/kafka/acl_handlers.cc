@@ -9,6 +9,7 @@
 
 #include "client/cpp/client.h"
 #include "client/gateway/kafka/acl_mapping.h"
+#include "client/gateway/kafka/admin_handlers.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/handlers.h"
 
@@ -41,15 +42,12 @@ bool FailsAllAclCalls(const client::Error& error) {
 
 Task<client::Error> ListAllGrants(Context& context, std::vector<SubjectGrant>& grants) {
   v1::ListGrantsRequest request;
-  while (true) {
-    v1::ListGrantsResponse page;
-    const client::Error error = co_await context.Call(request, page);
-    for (const v1::SubjectGrants& row : page.subjects()) {
-      for (const v1::Grant& grant : row.grants()) grants.push_back({.subject = row.subject(), .grant = grant});
-    }
-    if (!error.ok() || page.next_page_token().empty()) co_return error;
-    request.set_page_token(page.next_page_token());
+  v1::ListGrantsResponse all;
+  const client::Error error = co_await CallForAllPages(context, request, all);
+  for (const v1::SubjectGrants& row : all.subjects()) {
+    for (const v1::Grant& grant : row.grants()) grants.push_back({.subject = row.subject(), .grant = grant});
   }
+  co_return error;
 }
 
 // Adds or removes all of the grants, or none.

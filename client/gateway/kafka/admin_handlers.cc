@@ -7,6 +7,8 @@ namespace flotilla::gateway::kafka {
 void RegisterAdminHandlers(DispatchTable& table) {
   RegisterTopicHandlers(table);
   RegisterConfigHandlers(table);
+  RegisterReplicaHandlers(table);
+  RegisterQuotaHandlers(table);
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -1,4 +1,4 @@
-// The handlers for topics and configs. Each request is a list of items, and each item succeeds or fails by itself.
+// The handlers for topics, configs, replicas and quotas. Most requests are a list of items, and each item succeeds or fails by itself.
 #pragma once
 
 #include <cstddef>
@@ -13,8 +13,10 @@
 
 namespace flotilla::gateway::kafka {
 
-void RegisterTopicHandlers(DispatchTable& table);   // topic_handlers.cc
-void RegisterConfigHandlers(DispatchTable& table);  // config_handlers.cc
+void RegisterTopicHandlers(DispatchTable& table);    // topic_handlers.cc
+void RegisterConfigHandlers(DispatchTable& table);   // config_handlers.cc
+void RegisterReplicaHandlers(DispatchTable& table);  // replica_handlers.cc
+void RegisterQuotaHandlers(DispatchTable& table);    // quota_handlers.cc
 
 // The items of one request that are served concurrently.
 inline constexpr size_t kAdminItemsInFlightMax = 16;
@@ -25,6 +27,20 @@ void SetItemError(ItemResponse& response, wire::ErrorCode code, std::string_view
   if (code == wire::ErrorCode::kNone) return;
   response.error_code = code;
   response.error_message = std::string(message);
+}
+
+// Calls a method that lists, and merges all its pages into `all`. The arguments outlive the task.
+template <typename Request, typename Response>
+Task<client::Error> CallForAllPages(Context& context, Request& request, Response& all) {
+  constexpr int32_t kPageSizeMax = 1'000;
+  request.set_page_size(kPageSizeMax);
+  while (true) {
+    Response page;
+    const client::Error error = co_await context.Call(request, page);
+    all.MergeFrom(page);
+    if (!error.ok() || page.next_page_token().empty()) co_return error;
+    request.set_page_token(page.next_page_token());
+  }
 }
 
 template <typename Item>

@@ -139,8 +139,21 @@ std::vector<CommitBatch> NarrowCommit(const CommitBatch& batch, const client::Er
   return by_topic;
 }
 
-// The batches are committed in order, and the session starts the connection's next request only afterwards. A retry therefore never
-// follows a newer commit. The arguments outlive the task.
+// An attempt that timed out can still arrive after a later commit. So a commit moves an offset back only in a second call, which names the
+// offsets that it replaces. A client that has closed the connection may have committed again elsewhere. The arguments outlive the task.
+Task<client::Error> CallCommitOffsets(Context& context, v1::CommitOffsetsRequest& call) {
+  call.set_expected_offset_sum(-1);
+  while (true) {
+    v1::CommitOffsetsResponse committed;
+    const client::Error error = co_await context.Call(call, committed);
+    if (error.reason() != "OFFSET_MISMATCH" || context.connection().closing.stop_requested()) co_return error;
+    const Result<uint64_t> sum = config::ParseCount(error.Metadata("actual").value_or(""));
+    if (!sum.ok()) co_return error;
+    call.set_expected_offset_sum(static_cast<int64_t>(*sum));
+  }
+}
+
+// The batches are committed in order, and the session starts the connection's next request only afterwards. The arguments outlive the task.
 Task<wire::OffsetCommitResponse> CommitOffsets(Context& context, const wire::OffsetCommitRequest& request, const CommitOptions& options) {
   wire::OffsetCommitResponse response;
   std::deque<CommitBatch> batches = PlanCommits(request, &response);
@@ -150,8 +163,7 @@ Task<wire::OffsetCommitResponse> CommitOffsets(Context& context, const wire::Off
     batches.pop_front();
     v1::CommitOffsetsRequest call = ToCommitOffsets(request, batch);
     call.set_transaction_id(options.transaction_id);
-    v1::CommitOffsetsResponse committed;
-    const client::Error error = co_await context.Call(call, committed);
+    const client::Error error = co_await CallCommitOffsets(context, call);
     const wire::ErrorCode code = ToCommitError(context, request, error, options.scope);
     SetCommitResults(batch, code);
     if (ConcernsOneTopic(code)) {

@@ -1,4 +1,5 @@
-// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs.
+// DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
+#include <algorithm>
 #include <chrono>
 #include <set>
 #include <string>
@@ -246,9 +247,32 @@ Task<Response> HandleAlterConfigs(Context& context, const Request& request) {
   co_return std::move(response);
 }
 
+// Version 0 lists only the subscriptions of client metrics, and there are none.
+Task<wire::ListConfigResourcesResponse> HandleListConfigResources(Context& context, const wire::ListConfigResourcesRequest& request) {
+  const auto lists = [&](int8_t type) {
+    return context.version() > 0 && (request.resource_types.empty() || std::ranges::count(request.resource_types, type) > 0);
+  };
+  wire::ListConfigResourcesResponse response;
+  if (lists(kTopicConfigResource)) {
+    const client::Result<std::vector<TopicPointer>> topics = co_await context.metadata().Describe(context.caller(), {});
+    response.error_code = ToKafkaError(topics.error(), ErrorScope::kAdmin);
+    if (!topics.ok()) co_return response;
+    for (const TopicPointer& topic : *topics) {
+      response.config_resources.push_back({.resource_name = topic->topic().topic().name(), .resource_type = kTopicConfigResource});
+    }
+  }
+  if (lists(kBrokerConfigResource)) {
+    for (const GatewayInfo& gateway : context.gateways().live()) {
+      response.config_resources.push_back({.resource_name = std::to_string(gateway.broker_id), .resource_type = kBrokerConfigResource});
+    }
+  }
+  co_return response;
+}
+
 }  // namespace
 
 void RegisterConfigHandlers(DispatchTable& table) {
+  table.Add(&HandleListConfigResources);
   table.Add(&HandleDescribeConfigs);
   table.Add(&HandleAlterConfigs<wire::AlterConfigsRequest, wire::AlterConfigsResponse>);
   table.Add(&HandleAlterConfigs<wire::IncrementalAlterConfigsRequest, wire::IncrementalAlterConfigsResponse>);

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <set>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -17,6 +16,7 @@
 #include "client/gateway/cluster/produce_streams.h"
 #include "client/gateway/kafka/delayed_request_filter.h"
 #include "client/gateway/kafka/fetch_read_ahead.h"
+#include "client/gateway/kafka/oldest_batches.h"
 #include "client/gateway/kafka/sasl_state.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/kafka/wire/codec.h"
@@ -69,8 +69,9 @@ struct ConnectionState {
   // The name and version from ApiVersions, escaped for the log.
   std::string client_software;
   ProduceStreams produce_streams;
-  // The topics and partitions in which a batch with sequence 0 failed, and no batch has succeeded since.
-  std::set<std::pair<std::string, int32_t>> failed_first_batches;
+  OldestBatches oldest_batches;
+  // Requested when no further request is read, as when the client has closed the connection.
+  std::stop_token closing;
   DelayedRequestFilter delayed_requests;
   // How many partitions of the last Fetch response had more records to read. Nothing: there was no Fetch yet.
   std::optional<size_t> lagging_partitions;

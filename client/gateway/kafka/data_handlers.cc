@@ -6,6 +6,7 @@ namespace flotilla::gateway::kafka {
 
 void RegisterDataHandlers(DispatchTable& table) {
   table.Add(&HandleMetadata);
+  table.Add(&HandleDescribeTopicPartitions);
   table.Add(&HandleDescribeCluster);
   table.Add(&HandleFindCoordinator);
   table.Add(&HandleProduce);

@@ -10,6 +10,8 @@ namespace flotilla::gateway::kafka {
 
 // metadata_handlers.cc
 Task<wire::MetadataResponse> HandleMetadata(Context& context, const wire::MetadataRequest& request);
+Task<wire::DescribeTopicPartitionsResponse> HandleDescribeTopicPartitions(Context& context,
+                                                                          const wire::DescribeTopicPartitionsRequest& request);
 Task<wire::DescribeClusterResponse> HandleDescribeCluster(Context& context, const wire::DescribeClusterRequest& request);
 Task<wire::FindCoordinatorResponse> HandleFindCoordinator(Context& context, const wire::FindCoordinatorRequest& request);
 

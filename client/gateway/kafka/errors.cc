@@ -34,7 +34,11 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"SEQUENCE_REUSED", KafkaCode::kOutOfOrderSequenceNumber},
     {"FENCED", KafkaCode::kProducerFenced, ErrorScope::kTransaction},
     {"FENCED", KafkaCode::kInvalidProducerEpoch},
+    // The client retries its batches in order, and the oldest is then accepted (oldest_batches.h).
+    {"UNKNOWN_PRODUCER", KafkaCode::kNotEnoughReplicas, ErrorScope::kProduce},
     {"UNKNOWN_PRODUCER", KafkaCode::kUnknownProducerId},
+    // Kafka would hold the request until the client times out. Older clients do not retry THROTTLING_QUOTA_EXCEEDED.
+    {"QUOTA_EXCEEDED", KafkaCode::kRequestTimedOut, ErrorScope::kProduce},
     {"TOPIC_IS_COPY", KafkaCode::kPolicyViolation},
     {"TOPIC_READ_ONLY", KafkaCode::kPolicyViolation},
     {"DISK_FULL", KafkaCode::kKafkaStorageError, ErrorScope::kProduce},
@@ -73,6 +77,7 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"CONSUMER_GROUP_ACTIVE", KafkaCode::kNonEmptyGroup, ErrorScope::kDeleteGroups},
     {"CONSUMER_GROUP_ACTIVE", KafkaCode::kGroupSubscribedToTopic, ErrorScope::kOffsetDelete},
     {"CONSUMER_GROUP_ACTIVE", KafkaCode::kUnknownMemberId},
+    {"OFFSET_MISMATCH", KafkaCode::kNotCoordinator, ErrorScope::kCommittedOffsets},
     {"COORDINATORS_MISSING", KafkaCode::kCoordinatorNotAvailable},
     {"LIMIT_EXCEEDED", KafkaCode::kGroupMaxSizeReached, ErrorScope::kClassicGroup},
     {"LIMIT_EXCEEDED", KafkaCode::kInvalidCommitOffsetSize, ErrorScope::kCommittedOffsets},
@@ -91,7 +96,6 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"INVALID_ARGUMENT", KafkaCode::kInvalidRequest},
     {"UNAUTHENTICATED", KafkaCode::kSaslAuthenticationFailed},
     {"UNSUPPORTED", KafkaCode::kUnsupportedVersion},
-    {"INTERNAL", KafkaCode::kUnknownServerError},
 };
 
 // For INVALID_ARGUMENT and LIMIT_EXCEEDED, Kafka has a code per field.
@@ -145,6 +149,10 @@ wire::ErrorCode ToKafkaError(const client::Error& error, ErrorScope scope) {
     if (row.reason == error.reason() && row.scope.value_or(scope) == scope) return row.code;
   }
   return error.retry() == client::Retry::kNever ? KafkaCode::kUnknownServerError : CodeForTransientError(error.retry(), scope);
+}
+
+int32_t ToThrottleTimeMs(const Caller& caller) {
+  return static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(caller.throttle_time).count());
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "client/cpp/error.h"
+#include "client/gateway/cluster/caller.h"
 #include "client/gateway/kafka/wire/error_code.h"
 
 namespace flotilla::gateway::kafka {
@@ -35,5 +36,8 @@ inline constexpr std::string_view kPossiblyDelayed = "POSSIBLY_DELAYED";
 
 // kNone for OK.
 wire::ErrorCode ToKafkaError(const client::Error& error, ErrorScope scope);
+
+// For a response's throttle_time_ms.
+int32_t ToThrottleTimeMs(const Caller& caller);
 
 }  // namespace flotilla::gateway::kafka

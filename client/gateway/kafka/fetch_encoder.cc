@@ -1,5 +1,6 @@
 #include "client/gateway/kafka/fetch_encoder.h"
 
+#include <string>
 #include <utility>
 
 #include "client/gateway/kafka/limits.h"
@@ -11,7 +12,9 @@ Task<Result<wire::FetchedRecords>> FetchEncoder::Encode(PartitionRead& read) {
     bytes_since_yield_ = 0;
     co_await Yield(loop_);
   }
-  Result<wire::FetchedRecords> transcoded = Transcode(read);
+  bool may_be_aborted = false;
+  if (options_.read_committed && read.advances() && read.result.batches.empty()) may_be_aborted = co_await AcceptsTransactions(read.topic);
+  Result<wire::FetchedRecords> transcoded = Transcode(read, may_be_aborted);
   read.result.batches.clear();
   read.result.bytes = Bytes();
   if (transcoded.ok()) {
@@ -21,13 +24,23 @@ Task<Result<wire::FetchedRecords>> FetchEncoder::Encode(PartitionRead& read) {
   co_return std::move(transcoded);
 }
 
-Result<wire::FetchedRecords> FetchEncoder::Transcode(const PartitionRead& read) const {
+// Also true if the lookup fails: a read_committed consumer has to know markers.
+Task<bool> FetchEncoder::AcceptsTransactions(std::string_view topic) {
+  v1::TopicRef reference;
+  reference.set_name(std::string(topic));
+  const Task<client::Result<TopicPointer>> lookup = metadata_.Find(std::move(reference), options_.stop);
+  const client::Result<TopicPointer> found = co_await lookup;
+  co_return !found.ok() || HasSetting(**found, "transactions", "true");
+}
+
+Result<wire::FetchedRecords> FetchEncoder::Transcode(const PartitionRead& read, bool may_be_aborted) const {
   if (!read.advances() || bytes_ >= options_.bytes_max) return wire::FetchedRecords{.next_offset = read.offset};
   return wire::TranscodeFetched(read.result.batches, {.fetch_offset = read.offset,
                                                       .end_offset = read.result.next_offset,
                                                       .bytes_max = options_.bytes_max - bytes_,
                                                       .at_least_one = bytes_ == 0,
-                                                      .compress_lz4 = options_.compression == FetchCompression::kLz4});
+                                                      .compress_lz4 = options_.compression == FetchCompression::kLz4,
+                                                      .may_be_aborted = may_be_aborted});
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstddef>
+#include <stop_token>
+#include <utility>
 
 #include "client/gateway/cluster/partition_reads.h"
 #include "client/gateway/kafka/settings.h"
@@ -16,10 +18,13 @@ class FetchEncoder {
     // The records that the response already has.
     size_t initial_bytes = 0;
     FetchCompression compression = FetchCompression::kNone;
+    bool read_committed = false;
+    std::stop_token stop;
   };
 
-  // `loop` outlives the encoder.
-  FetchEncoder(EventLoop& loop, const Options& options) : loop_(loop), options_(options), bytes_(options.initial_bytes) {}
+  // `loop` and `metadata` outlive the encoder.
+  FetchEncoder(EventLoop& loop, MetadataCache& metadata, Options options)
+      : loop_(loop), metadata_(metadata), options_(std::move(options)), bytes_(options_.initial_bytes) {}
 
   // Releases the batches of `read`, and keeps the rest of its result. A read that failed has no records. `read` outlives the task.
   // CORRUPT_MESSAGE: a batch is malformed.
@@ -28,9 +33,11 @@ class FetchEncoder {
   size_t bytes() const { return bytes_; }
 
  private:
-  Result<wire::FetchedRecords> Transcode(const PartitionRead& read) const;
+  Task<bool> AcceptsTransactions(std::string_view topic);
+  Result<wire::FetchedRecords> Transcode(const PartitionRead& read, bool may_be_aborted) const;
 
   EventLoop& loop_;
+  MetadataCache& metadata_;
   const Options options_;
   size_t bytes_;
   size_t bytes_since_yield_ = 0;

@@ -14,6 +14,7 @@
 #include "client/gateway/kafka/fetch_encoder.h"
 #include "client/gateway/kafka/fetch_plan.h"
 #include "client/gateway/kafka/fetch_read_ahead.h"
+#include "client/gateway/kafka/leader_epochs.h"
 #include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
@@ -46,7 +47,9 @@ class FetchOperation {
       co_await Read();
     }
     co_await Encode();
+    co_await FenceOutOfRangeOffsets();
     StartReadAhead();
+    ReportThrottling();
     co_return std::move(response_);
   }
 
@@ -125,9 +128,12 @@ class FetchOperation {
   // ---- Encoding
 
   Task<void> Encode() {
-    FetchEncoder encoder(
-        context_.loop(),
-        {.bytes_max = plan_.bytes_max, .initial_bytes = PrefetchedBytes(), .compression = context_.settings().fetch_compression});
+    FetchEncoder encoder(context_.loop(), context_.metadata(),
+                         {.bytes_max = plan_.bytes_max,
+                          .initial_bytes = PrefetchedBytes(),
+                          .compression = context_.settings().fetch_compression,
+                          .read_committed = read_committed(),
+                          .stop = context_.caller().stop});
     for (size_t i = 0; i < reads_.size(); ++i) {
       PartitionRead& read = reads_[i];
       if (!read.result.error.ok()) {
@@ -147,6 +153,10 @@ class FetchOperation {
   }
 
   void FillResponse(const PartitionRead& read, const wire::FetchedRecords& transcoded, Partition& partition) {
+    if (WasRecoveredSince(partition.request->current_leader_epoch, transcoded.term)) {
+      partition.response->error_code = wire::ErrorCode::kFencedLeaderEpoch;
+      return;
+    }
     partition.response->high_watermark = read.result.high_watermark;
     partition.response->last_stable_offset = read.last_stable_offset;
     partition.response->log_start_offset = read.result.log_start_offset;
@@ -161,6 +171,32 @@ class FetchOperation {
     context_.LogWarning("cannot serve topic " + Escaped(read.topic) + " partition " + std::to_string(read.partition) + ": " +
                         std::string(status.message()));
     partition.response->error_code = wire::ErrorCode::kCorruptMessage;
+  }
+
+  // A fenced consumer validates its offset, and continues where the log was truncated. OFFSET_OUT_OF_RANGE would reset it to either end.
+  Task<void> FenceOutOfRangeOffsets() {
+    std::vector<Partition*> out_of_range;
+    std::vector<OffsetLookup> ends;
+    for (size_t i = 0; i < reads_.size(); ++i) {
+      Partition& partition = partitions_[i];
+      if (partition.response->error_code != wire::ErrorCode::kOffsetOutOfRange || partition.request->current_leader_epoch < 0) continue;
+      out_of_range.push_back(&partition);
+      ends.push_back({.topic = reads_[i].topic, .partition = reads_[i].partition});
+    }
+    const std::span<OffsetLookup> lookups(ends);
+    co_await LookUpOffsets(context_, lookups);
+    for (size_t i = 0; i < ends.size(); ++i) {
+      wire::ErrorCode& code = out_of_range[i]->response->error_code;
+      if (ends[i].error != wire::ErrorCode::kNone) code = ends[i].error;
+      else if (WasRecoveredSince(out_of_range[i]->request->current_leader_epoch, ends[i].term)) code = wire::ErrorCode::kFencedLeaderEpoch;
+    }
+  }
+
+  // Kafka responds to a consumer that is over its quota with a throttle time and no partition.
+  void ReportThrottling() {
+    response_.throttle_time_ms = ToThrottleTimeMs(context_.caller());
+    const auto is_refused = [](const PartitionRead& read) { return read.result.error.reason() == "QUOTA_EXCEEDED"; };
+    if (response_bytes_ == 0 && std::any_of(reads_.begin(), reads_.end(), is_refused)) response_.responses.clear();
   }
 
   // ---- Read-ahead

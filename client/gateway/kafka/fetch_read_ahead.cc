@@ -60,7 +60,11 @@ Task<void> ReadAhead::Read(std::vector<FetchKey> keys, FetchPlan plan, Caller ca
   PartitionReader reader(dependencies_.loop, dependencies_.cluster, dependencies_.metadata, caller, read_committed);
   co_await reader.ReadAvailable(all, bytes_max);
 
-  FetchEncoder encoder(dependencies_.loop, {.bytes_max = bytes_max, .compression = dependencies_.settings.fetch_compression});
+  FetchEncoder encoder(dependencies_.loop, dependencies_.metadata,
+                       {.bytes_max = bytes_max,
+                        .compression = dependencies_.settings.fetch_compression,
+                        .read_committed = read_committed,
+                        .stop = caller.stop});
   std::map<FetchKey, PrefetchedRecords> records;
   for (size_t i = 0; i < reads.size() && !cancel_.stop_requested(); ++i) {
     PartitionRead& read = reads[i];

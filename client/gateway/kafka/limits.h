@@ -19,7 +19,9 @@ inline constexpr size_t kInFlightRequestsMax = 16;
 inline constexpr size_t kInFlightBytesMax = size_t{16} << 20;
 // A Produce request whose batches grow by more than this when they are transcoded is not overlapped with the next one.
 inline constexpr size_t kPipelinedGrowthBytesMax = size_t{4} << 20;
-static_assert(kInFlightRequestsMax >= 5, "an idempotent producer keeps five requests in flight");
+// Per partition, as in Kafka.
+inline constexpr int kIdempotentBatchesInFlightMax = 5;
+static_assert(kInFlightRequestsMax >= kIdempotentBatchesInFlightMax);
 
 // A response that lists groups or configs takes no further item beyond this size. A name in the request can stand for megabytes.
 inline constexpr size_t kListResponseBytesMax = size_t{32} << 20;
@@ -41,8 +43,8 @@ inline constexpr size_t kReadAheadPartitionsMax = 1'000;
 inline constexpr Duration kReadAheadTimeout = std::chrono::seconds(2);
 // The nodes' limit for a long poll.
 inline constexpr Duration kFetchWaitMax = std::chrono::seconds(60);
-// The entries of ConnectionState::failed_first_batches. A client chooses their names.
-inline constexpr size_t kFailedFirstBatchesMax = 4'096;
+// The entries of a connection's OldestBatches. A client chooses their names.
+inline constexpr size_t kUnacknowledgedPartitionsMax = 4'096;
 // The nodes' limits (flotilla/v1/transaction.proto).
 inline constexpr size_t kTransactionalIdBytesMax = 255;
 inline constexpr size_t kListedProducerIdsMax = 10'000;
@@ -61,7 +63,7 @@ inline constexpr Duration kRequestReadTimeout = std::chrono::seconds(60);
 inline constexpr Duration kRequestStallTimeout = std::chrono::seconds(5);
 // A client that accepts no byte of a response for this long is disconnected. A consumer reads only while its application polls.
 inline constexpr Duration kWriteStallTimeout = std::chrono::seconds(60);
-// How long Produce requests may go on after the client has closed its side or the gateway has begun to stop.
+// How long Produce and OffsetCommit requests may go on after the client has closed its side or the gateway has begun to stop.
 inline constexpr Duration kDrainTimeout = std::chrono::seconds(10);
 
 }  // namespace flotilla::gateway::kafka

@@ -7,12 +7,28 @@
 #include "client/gateway/cluster/limits.h"
 #include "client/gateway/kafka/data_handlers.h"
 #include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/leader_epochs.h"
 #include "client/gateway/kafka/offset_lookup.h"
 #include "client/gateway/kafka/topic_creation.h"
+#include "client/gateway/kafka/wire/fetch_records.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
+
+// In ListOffsets, from versions 7, 8 and 9 on.
+constexpr int64_t kMaxTimestamp = -3;
+constexpr int64_t kEarliestLocalTimestamp = -4;
+constexpr int64_t kLatestTieredTimestamp = -5;
+
+bool IsMaxTimestamp(int64_t timestamp, int16_t version) { return timestamp == kMaxTimestamp && version >= 7; }
+
+// All records are local. The lookup for the latest tiered offset only checks the partition and the grants.
+int64_t ToLookupTimestamp(int64_t timestamp, int16_t version) {
+  const bool is_about_tiers =
+      (timestamp == kEarliestLocalTimestamp && version >= 8) || (timestamp == kLatestTieredTimestamp && version >= 9);
+  return is_about_tiers ? kEarliestTimestamp : timestamp;
+}
 
 // In DeleteRecords: delete up to the high watermark.
 constexpr int64_t kDeleteAllRecords = -1;
@@ -24,25 +40,42 @@ struct RecordDeletion {
   wire::DeleteRecordsResponsePartition* result = nullptr;
 };
 
+// Deleting by offset would remove the only record of a key. The cached topic could be older than a change of its policy. The arguments
+// outlive the task.
+Task<wire::ErrorCode> CheckCleanupPolicy(Context& context, const v1::TrimPartitionRequest& trim) {
+  const std::vector<v1::TopicRef> topics(1, trim.partition().topic());
+  const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(context.caller(), topics);
+  if (!found.ok()) co_return ToKafkaError(found.error(), ErrorScope::kFetch);
+  if (found->empty() || !HasSetting(*found->front(), "cleanup", "compact")) co_return wire::ErrorCode::kNone;
+  // A missing grant or partition is reported first.
+  v1::TrimPartitionRequest check = trim;
+  check.set_validate_only(true);
+  v1::TrimPartitionResponse response;
+  const client::Error error = co_await context.Call(check, response);
+  co_return error.ok() ? wire::ErrorCode::kPolicyViolation : ToKafkaError(error, ErrorScope::kFetch);
+}
+
 Task<void> DeleteRecordsBefore(Context& context, RecordDeletion deletion) {
   const std::string& topic = *deletion.topic;
-  const int64_t offset = deletion.before_offset;
   wire::DeleteRecordsResponsePartition& result = *deletion.result;
-  OffsetLookup end{.topic = topic, .partition = result.partition_index, .offset = offset};
-  if (!IsLegalTopicName(topic)) {
-    end.error = wire::ErrorCode::kUnknownTopicOrPartition;
-  } else if (offset == kDeleteAllRecords) {
+  result.error_code = wire::ErrorCode::kUnknownTopicOrPartition;
+  if (!IsLegalTopicName(topic)) co_return;
+  v1::TrimPartitionRequest request;
+  request.mutable_partition()->mutable_topic()->set_name(topic);
+  request.mutable_partition()->set_partition(result.partition_index);
+  result.error_code = co_await CheckCleanupPolicy(context, request);
+  if (result.error_code != wire::ErrorCode::kNone) co_return;
+
+  OffsetLookup end{.topic = topic, .partition = result.partition_index, .offset = deletion.before_offset};
+  if (end.offset == kDeleteAllRecords) {
     const std::span<OffsetLookup> lookups(&end, 1);
     co_await LookUpOffsets(context, lookups);
-  } else if (offset < 0) {
+  } else if (end.offset < 0) {
     end.error = wire::ErrorCode::kOffsetOutOfRange;
   }
   result.error_code = end.error;
   if (end.error != wire::ErrorCode::kNone) co_return;
 
-  v1::TrimPartitionRequest request;
-  request.mutable_partition()->mutable_topic()->set_name(topic);
-  request.mutable_partition()->set_partition(result.partition_index);
   request.set_before_offset(end.offset);
   v1::TrimPartitionResponse response;
   const client::Error error = co_await context.Call(request, response);
@@ -52,55 +85,64 @@ Task<void> DeleteRecordsBefore(Context& context, RecordDeletion deletion) {
 
 }  // namespace
 
-// The leader epoch stays -1, as in fetched batches: committed records are never truncated, so clients have nothing to validate.
 Task<wire::ListOffsetsResponse> HandleListOffsets(Context& context, const wire::ListOffsetsRequest& request) {
-  std::vector<OffsetLookup> lookups;
+  std::vector<OffsetLookup> by_position;
+  std::vector<OffsetLookup> by_max_timestamp;
   for (const wire::ListOffsetsRequestTopic& topic : request.topics) {
     for (const wire::ListOffsetsRequestPartition& partition : topic.partitions) {
-      lookups.push_back({.topic = topic.name, .partition = partition.partition_index, .timestamp = partition.timestamp});
+      const int64_t timestamp = ToLookupTimestamp(partition.timestamp, context.version());
+      (IsMaxTimestamp(partition.timestamp, context.version()) ? by_max_timestamp : by_position)
+          .push_back({.topic = topic.name, .partition = partition.partition_index, .timestamp = timestamp});
     }
   }
-  const std::span<OffsetLookup> all(lookups);
   const bool read_committed = request.isolation_level == wire::kReadCommitted;
-  co_await LookUpOffsets(context, all, read_committed);
+  co_await LookUpOffsets(context, by_position, read_committed);
+  co_await LookUpMaxTimestamps(context, by_max_timestamp, read_committed);
 
   wire::ListOffsetsResponse response;
-  auto lookup = lookups.begin();
+  auto next_by_position = by_position.begin();
+  auto next_by_max_timestamp = by_max_timestamp.begin();
   for (const wire::ListOffsetsRequestTopic& topic : request.topics) {
     wire::ListOffsetsResponseTopic& results = response.topics.emplace_back();
     results.name = topic.name;
-    for (size_t i = 0; i < topic.partitions.size(); ++i, ++lookup) {
-      results.partitions.push_back({.partition_index = lookup->partition,
-                                    .error_code = lookup->error,
-                                    .timestamp = lookup->record_timestamp,
-                                    .offset = lookup->offset});
+    for (const wire::ListOffsetsRequestPartition& partition : topic.partitions) {
+      const OffsetLookup& lookup = IsMaxTimestamp(partition.timestamp, context.version()) ? *next_by_max_timestamp++ : *next_by_position++;
+      results.partitions.push_back({.partition_index = lookup.partition,
+                                    .error_code = lookup.error,
+                                    .timestamp = lookup.record_timestamp,
+                                    .offset = partition.timestamp == kLatestTieredTimestamp ? -1 : lookup.offset,
+                                    .leader_epoch = partition.timestamp == kLatestTimestamp ? wire::ToLeaderEpoch(lookup.term) : -1});
     }
   }
   co_return std::move(response);
 }
 
-// Every epoch ends at the high watermark, so a consumer's position passes the check for truncation.
 Task<wire::OffsetForLeaderEpochResponse> HandleOffsetForLeaderEpoch(Context& context, const wire::OffsetForLeaderEpochRequest& request) {
-  std::vector<OffsetLookup> lookups;
+  std::vector<OffsetLookup> ends;
+  std::vector<int32_t> epochs;
   for (const wire::OffsetForLeaderEpochRequestTopic& topic : request.topics) {
     for (const wire::OffsetForLeaderEpochRequestPartition& partition : topic.partitions) {
-      lookups.push_back({.topic = topic.topic, .partition = partition.partition});
+      ends.push_back({.topic = topic.topic, .partition = partition.partition});
+      epochs.push_back(partition.leader_epoch);
     }
   }
-  const std::span<OffsetLookup> all(lookups);
-  co_await LookUpOffsets(context, all);
+  co_await LookUpOffsets(context, ends);
+  const Task<void> searches =
+      ForEachConcurrently(ends.size(), kConcurrentCallsMax, [&](size_t i) { return FindEndOfEpoch(context, epochs[i], ends[i]); });
+  co_await searches;
 
   wire::OffsetForLeaderEpochResponse response;
-  auto lookup = lookups.begin();
+  auto end = ends.begin();
   for (const wire::OffsetForLeaderEpochRequestTopic& topic : request.topics) {
     wire::OffsetForLeaderEpochResponseTopic& results = response.topics.emplace_back();
     results.topic = topic.topic;
     for (const wire::OffsetForLeaderEpochRequestPartition& partition : topic.partitions) {
-      results.partitions.push_back({.error_code = lookup->error,
+      const bool found = end->error == wire::ErrorCode::kNone;
+      results.partitions.push_back({.error_code = end->error,
                                     .partition = partition.partition,
-                                    .leader_epoch = lookup->error == wire::ErrorCode::kNone ? partition.leader_epoch : -1,
-                                    .end_offset = lookup->offset});
-      ++lookup;
+                                    .leader_epoch = found ? partition.leader_epoch : -1,
+                                    .end_offset = found ? end->offset : -1});
+      ++end;
     }
   }
   co_return std::move(response);

@@ -1,4 +1,4 @@
-// Metadata, DescribeCluster and FindCoordinator. Clients see the live gateways as the cluster's brokers.
+// Metadata, DescribeTopicPartitions, DescribeCluster and FindCoordinator. Clients see the live gateways as the cluster's brokers.
 #include <algorithm>
 #include <optional>
 #include <set>
@@ -12,6 +12,7 @@
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/ids.h"
 #include "client/gateway/kafka/topic_creation.h"
+#include "client/gateway/kafka/wire/fetch_records.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -46,7 +47,7 @@ wire::MetadataResponsePartition DescribeKafkaPartition(Context& context, const v
   const int32_t replicas = std::max(topic.replication_factor(), 1);
   wire::MetadataResponsePartition result{.partition_index = partition.partition(),
                                          .leader_id = broker_id,
-                                         .leader_epoch = static_cast<int32_t>(std::min<int64_t>(partition.leader_epoch(), INT32_MAX))};
+                                         .leader_epoch = wire::ToLeaderEpoch(partition.leader_epoch() + context.gateways().epoch())};
   result.replica_nodes.assign(static_cast<size_t>(replicas), broker_id);
   if (context.metadata().IsOffline(name, partition.partition())) {
     result.error_code = wire::ErrorCode::kLeaderNotAvailable;
@@ -224,6 +225,48 @@ wire::FindCoordinatorResponseCoordinator LocateCoordinator(Context& context, int
 Task<wire::MetadataResponse> HandleMetadata(Context& context, const wire::MetadataRequest& request) {
   MetadataOperation operation(context, request);
   co_return co_await operation.Run();
+}
+
+// A page of a Metadata response, by topic name.
+Task<wire::DescribeTopicPartitionsResponse> HandleDescribeTopicPartitions(Context& context,
+                                                                          const wire::DescribeTopicPartitionsRequest& request) {
+  const wire::PartitionCursor start = request.cursor.value_or(wire::PartitionCursor());
+  wire::MetadataRequest wanted;
+  wanted.allow_auto_topic_creation = false;
+  if (!request.topics.empty()) {
+    std::vector<wire::MetadataRequestTopic>& topics = wanted.topics.emplace();
+    for (const wire::DescribeTopicPartitionsRequestTopic& topic : request.topics) topics.emplace_back().name = topic.name;
+  }
+  MetadataOperation operation(context, wanted);
+  wire::MetadataResponse metadata = co_await operation.Run();
+  std::ranges::sort(metadata.topics, {}, &wire::MetadataResponseTopic::name);
+
+  wire::DescribeTopicPartitionsResponse response;
+  int32_t partitions_left = std::max(request.response_partition_limit, 1);
+  for (const wire::MetadataResponseTopic& topic : metadata.topics) {
+    const std::string name = topic.name.value_or("");
+    if (name < start.topic_name) continue;
+    if (partitions_left == 0) {
+      response.next_cursor = {.topic_name = name};
+      break;
+    }
+    wire::DescribedTopic& result = response.topics.emplace_back();
+    result = {.error_code = topic.error_code, .name = name, .topic_id = topic.topic_id};
+    for (const wire::MetadataResponsePartition& partition : topic.partitions) {
+      if (name == start.topic_name && partition.partition_index < start.partition_index) continue;
+      if (partitions_left-- == 0) {
+        response.next_cursor = {.topic_name = name, .partition_index = partition.partition_index};
+        co_return response;
+      }
+      result.partitions.push_back({.error_code = partition.error_code,
+                                   .partition_index = partition.partition_index,
+                                   .leader_id = partition.leader_id,
+                                   .leader_epoch = partition.leader_epoch,
+                                   .replica_nodes = partition.replica_nodes,
+                                   .isr_nodes = partition.isr_nodes});
+    }
+  }
+  co_return response;
 }
 
 Task<wire::DescribeClusterResponse> HandleDescribeCluster(Context& context, const wire::DescribeClusterRequest& request) {

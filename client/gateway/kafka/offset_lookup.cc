@@ -1,6 +1,7 @@
 #include "client/gateway/kafka/offset_lookup.h"
 
 #include <map>
+#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
@@ -29,6 +30,7 @@ void SetLookupResult(const v1::ListOffsetsResult& result, OffsetLookup& lookup) 
     lookup.error = ToKafkaError(client::Error::From(result.error()), ErrorScope::kFetch);
   } else if (lookup.timestamp < 0) {
     lookup.offset = result.offsets().offset();
+    lookup.term = result.leader_epoch();
   } else if (result.has_timestamp_ms()) {
     lookup.offset = result.offsets().offset();
     lookup.record_timestamp = result.timestamp_ms();
@@ -70,12 +72,35 @@ Task<void> LookUpOffsets(Context& context, std::span<OffsetLookup> lookups, bool
   std::vector<OffsetLookup*> pending;
   for (OffsetLookup& lookup : lookups) {
     if (!IsLegalTopicName(lookup.topic)) lookup.error = wire::ErrorCode::kUnknownTopicOrPartition;
-    else if (lookup.timestamp < kEarliestTimestamp) lookup.error = wire::ErrorCode::kUnsupportedVersion;  // these need v7 or later
+    else if (lookup.timestamp < kEarliestTimestamp) lookup.error = wire::ErrorCode::kUnsupportedVersion;
     else pending.push_back(&lookup);
     const bool is_last = &lookup == &lookups.back();
     if (pending.empty() || (pending.size() < kCallItemsMax && !is_last)) continue;
     const Task<void> call = CallListOffsets(context, std::exchange(pending, {}), read_committed);
     co_await call;
+  }
+}
+
+// A binary search over timestamps, in at most 63 rounds for all partitions together.
+Task<void> LookUpMaxTimestamps(Context& context, std::span<OffsetLookup> lookups, bool read_committed) {
+  std::vector<int64_t> upper_bounds(lookups.size(), INT64_MAX);
+  while (true) {
+    std::vector<size_t> open;
+    std::vector<OffsetLookup> probes;
+    for (size_t i = 0; i < lookups.size(); ++i) {
+      const OffsetLookup& best = lookups[i];
+      if (best.error != wire::ErrorCode::kNone || best.record_timestamp >= upper_bounds[i]) continue;
+      const int64_t low = best.record_timestamp + 1;
+      open.push_back(i);
+      probes.push_back({.topic = best.topic, .partition = best.partition, .timestamp = low == 0 ? 0 : std::midpoint(low, upper_bounds[i])});
+    }
+    if (probes.empty()) co_return;
+    const std::span<OffsetLookup> all(probes);
+    co_await LookUpOffsets(context, all, read_committed);
+    for (size_t i = 0; i < probes.size(); ++i) {
+      if (probes[i].error == wire::ErrorCode::kNone && probes[i].offset < 0) upper_bounds[open[i]] = probes[i].timestamp - 1;
+      else lookups[open[i]] = probes[i];
+    }
   }
 }
 

@@ -12,7 +12,6 @@
 #include "client/gateway/kafka/data_handlers.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/limits.h"
-#include "client/gateway/kafka/offset_lookup.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/transaction_calls.h"
 #include "client/gateway/kafka/wire/produce_records.h"
@@ -37,11 +36,16 @@ ProduceItem ToProduceItem(int32_t partition, wire::ProducedBatch batch) {
     item.header.set_producer_epoch(batch.producer_epoch);
     item.header.set_base_sequence(batch.base_sequence);
     item.header.set_sequence_wraps(true);
+    item.header.set_deduplicate_by_sequence(true);
   }
   return item;
 }
 
 bool IsFirstBatch(const ProduceItem& item) { return item.header.producer_id() != 0 && item.header.base_sequence() == 0; }
+
+BatchId IdOfBatch(const ProduceItem& item) {
+  return {.producer_id = item.header.producer_id(), .epoch = item.header.producer_epoch(), .base_sequence = item.header.base_sequence()};
+}
 
 bool HasProducerOf(const ProduceItem& item, const wire::ProducedBatch& batch) {
   return item.header.producer_id() == batch.producer_id && item.header.producer_epoch() == batch.producer_epoch;
@@ -56,11 +60,6 @@ void SetBatchError(const wire::BatchError& error, wire::ProduceResponsePartition
   result.error_code = error.code;
   result.error_message = error.message;
   if (error.record_index) result.record_errors.push_back({.batch_index = *error.record_index, .batch_index_error_message = error.message});
-}
-
-bool UsesLogAppendTime(const v1::TopicMetadata& topic) {
-  const auto entry = topic.topic().config().find("timestamp_type");
-  return entry != topic.topic().config().end() && entry->second == "append";
 }
 
 bool HasCompressedBatch(const wire::ProduceRequest& request) {
@@ -158,6 +157,21 @@ class ProduceOperation {
     }
     grown_bytes_ += batch.content.size() - std::min(batch.content.size(), partition.records.size());
     batches_.push_back({.topic = &topic, .item = ToProduceItem(partition.index, std::move(batch)), .result = &result});
+    TrackOrder(topic, batches_.back().item);
+  }
+
+  // A delayed batch of an earlier transaction is recognized by its sequence (delayed_request_filter.h). A partition that has forgotten the
+  // producer cannot do that, so it accepts a transactional batch only as a retry on the same connection.
+  void TrackOrder(const std::string& topic, ProduceItem& item) {
+    if (item.header.producer_id() == 0) return;
+    const BatchOrder order = context_.connection().oldest_batches.Add(topic, item.partition, IdOfBatch(item));
+    item.header.set_accept_unknown_producer(order == BatchOrder::kOldestRetried || (order == BatchOrder::kOldest && !transactional_));
+  }
+
+  void TrackResult(const std::string& topic, const BatchId& batch, const wire::ProduceResponsePartition& result) {
+    const wire::ErrorCode code = result.error_code;
+    const bool knows_producer = code == wire::ErrorCode::kNone || code == wire::ErrorCode::kOutOfOrderSequenceNumber;
+    if (batch.producer_id != 0) context_.connection().oldest_batches.Finish(topic, result.index, batch, knows_producer);
   }
 
   wire::ErrorCode CheckRequest(const std::string& topic) const {
@@ -184,7 +198,7 @@ class ProduceOperation {
     }
     for (const Batch& batch : batches_) {
       SetProduceError(current.error(), *batch.result);
-      TrackFirstBatch(*batch.topic, IsFirstBatch(batch.item), *batch.result);
+      TrackResult(*batch.topic, IdOfBatch(batch.item), *batch.result);
     }
     batches_.clear();
   }
@@ -213,27 +227,30 @@ class ProduceOperation {
   // Queues the call before it first suspends.
   Task<void> Send(NodeCall node_call) {
     const std::string topic = node_call.call.topic;
-    std::vector<bool> is_first_batch;
-    is_first_batch.reserve(node_call.call.items.size());
-    for (const ProduceItem& item : node_call.call.items) is_first_batch.push_back(IsFirstBatch(item));
+    std::vector<BatchId> ids;
+    ids.reserve(node_call.call.items.size());
+    for (const ProduceItem& item : node_call.call.items) ids.push_back(IdOfBatch(item));
     const Duration timeout = std::clamp<Duration>(std::chrono::milliseconds(request_.timeout_ms), kProduceTimeoutMin, kProduceTimeoutMax);
     const Task<ProduceOutcome> sent =
         context_.connection().produce_streams.Send(context_.caller(), node_call.address, std::move(node_call.call), timeout);
     const ProduceOutcome outcome = co_await sent;
-    response_.throttle_time_ms = std::max(response_.throttle_time_ms, outcome.throttle_ms);
+    response_.throttle_time_ms = std::max({response_.throttle_time_ms, outcome.throttle_ms, ToThrottleTimeMs(context_.caller())});
     const std::span<wire::ProduceResponsePartition* const> results(node_call.results);
     for (size_t i = 0; i < results.size(); ++i) {
       SetResult(outcome, static_cast<int>(i), *results[i]);
-      TrackFirstBatch(topic, is_first_batch[i], *results[i]);
+      TrackResult(topic, ids[i], *results[i]);
     }
-    co_await AddLogStartOffsets(topic, results);
+    if (transactional_ && ErrorOfItem(outcome, 0).reason() == "TRANSACTIONS_DISABLED") co_await PrepareRetry(topic, results);
     co_await ApplyTimestampType(topic, results);
   }
 
+  static client::Error ErrorOfItem(const ProduceOutcome& outcome, int index) {
+    if (!outcome.error.ok() || !outcome.response.results(index).has_error()) return outcome.error;
+    return client::Error::From(outcome.response.results(index).error());
+  }
+
   static void SetResult(const ProduceOutcome& outcome, int index, wire::ProduceResponsePartition& result) {
-    client::Error error = outcome.error;
-    if (error.ok() && outcome.response.results(index).has_error()) error = client::Error::From(outcome.response.results(index).error());
-    if (!error.ok()) return SetProduceError(error, result);
+    if (const client::Error error = ErrorOfItem(outcome, index); !error.ok()) return SetProduceError(error, result);
     result.log_start_offset = 0;  // the nodes do not report it, and clients use it only with UNKNOWN_PRODUCER_ID
     for (const v1::Placement& placement : outcome.response.results(index).placements()) {
       result.base_offset = placement.base_offset();
@@ -241,28 +258,15 @@ class ProduceOperation {
     }
   }
 
-  // If a producer's first batch failed, the partition does not know the producer of the batches behind it. The client has to send them
-  // again in order, as after any gap. UNKNOWN_PRODUCER_ID would make it change its epoch instead, or give up.
-  void TrackFirstBatch(const std::string& topic, bool is_first_batch, wire::ProduceResponsePartition& result) {
-    auto& failed = context_.connection().failed_first_batches;
-    if (result.error_code == wire::ErrorCode::kNone) {
-      if (!failed.empty()) failed.erase({topic, result.index});
-    } else if (is_first_batch) {
-      if (failed.size() < kFailedFirstBatchesMax) failed.emplace(topic, result.index);
-    } else if (result.error_code == wire::ErrorCode::kUnknownProducerId && failed.contains({topic, result.index})) {
-      result.error_code = wire::ErrorCode::kOutOfOrderSequenceNumber;
-    }
-  }
-
-  // The Java client decides by the log start offset whether it may continue after UNKNOWN_PRODUCER_ID. `topic` outlives the task.
-  Task<void> AddLogStartOffsets(const std::string& topic, std::span<wire::ProduceResponsePartition* const> results) {
+  // For batches that the topic refused because it does not accept transactions. `topic` outlives the task.
+  Task<void> PrepareRetry(const std::string& topic, std::span<wire::ProduceResponsePartition* const> results) {
     Context& context = context_;
+    const client::Error error = co_await EnableTransactions(context, topic);
+    if (!error.ok()) context.LogWarning("cannot enable transactions: topic=" + Escaped(topic), error.message());
     for (wire::ProduceResponsePartition* result : results) {
-      if (result->error_code != wire::ErrorCode::kUnknownProducerId) continue;
-      OffsetLookup start{.topic = topic, .partition = result->index, .timestamp = kEarliestTimestamp};
-      const std::span<OffsetLookup> lookups(&start, 1);
-      co_await LookUpOffsets(context, lookups);
-      result->log_start_offset = std::max<int64_t>(start.offset, 0);
+      if (result->error_code != wire::ErrorCode::kInvalidRecord) continue;
+      if (error.ok() || error.retry() != client::Retry::kNever) result->error_code = wire::ErrorCode::kNotEnoughReplicas;
+      else result->error_message = result->error_message.value_or("") + "; the gateway did not: " + std::string(error.message());
     }
   }
 
@@ -275,7 +279,7 @@ class ProduceOperation {
     reference.set_name(topic);
     const Task<client::Result<TopicPointer>> lookup = context_.metadata().Find(std::move(reference), context_.caller().stop);
     const client::Result<TopicPointer> found = co_await lookup;
-    if (found.ok() && UsesLogAppendTime(**found)) co_return;
+    if (found.ok() && HasSetting(**found, "timestamp_type", "append")) co_return;
     for (wire::ProduceResponsePartition* result : results) result->log_append_time_ms = -1;
   }
 

@@ -1,9 +1,11 @@
 // SASL authentication with PLAIN and SCRAM-SHA-256. The nodes verify the credentials, and apply their login limits to the client's address.
 // A connection authenticates at most once, and every failure closes it.
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "client/gateway/kafka/admin_handlers.h"
 #include "client/gateway/kafka/handlers.h"
 #include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/sasl_messages.h"
@@ -124,9 +126,36 @@ Task<wire::SaslAuthenticateResponse> HandleSaslAuthenticate(Context& context, co
   co_return co_await AuthenticateScram(context, message);
 }
 
+// No users in the request: all that have a password.
+Task<wire::DescribeUserScramCredentialsResponse> HandleDescribeUserScramCredentials(
+    Context& context, const wire::DescribeUserScramCredentialsRequest& request) {
+  // SCRAM-SHA-256, with the iterations of every password that the nodes hash.
+  constexpr wire::ScramCredentialInfo kCredential{.mechanism = 1, .iterations = 8'192};
+  v1::ListUsersRequest call;
+  v1::ListUsersResponse listed;
+  const client::Error error = co_await CallForAllPages(context, call, listed);
+  wire::DescribeUserScramCredentialsResponse response;
+  SetItemError(response, ToKafkaError(error, ErrorScope::kAdmin), error.message());
+  if (!error.ok()) co_return response;
+  std::set<std::string> with_password;
+  for (const v1::User& user : listed.users()) {
+    if (user.password_set()) with_password.insert(user.name());
+  }
+  std::set<std::string> wanted;
+  for (const wire::ScramUserName& user : request.users) wanted.insert(user.name);
+  for (const std::string& name : wanted.empty() ? with_password : wanted) {
+    wire::ScramUser& result = response.results.emplace_back();
+    result.user = name;
+    if (with_password.contains(name)) result.credential_infos.push_back(kCredential);
+    else SetItemError(result, wire::ErrorCode::kResourceNotFound, "the user does not exist, or has no password");
+  }
+  co_return response;
+}
+
 }  // namespace
 
 void RegisterSaslHandlers(DispatchTable& table) {
+  table.Add(&HandleDescribeUserScramCredentials);
   table.Add(&HandleSaslHandshake);
   table.Add(&HandleSaslAuthenticate);
 }

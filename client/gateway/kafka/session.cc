@@ -60,7 +60,9 @@ Session::Session(ListenerState& listener, const DispatchTable& table, RequestMet
                                            .counters = listener.read_ahead})},
       authentication_deadline_(loop_.Now() + kAuthenticationTimeout),
       last_active_(loop_.Now()),
-      request_ended_(loop_) {}
+      request_ended_(loop_) {
+  connection_.closing = reading_.get_token();
+}
 
 Task<void> Session::Run(std::stop_token stop) {
   const std::stop_callback<StopAccepting> on_stop(stop, StopAccepting{this});
@@ -223,7 +225,8 @@ Task<void> Session::Process(Frame frame) {
 
 Task<void> Session::Handle(const wire::RequestFrame& request, Slot slot, Reply& reply) {
   const bool is_produce = request.header.api_key == wire::ApiKey::kProduce;
-  const std::stop_token stop = is_produce ? draining_.get_token() : reading_.get_token();
+  const bool outlives_client = is_produce || request.header.api_key == wire::ApiKey::kOffsetCommit;
+  const std::stop_token stop = outlives_client ? draining_.get_token() : reading_.get_token();
   if (!accepting_ || stop.stop_requested()) co_return;
 
   Context context(listener_, connection_, request.header, stop, reply, AllowNextCallback(slot, is_produce));
@@ -250,7 +253,8 @@ Task<void> Session::Respond(Reply& reply) {
     const Task<IoStatus> write = socket_.Write(std::move(reply.frame), draining_.get_token(), kWriteStallTimeout);
     const IoStatus status = co_await write;
     if (status == IoStatus::kTimedOut) ReportError("", "the client does not read its responses");
-    if (status != IoStatus::kOk) Abort();
+    if (status == IoStatus::kClosed) writable_ = false;  // the requests that the client sent before it closed still count
+    else if (status != IoStatus::kOk) Abort();
   }
   if (reply.close_reason.empty()) co_return;
   ReportError(reply.client_id, reply.close_reason);

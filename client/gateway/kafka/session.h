@@ -3,8 +3,8 @@
 // A request starts when all earlier responses are written, so a slow reader holds at most one large response. Produce is the exception:
 // it starts as soon as the Produce request before it has called Context::AllowNextProduce.
 //
-// The session reads ahead, and so notices when the client has gone. It then cancels all requests except Produce, which a client with
-// acks=0 may send just before it closes.
+// The session reads ahead, and so notices when the client has gone. It then cancels all requests except Produce and OffsetCommit,
+// which a client may send just before it closes.
 #pragma once
 
 #include <cstddef>
@@ -27,7 +27,7 @@ class Session {
   // The arguments outlive the session.
   Session(ListenerState& listener, const DispatchTable& table, RequestMetrics& metrics, Socket& socket);
 
-  // Serves the connection until it ends. After `stop`, Produce requests that have started are still answered. At most once.
+  // Serves the connection until it ends. After `stop`, those two requests that have started are still answered. At most once.
   Task<void> Run(std::stop_token stop);
 
  private:
@@ -79,8 +79,8 @@ class Session {
   size_t in_flight_bytes_ = 0;
   Condition request_ended_;
 
-  std::stop_source reading_;   // stops reading, and cancels requests other than Produce
-  std::stop_source draining_;  // cancels Produce requests and writes
+  std::stop_source reading_;   // stops reading, and cancels requests other than Produce and OffsetCommit
+  std::stop_source draining_;  // cancels those, and writes
   bool accepting_ = true;      // false: no further handler starts
   bool writable_ = true;       // false: a response was dropped, so no later one may be written
 };

@@ -1,7 +1,9 @@
 #include "client/gateway/kafka/transaction_calls.h"
 
+#include "client/cpp/client.h"
 #include "client/cpp/utf8.h"
 #include "client/gateway/kafka/limits.h"
+#include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::gateway::kafka {
@@ -53,6 +55,28 @@ Task<client::Result<ProducerState>> AdmitTransactionalRequest(Context& context, 
   const ProducerState current = ToProducerState(found.producer());
   if (context.connection().delayed_requests.Admit(request.transactional_id, request.step, request.items, current)) co_return current;
   co_return Rejected(gateway_reasons::kPossiblyDelayed, request, "may have had another transaction since this request was sent; retry it");
+}
+
+Task<client::Error> EnableTransactions(Context& context, const std::string& name) {
+  std::vector<v1::TopicRef> topics(1);
+  topics.front().set_name(name);
+  const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(context.caller(), topics);
+  if (!found.ok() || found->empty()) co_return found.error();
+  const v1::TopicMetadata& topic = *found->front();
+  if (HasSetting(topic, "transactions", "true")) co_return client::Error();
+  if (topic.topic().config().contains("cleanup") && !HasSetting(topic, "cleanup", "delete")) {
+    co_return client::Error(client::ErrorCode::kFailedPrecondition, "TRANSACTIONS_DISABLED", client::Retry::kNever,
+                            "a compacted topic would refuse conditional writes by key for good");
+  }
+  v1::UpdateConfigRequest call;
+  *call.mutable_resource()->mutable_topic() = topic.topic().topic();
+  (*call.mutable_set_values())["transactions"] = "true";
+  call.set_expected_version(topic.topic().config_version());
+  call.set_request_id(client::NewRequestId());
+  v1::UpdateConfigResponse result;
+  const client::Error error = co_await context.Call(call, result);
+  if (error.ok()) context.metadata().Invalidate(name, result.metadata_version());
+  co_return error.reason() == "VERSION_MISMATCH" ? client::Error() : error;
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -33,4 +33,8 @@ struct TransactionalRequest {
 // be delayed (delayed_request_filter.h), or if a write has no open transaction. ToKafkaError maps the errors.
 Task<client::Result<ProducerState>> AdmitTransactionalRequest(Context& context, const TransactionalRequest& request);
 
+// Sets `transactions=true` on a topic, with the client's grants, because every Kafka topic accepts transactions. OK: the write can be
+// retried. Otherwise the message says why not. `name` is a legal topic name.
+Task<client::Error> EnableTransactions(Context& context, const std::string& name);
+
 }  // namespace flotilla::gateway::kafka

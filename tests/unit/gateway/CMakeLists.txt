@@ -6,7 +6,7 @@ flotilla_test(
 flotilla_test(
   gateway_test
   SOURCES acl_mapping_test.cc config_test.cc data_path_test.cc kafka_mapping_test.cc memory_limits_test.cc
-          delayed_request_filter_test.cc sasl_messages_test.cc session_test.cc task_test.cc
+          delayed_request_filter_test.cc oldest_batches_test.cc sasl_messages_test.cc session_test.cc task_test.cc
           http_parser_test.cc http_records_test.cc http_router_test.cc http_writer_test.cc
   HEADERS message_tests
   LIBRARIES flotilla_gateway_program flotilla_local_console)

@@ -25,6 +25,15 @@ TEST(ErrorMappingTest, TransientErrorGetsACodeThatTheClientRetries) {
   EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_NO_LEADER), ErrorScope::kClassicGroup), 16);
 }
 
+TEST(ErrorMappingTest, AnInternalErrorLeavesTheOutcomeOfAWriteOpen) {
+  EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_INTERNAL), ErrorScope::kProduce), 7);
+  EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_INTERNAL), ErrorScope::kTransaction), 16);
+}
+
+TEST(ErrorMappingTest, AQuotaDoesNotLookLikeAnElection) {
+  EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_QUOTA_EXCEEDED), ErrorScope::kProduce), 7);
+}
+
 TEST(ErrorMappingTest, ScopeSelectsBetweenCodes) {
   EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_STALE_MEMBER_EPOCH), ErrorScope::kConsumerGroupHeartbeat), 110);
   EXPECT_EQ(KafkaNumberOf(NodeError(v1::ERROR_REASON_STALE_MEMBER_EPOCH), ErrorScope::kGroup), 113);

@@ -78,7 +78,7 @@ TEST(KafkaRecordsTest, NullsHeadersAndTimestampsSurviveInBothDirections) {
   EXPECT_EQ(parsed.SerializeAsString(), produced.content.view());
 
   const std::vector<client::BatchView> stored = {{.records = produced.content.view()}};
-  EXPECT_EQ(TranscodeFetched(stored, {.end_offset = 2})->records.view(), batch);
+  EXPECT_EQ(TranscodeFetched(stored, {.end_offset = 2})->records.view(), batch.substr(0, 12) + Hex("00000000") + batch.substr(16));
 }
 
 TEST(KafkaRecordsTest, EveryCodecIsRecompressedWithLz4WithinTheBudget) {
@@ -128,19 +128,41 @@ TEST(KafkaRecordsTest, InvalidBatchesGetKafkasErrorCodes) {
   for (size_t size = 0; size < batch.size(); ++size) EXPECT_EQ(CodeOfResult(Transcode(batch.substr(0, size))), ErrorCode::kInvalidRecord);
 }
 
-TEST(KafkaRecordsTest, FetchJoinsRunsAndFillsAnEmptyTail) {
+TEST(KafkaRecordsTest, FetchJoinsRunsAndAddsNothingForAGapBehindThem) {
   const std::string two_records = Hex("0a00 0a00");
   const std::vector<client::BatchView> stored = {{.base_offset = 9, .append_timestamp_ms = 5, .records = two_records},
                                                  {.base_offset = 14, .append_timestamp_ms = 5, .records = two_records}};
-  const std::string joined =
-      KafkaBatch(Hex("0c000000010100 0c000008010100 0c00000a010100"),
-                 {.base_offset = 10, .last_offset_delta = 5, .base_timestamp = 5, .max_timestamp = 5, .records_count = 3});
-  const std::string filler =
-      KafkaBatch(Hex("20 00 00 00 08 00000001 0c 000000000000 00"), {.base_offset = 19, .attributes = 0x30, .records_count = 1});
-  EXPECT_EQ(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20})->records.view(), joined + filler);
+  const std::string joined = KafkaBatch(Hex("0c000000010100 0c000008010100 0c00000a010100"), {.base_offset = 10,
+                                                                                              .partition_leader_epoch = 0,
+                                                                                              .last_offset_delta = 5,
+                                                                                              .base_timestamp = 5,
+                                                                                              .max_timestamp = 5,
+                                                                                              .records_count = 3});
+  EXPECT_EQ(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20, .may_be_aborted = true})->records.view(), joined);
   EXPECT_EQ(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20, .bytes_max = joined.size()})->records.view(), joined);
   EXPECT_EQ(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20, .bytes_max = 1})->next_offset, 11);
   EXPECT_TRUE(TranscodeFetched(stored, {.fetch_offset = 10, .end_offset = 20, .bytes_max = 1, .at_least_one = false})->records.empty());
+}
+
+TEST(KafkaRecordsTest, AGapIsAnEmptyBatchUnlessItMayBeAborted) {
+  EXPECT_EQ(TranscodeFetched({}, {.fetch_offset = 16, .end_offset = 20})->records.view(), KafkaBatch("", {.base_offset = 19}));
+  EXPECT_EQ(TranscodeFetched({}, {.fetch_offset = 16, .end_offset = 20, .may_be_aborted = true})->records.view(),
+            KafkaBatch(Hex("20 00 00 00 08 00000001 0c 000000000000 00"), {.base_offset = 19, .attributes = 0x30, .records_count = 1}));
+  EXPECT_TRUE(TranscodeFetched({}, {.fetch_offset = 20, .end_offset = 20})->records.empty());
+}
+
+TEST(KafkaRecordsTest, EachTermHasBatchesOfItsOwn) {
+  const std::string record = Hex("0a00");
+  const std::vector<client::BatchView> stored = {{.base_offset = 0, .leader_epoch = 3, .append_timestamp_ms = 5, .records = record},
+                                                 {.base_offset = 1, .leader_epoch = 4, .append_timestamp_ms = 5, .records = record}};
+  const auto batch = [](int32_t offset, int32_t epoch) {
+    return KafkaBatch(
+        Hex("0c000000010100"),
+        {.base_offset = offset, .partition_leader_epoch = epoch, .base_timestamp = 5, .max_timestamp = 5, .records_count = 1});
+  };
+  const Result<FetchedRecords> fetched = TranscodeFetched(stored, {.end_offset = 2});
+  EXPECT_EQ(fetched->records.view(), batch(0, 3) + batch(1, 4));
+  EXPECT_EQ(fetched->term, 4);
 }
 
 TEST(KafkaRecordsTest, FetchReadsFlotillasCodecsAndWritesLz4) {
@@ -151,7 +173,7 @@ TEST(KafkaRecordsTest, FetchReadsFlotillasCodecsAndWritesLz4) {
         {.append_timestamp_ms = 5, .append_time = true, .codec = codec, .uncompressed_bytes = set.size(), .records = frame.view()}};
     EXPECT_EQ(TranscodeFetched(stored, {.end_offset = 1, .compress_lz4 = true})->records.view(),
               KafkaBatch(std::string(CompressLz4(LargeRecord()).view()),
-                         {.attributes = 0x0b, .base_timestamp = 5, .max_timestamp = 5, .records_count = 1}));
+                         {.partition_leader_epoch = 0, .attributes = 0x0b, .base_timestamp = 5, .max_timestamp = 5, .records_count = 1}));
   }
 }
 

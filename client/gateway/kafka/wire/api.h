@@ -8,47 +8,56 @@
 #include "client/gateway/kafka/wire/field.h"
 
 // Name, key, min version, max version, first flexible version.
-#define FLOTILLA_KAFKA_APIS(API)            \
-  API(Produce, 0, 3, 11, 9)                 \
-  API(Fetch, 1, 4, 12, 12)                  \
-  API(ListOffsets, 2, 1, 6, 6)              \
-  API(Metadata, 3, 0, 12, 9)                \
-  API(OffsetCommit, 8, 2, 9, 8)             \
-  API(OffsetFetch, 9, 1, 9, 6)              \
-  API(FindCoordinator, 10, 0, 4, 3)         \
-  API(JoinGroup, 11, 0, 9, 6)               \
-  API(Heartbeat, 12, 0, 4, 4)               \
-  API(LeaveGroup, 13, 0, 5, 4)              \
-  API(SyncGroup, 14, 0, 5, 4)               \
-  API(DescribeGroups, 15, 0, 5, 5)          \
-  API(ListGroups, 16, 0, 5, 3)              \
-  API(SaslHandshake, 17, 0, 1, kNever)      \
-  API(ApiVersions, 18, 0, 3, 3)             \
-  API(CreateTopics, 19, 2, 7, 5)            \
-  API(DeleteTopics, 20, 1, 6, 4)            \
-  API(DeleteRecords, 21, 0, 2, 2)           \
-  API(InitProducerId, 22, 0, 4, 2)          \
-  API(OffsetForLeaderEpoch, 23, 2, 4, 4)    \
-  API(AddPartitionsToTxn, 24, 0, 3, 3)      \
-  API(AddOffsetsToTxn, 25, 0, 3, 3)         \
-  API(EndTxn, 26, 0, 3, 3)                  \
-  API(TxnOffsetCommit, 28, 0, 3, 3)         \
-  API(DescribeAcls, 29, 1, 3, 2)            \
-  API(CreateAcls, 30, 1, 3, 2)              \
-  API(DeleteAcls, 31, 1, 3, 2)              \
-  API(DescribeConfigs, 32, 1, 4, 4)         \
-  API(AlterConfigs, 33, 0, 2, 2)            \
-  API(SaslAuthenticate, 36, 0, 2, 2)        \
-  API(CreatePartitions, 37, 0, 3, 2)        \
-  API(DeleteGroups, 42, 0, 2, 2)            \
-  API(IncrementalAlterConfigs, 44, 0, 1, 1) \
-  API(OffsetDelete, 47, 0, 0, kNever)       \
-  API(DescribeCluster, 60, 0, 2, 0)         \
-  API(DescribeProducers, 61, 0, 0, 0)       \
-  API(DescribeTransactions, 65, 0, 0, 0)    \
-  API(ListTransactions, 66, 0, 1, 0)        \
-  API(ConsumerGroupHeartbeat, 68, 0, 1, 0)  \
-  API(ConsumerGroupDescribe, 69, 0, 1, 0)
+#define FLOTILLA_KAFKA_APIS(API)                 \
+  API(Produce, 0, 3, 11, 9)                      \
+  API(Fetch, 1, 4, 12, 12)                       \
+  API(ListOffsets, 2, 1, 10, 6)                  \
+  API(Metadata, 3, 0, 12, 9)                     \
+  API(OffsetCommit, 8, 2, 9, 8)                  \
+  API(OffsetFetch, 9, 1, 9, 6)                   \
+  API(FindCoordinator, 10, 0, 4, 3)              \
+  API(JoinGroup, 11, 0, 9, 6)                    \
+  API(Heartbeat, 12, 0, 4, 4)                    \
+  API(LeaveGroup, 13, 0, 5, 4)                   \
+  API(SyncGroup, 14, 0, 5, 4)                    \
+  API(DescribeGroups, 15, 0, 5, 5)               \
+  API(ListGroups, 16, 0, 5, 3)                   \
+  API(SaslHandshake, 17, 0, 1, kNever)           \
+  API(ApiVersions, 18, 0, 3, 3)                  \
+  API(CreateTopics, 19, 2, 7, 5)                 \
+  API(DeleteTopics, 20, 1, 6, 4)                 \
+  API(DeleteRecords, 21, 0, 2, 2)                \
+  API(InitProducerId, 22, 0, 4, 2)               \
+  API(OffsetForLeaderEpoch, 23, 2, 4, 4)         \
+  API(AddPartitionsToTxn, 24, 0, 3, 3)           \
+  API(AddOffsetsToTxn, 25, 0, 3, 3)              \
+  API(EndTxn, 26, 0, 3, 3)                       \
+  API(TxnOffsetCommit, 28, 0, 3, 3)              \
+  API(DescribeAcls, 29, 1, 3, 2)                 \
+  API(CreateAcls, 30, 1, 3, 2)                   \
+  API(DeleteAcls, 31, 1, 3, 2)                   \
+  API(DescribeConfigs, 32, 1, 4, 4)              \
+  API(AlterConfigs, 33, 0, 2, 2)                 \
+  API(DescribeLogDirs, 35, 1, 4, 2)              \
+  API(SaslAuthenticate, 36, 0, 2, 2)             \
+  API(CreatePartitions, 37, 0, 3, 2)             \
+  API(DeleteGroups, 42, 0, 2, 2)                 \
+  API(ElectLeaders, 43, 0, 2, 2)                 \
+  API(IncrementalAlterConfigs, 44, 0, 1, 1)      \
+  API(ListPartitionReassignments, 46, 0, 0, 0)   \
+  API(OffsetDelete, 47, 0, 0, kNever)            \
+  API(DescribeClientQuotas, 48, 0, 1, 1)         \
+  API(AlterClientQuotas, 49, 0, 1, 1)            \
+  API(DescribeUserScramCredentials, 50, 0, 0, 0) \
+  API(DescribeQuorum, 55, 0, 1, 0)               \
+  API(DescribeCluster, 60, 0, 2, 0)              \
+  API(DescribeProducers, 61, 0, 0, 0)            \
+  API(DescribeTransactions, 65, 0, 0, 0)         \
+  API(ListTransactions, 66, 0, 1, 0)             \
+  API(ConsumerGroupHeartbeat, 68, 0, 1, 0)       \
+  API(ConsumerGroupDescribe, 69, 0, 1, 0)        \
+  API(ListConfigResources, 74, 0, 1, 0)          \
+  API(DescribeTopicPartitions, 75, 0, 0, 0)
 
 namespace flotilla::gateway::wire {
 

@@ -120,6 +120,58 @@ struct SaslAuthenticateResponse {
   }
 };
 
+// ---- DescribeUserScramCredentials
+
+struct ScramUserName {
+  std::string name;
+
+  static void Fields(auto& m, auto& field) { field(m.name); }
+};
+
+struct DescribeUserScramCredentialsRequest {
+  std::vector<ScramUserName> users;
+
+  static void Fields(auto& m, auto& field) { field(m.users, Nullable()); }
+};
+
+struct ScramCredentialInfo {
+  int8_t mechanism = 0;
+  int32_t iterations = 0;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.mechanism);
+    field(m.iterations);
+  }
+};
+
+struct ScramUser {
+  std::string user;
+  ErrorCode error_code = ErrorCode::kNone;
+  std::optional<std::string> error_message;
+  std::vector<ScramCredentialInfo> credential_infos;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.user);
+    field(m.error_code);
+    field(m.error_message, Nullable());
+    field(m.credential_infos);
+  }
+};
+
+struct DescribeUserScramCredentialsResponse {
+  int32_t throttle_time_ms = 0;
+  ErrorCode error_code = ErrorCode::kNone;
+  std::optional<std::string> error_message;
+  std::vector<ScramUser> results;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.throttle_time_ms);
+    field(m.error_code);
+    field(m.error_message, Nullable());
+    field(m.results);
+  }
+};
+
 // ---- Metadata
 
 struct MetadataRequestTopic {
@@ -317,6 +369,90 @@ struct FindCoordinatorResponse {
     field(m.host, Until(3));
     field(m.port, Until(3));
     field(m.coordinators, Since(4));
+  }
+};
+
+// ---- DescribeTopicPartitions
+
+struct PartitionCursor {
+  std::string topic_name;
+  int32_t partition_index = 0;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.topic_name);
+    field(m.partition_index);
+  }
+};
+
+struct DescribeTopicPartitionsRequestTopic {
+  std::string name;
+
+  static void Fields(auto& m, auto& field) { field(m.name); }
+};
+
+struct DescribeTopicPartitionsRequest {
+  std::vector<DescribeTopicPartitionsRequestTopic> topics;
+  int32_t response_partition_limit = 0;
+  std::optional<PartitionCursor> cursor;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.topics);
+    field(m.response_partition_limit);
+    field(m.cursor, Nullable());
+  }
+};
+
+struct DescribedPartition {
+  ErrorCode error_code = ErrorCode::kNone;
+  int32_t partition_index = 0;
+  int32_t leader_id = -1;
+  int32_t leader_epoch = -1;
+  std::vector<int32_t> replica_nodes;
+  std::vector<int32_t> isr_nodes;
+  std::vector<int32_t> eligible_leader_replicas;
+  std::vector<int32_t> last_known_elr;
+  std::vector<int32_t> offline_replicas;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.error_code);
+    field(m.partition_index);
+    field(m.leader_id);
+    field(m.leader_epoch);
+    field(m.replica_nodes);
+    field(m.isr_nodes);
+    field(m.eligible_leader_replicas, Nullable());
+    field(m.last_known_elr, Nullable());
+    field(m.offline_replicas);
+  }
+};
+
+struct DescribedTopic {
+  ErrorCode error_code = ErrorCode::kNone;
+  std::optional<std::string> name;
+  Uuid topic_id = {};
+  bool is_internal = false;
+  std::vector<DescribedPartition> partitions;
+  int32_t topic_authorized_operations = INT32_MIN;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.error_code);
+    field(m.name, Nullable());
+    field(m.topic_id);
+    field(m.is_internal);
+    field(m.partitions);
+    field(m.topic_authorized_operations);
+  }
+};
+
+struct DescribeTopicPartitionsResponse {
+  int32_t throttle_time_ms = 0;
+  std::vector<DescribedTopic> topics;
+  std::optional<PartitionCursor> next_cursor;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.throttle_time_ms);
+    field(m.topics);
+    field(m.next_cursor, Nullable());
   }
 };
 

@@ -215,4 +215,34 @@ struct IncrementalAlterConfigsResponse {
   }
 };
 
+// ---- ListConfigResources
+
+struct ListConfigResourcesRequest {
+  std::vector<int8_t> resource_types;
+
+  static void Fields(auto& m, auto& field) { field(m.resource_types, Since(1)); }
+};
+
+struct ListedConfigResource {
+  std::string resource_name;
+  int8_t resource_type = 0;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.resource_name);
+    field(m.resource_type, Since(1));
+  }
+};
+
+struct ListConfigResourcesResponse {
+  int32_t throttle_time_ms = 0;
+  ErrorCode error_code = ErrorCode::kNone;
+  std::vector<ListedConfigResource> config_resources;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.throttle_time_ms);
+    field(m.error_code);
+    field(m.config_resources);
+  }
+};
+
 }  // namespace flotilla::gateway::wire

@@ -24,9 +24,9 @@ class KafkaBatchWriter {
   // A record did not fit. Nothing may be added after it.
   bool full() const { return full_; }
 
-  void Add(int64_t offset, const ParsedRecord& record, uint16_t attributes) {
-    if (header_.records_count > 0 && !CanJoin(offset, record, attributes)) CloseBatch();
-    if (header_.records_count == 0) OpenBatch(offset, record, attributes);
+  void Add(int64_t offset, const ParsedRecord& record, uint16_t attributes, int64_t term) {
+    if (header_.records_count > 0 && (term != term_ || !CanJoin(offset, record, attributes))) CloseBatch();
+    if (header_.records_count == 0) OpenBatch(offset, record, attributes, term);
     const auto offset_delta = static_cast<int32_t>(offset - header_.base_offset);
     const bool unlimited = options_.at_least_one && next_offset_ == options_.fetch_offset;
     const size_t size_max = unlimited ? SIZE_MAX : options_.bytes_max - std::min(options_.bytes_max, saved_bytes_);
@@ -39,11 +39,12 @@ class KafkaBatchWriter {
     header_.last_offset_delta = offset_delta;
     header_.max_timestamp = std::max(header_.max_timestamp, record.timestamp_ms);
     next_offset_ = offset + 1;
+    term_ = term;
   }
 
   FetchedRecords Finish() {
     if (header_.records_count > 0) CloseBatch();
-    return {.records = out_.size() == 0 ? Bytes() : out_.Finish(), .next_offset = next_offset_};
+    return {.records = out_.size() == 0 ? Bytes() : out_.Finish(), .next_offset = next_offset_, .term = term_};
   }
 
  private:
@@ -55,9 +56,12 @@ class KafkaBatchWriter {
     return offset - header_.base_offset < INT32_MAX && out_.size() - batch_start_ < kFetchedBatchBytes;
   }
 
-  void OpenBatch(int64_t offset, const ParsedRecord& record, uint16_t attributes) {
-    header_ = {
-        .base_offset = offset, .attributes = attributes, .base_timestamp = record.timestamp_ms, .max_timestamp = record.timestamp_ms};
+  void OpenBatch(int64_t offset, const ParsedRecord& record, uint16_t attributes, int64_t term) {
+    header_ = {.base_offset = offset,
+               .partition_leader_epoch = ToLeaderEpoch(term),
+               .attributes = attributes,
+               .base_timestamp = record.timestamp_ms,
+               .max_timestamp = record.timestamp_ms};
     batch_start_ = out_.size();
     out_.SetEnd(out_.Reserve(BatchHeader::kBytes) + BatchHeader::kBytes);
   }
@@ -84,6 +88,7 @@ class KafkaBatchWriter {
   size_t batch_start_ = 0;
   size_t saved_bytes_ = 0;  // by compression
   int64_t next_offset_;
+  int64_t term_ = -1;  // of the last record
   bool full_ = false;
 };
 
@@ -100,7 +105,7 @@ Status AddRecordSet(std::string_view record_set, const client::BatchView& batch,
     if (offset < writer.next_offset()) continue;
     if (!ReadFlotillaRecord(walk.bytes(), record)) return MalformedBatch(batch);
     if (batch.append_time || record.timestamp_ms == kNoTimestamp) record.timestamp_ms = batch.append_timestamp_ms;
-    writer.Add(offset, record, attributes);
+    writer.Add(offset, record, attributes, batch.leader_epoch);
   }
   return walk.ok() ? Status() : MalformedBatch(batch);
 }
@@ -113,11 +118,18 @@ Status AddFetchedBatch(const client::BatchView& batch, int64_t end_offset, Kafka
   return AddRecordSet(record_set->view(), batch, end_offset, writer);
 }
 
-// Every client skips a commit marker and advances past its offset. Some clients do not advance past an empty batch.
-void AddFiller(int64_t offset, KafkaBatchWriter& writer) {
+// KafkaJS does not advance past an empty batch, and would never get beyond a long run of aborted records.
+void AddMarker(int64_t offset, KafkaBatchWriter& writer) {
   const ParsedRecord marker = {.key = std::string_view("\0\0\0\1", 4),         // version 0, type commit
                                .value = std::string_view("\0\0\0\0\0\0", 6)};  // version 0, coordinator epoch 0
-  writer.Add(offset, marker, BatchHeader::kControl | BatchHeader::kTransactional);
+  writer.Add(offset, marker, BatchHeader::kControl | BatchHeader::kTransactional, /*term=*/-1);
+}
+
+// Clients that know no transactions, such as kafka-go, would return a marker as a record.
+FetchedRecords EmptyBatchBefore(int64_t end_offset) {
+  std::string batch(BatchHeader::kBytes, '\0');
+  WriteBatchHeader({.base_offset = end_offset - 1}, batch.data(), batch.size());
+  return {.records = Bytes(std::move(batch)), .next_offset = end_offset};
 }
 
 // An estimate that saves growing the buffer. A record is rarely larger in Kafka's format.
@@ -138,7 +150,9 @@ Result<FetchedRecords> TranscodeFetched(std::span<const client::BatchView> batch
     if (writer.full()) break;
     FLOTILLA_RETURN_IF_ERROR(AddFetchedBatch(batch, options.end_offset, writer));
   }
-  if (!writer.full() && writer.next_offset() < options.end_offset) AddFiller(options.end_offset - 1, writer);
+  const bool is_gap = !writer.full() && writer.next_offset() == options.fetch_offset && options.fetch_offset < options.end_offset;
+  if (is_gap && options.may_be_aborted) AddMarker(options.end_offset - 1, writer);
+  else if (is_gap && (options.at_least_one || options.bytes_max >= BatchHeader::kBytes)) return EmptyBatchBefore(options.end_offset);
   return writer.Finish();
 }
 

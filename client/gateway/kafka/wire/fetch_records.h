@@ -1,6 +1,7 @@
 // Transcodes fetched Flotilla batches to the `records` field of a Fetch response. Pure; any thread.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -11,6 +12,8 @@
 
 namespace flotilla::gateway::wire {
 
+inline int32_t ToLeaderEpoch(int64_t term) { return static_cast<int32_t>(std::min<int64_t>(term, INT32_MAX)); }
+
 struct FetchOptions {
   // The range of offsets that the node read: from the client's fetch offset to the node's next_offset, exclusive.
   int64_t fetch_offset = 0;
@@ -20,15 +23,19 @@ struct FetchOptions {
   // The first record may exceed bytes_max. Set until a partition of the response has records, so that the consumer makes progress.
   bool at_least_one = true;
   bool compress_lz4 = false;
+  // The range may be empty because its records were aborted.
+  bool may_be_aborted = false;
 };
 
 struct FetchedRecords {
   Bytes records;            // whole Kafka batches, or empty
   int64_t next_offset = 0;  // where the consumer continues
+  int64_t term = -1;        // of the last record; -1: none
 };
 
-// Small batches, and runs that compaction left between gaps, are joined into one Kafka batch. If no record has the last offset of the
-// range, a control batch at that offset moves the consumer to the end. Batches have no producer id and no leader epoch.
+// Small batches, and runs that compaction left between gaps, are joined into one Kafka batch. A range without any record gets what
+// Kafka would have there, which moves the consumer to its end: an empty batch, or a transaction marker if it may be aborted. Batches have
+// no producer id.
 //
 // `batches` are in offset order and may have any codec; a batch is decompressed only when it is reached. Their CRCs are verified by
 // client::ParseFetchedPartition, not here. CORRUPT_MESSAGE: a batch is malformed. INVALID_ARGUMENT: fetch_offset is negative.

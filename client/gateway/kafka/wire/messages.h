@@ -7,6 +7,8 @@
 #include "client/gateway/kafka/wire/group_admin_messages.h"
 #include "client/gateway/kafka/wire/group_messages.h"
 #include "client/gateway/kafka/wire/offset_messages.h"
+#include "client/gateway/kafka/wire/quota_messages.h"
 #include "client/gateway/kafka/wire/record_messages.h"
+#include "client/gateway/kafka/wire/replica_messages.h"
 #include "client/gateway/kafka/wire/topic_messages.h"
 #include "client/gateway/kafka/wire/transaction_messages.h"

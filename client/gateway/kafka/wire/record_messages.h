@@ -317,11 +317,13 @@ struct ListOffsetsRequest {
   int32_t replica_id = 0;
   int8_t isolation_level = 0;
   std::vector<ListOffsetsRequestTopic> topics;
+  int32_t timeout_ms = 0;
 
   static void Fields(auto& m, auto& field) {
     field(m.replica_id);
     field(m.isolation_level, Since(2));
     field(m.topics);
+    field(m.timeout_ms, Since(10));
   }
 };
 
