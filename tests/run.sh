@@ -127,6 +127,7 @@ install_for_set() {
     lint) more=("${LINT_PACKAGES[@]}" "${TIDY_PACKAGES[@]}") ;;
     ci) more=("${DEPLOY_CHECK_PACKAGES[@]}" "${LINT_PACKAGES[@]}" "${TIDY_PACKAGES[@]}") ;;
     clients) more=("${CLIENT_TEST_PACKAGES[@]}" "${LINT_PACKAGES[@]}") ;;
+    kafka) more=("${CLIENT_TEST_PACKAGES[@]}") ;;
     deploy) more=("${DEPLOY_TEST_PACKAGES[@]}" "${PACKAGING_PACKAGES[@]}") ;;
     asan | tsan) more=("${DEPLOY_CHECK_PACKAGES[@]}" "${SANITIZER_PACKAGES[@]}") ;;
     fuzz) more=("${SANITIZER_PACKAGES[@]}") ;;

@@ -26,7 +26,7 @@ def mypy(scratch):
 
 
 def go_lint(_):
-    folders = [ROOT / "client/go", HERE / "go"]
+    folders = [ROOT / "client/go", HERE / "go", HERE.parent / "kafka/drivers"]
     if unformatted := subprocess.check_output(["gofmt", "-l", *folders], text=True):
         sys.exit(f"run gofmt -w on:\n{unformatted}")
     for folder in folders:
@@ -60,6 +60,7 @@ def tsc(scratch):
 
 def eslint(scratch):
     shutil.copytree(ROOT / "client/node/src", scratch / "src", ignore=shutil.ignore_patterns(*BUILT))
+    shutil.copy(HERE.parent / "kafka/drivers/driver.mjs", scratch / "src")
     shutil.copy(HERE / "node/eslint.config.mjs", scratch)
     (scratch / "package.json").write_text("{}")
     packages = ["eslint@9", "@eslint/js@9", "typescript-eslint@8", "typescript@5.9"]

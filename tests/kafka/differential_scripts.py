@@ -2,7 +2,7 @@
 import random
 
 from differential_client import EARLIEST, EVERY_ACL, LATEST, Acl, settled
-from kafka_records import TIMESTAMP_MS, record_batch, records_in
+from kafka_records import TIMESTAMP_MS, list_offset, record_batch, records_in
 from kafka_transactions import TransactionalProducer
 from nodes import wait_until
 
@@ -55,6 +55,8 @@ def log_offsets(broker, topic):
         broker.produce(topic, b"a", b"b", timestamp_ms=TIMESTAMP_MS + delay_ms)
     for delay_ms in (0, 10, 11, 20, 31, 41):
         yield f"offset by time +{delay_ms}", broker.list_offset(topic, TIMESTAMP_MS + delay_ms)
+    for timestamp, version in ((-3, 6), (-3, 7), (-4, 7), (-4, 8), (-5, 8), (-5, 9), (-3, 10), (-9, 10)):
+        yield f"special timestamp {timestamp} in version {version}", list_offset(broker.connection, topic, timestamp, version)[:3]
     for offset in (3, 2, 9, -2):
         yield f"delete records before {offset}", broker.delete_records(topic, offset)
     yield "offsets after deleting records", [broker.list_offset(topic, time) for time in (EARLIEST, LATEST, TIMESTAMP_MS)]
@@ -71,6 +73,7 @@ def compacted_topic(broker, topic):
         broker.produce(topic, value, key=key)
     yield "read before compaction", broker.read(topic, 0)
     yield "delete records of a compacted topic", broker.delete_records(topic, 2)
+    yield "delete records of a compacted topic beyond its end", broker.delete_records(topic, 9)
     yield "log start offset of a compacted topic", broker.list_offset(topic, EARLIEST)
     broker.create_topic(topic + "-both", {"cleanup.policy": "compact,delete", "retention.ms": "-1"})
     broker.produce(topic + "-both", b"1", b"2", key=b"a")
@@ -190,14 +193,16 @@ def acls(broker, topic, user, signed_in):
 def random_requests(broker, topic, seed, steps):
     """Idempotent producers with retries, lost responses, gaps and epoch bumps, between the other requests about a topic."""
     chance = random.Random(seed)
-    producers, end = [], 0
+    producers, end = [{"producer_id": broker.init_producer_id(), "epoch": 0, "sequence": 0, "sent": []} for _ in range(3)], 0
 
     def recreate():
         nonlocal end
         broker.delete_topic(topic)
         broker.create_topic(topic, {"retention.ms": "-1"})
         broker.delete_group(topic)
-        producers[:], end = [{"producer_id": broker.init_producer_id(), "epoch": 0, "sequence": 0, "sent": []} for _ in range(3)], 0
+        end = 0
+        for producer in producers:
+            producer["sent"] = []
 
     def produce(lose_response=False):
         nonlocal end
@@ -213,7 +218,7 @@ def random_requests(broker, topic, seed, steps):
     def retry():
         # A client has at most five batches in flight.
         for values, fields in chance.choice(producers)["sent"][-chance.randint(1, 5):][:1]:
-            return broker.produce(topic, *values, **fields)
+            return broker.produce(topic, *values, **{**fields, "timestamp_ms": TIMESTAMP_MS + chance.randrange(100)})
 
     def skip_sequence():
         for _, fields in chance.choice(producers)["sent"][-1:]:

@@ -14,11 +14,6 @@ INTENDED = [
 ]
 
 KNOWN_FAULTS = [
-    ("idempotent_produce", "Kafka accepts any sequence from a producer that it does not know.",
-     ["unknown producer in mid-sequence", "producer continues in a recreated topic"]),
-    ("idempotent_produce", "Kafka recognizes a retry by its epoch and sequences alone.", ["retry with new timestamps"]),
-    ("compacted_topic", "Kafka refuses DeleteRecords unless the cleanup policy has `delete`.",
-     ["delete records of a compacted topic", "log start offset of a compacted topic"]),
     ("timestamp_limits", "The config has no effect.", ["produce with message.timestamp.before.max.ms=1000"]),
     ("configs", "Kafka accepts these values.",
      _config("cleanup.policy=") + _config("max.message.bytes=0") + _config("max.message.bytes=2147483647")
