@@ -160,6 +160,26 @@ TEST_F(RocksStoreTest, AnOldTrimTakesNothingOfALogThatBeganAnew) {
   EXPECT_TRUE(store_->Read(kGroup, LogIndex{1}, LogIndex{51}, {.bytes = limits::kGiB}).ok());
 }
 
+TEST_F(RocksStoreTest, AnOldTrimTakesNothingOfALogThatWasReplacedByAnEarlierOne) {
+  Open();
+  Create(kGroup);
+  const auto append = [&](EntryMaker& make, int count) {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(Write({.group = kGroup, .entries = {make.Data(std::string(32 * limits::kKiB, 'x'))}}).ok());
+  };
+  EntryMaker first(kGroup);
+  const LogAnchor early = first.at();  // any later start would be noted as a trim, in place of the old one
+  append(first, 50);
+  ASSERT_TRUE(Write({.group = kGroup, .snapshot = SnapshotMeta{.anchor = first.at()}}).ok());
+  ASSERT_TRUE(Write({.group = kGroup, .snapshot = SnapshotMeta{.anchor = early}, .replace_log = true}).ok());
+  EntryMaker second(kGroup);
+  second.ContinueAfter(early);
+  append(second, 100);
+  Reopen();
+  const auto entries = store_->Read(kGroup, LogIndex{1}, LogIndex{101}, {.bytes = limits::kGiB});
+  ASSERT_TRUE(entries.ok()) << entries.status();
+  EXPECT_EQ(entries->size(), 100U);
+}
+
 TEST_F(RocksStoreTest, ADestroyedGroupCanBeMadeAgainAtOnce) {
   Open();
   Create(kGroup);
