@@ -276,9 +276,15 @@ TEST_P(WriteOnceTest, ASweepThatARestartInterruptedIsMadeUp) {
   Make();
   FillBesideANeighbour(15);
   ASSERT_TRUE(WaitUntil([&] { return store_->Counters().flushed_bytes > 0; }));
-  const uint64_t syncs = store_->Syncs().syncs;
-  ASSERT_THAT(Write({.group = kNeighbour, .destroy = true}), IsOk());
-  ASSERT_TRUE(WaitUntil([&] { return store_->Syncs().syncs == syncs + 2; })) << "the janitor's job is noted as done";
+  // RocksDB compacts a lone table once, at the first destruction. If that were the neighbour's, it would do the sweep's work.
+  constexpr GroupId kEmpty{99};
+  ASSERT_THAT(Write({.group = kEmpty, .create = GroupIdentity{}}), IsOk());
+  for (const GroupId group : {kEmpty, kNeighbour}) {
+    const uint64_t syncs = store_->Syncs().syncs;
+    ASSERT_THAT(Write({.group = group, .destroy = true}), IsOk());
+    ASSERT_TRUE(WaitUntil([&] { return store_->Syncs().syncs == syncs + 2; })) << "the janitor's job is noted as done";
+    ExpectAllAcknowledged();
+  }
   EXPECT_GT(KeptBytes(), 50 * kLarge);
   options_.sweep_after = std::chrono::milliseconds(10);
   Reopen();
