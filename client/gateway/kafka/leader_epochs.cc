@@ -18,16 +18,13 @@ Task<void> FindEndOfEpoch(Context& context, int32_t epoch, OffsetLookup& end) {
     co_await reader.ReadAvailable(reads, 1);
     const client::FetchedMessage& result = read.result;
     const wire::ErrorCode code = ToKafkaError(result.error, ErrorScope::kFetch);
-    if (code == wire::ErrorCode::kOffsetOutOfRange) {
-      low = read.offset + 1;  // retention has deleted the record
-    } else if (code != wire::ErrorCode::kNone) {
+    const bool deleted = code == wire::ErrorCode::kOffsetOutOfRange;  // by retention
+    if (!deleted && code != wire::ErrorCode::kNone) {
       end.error = code;
       co_return;
-    } else if (result.batches.empty() || result.batches.front().leader_epoch > epoch) {
-      end.offset = read.offset;
-    } else {
-      low = read.offset + 1;
     }
+    if (deleted || (!result.batches.empty() && result.batches.front().leader_epoch <= epoch)) low = read.offset + 1;
+    else end.offset = read.offset;
   }
 }
 

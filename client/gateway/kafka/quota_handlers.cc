@@ -60,7 +60,7 @@ Status InvalidQuota(std::string message) { return {Reason::kInvalidArgument, std
 Result<int64_t> ToByteRate(const wire::QuotaOperation& operation) {
   if (operation.remove) return kRemovedLimit;
   const auto rate = std::bit_cast<double>(operation.value_bits);
-  if (!(rate >= 1 && rate == std::floor(rate))) return InvalidQuota(operation.key + " must be a positive whole number");
+  if (rate < 1 || rate != std::floor(rate)) return InvalidQuota(operation.key + " must be a positive whole number");
   return rate >= static_cast<double>(INT64_MAX) ? 0 : static_cast<int64_t>(rate);
 }
 

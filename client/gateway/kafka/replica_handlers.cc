@@ -79,7 +79,7 @@ Task<wire::ListPartitionReassignmentsResponse> HandleListPartitionReassignments(
     const v1::PartitionRef& moved = move.partition();
     if (!error.ok() || !selection.Contains(moved.topic(), moved.partition())) continue;
     const client::Result<TopicPointer> topic = co_await context.metadata().Find(moved.topic(), context.caller().stop);
-    const client::Error lookup = topic.error();
+    const client::Error& lookup = topic.error();
     if (lookup.reason() == client::reasons::kTopicNotFound) continue;
     SetItemError(response, ToKafkaError(lookup, ErrorScope::kAdmin), lookup.message());
     if (!lookup.ok()) break;

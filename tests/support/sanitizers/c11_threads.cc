@@ -15,6 +15,7 @@ struct ThreadStart {
 
 void* RunThread(void* owned_start) {
   const ThreadStart start = *std::unique_ptr<ThreadStart>(static_cast<ThreadStart*>(owned_start));
+  // NOLINTNEXTLINE(performance-no-int-to-ptr): a pthread returns its result as a pointer
   return reinterpret_cast<void*>(static_cast<intptr_t>(start.function(start.argument)));
 }
 
