@@ -474,6 +474,29 @@ TEST_F(ReplicasTest, AFollowerThatGoesLeavesTheHintToItsLeader) {
   EXPECT_EQ(leaders_->Of(kPartition).node, NodeId{2});
 }
 
+TEST_F(ReplicasTest, ACandidateWithAStalledDiskReportsNoTermThatACrashTakesBack) {
+  BeginAndConfirm();
+  Create(1);
+  Follow();
+  Restart();
+  replicas_->Begin(scene_.shared());
+  replicas_->Confirm();
+  for (int tick = 0; tick < 400; ++tick) {
+    host_->Tick();
+    while (executor_.RunOne() || readers_.RunOne()) {
+    }
+  }
+  const Term campaigned = host_->Find(kPartition)->term();
+  const Term reported = leaders_->Of(kPartition).epoch;
+  Restart();
+  BeginAndConfirm();
+  Ticks(50);
+  const Leader leader = leaders_->Of(kPartition);
+  ASSERT_EQ(leader.node, NodeId{1});
+  ASSERT_GT(campaigned, leader.epoch);
+  EXPECT_LE(reported, leader.epoch);
+}
+
 // --- a majority that is lost for good
 
 TEST_F(ReplicasTest, ASurvivorLeadsAlone) {
